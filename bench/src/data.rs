@@ -12,8 +12,8 @@ use storage::Batch;
 pub(crate) const KEY_BYTES: usize = 24;
 /// Length of the values of [`Pairs`], in bytes.
 pub(crate) const VALUE_BYTES: usize = 100;
-/// Size of the random data from which all values are cut, in bytes. Random values cannot be compressed, and the shared data needs little
-/// memory.
+/// Size of the random data from which all values are cut, in bytes. Random values cannot be
+/// compressed, and the shared data needs little memory.
 const POOL_BYTES: usize = 1 << 20;
 
 /// Random keys of 24 bytes with values of 100 bytes.
@@ -63,7 +63,8 @@ impl Pairs {
     }
 }
 
-/// Returns `count` random pairs like those in the benchmark of the course in `talent-plan`: distinct keys and values, each 1 to `longest` bytes long.
+/// Returns `count` random pairs like those in the benchmark of the course in `talent-plan`:
+/// distinct keys and values, each 1 to `longest` bytes long.
 pub(crate) fn large_pairs(count: usize, longest: usize, seed: u64) -> Vec<(Vec<u8>, Vec<u8>)> {
     let mut rng = SmallRng::seed_from_u64(seed);
     let mut seen = HashSet::new();

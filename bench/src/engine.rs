@@ -1,4 +1,5 @@
-//! Compares storage engines: writes in batches and one by one, random reads, and the large pairs from the benchmark of the course in `talent-plan`.
+//! Compares storage engines: writes in batches and one by one, random reads, and the large pairs
+//! from the benchmark of the course in `talent-plan`.
 
 use std::fs::File;
 use std::io::Write;
@@ -9,9 +10,11 @@ use super::report::Section;
 use super::stores::{Name, all_right};
 use super::{Bench, Result, doing, in_turn};
 
-/// Maximum length of the large keys and values, in bytes, as in the benchmark of the course in `talent-plan`.
+/// Maximum length of the large keys and values, in bytes, as in the benchmark of the course in
+/// `talent-plan`.
 const LONGEST: usize = 100_000;
-/// Number of times that the large pairs are measured in each run. A measurement takes little time, and the results vary a lot.
+/// Number of times that the large pairs are measured in each run. A measurement takes little time,
+/// and the results vary a lot.
 const LARGE_REPEATS: usize = 3;
 /// Name of the baseline in the tables. The baseline writes the pairs to a plain file.
 pub(crate) const FILE: &str = "plain file";
@@ -52,7 +55,8 @@ fn large_section(bench: &Bench, section: &mut Section, run: usize) -> Result<()>
     let mut jobs: Vec<_> = engines
         .map(|engine| (engine.text(), Job::Large(engine)))
         .collect();
-    // Measure the baseline immediately before or after our engine, so that both find the disk in the same state.
+    // Measure the baseline immediately before or after our engine, so that both find the disk in
+    // the same state.
     jobs.insert(run % 2, (FILE, Job::LargeFile));
     for (subject, job) in jobs {
         let figures = bench.child(run, job)?;
@@ -97,7 +101,8 @@ pub(crate) fn put_batches(order: &Order, engine: Name) -> Result<Figures> {
     ]))
 }
 
-/// Writes pairs one by one, then flushes them. If `buffered` is true, the engine collects the pairs in its own memory before it writes them.
+/// Writes pairs one by one, then flushes them. If `buffered` is true, the engine collects the pairs
+/// in its own memory before it writes them.
 pub(crate) fn put_singles(order: &Order, engine: Name, buffered: bool) -> Result<Figures> {
     let count = order.scale.pairs;
     let pairs = Pairs::new(count, order.seed);
@@ -137,8 +142,8 @@ pub(crate) fn large(order: &Order, engine: Name) -> Result<Figures> {
     let lookup = store.lookup()?;
     let (right, get_s) = timed(|| {
         let mut right = 0;
-        // Visit all pairs in an order that differs from the order of the writes. For this, the stride must have no common factor with the
-        // count.
+        // Visit all pairs in an order that differs from the order of the writes. For this, the
+        // stride must have no common factor with the count.
         let stride = (0..)
             .map(|n| count / 3 + n)
             .find(|n| gcd(*n, count) == 1)

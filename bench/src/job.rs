@@ -1,6 +1,8 @@
-//! Measurements that each run in their own process, so that they share no memory or cache: `bench child ORDER`.
+//! Measurements that each run in their own process, so that they share no memory or cache: `bench
+//! child ORDER`.
 //!
-//! The parent passes an [`Order`] as JSON in the arguments, and reads the results as a line of JSON from stdout.
+//! The parent passes an [`Order`] as JSON in the arguments, and reads the results as a line of JSON
+//! from stdout.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -22,7 +24,8 @@ pub(crate) type Figures = BTreeMap<String, f64>;
 pub(crate) enum Job {
     /// Write pairs in batches, flush them, and read them in random order.
     PutBatches(Name),
-    /// Write pairs one by one, then flush them. If `buffered` is true, the engine collects the pairs in its own memory before it writes them.
+    /// Write pairs one by one, then flush them. If `buffered` is true, the engine collects the
+    /// pairs in its own memory before it writes them.
     PutSingles { engine: Name, buffered: bool },
     /// Write large pairs, flush them, and read them in random order.
     Large(Name),
@@ -56,7 +59,8 @@ pub(crate) struct Order {
     pub(crate) seed: u64,
 }
 
-/// First argument of a process that runs a measurement. The second argument is the [`Order`] as JSON.
+/// First argument of a process that runs a measurement. The second argument is the [`Order`] as
+/// JSON.
 pub(crate) const CHILD: &str = "child";
 /// Line that [`Job::Fill`] prints when it is ready to be killed.
 const READY: &str = "ready";
@@ -93,7 +97,8 @@ fn run(order: &Order) -> Result<Figures> {
 fn wait_for_the_end() {
     println!("{READY}");
     let _ = std::io::stdout().flush();
-    // Wait until the parent kills this process. If the parent ends first, the pipe closes and this function returns.
+    // Wait until the parent kills this process. If the parent ends first, the pipe closes and this
+    // function returns.
     let _ = std::io::stdin().lock().read_line(&mut String::new());
 }
 
@@ -109,7 +114,8 @@ pub(crate) fn measure(order: &Order) -> Result<Figures> {
     serde_json::from_str(figures).map_err(doing(format!("parse what {:?} printed", order.job)))
 }
 
-/// Runs the measurement `order` in a new process, and kills the process with SIGKILL when it is ready.
+/// Runs the measurement `order` in a new process, and kills the process with SIGKILL when it is
+/// ready.
 pub(crate) fn crash(order: &Order) -> Result<()> {
     let child = command(order)?
         .stdin(Stdio::piped())
@@ -161,7 +167,8 @@ pub(crate) fn timed<T>(work: impl FnOnce() -> Result<T>) -> Result<(T, f64)> {
     Ok((value, began.elapsed().as_secs_f64()))
 }
 
-/// Returns the memory use of this process in bytes. `field` is `VmRSS` for the current use, or `VmHWM` for the maximum.
+/// Returns the memory use of this process in bytes. `field` is `VmRSS` for the current use, or
+/// `VmHWM` for the maximum.
 pub(crate) fn memory(field: &str) -> f64 {
     test_support::memory_bytes(std::process::id(), field) as f64
 }

@@ -19,15 +19,16 @@ pub(crate) struct Machine {
     kernel: String,
     pub(crate) file_system: String,
     rustc: String,
-    /// The system's load average over one minute, at the start. If it exceeds the number of cores, other programs disturbed the
-    /// measurement.
+    /// The system's load average over one minute, at the start. If it exceeds the number of cores,
+    /// other programs disturbed the measurement.
     pub(crate) load: String,
     /// Versions of the programs and libraries with which keyproof is compared.
     peers: BTreeMap<String, String>,
 }
 
 impl Machine {
-    /// Collects the data about this machine. `dir` is the directory in which the measurement stores its data.
+    /// Collects the data about this machine. `dir` is the directory in which the measurement stores
+    /// its data.
     pub(crate) fn read(dir: &Path) -> Self {
         let libraries = ["sled", "redb", "fjall", "ark-groth16"];
         let mut peers = locked_versions(&read(root().join("Cargo.lock")), &libraries);
@@ -69,7 +70,8 @@ fn read(path: impl AsRef<Path>) -> String {
     std::fs::read_to_string(path).unwrap_or_default()
 }
 
-/// Runs a program and returns its output without the final line break, or "unknown" if the program fails.
+/// Runs a program and returns its output without the final line break, or "unknown" if the program
+/// fails.
 fn said(program: &str, arguments: &[&str]) -> String {
     let output = Command::new(program)
         .args(arguments)
@@ -83,7 +85,8 @@ fn said(program: &str, arguments: &[&str]) -> String {
     }
 }
 
-/// Returns the commit, and whether the working tree has changes. Ignores changes to recorded benchmark results.
+/// Returns the commit, and whether the working tree has changes. Ignores changes to recorded
+/// benchmark results.
 fn commit() -> String {
     let commit = said("git", &["rev-parse", "--short=12", "HEAD"]);
     let unchanged = [
@@ -109,7 +112,8 @@ fn field(text: &str, name: &str) -> String {
         .map_or_else(|| UNKNOWN.to_owned(), |(_, value)| or_unknown(value))
 }
 
-/// Returns the type of the file system that contains `dir`. `mounts` is the content of `/proc/mounts`.
+/// Returns the type of the file system that contains `dir`. `mounts` is the content of
+/// `/proc/mounts`.
 fn file_system(mounts: &str, dir: &Path) -> String {
     mounts
         .lines()
@@ -122,8 +126,8 @@ fn file_system(mounts: &str, dir: &Path) -> String {
         .map_or_else(|| UNKNOWN.to_owned(), |(_, kind)| kind.to_owned())
 }
 
-/// Returns the versions of the crates `names` in a `Cargo.lock`. If a crate has several versions, returns the newest one, which is listed
-/// last.
+/// Returns the versions of the crates `names` in a `Cargo.lock`. If a crate has several versions,
+/// returns the newest one, which is listed last.
 fn locked_versions(lock: &str, names: &[&str]) -> BTreeMap<String, String> {
     let mut versions = BTreeMap::new();
     for package in lock.split("[[package]]\n") {

@@ -2,7 +2,8 @@
 //!
 //! # What it guarantees
 //!
-//! - Each measurement runs in its own process and an empty directory. The order of the compared projects changes from run to run.
+//! - Each measurement runs in its own process and an empty directory. The order of the compared
+//!   projects changes from run to run.
 //! - If an engine returns wrong data, or if a proof does not verify, the measurement fails.
 //! - `bench` refuses to measure an unoptimised build or a file system in memory.
 //!
@@ -136,7 +137,8 @@ pub(crate) struct Scale {
     pub(crate) large_pairs: usize,
     /// Duration of the writes from many threads, in seconds.
     pub(crate) seconds: f64,
-    /// Maximum size of a log segment in bytes, in measurements of compaction. Small segments are compacted even in a short run.
+    /// Maximum size of a log segment in bytes, in measurements of compaction. Small segments are
+    /// compacted even in a short run.
     pub(crate) segment_bytes: u64,
     /// Number of appends to a plain file, each with a sync.
     pub(crate) syncs: usize,
@@ -186,10 +188,12 @@ pub(crate) struct Bench {
 }
 
 impl Bench {
-    /// Creates the data directory. Returns an error if the results would mean nothing, for example because the directory is in memory.
+    /// Creates the data directory. Returns an error if the results would mean nothing, for example
+    /// because the directory is in memory.
     fn new(arguments: &Arguments) -> Result<Self> {
         let quick = arguments.quick;
-        // `txn` and `shared-store` may run in a debug build, because the programs that they measure are always optimised.
+        // `txn` and `shared-store` may run in a debug build, because the programs that they measure
+        // are always optimised.
         let measures_itself = arguments
             .targets
             .iter()
@@ -238,7 +242,8 @@ impl Bench {
             .map_err(doing("create a directory for the data"))
     }
 
-    /// Returns the [`Order`] that describes `job` in the directory `dir`. Each `run` has its own seed for the data.
+    /// Returns the [`Order`] that describes `job` in the directory `dir`. Each `run` has its own
+    /// seed for the data.
     pub(crate) fn order(&self, run: usize, job: Job, dir: &Path) -> Order {
         Order {
             job,

@@ -1,4 +1,5 @@
-//! Measures the time to open a store after a clean close and after a crash, the memory per key, and the disk space after overwriting all values.
+//! Measures the time to open a store after a clean close and after a crash, the memory per key, and
+//! the disk space after overwriting all values.
 
 use std::path::Path;
 use std::time::Duration;
@@ -22,7 +23,8 @@ const CLEAN: &str = "after a clean close";
 const CRASH: &str = "after a crash";
 const OVERWRITE: &str = "overwriting";
 
-/// Measures how long it takes to open a store, and how much disk space a store needs after all values were overwritten.
+/// Measures how long it takes to open a store, and how much disk space a store needs after all
+/// values were overwritten.
 pub(crate) fn section(bench: &Bench, section: &mut Section) -> Result<()> {
     let pairs = bench.scale.pairs;
     for run in 0..bench.runs {
@@ -111,7 +113,8 @@ pub(crate) fn overwrite(order: &Order) -> Result<Figures> {
     }
     engine.sync()?;
     let end = disk_bytes(dir)?;
-    // Wait until compaction is idle: it has moved no segment for a second, and is not writing any output.
+    // Wait until compaction is idle: it has moved no segment for a second, and is not writing any
+    // output.
     let mut moved = engine.stats().compacted_segments;
     let settled = poll(Duration::from_secs(60), || {
         std::thread::sleep(Duration::from_secs(1));

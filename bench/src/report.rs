@@ -21,7 +21,8 @@ pub(crate) struct Results {
 #[derive(Debug, Default, Serialize)]
 pub(crate) struct Section {
     pub(crate) machine: Machine,
-    /// True if the measurements used the tiny sizes of the option `--quick`. The results then mean nothing.
+    /// True if the measurements used the tiny sizes of the option `--quick`. The results then mean
+    /// nothing.
     pub(crate) quick: bool,
     pub(crate) runs: usize,
     pub(crate) scale: Scale,
@@ -53,15 +54,16 @@ pub(crate) fn median(mut values: Vec<f64>) -> Option<f64> {
     }
 }
 
-/// Returns a percentile of the values in `sorted`, by the nearest-rank method: `share` is 0.99 for the 99th percentile. Returns `None` if
-/// there are no values.
+/// Returns a percentile of the values in `sorted`, by the nearest-rank method: `share` is 0.99 for
+/// the 99th percentile. Returns `None` if there are no values.
 pub(crate) fn percentile(sorted: &[f64], share: f64) -> Option<f64> {
     let rank = (sorted.len() as f64 * share).ceil() as usize;
     sorted.get(rank.saturating_sub(1)).copied()
 }
 
 impl Results {
-    /// Creates an empty list of results. If `json` is set, the results are also written to this file.
+    /// Creates an empty list of results. If `json` is set, the results are also written to this
+    /// file.
     pub(crate) fn new(json: Option<PathBuf>) -> Self {
         Self {
             json,
@@ -69,7 +71,8 @@ impl Results {
         }
     }
 
-    /// Prints the results of a comparison, and writes the results of all comparisons so far to the JSON file.
+    /// Prints the results of a comparison, and writes the results of all comparisons so far to the
+    /// JSON file.
     pub(crate) fn add(&mut self, name: &str, section: Section) -> Result<()> {
         println!("{}", section.table(name));
         self.sections.insert(name.to_owned(), section);
@@ -96,7 +99,8 @@ impl Section {
         self.notes.push(text.to_owned());
     }
 
-    /// Returns the values of `figure`, such as `get_per_s`, for one subject, such as an engine. The key is the number of the run.
+    /// Returns the values of `figure`, such as `get_per_s`, for one subject, such as an engine. The
+    /// key is the number of the run.
     fn values(&self, subject: &str, figure: &str) -> BTreeMap<usize, f64> {
         self.samples
             .iter()
@@ -105,8 +109,9 @@ impl Section {
             .collect()
     }
 
-    /// Returns the median over all runs of the ratio `first / other` for `figure`, or `None` if there are no values. Taking the ratio
-    /// within each run cancels load that slows down both subjects.
+    /// Returns the median over all runs of the ratio `first / other` for `figure`, or `None` if
+    /// there are no values. Taking the ratio within each run cancels load that slows down both
+    /// subjects.
     fn ratio(&self, first: &str, other: &str, figure: &str) -> Option<f64> {
         let others = self.values(other, figure);
         let firsts = self.values(first, figure).into_iter();
@@ -117,8 +122,9 @@ impl Section {
         )
     }
 
-    /// Returns a Markdown table of medians: one row for each measured quantity, one column for each subject, such as an engine. The number
-    /// in brackets is the ratio between the first column's value and this column's value.
+    /// Returns a Markdown table of medians: one row for each measured quantity, one column for each
+    /// subject, such as an engine. The number in brackets is the ratio between the first
+    /// column's value and this column's value.
     fn table(&self, name: &str) -> String {
         let Machine { commit, load, .. } = &self.machine;
         let mut text = format!(

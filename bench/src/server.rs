@@ -1,4 +1,5 @@
-//! Compares `kvs-server` with `redis-server` on the same disk. `redis-benchmark` is the client of both.
+//! Compares `kvs-server` with `redis-server` on the same disk. `redis-benchmark` is the client of
+//! both.
 
 use std::path::Path;
 use std::process::{Command, Stdio};
@@ -135,7 +136,8 @@ fn drive(port: u16, pipeline: usize, requests: usize) -> Result<Vec<Row>> {
     Ok(rows)
 }
 
-/// Parses the output of `redis-benchmark --csv`, version 7: a line with column names, then one line per command.
+/// Parses the output of `redis-benchmark --csv`, version 7: a line with column names, then one line
+/// per command.
 fn parse(csv: &str) -> Vec<Row> {
     let cells = |line: &str| -> Vec<String> {
         line.split(',')

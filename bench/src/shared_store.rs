@@ -1,6 +1,8 @@
-//! `shared-store`: compares `kvs-server --store` with TiKV's published client, on the same three nodes. The regions split and merge every 100 ms.
+//! `shared-store`: compares `kvs-server --store` with TiKV's published client, on the same three
+//! nodes. The regions split and merge every 100 ms.
 //!
-//! The load program of `txn` sends the requests of both sides. `tikv-client` runs one transaction with one-phase commit for each operation.
+//! The load program of `txn` sends the requests of both sides. `tikv-client` runs one transaction
+//! with one-phase commit for each operation.
 
 use std::process::Command;
 
@@ -17,7 +19,8 @@ const CASES: [(&str, &str); 3] = [
     ("set", "write --commit=one-phase"),
     ("incr", "increment --commit=one-phase"),
 ];
-/// A measurement only for `kvs-server`: with `tikv-client`, nearly all transactions on one key end in a conflict.
+/// A measurement only for `kvs-server`: with `tikv-client`, nearly all transactions on one key end
+/// in a conflict.
 const HOT_KEY: (&str, &str) = ("incr_hot_key", "increment --keys=1");
 
 /// Measures both sides with 64 clients in each run of the benchmark.

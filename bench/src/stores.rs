@@ -1,8 +1,8 @@
 //! The compared storage engines, with a common interface.
 //!
-//! Each engine has its default settings, except that all engines have a cache of 1 GiB and no periodic flushes. An engine gets keys and
-//! values as slices; if it copies them, this is part of the measured time. Measurements of our engine alone use its default settings
-//! ([`open_kvs`]).
+//! Each engine has its default settings, except that all engines have a cache of 1 GiB and no
+//! periodic flushes. An engine gets keys and values as slices; if it copies them, this is part of
+//! the measured time. Measurements of our engine alone use its default settings ([`open_kvs`]).
 
 use std::path::Path;
 
@@ -15,7 +15,8 @@ use storage::{Batch, Durability, Engine, Limits, Reader, SyncPolicy};
 
 use super::{Result, wrong};
 
-/// Cache size of every engine in bytes. It is the largest default size among the engines that are compared with ours.
+/// Cache size of every engine in bytes. It is the largest default size among the engines that are
+/// compared with ours.
 const CACHE_BYTES: u64 = 1 << 30;
 
 const TABLE: redb::TableDefinition<'_, &[u8], &[u8]> = redb::TableDefinition::new("pairs");
@@ -44,17 +45,20 @@ impl Name {
         }
     }
 
-    /// Returns true if the engine can collect single writes in its own memory before it passes them to the operating system.
+    /// Returns true if the engine can collect single writes in its own memory before it passes them
+    /// to the operating system.
     pub(crate) fn has_choice_of_buffering(self) -> bool {
         matches!(self, Self::Kvs | Self::Fjall)
     }
 
-    /// Returns true if the engine accepts keys of 100,000 bytes, as the measurement of large pairs needs.
+    /// Returns true if the engine accepts keys of 100,000 bytes, as the measurement of large pairs
+    /// needs.
     pub(crate) fn takes_long_keys(self) -> bool {
         self != Self::Fjall
     }
 
-    /// Opens a store in the empty directory `dir`. If `buffered` is true, the engine collects single writes in its memory.
+    /// Opens a store in the empty directory `dir`. If `buffered` is true, the engine collects
+    /// single writes in its memory.
     pub(crate) fn open(self, dir: &Path, buffered: bool) -> Result<Box<dyn Store>> {
         Ok(match self {
             Self::Kvs => {
@@ -227,7 +231,8 @@ impl Store for redb::Database {
     }
 
     fn lookup(&self) -> Result<Box<dyn Lookup + '_>> {
-        // Read everything in one transaction. A transaction for each read would cost more, and the other engines need no transaction.
+        // Read everything in one transaction. A transaction for each read would cost more, and the
+        // other engines need no transaction.
         let transaction = self.begin_read()?;
         Ok(Box::new(transaction.open_table(TABLE)?))
     }

@@ -1,8 +1,10 @@
-//! `txn`: compares transactions with the store's raw keys, on three nodes on loopback. TiKV's published client generates the load for both.
+//! `txn`: compares transactions with the store's raw keys, on three nodes on loopback. TiKV's
+//! published client generates the load for both.
 //!
-//! Each measurement runs in its own process (example `load` of crate `cluster-tests`). Within a run, all measurements use the same cluster, in an
-//! order that changes from run to run. Limits of the comparison: the load shares the cores with the nodes, and a transaction costs the client itself
-//! more than a raw call.
+//! Each measurement runs in its own process (example `load` of crate `cluster-tests`). Within a
+//! run, all measurements use the same cluster, in an order that changes from run to run. Limits of
+//! the comparison: the load shares the cores with the nodes, and a transaction costs the client
+//! itself more than a raw call.
 
 use std::path::Path;
 use std::process::Command;
@@ -24,13 +26,14 @@ const WRITES: [&str; 6] = [
     "--commit=two-phase --keys=64 --pessimistic",
 ];
 
-/// Returns the arguments of the load program for each measurement. The names of the measured values in the results begin with these
-/// arguments.
+/// Returns the arguments of the load program for each measurement. The names of the measured values
+/// in the results begin with these arguments.
 fn cases() -> Vec<String> {
     let mut cases: Vec<String> = ["raw-get", "get", "begin-and-get", "timestamp-stream"]
         .map(|work| format!("{work} --clients=64"))
         .into();
-    // A client that only requests timestamps needs little time, so use more clients than in the other measurements.
+    // A client that only requests timestamps needs little time, so use more clients than in the
+    // other measurements.
     cases.push("timestamp --clients=1024".into());
     for size in SIZES {
         cases.push(format!("raw-put --size={size} --clients=64"));

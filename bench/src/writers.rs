@@ -1,4 +1,5 @@
-//! Measures many threads that write with the sync policy `Always`: the writes per sync, and the latency with and without compaction.
+//! Measures many threads that write with the sync policy `Always`: the writes per sync, and the
+//! latency with and without compaction.
 
 use std::fs::OpenOptions;
 use std::io::Write;
@@ -96,7 +97,8 @@ pub(crate) fn writers(order: &Order) -> Result<Figures> {
     Ok(all)
 }
 
-/// Writes from many threads while compaction runs. The latencies include only writes that overlap with a compaction.
+/// Writes from many threads while compaction runs. The latencies include only writes that overlap
+/// with a compaction.
 pub(crate) fn during_compaction(order: &Order) -> Result<Figures> {
     let (dir, segment_bytes) = (&order.dir, order.scale.segment_bytes);
     let pairs = Pairs::new(order.scale.pairs, order.seed);
@@ -141,8 +143,8 @@ pub(crate) fn during_compaction(order: &Order) -> Result<Figures> {
     Ok(all)
 }
 
-/// Writes all pairs, then overwrites random pairs several times, so that each segment contains live records and garbage. Compaction is
-/// turned off.
+/// Writes all pairs, then overwrites random pairs several times, so that each segment contains live
+/// records and garbage. Compaction is turned off.
 fn heap_garbage(dir: &Path, pairs: &Pairs, segment_bytes: u64) -> Result<()> {
     let options = Options {
         background: false,
@@ -167,8 +169,8 @@ fn heap_garbage(dir: &Path, pairs: &Pairs, segment_bytes: u64) -> Result<()> {
     Ok(engine.close()?)
 }
 
-/// Returns the periods in which compaction was running, in seconds since `began`. Checks for an unfinished output file and for changed
-/// counters.
+/// Returns the periods in which compaction was running, in seconds since `began`. Checks for an
+/// unfinished output file and for changed counters.
 fn watch_compaction(
     dir: &Path,
     engine: &LogEngine,
@@ -207,7 +209,8 @@ struct Acknowledged {
     took_s: f64,
 }
 
-/// Overwrites random pairs from many threads for `seconds` seconds. Returns all writes, and the exact duration in seconds.
+/// Overwrites random pairs from many threads for `seconds` seconds. Returns all writes, and the
+/// exact duration in seconds.
 fn load(
     engine: &LogEngine,
     pairs: &Pairs,

@@ -1,7 +1,7 @@
 //! The compiled contracts from the directory `out/`.
 //!
-//! `cargo xtask sol` rebuilds them from `contracts/`; a test without Node compares the hashes of sources and outputs with
-//! `out/manifest.json`.
+//! `cargo xtask sol` rebuilds them from `contracts/`; a test without Node compares the hashes of
+//! sources and outputs with `out/manifest.json`.
 
 use std::collections::BTreeMap;
 
@@ -22,7 +22,8 @@ struct Compiled {
 }
 
 impl Artifact {
-    /// Wraps the content of a file that `compile.mjs` wrote. The other methods panic if `json` has another format.
+    /// Wraps the content of a file that `compile.mjs` wrote. The other methods panic if `json` has
+    /// another format.
     #[must_use]
     pub const fn new(json: &'static str) -> Self {
         Self { json }
@@ -43,8 +44,9 @@ impl Artifact {
     }
 }
 
-/// Describes the data of a revert: the error's name, its arguments and its documentation, such as `TreeFull: The tree is full.` Returns the
-/// data as hexadecimal digits if neither the contracts in `own` nor those of this crate declare the error.
+/// Describes the data of a revert: the error's name, its arguments and its documentation, such as
+/// `TreeFull: The tree is full.` Returns the data as hexadecimal digits if neither the contracts in
+/// `own` nor those of this crate declare the error.
 #[must_use]
 pub fn describe_revert(data: &[u8], own: &[Artifact]) -> String {
     let artifacts = own.iter().chain(ALL.iter().map(|(_, artifact)| artifact));

@@ -1,15 +1,17 @@
 //! Verifier contracts for new keys, created without a compiler.
 //!
-//! The source template of [`proof::solidity::export`] was compiled once for each number of inputs, with unique placeholders instead of the
-//! words of a key. [`creation_code`] replaces the placeholders in the bytecode with the words of the new key. The result equals solc's
-//! output for the exported source, unless a coordinate begins with a zero byte: solc then pushes fewer bytes, to the same effect. A test
-//! compiles exported sources and compares.
+//! The source template of [`proof::solidity::export`] was compiled once for each number of inputs,
+//! with unique placeholders instead of the words of a key. [`creation_code`] replaces the
+//! placeholders in the bytecode with the words of the new key. The result equals solc's output for
+//! the exported source, unless a coordinate begins with a zero byte: solc then pushes fewer bytes,
+//! to the same effect. A test compiles exported sources and compares.
 use proof::key::{Origin, VerifyingKey};
 use proof::solidity::{ExportError, Word, placeholders, words};
 
 use crate::contracts;
 
-/// Maximum number of public inputs for which a compiled template exists. Verifiers with more inputs must be exported as source.
+/// Maximum number of public inputs for which a compiled template exists. Verifiers with more inputs
+/// must be exported as source.
 pub const MAX_INPUTS: usize = 6;
 
 /// Number of times that the code contains each word of a key: in `verify` and in `keyHash`.
@@ -36,7 +38,8 @@ pub enum VerifierError {
 ///
 /// # Panics
 ///
-/// If a placeholder occurs in the compiled template more or less often than expected. Then the build is broken, which a test detects.
+/// If a placeholder occurs in the compiled template more or less often than expected. Then the
+/// build is broken, which a test detects.
 pub fn creation_code(key: &VerifyingKey, origin: Origin) -> Result<Vec<u8>, VerifierError> {
     let inputs = key.ic.len().saturating_sub(1);
     let artifact = match inputs {

@@ -12,8 +12,8 @@ pub fn word(number: Fr) -> U256 {
     U256::from_limbs(number.into_bigint().0)
 }
 
-/// Converts a word of the EVM to a field element, modulo r. The contracts store and emit only numbers below r, which the conversion does
-/// not change.
+/// Converts a word of the EVM to a field element, modulo r. The contracts store and emit only
+/// numbers below r, which the conversion does not change.
 #[must_use]
 pub fn number(word: U256) -> Fr {
     Fr::from_le_bytes_mod_order(&word.to_le_bytes::<32>())

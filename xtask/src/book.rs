@@ -1,7 +1,8 @@
 //! `cargo xtask book`: builds the course with mdbook.
 //!
-//! The pages link to the documentation and to source files, but mdbook renders only the pages in `SUMMARY.md`. So this command adds each
-//! Markdown file that can be reached by links, and writes a plain HTML page for each other file and directory. All paths stay as in the repository.
+//! The pages link to the documentation and to source files, but mdbook renders only the pages in
+//! `SUMMARY.md`. So this command adds each Markdown file that can be reached by links, and writes a
+//! plain HTML page for each other file and directory. All paths stay as in the repository.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
@@ -83,7 +84,8 @@ fn targets<'a>(page: &Path, text: &'a str) -> Vec<(&'a str, PathBuf)> {
     links(text).into_iter().filter_map(with_target).collect()
 }
 
-/// Returns `text` with its links to source files and directories changed to the pages that [`write_sources`] writes.
+/// Returns `text` with its links to source files and directories changed to the pages that
+/// [`write_sources`] writes.
 fn with_book_links(page: &Path, text: &str) -> String {
     let mut changed = text.to_owned();
     for (link, target) in targets(page, text) {
@@ -162,7 +164,8 @@ fn write(path: impl AsRef<Path>, content: impl AsRef<[u8]>) -> Result<(), Error>
         .map_err(doing(format!("write {}", path.display())))
 }
 
-/// Returns a message for each link or image in `page` whose file or anchor is missing. `html` returns the content of a file of the built book.
+/// Returns a message for each link or image in `page` whose file or anchor is missing. `html`
+/// returns the content of a file of the built book.
 fn broken_links(page: &Path, html: impl Fn(&Path) -> Option<String>) -> Vec<String> {
     let Some(text) = html(page) else {
         return vec![format!("{}: mdbook did not build it", page.display())];

@@ -1,7 +1,9 @@
-//! Checks the allowed dependencies between the workspace's crates, and the layers inside `kvstore-raft`.
+//! Checks the allowed dependencies between the workspace's crates, and the layers inside
+//! `kvstore-raft`.
 //!
-//! [`TABLE`] lists the architecture from the bottom up. A crate may depend only on crates above it in the table, so there are no cycles.
-//! Dev-dependencies count too, except those on [`FREE_FOR_TESTS`].
+//! [`TABLE`] lists the architecture from the bottom up. A crate may depend only on crates above it
+//! in the table, so there are no cycles. Dev-dependencies count too, except those on
+//! [`FREE_FOR_TESTS`].
 
 use std::collections::BTreeSet;
 use std::ffi::OsStr;
@@ -99,17 +101,20 @@ const TABLE: &[(&str, &str)] = &[
     ("xtask", "planted-bugs"),
 ];
 
-/// Crates that an application of `zk-prove` may use. An application must not use another application.
+/// Crates that an application of `zk-prove` may use. An application must not use another
+/// application.
 const APPLICATION: &str = "storage command-line merkle-store gadgets circom proof testkit smart-contracts application web";
 
 /// Crates that the tests of any crate may use.
 const FREE_FOR_TESTS: &[&str] = &["storage", "resp", "test-support", "lesson"];
 
-/// The modules of `kvstore-raft` from the bottom up. Each module may import only itself and the modules before it.
+/// The modules of `kvstore-raft` from the bottom up. Each module may import only itself and the
+/// modules before it.
 const LAYERS: &[&str] = &["base", "data_dir", "bootstrap", "node", "services"];
 const LAYERED: &str = "rust-projects/kvstore-raft/src";
 
-/// Checks the dependencies between the crates, and the imports between the modules of `kvstore-raft`.
+/// Checks the dependencies between the crates, and the imports between the modules of
+/// `kvstore-raft`.
 pub(crate) fn run() -> Result<(), Error> {
     let mut findings = findings(&Metadata::read()?, TABLE);
     for path in files()? {
@@ -120,12 +125,14 @@ pub(crate) fn run() -> Result<(), Error> {
     report(findings)
 }
 
-/// Returns a message for each import in `source` that [`LAYERS`] does not allow. `module` is the path of the source file.
+/// Returns a message for each import in `source` that [`LAYERS`] does not allow. `module` is the
+/// path of the source file.
 fn upward_imports(module: &Path, source: &str) -> Vec<String> {
     let own: Vec<_> = module.iter().filter_map(OsStr::to_str).collect();
     let layer = |name: &str| LAYERS.iter().position(|layer| *layer == name);
     let Some(own_layer) = layer(own[0]) else {
-        // A file outside of the modules in [`LAYERS`] combines these modules, so it may import all of them.
+        // A file outside of the modules in [`LAYERS`] combines these modules, so it may import all
+        // of them.
         return Vec::new();
     };
     let imports = source.split("crate::").skip(1).map(|import| {
@@ -153,8 +160,8 @@ fn upward_imports(module: &Path, source: &str) -> Vec<String> {
         .collect()
 }
 
-/// Returns a message for each dependency that the table does not allow, and for each crate that is missing in the table or in the
-/// workspace.
+/// Returns a message for each dependency that the table does not allow, and for each crate that is
+/// missing in the table or in the workspace.
 fn findings(metadata: &Metadata, table: &[(&str, &str)]) -> Vec<String> {
     let members: BTreeSet<_> = metadata.packages.iter().map(|p| p.name.as_str()).collect();
     let mut findings: Vec<_> = table

@@ -1,11 +1,13 @@
-//! Checks relative links in Markdown: the file must exist, and the heading too if the link names one.
+//! Checks relative links in Markdown: the file must exist, and the heading too if the link names
+//! one.
 //!
 //! Web links are not checked. Links in code are ignored.
 
 use std::path::{Component, Path, PathBuf};
 
-/// Returns a message for each broken link in `text`, the content of `file`. `read` returns the content of a path in the workspace: `None`
-/// if it does not exist, and an empty string if it is not text.
+/// Returns a message for each broken link in `text`, the content of `file`. `read` returns the
+/// content of a path in the workspace: `None` if it does not exist, and an empty string if it is
+/// not text.
 pub(crate) fn findings(
     file: &Path,
     text: &str,
@@ -52,7 +54,8 @@ fn problem(
     }
 }
 
-/// Converts `link` in `file` to a path relative to the workspace's root. Returns `None` if the link leads out of the workspace.
+/// Converts `link` in `file` to a path relative to the workspace's root. Returns `None` if the link
+/// leads out of the workspace.
 pub(crate) fn resolve(file: &Path, link: &str) -> Option<PathBuf> {
     let mut resolved = file.parent()?.to_owned();
     for part in Path::new(link).components() {
@@ -92,7 +95,8 @@ pub(crate) fn links(text: &str) -> Vec<(usize, &str)> {
         {
             links.push((number, target.trim()));
         }
-        // After a split at backticks, every second piece is code. The text of a link may contain code, but its target does not.
+        // After a split at backticks, every second piece is code. The text of a link may contain
+        // code, but its target does not.
         for piece in line.split('`').step_by(2) {
             for after in piece.split("](").skip(1) {
                 if let Some((target, _)) = after.split_once([')', ' ']) {

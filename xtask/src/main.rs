@@ -1,8 +1,9 @@
 //! Developer commands, one module each: `cargo xtask <command>`.
 //!
-//! `check` runs the same checks as CI and changes nothing. `edges` and `tidy` are the steps that need more than cargo. `fix` formats the code and
-//! applies clippy's suggestions. `book` builds the course with mdbook. `planted` adds known bugs to a copy of the code and checks that tests fail. The rules are pure functions over the
-//! output of cargo and git, so their tests need neither.
+//! `check` runs the same checks as CI and changes nothing. `edges` and `tidy` are the steps that
+//! need more than cargo. `fix` formats the code and applies clippy's suggestions. `book` builds the
+//! course with mdbook. `planted` adds known bugs to a copy of the code and checks that tests fail.
+//! The rules are pure functions over the output of cargo and git, so their tests need neither.
 
 mod book;
 mod edges;
@@ -45,11 +46,13 @@ enum Verb {
     Tidy,
     /// Plant each bug of `xtask/planted/` in a copy of the workspace and check that its tests fail
     Planted(planted::Arguments),
-    /// Build the course and the documentation as a book in target/book/html, and check its links (needs mdbook)
+    /// Build the course and the documentation as a book in target/book/html, and check its links
+    /// (needs mdbook)
     Book,
     /// Compile the contracts with solc into smart-contracts/out (needs Node, and `npm ci` there)
     Sol(sol::Arguments),
-    /// Compile the prover for browsers into zk-projects/lib/runtime/browser/package (needs the target wasm32-unknown-unknown)
+    /// Compile the prover for browsers into zk-projects/lib/runtime/browser/package (needs the
+    /// target wasm32-unknown-unknown)
     Wasm(wasm::Arguments),
 }
 

@@ -30,7 +30,8 @@ pub(crate) fn check() -> Result<(), Error> {
     run(".ci/run", &[])
 }
 
-/// Formats the code and applies clippy's safe suggestions, even if the working tree has uncommitted changes.
+/// Formats the code and applies clippy's safe suggestions, even if the working tree has uncommitted
+/// changes.
 pub(crate) fn fix() -> Result<(), Error> {
     let everything = ["clippy", "--workspace", "--all-targets"];
     let changes = ["--fix", "--allow-dirty", "--allow-staged"];

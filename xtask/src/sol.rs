@@ -1,7 +1,9 @@
-//! `cargo xtask sol`: compiles the contracts with npm's solc. This is the only command that needs Node.
+//! `cargo xtask sol`: compiles the contracts with npm's solc. This is the only command that needs
+//! Node.
 //!
-//! `smart-contracts/compile.mjs` compiles into a temporary directory. Then the command updates `smart-contracts/out`, and removes files
-//! without a source. With `--check`, it changes nothing, and reports all differences.
+//! `smart-contracts/compile.mjs` compiles into a temporary directory. Then the command updates
+//! `smart-contracts/out`, and removes files without a source. With `--check`, it changes nothing,
+//! and reports all differences.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -17,7 +19,8 @@ pub(crate) struct Arguments {
     check: bool,
 }
 
-/// Compiles the contracts, then updates `smart-contracts/out`. With `--check`, only reports the differences.
+/// Compiles the contracts, then updates `smart-contracts/out`. With `--check`, only reports the
+/// differences.
 pub(crate) fn run_verb(arguments: &Arguments) -> Result<(), Error> {
     let out = root().join("smart-contracts/out");
     let scratch = tempfile::tempdir().map_err(doing("create a temporary folder"))?;

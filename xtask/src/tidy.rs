@@ -6,7 +6,8 @@ use crate::metadata::Metadata;
 use crate::run::{Error, output, read, report, root};
 use crate::{links, planted};
 
-/// Checks the links in all Markdown files that git does not ignore, and checks that the patches of planted bugs still apply.
+/// Checks the links in all Markdown files that git does not ignore, and checks that the patches of
+/// planted bugs still apply.
 pub(crate) fn run() -> Result<(), Error> {
     let metadata = Metadata::read()?;
     let mut findings = planted::findings(&metadata)?;
@@ -18,7 +19,8 @@ pub(crate) fn run() -> Result<(), Error> {
     report(findings)
 }
 
-/// Returns the paths of all files in the working tree that git does not ignore, relative to the workspace's root.
+/// Returns the paths of all files in the working tree that git does not ignore, relative to the
+/// workspace's root.
 pub(crate) fn files() -> Result<Vec<PathBuf>, Error> {
     let listing = output(
         "git",

@@ -1,4 +1,5 @@
-//! `cargo xtask wasm`: compiles the prover for browsers. The result is checked in, so that other builds need no second target.
+//! `cargo xtask wasm`: compiles the prover for browsers. The result is checked in, so that other
+//! builds need no second target.
 
 use std::path::PathBuf;
 use std::process::Command;
@@ -11,16 +12,19 @@ const PROGRAM: &str = "zk-projects/lib/runtime/browser/package/prover.wasm";
 /// Arguments of the command `cargo xtask wasm`.
 #[derive(clap::Args)]
 pub(crate) struct Arguments {
-    /// Change nothing; fail if prover.wasm differs from the compiled sources. Use the compiler that the package's README names
+    /// Change nothing; fail if prover.wasm differs from the compiled sources. Use the compiler
+    /// that the package's README names
     #[arg(long)]
     check: bool,
 }
 
-/// Compiles the crate `browser`, and updates the checked-in program. With `--check`, only compares them.
+/// Compiles the crate `browser`, and updates the checked-in program. With `--check`, only compares
+/// them.
 pub(crate) fn run(arguments: &Arguments) -> Result<(), Error> {
     let home = std::env::home_dir().unwrap_or_default().join(".cargo");
     let cargo_home = std::env::var_os("CARGO_HOME").map_or(home, PathBuf::from);
-    // The program contains the paths of sources for its panics. They must not depend on the machine.
+    // The program contains the paths of sources for its panics. They must not depend on the
+    // machine.
     let registries = std::fs::read_dir(cargo_home.join("registry/src"))
         .into_iter()
         .flatten()

@@ -290,7 +290,8 @@ impl Connection {
         }
     }
 
-    /// Returns the length of a key's value, or `None` if the key does not exist. The read is linearizable.
+    /// Returns the length of a key's value, or `None` if the key does not exist. The read is
+    /// linearizable.
     pub(crate) async fn get(&mut self, key: &[u8]) -> std::result::Result<Option<usize>, String> {
         match self {
             Self::Kvs(resp) => match resp.call(&[b"GET", key]).await {

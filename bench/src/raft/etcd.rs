@@ -1,6 +1,8 @@
-//! The part of etcd's gRPC interface that is measured: Put and Range of KV, and Status of Maintenance.
+//! The part of etcd's gRPC interface that is measured: Put and Range of KV, and Status of
+//! Maintenance.
 //!
-//! The messages contain only the fields that this program uses, with the numbers from etcd's `rpc.proto` and `kv.proto`.
+//! The messages contain only the fields that this program uses, with the numbers from etcd's
+//! `rpc.proto` and `kv.proto`.
 
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -26,7 +28,8 @@ struct ResponseHeader {
     member_id: u64,
 }
 
-/// The request for a read. The read is linearizable, because the field `serializable` (number 7) is not set.
+/// The request for a read. The read is linearizable, because the field `serializable` (number 7) is
+/// not set.
 #[derive(Clone, PartialEq, Message)]
 struct RangeRequest {
     #[prost(bytes = "vec", tag = "1")]

@@ -1,7 +1,8 @@
 //! Measures the time from the crash of the leader to the next acknowledged write.
 //!
-//! After the crash, the benchmark sends a new write to every remaining node every 5 ms, without waiting for earlier writes. So a write that
-//! a node still forwards to the crashed leader does not delay the result.
+//! After the crash, the benchmark sends a new write to every remaining node every 5 ms, without
+//! waiting for earlier writes. So a write that a node still forwards to the crashed leader does not
+//! delay the result.
 
 use std::time::{Duration, Instant};
 
@@ -16,11 +17,12 @@ use crate::Result;
 const EVERY: Duration = Duration::from_millis(5);
 /// Maximum time to wait for an acknowledged write after the crash. An election is always shorter.
 const PATIENCE: Duration = Duration::from_secs(60);
-/// Maximum random delay before the leader is killed. Because of the delay, the crash can happen at any time between two heartbeats.
+/// Maximum random delay before the leader is killed. Because of the delay, the crash can happen at
+/// any time between two heartbeats.
 const SPREAD: Duration = Duration::from_millis(400);
 
-/// Kills the leader, returns the seconds until the next acknowledged write, and restarts the killed node. `number` is the number of the trial: each
-/// trial writes another key.
+/// Kills the leader, returns the seconds until the next acknowledged write, and restarts the killed
+/// node. `number` is the number of the trial: each trial writes another key.
 pub(crate) async fn trial(cluster: &mut Cluster, number: usize) -> Result<f64> {
     let leader = cluster.leader().await?;
     let ways = cluster.ids().filter(|&id| id != leader);
@@ -47,7 +49,8 @@ pub(crate) async fn trial(cluster: &mut Cluster, number: usize) -> Result<f64> {
     Ok(at.duration_since(killed).as_secs_f64())
 }
 
-/// Starts a new write every few milliseconds, and sends the time of an acknowledgement to `acknowledged`.
+/// Starts a new write every few milliseconds, and sends the time of an acknowledgement to
+/// `acknowledged`.
 async fn keep_trying(
     way: Way,
     connection: Connection,
@@ -57,7 +60,8 @@ async fn keep_trying(
     let mut ticks = tokio::time::interval(EVERY);
     // If this function is cancelled, dropping the set cancels all attempts.
     let mut attempts = JoinSet::new();
-    // gRPC allows many concurrent calls on one connection. RESP answers requests in order, so each write needs a new connection.
+    // gRPC allows many concurrent calls on one connection. RESP answers requests in order, so each
+    // write needs a new connection.
     let shared = match &connection {
         Connection::Etcd(etcd) => Some(etcd.clone()),
         Connection::Kvs(_) => None,
@@ -72,7 +76,8 @@ async fn keep_trying(
             };
             let key = format!("failover-{number}");
             connection.put(key.as_bytes(), b"served").await?;
-            // The channel is full if another write was acknowledged first. Only the first one counts.
+            // The channel is full if another write was acknowledged first. Only the first one
+            // counts.
             let _ = acknowledged.try_send(Instant::now());
             Ok::<(), String>(())
         });

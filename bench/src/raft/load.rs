@@ -1,4 +1,5 @@
-//! The load generator for kvs-node and etcd. Each client has its own connection to the leader, and sends one request at a time.
+//! The load generator for kvs-node and etcd. Each client has its own connection to the leader, and
+//! sends one request at a time.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -33,7 +34,8 @@ fn key(number: u64) -> Vec<u8> {
     format!("bench-{number:010}").into_bytes()
 }
 
-/// Runs `clients` clients, first for the duration `warm_up`, which does not count, and then for the measured duration `length`.
+/// Runs `clients` clients, first for the duration `warm_up`, which does not count, and then for the
+/// measured duration `length`.
 pub(crate) async fn drive(
     cluster: &Cluster,
     work: Work,
@@ -80,7 +82,8 @@ pub(crate) async fn drive(
     Ok(figures)
 }
 
-/// Runs one client until `stop` is true. Returns the time of each reply and the latency of its request.
+/// Runs one client until `stop` is true. Returns the time of each reply and the latency of its
+/// request.
 async fn one(
     mut connection: Connection,
     work: Work,

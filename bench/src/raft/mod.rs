@@ -1,8 +1,10 @@
-//! `raft`: compares kvs-node with etcd. Each has three nodes on loopback and syncs to the same disk; the load generator is the same.
+//! `raft`: compares kvs-node with etcd. Each has three nodes on loopback and syncs to the same
+//! disk; the load generator is the same.
 //!
-//! Each measurement uses a new cluster, with nothing else running, and the order changes from run to run. Clients connect to the leader. Limits of
-//! the comparison: clients use gRPC for etcd and RESP for kvs-node, as usual for these stores. The load generator shares the cores with the nodes,
-//! and needs more time for gRPC.
+//! Each measurement uses a new cluster, with nothing else running, and the order changes from run
+//! to run. Clients connect to the leader. Limits of the comparison: clients use gRPC for etcd and
+//! RESP for kvs-node, as usual for these stores. The load generator shares the cores with the
+//! nodes, and needs more time for gRPC.
 
 mod cluster;
 mod etcd;
@@ -24,8 +26,8 @@ const WRITERS: [usize; 4] = [1, 16, 64, 256];
 /// Number of concurrent reading clients.
 const READERS: usize = 64;
 
-/// The clusters in the failover measurement: etcd with its default election timeout, kvs-node with the same timeout, and kvs-node with its own
-/// default.
+/// The clusters in the failover measurement: etcd with its default election timeout, kvs-node with
+/// the same timeout, and kvs-node with its own default.
 const FAILOVERS: [Setup; 3] = [
     Setup {
         side: Side::Etcd,

@@ -20,7 +20,8 @@ use crate::job::{Figures, figures, memory};
 use crate::report;
 use crate::{Result, doing};
 
-/// The operation to measure. It runs once to warm up and then `repeats` times; the median is reported.
+/// The operation to measure. It runs once to warm up and then `repeats` times; the median is
+/// reported.
 #[derive(Debug, Clone, Copy, Serialize, Deserialize)]
 pub(crate) enum Task {
     /// Write the circuit's key, witness and input files.
@@ -51,7 +52,8 @@ pub(crate) fn run(circuit: Circuit, task: Task, dir: &Path) -> Result<Figures> {
     }
 }
 
-/// Measures `work` `repeats` times, and returns the median time in seconds. Before that, runs `work` once without measuring it.
+/// Measures `work` `repeats` times, and returns the median time in seconds. Before that, runs
+/// `work` once without measuring it.
 fn median<T>(repeats: usize, mut work: impl FnMut() -> Result<T>) -> Result<f64> {
     work()?;
     let mut seconds = Vec::with_capacity(repeats);
@@ -68,8 +70,8 @@ const VERIFICATIONS: usize = 10;
 
 /// Returns the highest memory use during `work`, in bytes.
 fn peak<T>(work: impl FnOnce() -> Result<T>) -> Result<f64> {
-    // Reset the recorded peak to the current memory use. If this fails, the result may be too high, because loading the key needed more
-    // memory.
+    // Reset the recorded peak to the current memory use. If this fails, the result may be too high,
+    // because loading the key needed more memory.
     let _ = fs::write("/proc/self/clear_refs", "5");
     work()?;
     Ok(memory("VmHWM"))
@@ -102,8 +104,8 @@ fn prove(files: &Files, repeats: usize) -> Result<Figures> {
     ]))
 }
 
-/// Measures the computation of the mixer's witness with circom's program. Like snarkjs, each repetition compiles the program again, from
-/// bytes in memory.
+/// Measures the computation of the mixer's witness with circom's program. Like snarkjs, each
+/// repetition compiles the program again, from bytes in memory.
 fn circom_witness(files: &Files, repeats: usize) -> Result<Figures> {
     let program = fs::read(files::mixer_program()).map_err(doing("read the mixer's program"))?;
     let input = fs::read(&files.input).map_err(doing("read the mixer's input"))?;
@@ -117,7 +119,8 @@ fn circom_witness(files: &Files, repeats: usize) -> Result<Figures> {
     Ok(figures([("witness_s", median(repeats, witness)?)]))
 }
 
-/// Measures a hash function outside of a circuit. Each hash depends on the previous one, so the compiler cannot remove any.
+/// Measures a hash function outside of a circuit. Each hash depends on the previous one, so the
+/// compiler cannot remove any.
 fn hash(circuit: Circuit, repeats: usize) -> Result<Figures> {
     const HASHES: u32 = 1000;
     let seconds = match circuit {

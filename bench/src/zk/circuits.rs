@@ -24,8 +24,8 @@ pub(crate) enum Circuit {
     Mixer,
     /// Proves the knowledge of 64 bytes that have a given SHA-256 hash.
     Sha256,
-    /// A synthetic circuit, in which each constraint multiplies two sums of wires. It has as many constraints as fit into a domain of size
-    /// 2^`domain_log2`.
+    /// A synthetic circuit, in which each constraint multiplies two sums of wires. It has as many
+    /// constraints as fit into a domain of size 2^`domain_log2`.
     Synthetic {
         /// Binary logarithm of the domain size.
         domain_log2: u32,
@@ -65,8 +65,8 @@ impl Circuit {
         .map_err(doing("make the constraints"))
     }
 
-    /// Chooses a random input, and returns a function that computes the witness for it. So a measurement can exclude the choice of the
-    /// input.
+    /// Chooses a random input, and returns a function that computes the witness for it. So a
+    /// measurement can exclude the choice of the input.
     pub(crate) fn random_witness(self) -> Box<dyn Fn() -> Result<Vec<Fr>>> {
         let failed = || doing("make the witness");
         match self {
@@ -101,7 +101,8 @@ impl Circuit {
     }
 }
 
-/// Returns a random input of the mixer in circom's format, in which public and private inputs are fields of one JSON object.
+/// Returns a random input of the mixer in circom's format, in which public and private inputs are
+/// fields of one JSON object.
 pub(crate) fn circom_input() -> Result<serde_json::Value> {
     let (public, private) = Withdraw::example(&mut OsRng);
     let failed = || doing("write the mixer's input");
@@ -124,8 +125,8 @@ fn sha256_halves(message: &[u32; 16]) -> [Fr; 2] {
     })
 }
 
-/// Builds a circuit for the knowledge of 64 bytes with a given SHA-256 hash. The public inputs are two numbers of 128 bits, which are the
-/// halves of the hash.
+/// Builds a circuit for the knowledge of 64 bytes with a given SHA-256 hash. The public inputs are
+/// two numbers of 128 bits, which are the halves of the hash.
 fn sha256_preimage(
     circuit: &CircuitBuilder,
     message: &[u32; 16],
@@ -148,7 +149,8 @@ fn sha256_preimage(
     Ok(())
 }
 
-/// Builds a circuit for the knowledge of two numbers with a given Poseidon hash. The public input is the hash.
+/// Builds a circuit for the knowledge of two numbers with a given Poseidon hash. The public input
+/// is the hash.
 fn poseidon_preimage(
     circuit: &CircuitBuilder,
     numbers: [Fr; 2],
@@ -159,13 +161,14 @@ fn poseidon_preimage(
     circuit.enforce_equal(&hash, &public)
 }
 
-/// Returns the number of constraints that fill the domain. The domain also needs one row for the constant 1 and one for the public input.
+/// Returns the number of constraints that fill the domain. The domain also needs one row for the
+/// constant 1 and one for the public input.
 fn synthetic_rows(domain_log2: u32) -> u32 {
     (1 << domain_log2) - 2
 }
 
-/// Returns the constraints of the synthetic circuit. Row i is `(x_i + 3 x_(i+1)) * (x_i + 5 x_(i+1) + 7) = x_(i+2)`; the last result is the
-/// public input.
+/// Returns the constraints of the synthetic circuit. Row i is `(x_i + 3 x_(i+1)) * (x_i + 5 x_(i+1)
+/// + 7) = x_(i+2)`; the last result is the public input.
 ///
 /// The wires are the constant 1, the public input, x_0, x_1, and so on.
 fn synthetic_constraints(rows: u32) -> R1cs {

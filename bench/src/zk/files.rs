@@ -47,7 +47,8 @@ impl Files {
         read_wires(&self.wtns)
     }
 
-    /// Verifies a proof, and checks that `public` contains the public inputs of the witness in these files.
+    /// Verifies a proof, and checks that `public` contains the public inputs of the witness in
+    /// these files.
     pub(super) fn verify(&self, proof: &Path, public: &Path) -> Result<()> {
         let proof = fs::read(proof).map_err(doing("read a proof"))?;
         let proof = json::read_proof(&proof).map_err(doing("read a proof"))?;
@@ -93,8 +94,8 @@ pub(super) fn check_circom_witness(wires: &[Fr]) -> Result<()> {
     Ok(())
 }
 
-/// Writes the files of a circuit, and returns the size of the circuit and of its key. Always creates a new witness, but keeps a key that
-/// fits the circuit.
+/// Writes the files of a circuit, and returns the size of the circuit and of its key. Always
+/// creates a new witness, but keeps a key that fits the circuit.
 pub(super) fn prepare(circuit: Circuit, dir: &Path) -> Result<Figures> {
     fs::create_dir_all(dir).map_err(doing("create the folder of the keys"))?;
     let files = Files::of(circuit, dir);

@@ -2,18 +2,20 @@
 //!
 //! # What it is
 //!
-//! Three circuits ([`circuits`]) and three provers. A measurement within a process covers only the proof, with key and witness in memory. A
-//! measurement of a whole process covers everything from start to end, including reading, writing and checks. Other measurements cover the time to
-//! load a key, the time to compute a witness, and two hash functions inside and outside of a circuit.
+//! Three circuits ([`circuits`]) and three provers. A measurement within a process covers only the
+//! proof, with key and witness in memory. A measurement of a whole process covers everything from
+//! start to end, including reading, writing and checks. Other measurements cover the time to load a
+//! key, the time to compute a witness, and two hash functions inside and outside of a circuit.
 //!
 //! # What it guarantees
 //!
-//! All provers use the same files, and their order changes from run to run. If our verifier refuses a proof, the measurement fails.
+//! All provers use the same files, and their order changes from run to run. If our verifier refuses
+//! a proof, the measurement fails.
 //!
 //! # Limits
 //!
-//! Times within a process and times of whole processes are not compared with each other. Keys are created by one party in memory: the duration of a
-//! ceremony is not measured.
+//! Times within a process and times of whole processes are not compared with each other. Keys are
+//! created by one party in memory: the duration of a ceremony is not measured.
 //!
 //! # How it works
 //!
@@ -92,7 +94,8 @@ pub(crate) fn hashes(bench: &Bench, section: &mut Section) -> Result<()> {
     Place::new(bench)?.hashes(section)
 }
 
-/// Returns the directory of the npm package snarkjs. Returns `None` if the package or Node.js is not installed.
+/// Returns the directory of the npm package snarkjs. Returns `None` if the package or Node.js is
+/// not installed.
 pub(crate) fn snarkjs() -> Option<PathBuf> {
     let modules = std::env::var_os("KEYPROOF_NODE_MODULES").map_or_else(
         || root().join("zk-projects").join("node_modules"),
@@ -133,7 +136,8 @@ impl<'a> Place<'a> {
         sides.filter(is_there).collect()
     }
 
-    /// Returns the number of repetitions within a process. Short operations are repeated more often.
+    /// Returns the number of repetitions within a process. Short operations are repeated more
+    /// often.
     fn repeats(&self, circuit: Circuit) -> usize {
         match circuit {
             _ if self.bench.quick => 1,
@@ -194,7 +198,8 @@ impl<'a> Place<'a> {
         }
     }
 
-    /// Measures ark-groth16 with a benchmark of crate `proof`. It is a separate program, because ark-groth16 takes long to compile.
+    /// Measures ark-groth16 with a benchmark of crate `proof`. It is a separate program, because
+    /// ark-groth16 takes long to compile.
     fn arkworks_prove(&self, run: usize, circuit: Circuit) -> Result<Figures> {
         eprintln!(
             "bench: run {}: {circuit:?}, proofs with ark-groth16",
@@ -213,7 +218,8 @@ impl<'a> Place<'a> {
         printed(&mut command, dir.path())
     }
 
-    /// Measures `zk-prove` in two runs: the first one checks the key's points, and the second one uses the cached result of the check.
+    /// Measures `zk-prove` in two runs: the first one checks the key's points, and the second one
+    /// uses the cached result of the check.
     fn zk_prove(&self, run: usize, circuit: Circuit) -> Result<Figures> {
         let dir = self.bench.temporary()?;
         let files = Files::of(circuit, &self.dir);
@@ -244,7 +250,8 @@ impl<'a> Place<'a> {
         self.process(run, circuit, "process", &mut command, dir.path())
     }
 
-    /// Runs and measures a prover program that writes proof.json and public.json to `dir`. Verifies the proof.
+    /// Runs and measures a prover program that writes proof.json and public.json to `dir`. Verifies
+    /// the proof.
     fn process(
         &self,
         run: usize,
@@ -305,7 +312,8 @@ impl<'a> Place<'a> {
         Ok(())
     }
 
-    /// Measures how long the mixer's witness program takes. `side` selects whether snarkjs or our own code runs this program.
+    /// Measures how long the mixer's witness program takes. `side` selects whether snarkjs or our
+    /// own code runs this program.
     fn circom_witness(&self, run: usize, side: Side) -> Result<Figures> {
         let repeats = self.repeats(Circuit::Mixer);
         let snarkjs = self.snarkjs.as_deref();
@@ -347,7 +355,8 @@ impl<'a> Place<'a> {
     }
 }
 
-/// Adds the results for one circuit to the section. Puts the circuit's name in front of the name of each result.
+/// Adds the results for one circuit to the section. Puts the circuit's name in front of the name of
+/// each result.
 fn record(section: &mut Section, run: usize, subject: &str, circuit: &str, figures: Figures) {
     let figures = figures
         .into_iter()
@@ -355,7 +364,8 @@ fn record(section: &mut Section, run: usize, subject: &str, circuit: &str, figur
     section.add(run, subject, figures.collect());
 }
 
-/// Returns the command that runs our script, which calls snarkjs as a library. `verb` is `prove` or `witness`.
+/// Returns the command that runs our script, which calls snarkjs as a library. `verb` is `prove` or
+/// `witness`.
 fn script(snarkjs: &Path, verb: &str) -> Command {
     let mut command = Command::new("node");
     let script = root().join("bench/src/zk/snarkjs.cjs");

@@ -16,10 +16,11 @@ pub(super) struct Taken {
     pub(super) peak_bytes: f64,
 }
 
-/// Runs a program until it ends. Writes its output to the file `output`, and its error messages to a file with the extension `errors`.
+/// Runs a program until it ends. Writes its output to the file `output`, and its error messages to
+/// a file with the extension `errors`.
 ///
-/// The calling process must use little memory: until the child process has loaded its own program, the kernel counts the memory of the
-/// parent as the child's.
+/// The calling process must use little memory: until the child process has loaded its own program,
+/// the kernel counts the memory of the parent as the child's.
 pub(super) fn run(command: &mut Command, output: &Path) -> Result<Taken> {
     let program = command.get_program().to_string_lossy().into_owned();
     let create =
@@ -44,14 +45,16 @@ pub(super) fn run(command: &mut Command, output: &Path) -> Result<Taken> {
     })
 }
 
-/// Waits for a child process. No other code may wait for this process. Returns its wait status and its peak memory use in bytes. Uses the
-/// system call directly, because std and rustix do not return the memory use.
+/// Waits for a child process. No other code may wait for this process. Returns its wait status and
+/// its peak memory use in bytes. Uses the system call directly, because std and rustix do not
+/// return the memory use.
 fn wait(child: u32) -> io::Result<(i32, f64)> {
     let mut status = 0;
     // SAFETY: `rusage` consists of integers, for which zeros are valid.
     let mut usage: libc::rusage = unsafe { std::mem::zeroed() };
     loop {
-        // SAFETY: both pointers are valid until the call returns, and have the types that it writes.
+        // SAFETY: both pointers are valid until the call returns, and have the types that it
+        // writes.
         let waited = unsafe { libc::wait4(child.cast_signed(), &mut status, 0, &mut usage) };
         if waited >= 0 {
             // On Linux, `ru_maxrss` is in KiB.

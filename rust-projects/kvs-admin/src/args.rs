@@ -21,7 +21,8 @@ Examples:
 Exit codes: 0 done, 1 failed or damage found, 2 wrong command line.
 Only `backup --addr` works on a directory that a server has open.";
 
-/// Maintains the data directory of a stopped server (engine `kvs`), or administers a replicated store.
+/// Maintains the data directory of a stopped server (engine `kvs`), or administers a replicated
+/// store.
 #[derive(Debug, Parser)]
 #[command(name = "kvs-admin", version, after_help = EXAMPLES, arg_required_else_help = true)]
 pub(crate) struct Arguments {
@@ -42,7 +43,8 @@ pub(crate) enum Action {
     },
     /// Recover all intact data of a damaged directory and report what was lost
     ///
-    /// Damaged files are kept with the extension `.damaged`. A directory without damage is not changed.
+    /// Damaged files are kept with the extension `.damaged`. A directory without damage is not
+    /// changed.
     Repair {
         /// Data directory
         dir: PathBuf,
@@ -57,8 +59,9 @@ pub(crate) enum Action {
     },
     /// Print all pairs as JSON lines, in the format of `kvs-client import`
     ///
-    /// Each line is {"key": "...", "value": "...", "expires_at_ms": N}, where expires_at_ms is optional. Bytes that are not UTF-8 are written as
-    /// key_base64 and value_base64. Expired pairs are left out.
+    /// Each line is {"key": "...", "value": "...", "expires_at_ms": N}, where expires_at_ms is
+    /// optional. Bytes that are not UTF-8 are written as key_base64 and value_base64. Expired
+    /// pairs are left out.
     Dump {
         /// Data directory
         dir: PathBuf,
@@ -94,7 +97,8 @@ pub(crate) enum Action {
 }
 
 impl Arguments {
-    /// Checks what clap can't check. Ends the process with exit code 2 if the arguments are invalid.
+    /// Checks what clap can't check. Ends the process with exit code 2 if the arguments are
+    /// invalid.
     pub(crate) fn check(&self) {
         match &self.action {
             Action::Restore { from, .. } if from.is_file() => misuse(format!(

@@ -1,4 +1,5 @@
-//! Backup and restore of a directory. The copy gets its final name once it is complete, verified and durable.
+//! Backup and restore of a directory. The copy gets its final name once it is complete, verified
+//! and durable.
 
 use std::fs::{self, File};
 use std::io::{Read, Write};
@@ -16,7 +17,8 @@ use crate::run::{refuse_node_state, require_data};
 
 const CHUNK: usize = 1 << 20;
 
-/// Copies the data directory `from` to `to`. `from` must not be in use; `to` must be empty or not exist.
+/// Copies the data directory `from` to `to`. `from` must not be in use; `to` must be empty or not
+/// exist.
 pub(crate) fn copy(from: &Path, to: &Path) -> Result<Copied, Failure> {
     require_data(from)?;
     let to = &std::path::absolute(to).map_err(Failure::io("find", to))?;
@@ -56,7 +58,8 @@ pub(crate) fn publish(partial: &Path, to: &Path) -> Result<(), Failure> {
     Ok(RealFs.sync_dir(parent.unwrap_or(Path::new(".")))?)
 }
 
-/// Copies the files of a data directory, then verifies and seals the copy. Returns the number of files and bytes.
+/// Copies the files of a data directory, then verifies and seals the copy. Returns the number of
+/// files and bytes.
 fn fill(from: &Path, to: &Path) -> Result<(usize, u64), Failure> {
     let (paths, total) = data_files(from)?;
     let mut line = Line::new("copy:");

@@ -79,8 +79,8 @@ pub(crate) enum Failure {
     Undecodable(#[from] commands::Error),
 }
 
-/// Returns the message for a storage error. The original message for a wrong engine recommends the option `--engine`, which `kvs-admin`
-/// does not have, so it is replaced.
+/// Returns the message for a storage error. The original message for a wrong engine recommends the
+/// option `--engine`, which `kvs-admin` does not have, so it is replaced.
 fn storage_text(error: &storage::Error) -> String {
     match error {
         storage::Error::WrongEngine { dir, found, .. } => {
@@ -100,18 +100,20 @@ impl Failure {
         }
     }
 
-    /// Returns true if the reader of the output closed it early, as `head` does. This is not an error.
+    /// Returns true if the reader of the output closed it early, as `head` does. This is not an
+    /// error.
     pub(crate) fn is_closed_pipe(&self) -> bool {
         matches!(self, Self::Output(error) if error.kind() == io::ErrorKind::BrokenPipe)
     }
 
-    /// Returns true if the password file, the token file or the TLS files cannot be used, so that the command did nothing.
+    /// Returns true if the password file, the token file or the TLS files cannot be used, so that
+    /// the command did nothing.
     pub(crate) fn is_misuse(&self) -> bool {
         matches!(self, Self::Password(_) | Self::Token(_) | Self::Tls(_))
     }
 
-    /// Returns a function that converts a storage error to a [`Failure`]. If data in `dir` is corrupt, the failure recommends the command
-    /// `repair`.
+    /// Returns a function that converts a storage error to a [`Failure`]. If data in `dir` is
+    /// corrupt, the failure recommends the command `repair`.
     pub(crate) fn of(dir: &Path) -> impl Fn(storage::Error) -> Self {
         move |error| match error {
             storage::Error::Corrupt { .. } => Self::Damaged {

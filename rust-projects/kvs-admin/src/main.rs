@@ -1,14 +1,16 @@
-//! `kvs-admin`: maintains the data directory of a stopped server, and administers a replicated store.
+//! `kvs-admin`: maintains the data directory of a stopped server, and administers a replicated
+//! store.
 //!
 //! # What it guarantees
 //!
-//! `kvs-admin` refuses a directory that is in use. `verify`, `repair --dry-run` and `backup` change only the lock file. A copy gets its
-//! final name only once it is complete, verified and durable.
+//! `kvs-admin` refuses a directory that is in use. `verify`, `repair --dry-run` and `backup` change
+//! only the lock file. A copy gets its final name only once it is complete, verified and durable.
 //!
 //! # Limits
 //!
-//! For directories, `kvs-admin` supports only the engine `kvs`, except that `copy` also reads `sled`. `stats` and `dump` open the
-//! directory like a server, so they recover it first after a crash.
+//! For directories, `kvs-admin` supports only the engine `kvs`, except that `copy` also reads
+//! `sled`. `stats` and `dump` open the directory like a server, so they recover it first after a
+//! crash.
 //!
 //! # How it works
 //!

@@ -1,4 +1,5 @@
-//! Backup of a running `kvs-server`: the server saves its data with BGSAVE, and `kvs-admin` copies the result.
+//! Backup of a running `kvs-server`: the server saves its data with BGSAVE, and `kvs-admin` copies
+//! the result.
 
 use std::fs::{File, TryLockError};
 use std::net::TcpStream;
@@ -14,8 +15,8 @@ use crate::failure::Failure;
 const REPLY_TIMEOUT: Duration = Duration::from_secs(30);
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
-/// Lets the server at `addr` save a backup in its data directory `dir`. Returns the directory of the backup, and a lock that keeps
-/// other runs of `kvs-admin` away from this directory.
+/// Lets the server at `addr` save a backup in its data directory `dir`. Returns the directory of
+/// the backup, and a lock that keeps other runs of `kvs-admin` away from this directory.
 pub(crate) fn save(
     dir: &Path,
     addr: &str,
@@ -26,7 +27,8 @@ pub(crate) fn save(
         why,
     };
     let password = password_file.map(Secret::read).transpose()?;
-    // The server locks the data directory and replaces `bgsave`, so this lock must be on another file. NFS locks only files that are open for writing.
+    // The server locks the data directory and replaces `bgsave`, so this lock must be on another
+    // file. NFS locks only files that are open for writing.
     let identity = dir.join("KEYPROOF");
     let lock = File::options()
         .write(true)

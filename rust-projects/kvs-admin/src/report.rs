@@ -1,4 +1,5 @@
-//! The results of the commands, with one structure for each command. They are printed as text or JSON.
+//! The results of the commands, with one structure for each command. They are printed as text or
+//! JSON.
 
 use std::fmt;
 use std::io::Write;

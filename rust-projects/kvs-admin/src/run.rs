@@ -49,7 +49,8 @@ pub(crate) fn run(arguments: &Arguments) -> Result<ExitCode, Failure> {
     Ok(ExitCode::SUCCESS)
 }
 
-/// Copies `dir`. If a server uses the directory, asks the server at `addr` for a backup, and copies that.
+/// Copies `dir`. If a server uses the directory, asks the server at `addr` for a backup, and copies
+/// that.
 fn backup(
     dir: &Path,
     to: &Path,
@@ -74,7 +75,8 @@ fn backup(
             let addr = addr.ok_or_else(|| Failure::NeedsAddr(dir.to_owned()))?;
             let (saved, _backup_lock) = online::save(dir, addr, password_file)?;
             let copied = backup::copy(&saved, to);
-            // The server's copy would keep old values on its disk, so remove it even after a failure.
+            // The server's copy would keep old values on its disk, so remove it even after a
+            // failure.
             let _lock = RealFs.lock_dir(&saved)?;
             std::fs::remove_dir_all(&saved).map_err(Failure::io("remove", &saved))?;
             copied
@@ -108,7 +110,8 @@ fn repair(dir: &Path, plan: bool, json: bool) -> Result<ExitCode, Failure> {
         false => kvs::repair(dir, &files, &mut show)?,
     };
     drop(line);
-    // Also check the keys of a sound directory, because an earlier repair may have been interrupted here.
+    // Also check the keys of a sound directory, because an earlier repair may have been interrupted
+    // here.
     let keys = if plan {
         keyspace::Repair::default()
     } else {
@@ -184,8 +187,9 @@ pub(crate) fn require_data(dir: &Path) -> Result<(), Failure> {
     }
 }
 
-/// Refuses to write to the data directory of another user, because the server could not read the new files. `file` is a file that the server
-/// has created. Does nothing without `/proc`, which shows the user of this process.
+/// Refuses to write to the data directory of another user, because the server could not read the
+/// new files. `file` is a file that the server has created. Does nothing without `/proc`, which
+/// shows the user of this process.
 pub(crate) fn require_owner(file: &Path) -> Result<(), Failure> {
     let owner = |path: &Path| std::fs::metadata(path).map(|metadata| metadata.uid());
     match (owner(file), owner(Path::new("/proc/self"))) {

@@ -1,18 +1,22 @@
-//! Milestone 5: the asynchronous server and client, with the programs `kvs-server` and `kvs-client`.
+//! Milestone 5: the asynchronous server and client, with the programs `kvs-server` and
+//! `kvs-client`.
 //!
 //! # What it is
 //!
-//! [`server`] speaks the Redis protocol over tokio and works with any engine of [`storage`]; [`client`] is the command-line client. [`commands`]
-//! implements the commands, [`wire`] the protocol.
+//! [`server`] speaks the Redis protocol over tokio and works with any engine of [`storage`];
+//! [`client`] is the command-line client. [`commands`] implements the commands, [`wire`] the
+//! protocol.
 //!
 //! # What it guarantees
 //!
-//! A reply is sent only when all data on which it is based is as durable as the sync policy promises. This also holds for reads. All commands are
-//! executed one after another. Malformed, oversized or slow input affects at most its own connection.
+//! A reply is sent only when all data on which it is based is as durable as the sync policy
+//! promises. This also holds for reads. All commands are executed one after another. Malformed,
+//! oversized or slow input affects at most its own connection.
 //!
 //! # Limits
 //!
-//! There is no encryption, no user except `default`, and no replication. With `--store`, a cluster holds the data: see `docs/redis-on-tikv.md`.
+//! There is no encryption, no user except `default`, and no replication. With `--store`, a cluster
+//! holds the data: see `docs/redis-on-tikv.md`.
 //!
 //! # How it works
 //!
@@ -24,8 +28,9 @@
 //!   write all replies at once
 //! ```
 //!
-//! Position p is that of the last change on which the replies are based. While the disk is busy with a commit, other connections continue to execute
-//! commands, and the next commit covers all of them.
+//! Position p is that of the last change on which the replies are based. While the disk is busy
+//! with a commit, other connections continue to execute commands, and the next commit covers all of
+//! them.
 
 pub mod client;
 pub mod server;

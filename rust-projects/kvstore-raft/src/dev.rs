@@ -1,4 +1,5 @@
-//! A cluster on this machine for development. Each node is a separate process, so that the user can kill one.
+//! A cluster on this machine for development. Each node is a separate process, so that the user can
+//! kill one.
 
 use std::io::{self, PipeWriter, Write};
 use std::net::{Ipv4Addr, SocketAddr};
@@ -39,10 +40,12 @@ pub struct Dev {
     /// Client port of the first node; the other nodes use the next ports. 0 chooses free ports
     #[arg(long, default_value_t = 4000)]
     port: u16,
-    /// Port of the first node for other nodes and TiKV clients; the other nodes use the next ports [default: 2379; 0 with --port 0]
+    /// Port of the first node for other nodes and TiKV clients; the other nodes use the next ports
+    /// [default: 2379; 0 with --port 0]
     #[arg(long, value_name = "PORT")]
     peer_port: Option<u16>,
-    /// Port of the first node for metrics and health checks, such as 9400 or 0; the other nodes use the next ports [default: no metrics]
+    /// Port of the first node for metrics and health checks, such as 9400 or 0; the other nodes
+    /// use the next ports [default: no metrics]
     #[arg(long, value_name = "PORT")]
     metrics_port: Option<u16>,
     #[command(flatten)]
@@ -93,8 +96,9 @@ struct Node {
 }
 
 impl Dev {
-    /// Starts the nodes and waits until `stop` completes or standard output is closed, then stops them. A node that ends by
-    /// itself is reported and not started again. `log_level` is the log filter of the nodes, in the syntax of `RUST_LOG`.
+    /// Starts the nodes and waits until `stop` completes or standard output is closed, then stops
+    /// them. A node that ends by itself is reported and not started again. `log_level` is the
+    /// log filter of the nodes, in the syntax of `RUST_LOG`.
     ///
     /// # Errors
     /// [`DevError`].
@@ -122,7 +126,8 @@ impl Dev {
                 .find_map(|node| Token::read(&token_file(&node_dir(dir, node.id))).ok());
             keep_token(&first_dir, &stored.map_or_else(new_token, Ok)?)?;
         }
-        // The nodes exit when this pipe is closed. The operating system closes it even if this process is killed.
+        // The nodes exit when this pipe is closed. The operating system closes it even if this
+        // process is killed.
         let (input, _keep_running) = io::pipe()?;
         let (mut processes, mut logs) = (Vec::new(), JoinSet::new());
         for node in &nodes {
@@ -156,7 +161,8 @@ impl Dev {
         result
     }
 
-    /// Chooses and checks all ports. While the returned sockets are open, the system does not assign these ports to other programs.
+    /// Chooses and checks all ports. While the returned sockets are open, the system does not
+    /// assign these ports to other programs.
     fn reserve_ports(&self) -> Result<(Vec<Node>, Vec<TcpSocket>), DevError> {
         let peer_port =
             self.peer_port
@@ -195,7 +201,8 @@ impl Dev {
     /// Returns the command `kvs-node run` for one of the nodes.
     fn command(&self, node: &Node, nodes: &[Node], dir: &Path) -> io::Result<Command> {
         let mut command = Command::new(std::env::current_exe()?);
-        // Do not pass the environment variables of this program, such as KVS_NODE_JOIN, to the nodes.
+        // Do not pass the environment variables of this program, such as KVS_NODE_JOIN, to the
+        // nodes.
         for (name, _) in std::env::vars_os() {
             if name.as_encoded_bytes().starts_with(b"KVS_NODE_") {
                 command.env_remove(name);
@@ -219,7 +226,8 @@ impl Dev {
         Ok(command)
     }
 
-    /// Prints how to reach the nodes, and reports each node that exits. A task of `logs` ends when its node exits.
+    /// Prints how to reach the nodes, and reports each node that exits. A task of `logs` ends when
+    /// its node exits.
     async fn supervise(
         &self,
         nodes: &[Node],
@@ -340,7 +348,8 @@ async fn terminate(process: &mut Child) -> io::Result<()> {
     process.wait().await.map(drop)
 }
 
-/// A directory that is removed even if this process is killed. A separate process removes it when all copies of `in_use` are closed.
+/// A directory that is removed even if this process is killed. A separate process removes it when
+/// all copies of `in_use` are closed.
 struct TemporaryDir {
     path: PathBuf,
     in_use: PipeWriter,

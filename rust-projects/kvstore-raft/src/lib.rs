@@ -2,7 +2,8 @@
 //!
 //! # What it is
 //!
-//! The crate has six layers. A module uses only its own layer and the layers above it in this list; `cargo xtask edges` checks this.
+//! The crate has six layers. A module uses only its own layer and the layers above it in this list;
+//! `cargo xtask edges` checks this.
 //!
 //! | layer | contents |
 //! |---|---|
@@ -15,13 +16,14 @@
 //!
 //! # What it guarantees
 //!
-//! An acknowledged write is on the disks of a majority. A read, on any node, sees every write that was acknowledged before it began. If the
-//! outcome of a write is not known, the client gets `-UNKNOWN`. `-BUSY` and `-CLUSTERDOWN` mean that the request was not executed.
+//! An acknowledged write is on the disks of a majority. A read, on any node, sees every write that
+//! was acknowledged before it began. If the outcome of a write is not known, the client gets
+//! `-UNKNOWN`. `-BUSY` and `-CLUSTERDOWN` mean that the request was not executed.
 //!
 //! # Limits
 //!
-//! Without certificates, nodes connect to each other on loopback only. Clients on other machines need a password or a certificate, and
-//! nodes and operators need a token.
+//! Without certificates, nodes connect to each other on loopback only. Clients on other machines
+//! need a password or a certificate, and nodes and operators need a token.
 //!
 //! # How it works
 //!

@@ -39,11 +39,12 @@ use crate::node::thread::NodeError;
 use crate::services::admin::AdminService;
 use crate::services::{http, redis, tikv};
 
-/// Maximum number of connections that wait to be accepted. If there are more, the kernel drops the first packet of a connection, and the
-/// client tries again only after a second.
+/// Maximum number of connections that wait to be accepted. If there are more, the kernel drops the
+/// first packet of a connection, and the client tries again only after a second.
 const BACKLOG: u32 = 4096;
-/// Maximum number of TiKV reads that wait for the disk or take long. Each has a thread, an open file, and a buffer outside of the memory budget.
-/// Long reads must leave some threads free, because no request is served while all threads are blocked.
+/// Maximum number of TiKV reads that wait for the disk or take long. Each has a thread, an open
+/// file, and a buffer outside of the memory budget. Long reads must leave some threads free,
+/// because no request is served while all threads are blocked.
 const MAX_BLOCKED_READS: usize = tikv::LONG_READ_THREADS + 16;
 /// Memory for the requests and replies of the metrics port.
 const MONITORING_MEMORY_BYTES: usize = 8 << 20;
@@ -95,8 +96,8 @@ pub enum RunError {
 }
 
 impl RunError {
-    /// Returns the exit code of `kvs-node run`: 1 for a failure that may pass, 2 for wrong options, 3 for a failure of the disk or the
-    /// data, 4 if the cluster does not accept the node.
+    /// Returns the exit code of `kvs-node run`: 1 for a failure that may pass, 2 for wrong options,
+    /// 3 for a failure of the disk or the data, 4 if the cluster does not accept the node.
     #[must_use]
     pub fn exit_code(&self) -> u8 {
         match self {
@@ -130,8 +131,9 @@ impl RunError {
     }
 }
 
-/// Creates a runtime that leaves one processor to the thread of the replica. On two processors, a second worker thread would wake up for
-/// each message and find no work, which reduces the request rate of a single client by a quarter.
+/// Creates a runtime that leaves one processor to the thread of the replica. On two processors, a
+/// second worker thread would wake up for each message and find no work, which reduces the request
+/// rate of a single client by a quarter.
 ///
 /// # Errors
 /// The operating system cannot provide the threads or file descriptors.
@@ -148,8 +150,9 @@ fn worker_threads() -> usize {
     processors.saturating_sub(1).max(1)
 }
 
-/// A runtime for work that must not delay the messages between nodes, because it can keep threads busy for longer than an election timeout.
-/// One serves TiKV clients and the TLS handshakes of all clients, and another one serves the metrics port.
+/// A runtime for work that must not delay the messages between nodes, because it can keep threads
+/// busy for longer than an election timeout. One serves TiKV clients and the TLS handshakes of all
+/// clients, and another one serves the metrics port.
 struct ClientRuntime {
     handle: Handle,
     owned: Option<Runtime>,
@@ -180,7 +183,8 @@ impl Drop for ClientRuntime {
     }
 }
 
-/// Runs a node until `stop` completes or the node fails. A leader hands over leadership before it stops.
+/// Runs a node until `stop` completes or the node fails. A leader hands over leadership before it
+/// stops.
 ///
 /// # Errors
 /// [`RunError`].
@@ -206,10 +210,11 @@ pub async fn run(mut config: Config, stop: impl Future<Output = ()>) -> Result<(
     services.spawn(watch_certificates(&guard, &inbox));
     let states = Arc::new(OnceLock::new());
     let peer = Service::new(shared.clone(), inbox.clone(), &states);
-    // The requests for one set of pages wait for each other. Each port has its own set, so that the metrics port never waits for the
-    // runtime of TiKV clients.
+    // The requests for one set of pages wait for each other. Each port has its own set, so that the
+    // metrics port never waits for the runtime of TiKV clients.
     let pages = || http::pages(inbox.clone(), config.election_timeout);
-    // The peer port has three eighths of the memory, so that its clients cannot displace Redis clients.
+    // The peer port has three eighths of the memory, so that its clients cannot displace Redis
+    // clients.
     let (mut limits, peer_memory) = (config.clients, config.clients.client_memory_bytes() / 8 * 3);
     limits.max_client_memory_mib -= (peer_memory >> 20) as u32;
     let max_peers = connections.peers;
@@ -281,8 +286,8 @@ fn authenticator(config: &Config, guard: &Guard) -> Result<Authenticator, RunErr
     Ok(authenticator)
 }
 
-/// Adds the expiry times of this node's certificates to the metrics. The returned future warns once a day about each certificate that expires
-/// soon. It never completes.
+/// Adds the expiry times of this node's certificates to the metrics. The returned future warns once
+/// a day about each certificate that expires soon. It never completes.
 fn watch_certificates(guard: &Guard, inbox: &NodeHandle) -> impl Future<Output = ()> + use<> {
     const DAY_S: u64 = 86_400;
     let expiries = guard.certificate_expiries.clone();
@@ -305,7 +310,8 @@ fn watch_certificates(guard: &Guard, inbox: &NodeHandle) -> impl Future<Output =
     }
 }
 
-/// Refuses messages without a proof of the token as soon as the cluster has no member of release 0.1. Never completes.
+/// Refuses messages without a proof of the token as soon as the cluster has no member of release
+/// 0.1. Never completes.
 async fn require_proofs_after_upgrade(shared: Shared, dir: std::path::PathBuf) {
     let mut identity = shared.look().identity.clone();
     if identity.allows_old_nodes {
@@ -339,7 +345,8 @@ fn view(config: &Config, identity: &Identity, authenticator: &Authenticator) -> 
     })
 }
 
-/// Returns the server of the peer port: for other nodes, operators, TiKV's clients and the HTTP pages.
+/// Returns the server of the peer port: for other nodes, operators, TiKV's clients and the HTTP
+/// pages.
 fn peer_gate(
     peer: Service,
     pages: axum::Router,
@@ -370,7 +377,8 @@ fn peer_gate(
     }
 }
 
-/// Returns a future that serves `--metrics-addr` on a thread of its own, because this port needs no password.
+/// Returns a future that serves `--metrics-addr` on a thread of its own, because this port needs no
+/// password.
 fn serve_metrics(
     listener: TcpListener,
     routes: axum::Router,
@@ -409,7 +417,8 @@ fn ended_with(joined: io::Result<Result<Stop, NodeError>>, node: NodeId) -> Resu
     }
 }
 
-/// Listens on `addr`, and replaces port 0 by the port that the operating system has chosen. Must be called within a runtime.
+/// Listens on `addr`, and replaces port 0 by the port that the operating system has chosen. Must be
+/// called within a runtime.
 fn listen(addr: &mut SocketAddr) -> Result<TcpListener, RunError> {
     resp_server::bind(*addr)
         .and_then(|socket| socket.listen(BACKLOG))
@@ -443,7 +452,8 @@ struct MaxConnections {
 }
 
 impl MaxConnections {
-    /// Raises the limit on open files as far as possible, and returns the numbers of connections that the limit allows.
+    /// Raises the limit on open files as far as possible, and returns the numbers of connections
+    /// that the limit allows.
     fn allowed() -> Result<Self, RunError> {
         let wanted = Self {
             clients: 10_000,
@@ -494,7 +504,8 @@ mod tests {
     #[tokio::test]
     async fn slow_reads_get_a_limited_number_of_threads() {
         let runtime = ClientRuntime::new(1).unwrap();
-        // The pause stands for a slow disk. Without the limit, each read gets its own thread meanwhile.
+        // The pause stands for a slow disk. Without the limit, each read gets its own thread
+        // meanwhile.
         let slow_read = || {
             std::thread::sleep(Duration::from_millis(100));
             std::thread::current().id()

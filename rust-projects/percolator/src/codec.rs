@@ -5,8 +5,8 @@ use storage::log::{Cursor, put_varint};
 
 use crate::Timestamp;
 
-/// Maximum length, in bytes, of a value that is stored in the commit record, so that a read needs only one seek. Longer values have their own column.
-/// TiKV has the same limit.
+/// Maximum length, in bytes, of a value that is stored in the commit record, so that a read needs
+/// only one seek. Longer values have their own column. TiKV has the same limit.
 pub const SHORT_VALUE_BYTES: usize = 255;
 
 pub(crate) fn put_bytes(out: &mut Vec<u8>, bytes: &[u8]) {
@@ -18,7 +18,8 @@ pub(crate) fn put_timestamp(out: &mut Vec<u8>, timestamp: Timestamp) {
     out.extend_from_slice(&timestamp.0.to_be_bytes());
 }
 
-/// A decoder for lock and commit records. Each method returns `None` if the bytes end too early or are malformed.
+/// A decoder for lock and commit records. Each method returns `None` if the bytes end too early or
+/// are malformed.
 pub(crate) struct Parts<'a> {
     bytes: &'a Bytes,
     cursor: Cursor<'a>,

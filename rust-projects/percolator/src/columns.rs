@@ -8,15 +8,16 @@ use storage::{Direction, KeyRange, Reader};
 use crate::layout::{decode_key, default_key, lock_key, write_key};
 use crate::{Column, Error, Lock, Result, Timestamp, Write, WriteKind};
 
-/// The lock, write and default columns of the data behind a [`Reader`], for example an engine or a snapshot.
+/// The lock, write and default columns of the data behind a [`Reader`], for example an engine or a
+/// snapshot.
 #[derive(Clone, Copy)]
 pub struct MvccReader<'a> {
     reader: &'a dyn Reader,
 }
 
 impl<'a> MvccReader<'a> {
-    /// Creates a reader over `reader`. All reads for one request must see the same state: pass a snapshot, or prevent writes until the last of these
-    /// reads.
+    /// Creates a reader over `reader`. All reads for one request must see the same state: pass a
+    /// snapshot, or prevent writes until the last of these reads.
     pub fn new(reader: &'a dyn Reader) -> Self {
         Self { reader }
     }
@@ -62,7 +63,8 @@ impl<'a> MvccReader<'a> {
             .transpose()
     }
 
-    /// Returns the commit and rollback records of `key` from timestamp `newest` down, with their timestamps.
+    /// Returns the commit and rollback records of `key` from timestamp `newest` down, with their
+    /// timestamps.
     pub fn records(
         &self,
         key: &[u8],
@@ -83,7 +85,8 @@ impl<'a> MvccReader<'a> {
             .map(|entry| decode_record(&entry?).map(|(_, commit_ts, write)| (commit_ts, write)))
     }
 
-    /// Returns the newest commit or rollback record of `key` if its timestamp is at least `since`. Does not read older records.
+    /// Returns the newest commit or rollback record of `key` if its timestamp is at least `since`.
+    /// Does not read older records.
     ///
     /// # Errors
     /// [`Error::Storage`], [`Error::Corrupt`].
@@ -92,8 +95,8 @@ impl<'a> MvccReader<'a> {
         records.next().transpose()
     }
 
-    /// Returns the commit record of the value that `key` has at `ts`, with its commit timestamp. `None` if `key` has no value at `ts`. Ignores lock
-    /// and rollback records.
+    /// Returns the commit record of the value that `key` has at `ts`, with its commit timestamp.
+    /// `None` if `key` has no value at `ts`. Ignores lock and rollback records.
     ///
     /// # Errors
     /// [`Error::Storage`], [`Error::Corrupt`].
@@ -131,7 +134,8 @@ impl<'a> MvccReader<'a> {
         }
     }
 
-    /// Returns the value in the default column that the transaction with this start timestamp wrote for `key`.
+    /// Returns the value in the default column that the transaction with this start timestamp wrote
+    /// for `key`.
     pub(crate) fn long_value(&self, key: &[u8], start_ts: Timestamp) -> Result<Bytes> {
         let stored = self.reader.get(&default_key(key, start_ts))?;
         stored.ok_or_else(|| Error::Corrupt {
@@ -141,7 +145,8 @@ impl<'a> MvccReader<'a> {
         })
     }
 
-    /// Returns whether the transaction with this start timestamp was committed or rolled back on `key`; `None` if `key` has no record of it.
+    /// Returns whether the transaction with this start timestamp was committed or rolled back on
+    /// `key`; `None` if `key` has no record of it.
     ///
     /// # Errors
     /// [`Error::Storage`], [`Error::Corrupt`].
@@ -158,7 +163,8 @@ impl<'a> MvccReader<'a> {
         Ok(None)
     }
 
-    /// Returns the first user key of `range`, in the given direction, that has a commit or rollback record.
+    /// Returns the first user key of `range`, in the given direction, that has a commit or rollback
+    /// record.
     ///
     /// # Errors
     /// [`Error::Storage`], [`Error::Corrupt`].

@@ -2,19 +2,22 @@
 //!
 //! # What it is
 //!
-//! `Commit` of the Percolator paper (section 2.2, Figure 6). The client commits the primary first, alone or together with other keys. The transaction
-//! is committed once the primary's record is written; the other keys may follow at any time.
+//! `Commit` of the Percolator paper (section 2.2, Figure 6). The client commits the primary first,
+//! alone or together with other keys. The transaction is committed once the primary's record is
+//! written; the other keys may follow at any time.
 //!
 //! # What it guarantees
 //!
-//! All keys of the request are committed, or none. A repeated request changes nothing. No key is committed below the minimum commit timestamp that
-//! was promised to a reader. If the record of another transaction's rollback has the same timestamp, the new record includes that rollback (bug class
-//! P2).
+//! All keys of the request are committed, or none. A repeated request changes nothing. No key is
+//! committed below the minimum commit timestamp that was promised to a reader. If the record of
+//! another transaction's rollback has the same timestamp, the new record includes that rollback
+//! (bug class P2).
 //!
 //! # Limits
 //!
-//! It does not check a primary that another store holds: before a caller commits a secondary here, it must know that the primary is committed at this
-//! timestamp. It also does not check the primary for clients that resolve locks, because they have already checked it.
+//! It does not check a primary that another store holds: before a caller commits a secondary here,
+//! it must know that the primary is committed at this timestamp. It also does not check the primary
+//! for clients that resolve locks, because they have already checked it.
 //!
 //! # How it works
 //!
@@ -37,10 +40,12 @@ use crate::{
     Decided, Fate, Lock, LockKind, MvccReader, Refusal, Request, Result, Timestamp, Write,
 };
 
-/// A request to commit `keys`. The reply is the commit timestamp. It differs from `commit_ts` only if an earlier request already committed
-/// the transaction. If the key range `held` contains the primary, the primary must be among `keys` or already committed.
+/// A request to commit `keys`. The reply is the commit timestamp. It differs from `commit_ts` only
+/// if an earlier request already committed the transaction. If the key range `held` contains the
+/// primary, the primary must be among `keys` or already committed.
 ///
-/// Refused with [`Refusal::InvalidCommitTs`], [`Refusal::CommitTsExpired`], [`Refusal::LockNotFound`] or [`Refusal::PrimaryNotCommitted`].
+/// Refused with [`Refusal::InvalidCommitTs`], [`Refusal::CommitTsExpired`],
+/// [`Refusal::LockNotFound`] or [`Refusal::PrimaryNotCommitted`].
 #[derive(Clone, Debug)]
 pub struct Commit {
     /// The keys to commit.
@@ -49,7 +54,8 @@ pub struct Commit {
     pub start_ts: Timestamp,
     /// Commit timestamp of the transaction.
     pub commit_ts: Timestamp,
-    /// Key range of this store. If it contains the primary, the request also checks the primary's state.
+    /// Key range of this store. If it contains the primary, the request also checks the primary's
+    /// state.
     pub held: KeyRange,
 }
 
@@ -62,7 +68,8 @@ impl Request for Commit {
         check_order(start_ts, commit_ts)?;
         let mut draft = Draft::new(columns);
         let (mut at, mut committed_at) = (commit_ts, commit_ts);
-        // The primary named by the previous lock. All locks of a transaction usually name the same primary, so it is checked only once.
+        // The primary named by the previous lock. All locks of a transaction usually name the same
+        // primary, so it is checked only once.
         let mut primary = None;
         let keys = LazyCell::new(|| self.keys_to_latch());
         for key in &self.keys {
@@ -101,7 +108,8 @@ impl Request for Commit {
     }
 }
 
-/// Refuses a commit at or before the start of the transaction. Such a commit would change what earlier snapshots contain.
+/// Refuses a commit at or before the start of the transaction. Such a commit would change what
+/// earlier snapshots contain.
 fn check_order(start_ts: Timestamp, commit_ts: Timestamp) -> Result<()> {
     if commit_ts <= start_ts {
         return Err(Refusal::InvalidCommitTs {
@@ -113,19 +121,22 @@ fn check_order(start_ts: Timestamp, commit_ts: Timestamp) -> Result<()> {
     Ok(())
 }
 
-/// Checks that `key` may be committed, and returns the primary's commit timestamp if it has one. The primary must be committed, or be part
-/// of this request (`is_with_them`), or be prewritten in an asynchronous commit.
+/// Checks that `key` may be committed, and returns the primary's commit timestamp if it has one.
+/// The primary must be committed, or be part of this request (`is_with_them`), or be prewritten in
+/// an asynchronous commit.
 fn as_primary(
     columns: MvccReader<'_>,
     key: &Bytes,
     lock: &Lock,
     is_with_them: bool,
 ) -> Result<Option<Timestamp>> {
-    // An earlier request may have committed the primary at another timestamp without the client getting the reply. All keys must use that timestamp.
+    // An earlier request may have committed the primary at another timestamp without the client
+    // getting the reply. All keys must use that timestamp.
     if let Some(Fate::Committed(at)) = columns.fate(&lock.primary, lock.start_ts)? {
         return Ok(Some(at));
     }
-    // An asynchronous commit needs no commit record on the primary: the locks on all keys are enough.
+    // An asynchronous commit needs no commit record on the primary: the locks on all keys are
+    // enough.
     let is_prewritten = lock.secondaries.is_some()
         && columns.lock(&lock.primary)?.is_some_and(|primary| {
             primary.start_ts == lock.start_ts && primary.kind != LockKind::Pessimistic
@@ -141,7 +152,8 @@ fn as_primary(
     }
 }
 
-/// Commits `key` at `commit_ts`. If an earlier request has already committed the key, returns the timestamp of that commit, otherwise `None`.
+/// Commits `key` at `commit_ts`. If an earlier request has already committed the key, returns the
+/// timestamp of that commit, otherwise `None`.
 pub(crate) fn commit_key(
     draft: &mut Draft<'_>,
     key: &Bytes,
@@ -152,8 +164,8 @@ pub(crate) fn commit_key(
     commit_found(draft, key, lock, start_ts, commit_ts)
 }
 
-/// Commits `key`, on which the caller found `lock`, at `commit_ts`. If an earlier request has already committed the key, returns the timestamp of
-/// that commit, otherwise `None`.
+/// Commits `key`, on which the caller found `lock`, at `commit_ts`. If an earlier request has
+/// already committed the key, returns the timestamp of that commit, otherwise `None`.
 fn commit_found(
     draft: &mut Draft<'_>,
     key: &Bytes,
@@ -205,7 +217,8 @@ pub(crate) fn record_commit(
         .into());
     }
     check_order(lock.start_ts, commit_ts)?;
-    // Write no record for a pessimistic lock: its key was not prewritten, so the transaction does not change the key.
+    // Write no record for a pessimistic lock: its key was not prewritten, so the transaction does
+    // not change the key.
     if let Some(kind) = lock.kind.write_kind() {
         let mut write = Write::new(kind, lock.start_ts, lock.short_value.clone());
         let there = draft.columns.record(key, commit_ts)?;

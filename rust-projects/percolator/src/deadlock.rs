@@ -2,17 +2,20 @@
 //!
 //! # What it is
 //!
-//! The wait-for graph of pessimistic transactions, with the key that each one waits for. These transactions hold locks while they wait, so a wait
-//! that closes a cycle would last until a lock expires.
+//! The wait-for graph of pessimistic transactions, with the key that each one waits for. These
+//! transactions hold locks while they wait, so a wait that closes a cycle would last until a lock
+//! expires.
 //!
 //! # What it guarantees
 //!
-//! The graph never has a cycle. A wait that would close one is refused, and the error lists all waits of the cycle.
+//! The graph never has a cycle. A wait that would close one is refused, and the error lists all
+//! waits of the cycle.
 //!
 //! # Limits
 //!
-//! It knows only the waits that are reported to it. Callers must remove a wait when it ends; waits from failed nodes are removed by age. It always
-//! refuses the wait that closes the cycle, even if another transaction of the cycle has less work to lose.
+//! It knows only the waits that are reported to it. Callers must remove a wait when it ends; waits
+//! from failed nodes are removed by age. It always refuses the wait that closes the cycle, even if
+//! another transaction of the cycle has less work to lose.
 //!
 //! # How it works
 //!
@@ -46,7 +49,8 @@ pub struct WaitFor {
     .cycle.len(), .cycle[0].waiter, .cycle[0].holder, .cycle[0].key
 )]
 pub struct Deadlock {
-    /// The waits that form the cycle, beginning with the refused one. Each transaction waits for the next one, and the last waits for the first.
+    /// The waits that form the cycle, beginning with the refused one. Each transaction waits for
+    /// the next one, and the last waits for the first.
     pub cycle: Vec<WaitFor>,
 }
 
@@ -73,7 +77,8 @@ impl WaitGraph {
     /// Adds a wait, at the time `now_ms`. If the wait already exists, only renews its time.
     ///
     /// # Errors
-    /// [`Deadlock`] if the holder waits, directly or indirectly, for the waiter. The wait is then not added.
+    /// [`Deadlock`] if the holder waits, directly or indirectly, for the waiter. The wait is then
+    /// not added.
     pub fn wait(&mut self, wait: &WaitFor, now_ms: u64) -> Result<(), Deadlock> {
         if let Some(path) = self.path(wait.holder, wait.waiter) {
             let cycle = std::iter::once(wait.clone()).chain(path).collect();
@@ -83,8 +88,8 @@ impl WaitGraph {
         Ok(())
     }
 
-    /// Lets all `waiters` wait for the lock of `holder` on `key`, with a single search of the graph. Returns the waiters that would cause a
-    /// deadlock; their waits are not added.
+    /// Lets all `waiters` wait for the lock of `holder` on `key`, with a single search of the
+    /// graph. Returns the waiters that would cause a deadlock; their waits are not added.
     pub fn wait_all(
         &mut self,
         waiters: impl Iterator<Item = Timestamp>,
@@ -126,7 +131,8 @@ impl WaitGraph {
         self.retain(|holder, _| *holder != transaction);
     }
 
-    /// Removes the waits reported before `since_ms`. Live nodes report their waits repeatedly, so the removed waits belong to failed nodes.
+    /// Removes the waits reported before `since_ms`. Live nodes report their waits repeatedly, so
+    /// the removed waits belong to failed nodes.
     pub fn forget_before(&mut self, since_ms: u64) {
         self.retain(|_, edge| edge.since_ms >= since_ms);
     }
@@ -150,8 +156,8 @@ impl WaitGraph {
         });
     }
 
-    /// Returns the waits that lead from one transaction to another, found by depth-first search. Empty if both are the same transaction; `None` if
-    /// there is no path.
+    /// Returns the waits that lead from one transaction to another, found by depth-first search.
+    /// Empty if both are the same transaction; `None` if there is no path.
     fn path(&self, from: Timestamp, to: Timestamp) -> Option<Vec<WaitFor>> {
         let mut visited = BTreeSet::from([from]);
         let mut path: Vec<WaitFor> = Vec::new();
@@ -254,7 +260,8 @@ mod tests {
         assert!(graph.wait(&wait(2, 3), 20).is_err());
     }
 
-    /// Returns true if a path of `edges` leads from `from` to `to`. This is a simple implementation, with which the test compares the wait-for graph.
+    /// Returns true if a path of `edges` leads from `from` to `to`. This is a simple
+    /// implementation, with which the test compares the wait-for graph.
     fn reaches(edges: &BTreeSet<(u64, u64)>, from: u64, to: u64) -> bool {
         let mut reached = BTreeSet::from([from]);
         for _ in 0..=edges.len() {

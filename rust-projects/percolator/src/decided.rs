@@ -11,7 +11,8 @@ use crate::{Lock, MvccReader, Timestamp, Write};
 pub struct Decided<T> {
     /// Reply for the client, to be sent once `changes` are durable.
     pub reply: T,
-    /// Changes to write as one batch. Empty if the request changes nothing, for example when it is repeated.
+    /// Changes to write as one batch. Empty if the request changes nothing, for example when it is
+    /// repeated.
     pub changes: Batch,
 }
 

@@ -44,26 +44,31 @@ impl Error {
 /// The cause of a write conflict.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ConflictReason {
-    /// Another transaction committed the key after this transaction started. Retry with a new start timestamp.
+    /// Another transaction committed the key after this transaction started. Retry with a new start
+    /// timestamp.
     Optimistic,
     /// Another client rolled this transaction back on the key because its locks had expired.
     RolledBack,
-    /// Another transaction committed the key after `for_update_ts`. Lock the key again with a newer `for_update_ts`.
+    /// Another transaction committed the key after `for_update_ts`. Lock the key again with a newer
+    /// `for_update_ts`.
     Pessimistic,
-    /// The read demands the latest version, but another transaction has changed the key after the read's timestamp.
+    /// The read demands the latest version, but another transaction has changed the key after the
+    /// read's timestamp.
     NotLatest,
 }
 
 /// Reasons why the store refuses a request, and what the client should do then.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Refusal {
-    /// Other transactions hold locks on keys of the request. Wait, or ask the primary whether the locks have expired, then retry.
+    /// Other transactions hold locks on keys of the request. Wait, or ask the primary whether the
+    /// locks have expired, then retry.
     #[error("keys locked by other transactions: {}; the first lock belongs to transaction {}", .0.len(), .0.first().map_or(Timestamp::ZERO, |lock| lock.start_ts))]
     Locked(
         /// The locks of other transactions; at least one.
         Vec<LockInfo>,
     ),
-    /// Another transaction changed the key, or this transaction was rolled back. [`ConflictReason`] tells which.
+    /// Another transaction changed the key, or this transaction was rolled back. [`ConflictReason`]
+    /// tells which.
     #[error(
         "transaction {start_ts} conflicts on key {key:?} with transaction {conflict_start_ts}, whose record has timestamp {conflict_commit_ts}"
     )]
@@ -89,7 +94,8 @@ pub enum Refusal {
         /// Start timestamp of the transaction that created the key.
         existing_start_ts: Timestamp,
     },
-    /// The key has neither a lock to commit nor a commit record: the transaction was rolled back, or was never prewritten here.
+    /// The key has neither a lock to commit nor a commit record: the transaction was rolled back,
+    /// or was never prewritten here.
     #[error("transaction {start_ts} holds no lock on key {key:?}")]
     LockNotFound {
         /// Start timestamp of the transaction.
@@ -97,7 +103,8 @@ pub enum Refusal {
         /// The key without a lock.
         key: Bytes,
     },
-    /// A secondary key can't be committed, because the primary key is not committed yet. Commit the primary first.
+    /// A secondary key can't be committed, because the primary key is not committed yet. Commit the
+    /// primary first.
     #[error("transaction {start_ts} must commit its primary key {primary:?} before key {key:?}")]
     PrimaryNotCommitted {
         /// Start timestamp of the transaction.
@@ -107,7 +114,8 @@ pub enum Refusal {
         /// The secondary key.
         key: Bytes,
     },
-    /// The transaction does not hold the pessimistic lock that the request requires. Roll the transaction back.
+    /// The transaction does not hold the pessimistic lock that the request requires. Roll the
+    /// transaction back.
     #[error("transaction {start_ts} holds no pessimistic lock on key {key:?}")]
     PessimisticLockNotFound {
         /// Start timestamp of the transaction.
@@ -115,7 +123,8 @@ pub enum Refusal {
         /// The key without a pessimistic lock.
         key: Bytes,
     },
-    /// The transaction has already prewritten the key, so the request for a pessimistic lock is outdated.
+    /// The transaction has already prewritten the key, so the request for a pessimistic lock is
+    /// outdated.
     #[error(
         "transaction {start_ts} has already prewritten key {key:?}, so the request to lock the key is outdated"
     )]
@@ -135,7 +144,8 @@ pub enum Refusal {
         /// The key that has the commit record.
         key: Bytes,
     },
-    /// The commit timestamp is too low: a reader with a higher timestamp has already ignored the lock. Commit again with a new timestamp.
+    /// The commit timestamp is too low: a reader with a higher timestamp has already ignored the
+    /// lock. Commit again with a new timestamp.
     #[error(
         "transaction {start_ts} cannot commit key {key:?} at timestamp {attempted_commit_ts}: the lowest allowed timestamp is {min_commit_ts}"
     )]
@@ -149,7 +159,8 @@ pub enum Refusal {
         /// The lowest commit timestamp allowed.
         min_commit_ts: Timestamp,
     },
-    /// The primary has neither a lock nor a record of the transaction. Its prewrite may still arrive.
+    /// The primary has neither a lock nor a record of the transaction. Its prewrite may still
+    /// arrive.
     #[error("key {primary:?} has no lock and no record of transaction {start_ts}")]
     TxnNotFound {
         /// Start timestamp of the transaction.

@@ -2,20 +2,24 @@
 //!
 //! # What it is
 //!
-//! No transaction starts or reads below the *safe point*. Of each key, only the newest version at or below the safe point is still needed, and only
-//! if it is a value. [`garbage`] finds keys with other versions, [`Collect`] removes them. The Percolator paper leaves this to Bigtable (section
+//! No transaction starts or reads below the *safe point*. Of each key, only the newest version at
+//! or below the safe point is still needed, and only if it is a value. [`garbage`] finds keys with
+//! other versions, [`Collect`] removes them. The Percolator paper leaves this to Bigtable (section
 //! 2.2).
 //!
 //! # What it guarantees
 //!
-//! Reads at or above the safe point return the same before and after (bug class P7 in `docs/security.md`).
+//! Reads at or above the safe point return the same before and after (bug class P7 in
+//! `docs/security.md`).
 //!
 //! # Limits
 //!
-//! It does not choose the safe point ([`crate::SafePoints`] does). It does not resolve locks from below the safe point, and skips their keys. Resolve
-//! all of these locks first: the record that tells how a transaction ended may be on another key than its locks. It removes rollback records too. A
-//! request that arrives after its transaction's start has fallen below the safe point is then no longer recognised. So the safe point must lag behind
-//! by more than the longest delay of a message.
+//! It does not choose the safe point ([`crate::SafePoints`] does). It does not resolve locks from
+//! below the safe point, and skips their keys. Resolve all of these locks first: the record that
+//! tells how a transaction ended may be on another key than its locks. It removes rollback records
+//! too. A request that arrives after its transaction's start has fallen below the safe point is
+//! then no longer recognised. So the safe point must lag behind by more than the longest delay of a
+//! message.
 //!
 //! # How it works
 //!
@@ -35,8 +39,9 @@ use crate::columns::rest_of;
 use crate::decided::Draft;
 use crate::{Column, Decided, MvccReader, Request, Result, Timestamp, WriteKind};
 
-/// A request to remove the versions of `keys` that no read at or above `safe_point` needs. The reply is the number of removed versions. Keys that are
-/// locked by a transaction that started at or below the safe point are skipped.
+/// A request to remove the versions of `keys` that no read at or above `safe_point` needs. The
+/// reply is the number of removed versions. Keys that are locked by a transaction that started at
+/// or below the safe point are skipped.
 #[derive(Clone, Debug)]
 pub struct Collect {
     /// The keys, as returned by [`garbage`].
@@ -46,14 +51,16 @@ pub struct Collect {
 }
 
 impl Collect {
-    /// Returns the maximum number of versions that this request removes. If it has removed this number, send it again.
+    /// Returns the maximum number of versions that this request removes. If it has removed this
+    /// number, send it again.
     #[must_use]
     pub fn max_versions(&self) -> usize {
         deletions_per_batch(&self.keys)
     }
 }
 
-/// Returns how many records of `keys` one batch may delete, so that it fits into the space that is reserved for a full disk.
+/// Returns how many records of `keys` one batch may delete, so that it fits into the space that is
+/// reserved for a full disk.
 #[must_use]
 pub fn deletions_per_batch(keys: &[Bytes]) -> usize {
     const MAX_DELETIONS: usize = 1024;
@@ -131,7 +138,8 @@ pub struct Garbage {
     pub rest: Option<KeyRange>,
 }
 
-/// Checks the first `limit` keys of `range` for versions that [`Collect`] would remove with this safe point.
+/// Checks the first `limit` keys of `range` for versions that [`Collect`] would remove with this
+/// safe point.
 ///
 /// # Errors
 /// [`crate::Error::Storage`], [`crate::Error::Corrupt`].
@@ -156,8 +164,9 @@ pub fn garbage(
     Ok(found)
 }
 
-/// Returns the changes that remove all values, locks and records of the user keys in `range`. Transactions in progress lose their writes, and readers
-/// lose their data: use it only for ranges that are no longer in use.
+/// Returns the changes that remove all values, locks and records of the user keys in `range`.
+/// Transactions in progress lose their writes, and readers lose their data: use it only for ranges
+/// that are no longer in use.
 #[must_use]
 pub fn destroy(range: &KeyRange) -> Batch {
     let mut changes = Batch::new();

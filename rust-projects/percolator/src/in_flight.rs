@@ -2,21 +2,25 @@
 //!
 //! # What it is
 //!
-//! A transaction that commits asynchronously or in one phase takes no timestamp from the oracle after its locks are written. Its commit timestamp
-//! must lie above the timestamp of every reader that did not see its locks. So the leader of a store remembers the highest read timestamp, and the
-//! keys whose locks are not written to the store yet. This goes beyond the Percolator paper; the behaviour is TiKV's.
+//! A transaction that commits asynchronously or in one phase takes no timestamp from the oracle
+//! after its locks are written. Its commit timestamp must lie above the timestamp of every reader
+//! that did not see its locks. So the leader of a store remembers the highest read timestamp, and
+//! the keys whose locks are not written to the store yet. This goes beyond the Percolator paper;
+//! the behaviour is TiKV's.
 //!
 //! # What it guarantees
 //!
-//! If the caller keeps the order below, no transaction commits at or below the timestamp of a reader that did not see its locks (bug class P8 in
-//! `docs/security.md`). If the reader comes first, the writer learns the reader's timestamp. If the writer comes first, the reader is refused here or
-//! sees the lock.
+//! If the caller keeps the order below, no transaction commits at or below the timestamp of a
+//! reader that did not see its locks (bug class P8 in `docs/security.md`). If the reader comes
+//! first, the writer learns the reader's timestamp. If the writer comes first, the reader is
+//! refused here or sees the lock.
 //!
 //! # Limits
 //!
-//! The state is in the leader's memory only. A new leader must take a timestamp from the oracle and pass it to [`ConcurrencyManager::saw`] before the
-//! first such commit. Read timestamps are not checked: one far in the future would raise the timestamps of all later commits of this kind. So a
-//! server must refuse timestamps that its oracle did not issue.
+//! The state is in the leader's memory only. A new leader must take a timestamp from the oracle and
+//! pass it to [`ConcurrencyManager::saw`] before the first such commit. Read timestamps are not
+//! checked: one far in the future would raise the timestamps of all later commits of this kind. So
+//! a server must refuse timestamps that its oracle did not issue.
 //!
 //! # How it works
 //!
@@ -40,7 +44,8 @@ use crate::{Intent, LockInfo, LockKind, Mode, Prewrite, ReadAt, Refusal, Ticket,
 pub struct ConcurrencyManager {
     max_read_ts: Timestamp,
     keys: BTreeMap<Bytes, LockInfo>,
-    /// The keys that each prewrite in progress is locking, by the ticket that identifies the prewrite.
+    /// The keys that each prewrite in progress is locking, by the ticket that identifies the
+    /// prewrite.
     tickets: HashMap<Ticket, Vec<Bytes>>,
 }
 
@@ -59,8 +64,9 @@ impl ConcurrencyManager {
     /// Records a read of `keys`. Call it before taking the snapshot for the read.
     ///
     /// # Errors
-    /// [`Refusal::Locked`] if a transaction that may commit at or below the reader's timestamp is locking one of `keys`. Retry after
-    /// [`ConcurrencyManager::done`] was called for that transaction's request.
+    /// [`Refusal::Locked`] if a transaction that may commit at or below the reader's timestamp is
+    /// locking one of `keys`. Retry after [`ConcurrencyManager::done`] was called for that
+    /// transaction's request.
     pub fn read_keys(&mut self, keys: &[Bytes], at: &ReadAt) -> Result<(), Refusal> {
         self.raise(at);
         let in_flight = keys.iter().filter_map(|key| self.keys.get(key));
@@ -70,7 +76,8 @@ impl ConcurrencyManager {
     /// Records a scan of `range`. Call it before taking the snapshot for the scan.
     ///
     /// # Errors
-    /// [`Refusal::Locked`] if a transaction that may commit at or below the reader's timestamp is locking a key in `range`.
+    /// [`Refusal::Locked`] if a transaction that may commit at or below the reader's timestamp is
+    /// locking a key in `range`.
     pub fn read_range(&mut self, range: &KeyRange, at: &ReadAt) -> Result<(), Refusal> {
         self.raise(at);
         if range.is_empty() {
@@ -80,9 +87,10 @@ impl ConcurrencyManager {
         refuse(in_flight.map(|(_, entry)| entry), at)
     }
 
-    /// Registers `request` and raises the minimum commit timestamp in its [`Mode`] above all reads so far. Readers see the request's keys as locked
-    /// until [`ConcurrencyManager::done`]. Call it while the keys are latched, and before [`crate::Request::decide`]. Does nothing for a commit in
-    /// two phases.
+    /// Registers `request` and raises the minimum commit timestamp in its [`Mode`] above all reads
+    /// so far. Readers see the request's keys as locked until [`ConcurrencyManager::done`].
+    /// Call it while the keys are latched, and before [`crate::Request::decide`]. Does nothing for
+    /// a commit in two phases.
     pub fn begin(&mut self, ticket: Ticket, request: &mut Prewrite) {
         match &mut request.mode {
             Mode::TwoPhases => return,
@@ -115,9 +123,11 @@ impl ConcurrencyManager {
         }
     }
 
-    /// Ends the registration of a request. Call it once the request's changes are applied, or can't be applied any more.
+    /// Ends the registration of a request. Call it once the request's changes are applied, or can't
+    /// be applied any more.
     pub fn done(&mut self, ticket: Ticket) {
-        // The keys were latched until now, so no other request has replaced their entries in `keys`.
+        // The keys were latched until now, so no other request has replaced their entries in
+        // `keys`.
         for key in self.tickets.remove(&ticket).unwrap_or_default() {
             self.keys.remove(&key);
         }
@@ -131,7 +141,8 @@ impl ConcurrencyManager {
     }
 }
 
-/// Refuses a read with the first lock that blocks it. A list of all locks could be much larger than the read's request.
+/// Refuses a read with the first lock that blocks it. A list of all locks could be much larger than
+/// the read's request.
 fn refuse<'a>(
     mut in_flight: impl Iterator<Item = &'a LockInfo>,
     at: &ReadAt,

@@ -2,14 +2,16 @@
 //!
 //! # What it is
 //!
-//! A server computes the changes of a request from the stored data, and applies them later. In between, it must not handle another request that
-//! changes the same keys: both requests could find no lock, and both would lock the key. A latch per key makes the second request wait. The
+//! A server computes the changes of a request from the stored data, and applies them later. In
+//! between, it must not handle another request that changes the same keys: both requests could find
+//! no lock, and both would lock the key. A latch per key makes the second request wait. The
 //! Percolator paper uses Bigtable's row transactions for this (section 2.2).
 //!
 //! # What it guarantees
 //!
-//! Only one request at a time holds the latch of a key. Waiting requests get it in the order of their arrival. There are no deadlocks: a request
-//! joins the queues of all of its keys in one step, so it waits only for earlier requests.
+//! Only one request at a time holds the latch of a key. Waiting requests get it in the order of
+//! their arrival. There are no deadlocks: a request joins the queues of all of its keys in one
+//! step, so it waits only for earlier requests.
 //!
 //! # Limits
 //!
@@ -29,7 +31,8 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use bytes::Bytes;
 
-/// Identifies a request; chosen by the caller, and unique among the requests that hold latches or wait for them.
+/// Identifies a request; chosen by the caller, and unique among the requests that hold latches or
+/// wait for them.
 pub type Ticket = u64;
 
 #[derive(Debug)]
@@ -53,8 +56,9 @@ impl Latches {
         Self::default()
     }
 
-    /// Queues the request `ticket` for the latches of `keys`. Returns true if the request gets all of these latches immediately. Otherwise, a later
-    /// [`Latches::release`] returns the ticket.
+    /// Queues the request `ticket` for the latches of `keys`. Returns true if the request gets all
+    /// of these latches immediately. Otherwise, a later [`Latches::release`] returns the
+    /// ticket.
     ///
     /// # Panics
     /// If the ticket is in use.
@@ -73,8 +77,8 @@ impl Latches {
         behind == 0
     }
 
-    /// Removes `ticket`, whether it holds its latches or waits. Returns the tickets that now hold all of their latches, ordered by key. Ignores an
-    /// unknown ticket.
+    /// Removes `ticket`, whether it holds its latches or waits. Returns the tickets that now hold
+    /// all of their latches, ordered by key. Ignores an unknown ticket.
     pub fn release(&mut self, ticket: Ticket) -> Vec<Ticket> {
         let Some(request) = self.requests.remove(&ticket) else {
             return Vec::new();

@@ -2,7 +2,8 @@
 //!
 //! # What it is
 //!
-//! The columns of the Percolator paper (section 2.2, Figure 5), in the order of keys that TiKV gives them:
+//! The columns of the Percolator paper (section 2.2, Figure 5), in the order of keys that TiKV
+//! gives them:
 //!
 //! ```text
 //!   column    engine key                               value
@@ -11,13 +12,14 @@
 //!   write     w  memcomparable key  !commit_ts         a Write: the outcome of a transaction
 //! ```
 //!
-//! The timestamp is eight bytes, big-endian and inverted, so the newest version of a key comes first and "the newest at or below ts" is
-//! one seek.
+//! The timestamp is eight bytes, big-endian and inverted, so the newest version of a key comes
+//! first and "the newest at or below ts" is one seek.
 //!
 //! # What it guarantees
 //!
-//! Within a column, engine keys are ordered by user key and then by descending timestamp. All columns use the same encoding of a user key, so a range
-//! of encoded keys (a region) maps to one range in each column.
+//! Within a column, engine keys are ordered by user key and then by descending timestamp. All
+//! columns use the same encoding of a user key, so a range of encoded keys (a region) maps to one
+//! range in each column.
 
 use std::ops::Bound;
 
@@ -77,7 +79,8 @@ impl Column {
         }
     }
 
-    /// Returns the engine keys of the versions of `key` in this column, from `newest` down to `oldest`.
+    /// Returns the engine keys of the versions of `key` in this column, from `newest` down to
+    /// `oldest`.
     pub(crate) fn versions(self, key: &[u8], newest: Timestamp, oldest: Timestamp) -> KeyRange {
         KeyRange {
             start: Bound::Included(self.at(key, newest)),
@@ -100,7 +103,8 @@ impl Column {
     }
 }
 
-/// Returns the engine key of the value that the transaction that started at `start_ts` wrote for `key`.
+/// Returns the engine key of the value that the transaction that started at `start_ts` wrote for
+/// `key`.
 #[must_use]
 pub fn default_key(key: &[u8], start_ts: Timestamp) -> Bytes {
     Column::Default.at(key, start_ts)
@@ -118,7 +122,8 @@ pub fn write_key(key: &[u8], commit_ts: Timestamp) -> Bytes {
     Column::Write.at(key, commit_ts)
 }
 
-/// Splits an engine key into user key and timestamp. The timestamp is [`Timestamp::ZERO`] in the lock column, whose keys have none.
+/// Splits an engine key into user key and timestamp. The timestamp is [`Timestamp::ZERO`] in the
+/// lock column, whose keys have none.
 ///
 /// # Errors
 /// [`Error::Corrupt`] if the engine key does not have this layout.

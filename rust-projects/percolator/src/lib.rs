@@ -1,26 +1,31 @@
-//! Percolator transactions over a key-value store: versions, locks, two-phase commit, and the timestamp oracle.
+//! Percolator transactions over a key-value store: versions, locks, two-phase commit, and the
+//! timestamp oracle.
 //!
 //! # What it is
 //!
-//! The server side of transactions, as pure functions. [`Request::decide`] gets a view of the stored data, and returns the reply and the changes to
-//! write. There are no threads, clocks, files, sockets or random numbers; the time is an argument.
+//! The server side of transactions, as pure functions. [`Request::decide`] gets a view of the
+//! stored data, and returns the reply and the changes to write. There are no threads, clocks,
+//! files, sockets or random numbers; the time is an argument.
 //!
 //! # The paper
 //!
-//! Daniel Peng and Frank Dabek, *Large-scale Incremental Processing Using Distributed Transactions and Notifications*, OSDI 2010. "Section" and
-//! "Figure" refer to this paper. Extensions (time to live, minimum commit timestamps, protected rollbacks) follow TiKV, so that TiKV's clients work.
+//! Daniel Peng and Frank Dabek, *Large-scale Incremental Processing Using Distributed Transactions
+//! and Notifications*, OSDI 2010. "Section" and "Figure" refer to this paper. Extensions (time to
+//! live, minimum commit timestamps, protected rollbacks) follow TiKV, so that TiKV's clients work.
 //!
 //! # What it guarantees
 //!
-//! Snapshot isolation: a transaction reads the data as of its start, and of two concurrent transactions that write the same key at most one commits.
-//! Requests may arrive twice or late. Two conditions must hold: between reading the data for a request and applying its changes, no other request
-//! changes the same keys ([`Latches`]), and timestamps are unique and increase ([`Oracle`]). `docs/transactions.md` lists everything that a server
-//! must do.
+//! Snapshot isolation: a transaction reads the data as of its start, and of two concurrent
+//! transactions that write the same key at most one commits. Requests may arrive twice or late. Two
+//! conditions must hold: between reading the data for a request and applying its changes, no other
+//! request changes the same keys ([`Latches`]), and timestamps are unique and increase
+//! ([`Oracle`]). `docs/transactions.md` lists everything that a server must do.
 //!
 //! # Limits
 //!
-//! Snapshot isolation allows *write skew*: two transactions that each read what the other one writes. The crate writes nothing; the caller must write
-//! the changes as one batch. Observers and notifications (section 2.4) are not implemented.
+//! Snapshot isolation allows *write skew*: two transactions that each read what the other one
+//! writes. The crate writes nothing; the caller must write the changes as one batch. Observers and
+//! notifications (section 2.4) are not implemented.
 //!
 //! # How it works
 //!
@@ -33,8 +38,9 @@
 //!   commit b at 15 -->  (may be lost, or done by a client that meets the lock) write 15: put, by 10      write 15: put, by 10
 //! ```
 //!
-//! The write that replaces the primary's lock by a record commits the transaction. A client that meets a lock of a dead client asks the primary, and
-//! then commits or rolls back the key accordingly.
+//! The write that replaces the primary's lock by a record commits the transaction. A client that
+//! meets a lock of a dead client asks the primary, and then commits or rolls back the key
+//! accordingly.
 
 pub mod client;
 mod codec;

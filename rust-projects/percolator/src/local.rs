@@ -2,17 +2,18 @@
 //!
 //! # What it is
 //!
-//! The smallest server for a [`crate::Client`]: it computes the changes of a request, writes them, and replies. It is meant for tests and for
-//! programs without a network.
+//! The smallest server for a [`crate::Client`]: it computes the changes of a request, writes them,
+//! and replies. It is meant for tests and for programs without a network.
 //!
 //! # What it guarantees
 //!
-//! A request is as atomic and durable as a batch of the engine. After a restart, timestamps continue above all earlier ones.
+//! A request is as atomic and durable as a batch of the engine. After a restart, timestamps
+//! continue above all earlier ones.
 //!
 //! # Limits
 //!
-//! Requests that write run one at a time, each with its own write to the engine; a server uses [`crate::Latches`] and groups writes. No other code
-//! may write to the engine's columns.
+//! Requests that write run one at a time, each with its own write to the engine; a server uses
+//! [`crate::Latches`] and groups writes. No other code may write to the engine's columns.
 //!
 //! # How it works
 //!
@@ -30,7 +31,8 @@ use crate::{
     Column, ConcurrencyManager, Error, MvccReader, Oracle, OracleError, Request, Ticket, Timestamp,
 };
 
-/// Engine key under which the end of the oracle's reserved window is stored. The value is a time in milliseconds since 1970: eight bytes, big-endian.
+/// Engine key under which the end of the oracle's reserved window is stored. The value is a time in
+/// milliseconds since 1970: eight bytes, big-endian.
 const WINDOW_KEY: &[u8] = b"owindow";
 
 /// Source of time for transactions.
@@ -46,10 +48,12 @@ pub trait Clock {
 pub struct Local<E, C> {
     engine: E,
     clock: C,
-    /// Write-locked by each request that changes data, from its first read until its changes are written.
+    /// Write-locked by each request that changes data, from its first read until its changes are
+    /// written.
     changing: RwLock<()>,
     oracle: Mutex<Oracle>,
-    /// Remembers the highest read timestamp: asynchronous and one-phase commits must get a higher timestamp.
+    /// Remembers the highest read timestamp: asynchronous and one-phase commits must get a higher
+    /// timestamp.
     in_flight: Mutex<ConcurrencyManager>,
 }
 
@@ -74,7 +78,8 @@ impl<E: Engine, C: Clock> Local<E, C> {
                 })?,
         };
         let mut in_flight = ConcurrencyManager::new();
-        // All timestamps issued before the restart lie below the end of the oracle's reserved window.
+        // All timestamps issued before the restart lie below the end of the oracle's reserved
+        // window.
         in_flight.saw(Timestamp::new(window_ms, 0));
         Ok(Self {
             engine,
@@ -122,7 +127,8 @@ impl<E: Engine, C: Clock> Local<E, C> {
 impl<E: Engine, C: Clock> Store for Local<E, C> {
     fn ask<R: Request>(&self, request: &R) -> Result<R::Reply, AskError> {
         let mut request = request.clone();
-        // Ignore a poisoned lock: after a panic no change is incomplete, because the engine writes a batch completely or not at all.
+        // Ignore a poisoned lock: after a panic no change is incomplete, because the engine writes
+        // a batch completely or not at all.
         if request.keys_to_latch().is_empty() {
             let _reading = self.changing.read().unwrap_or_else(PoisonError::into_inner);
             request

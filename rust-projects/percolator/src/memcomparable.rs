@@ -2,17 +2,21 @@
 //!
 //! # What it is
 //!
-//! A timestamp after a key of variable length must not change the order of the keys. Without an encoding, either of `a` and `a\0` could come first
-//! when eight bytes follow. The memcomparable format of MyRocks ("MyRocks record format"), which TiKV also uses, solves this. It splits the string
-//! into groups of eight bytes and pads the last one with zeros. After each group comes a marker: 0xff minus the number of padding bytes.
+//! A timestamp after a key of variable length must not change the order of the keys. Without an
+//! encoding, either of `a` and `a\0` could come first when eight bytes follow. The memcomparable
+//! format of MyRocks ("MyRocks record format"), which TiKV also uses, solves this. It splits the
+//! string into groups of eight bytes and pads the last one with zeros. After each group comes a
+//! marker: 0xff minus the number of padding bytes.
 //!
 //! # What it guarantees
 //!
-//! Encoded strings have the order of the original ones, none is a prefix of another, and [`decode`] accepts exactly the output of [`encode`].
+//! Encoded strings have the order of the original ones, none is a prefix of another, and [`decode`]
+//! accepts exactly the output of [`encode`].
 //!
 //! # Limits
 //!
-//! It is not compact: nine bytes for each eight, plus a group of padding if the length is a multiple of eight.
+//! It is not compact: nine bytes for each eight, plus a group of padding if the length is a
+//! multiple of eight.
 //!
 //! # How it works
 //!
@@ -51,7 +55,8 @@ pub(crate) fn encode(bytes: &[u8], out: &mut Vec<u8>) {
         out.extend_from_slice(group);
         out.push(FULL);
     }
-    // The last group is never full: a string whose length is a multiple of eight gets a group of padding.
+    // The last group is never full: a string whose length is a multiple of eight gets a group of
+    // padding.
     let rest = groups.remainder();
     let filled = GROUP_BYTES - rest.len();
     out.extend_from_slice(rest);
@@ -59,7 +64,8 @@ pub(crate) fn encode(bytes: &[u8], out: &mut Vec<u8>) {
     out.push(FULL - filled as u8);
 }
 
-/// Decodes the string at the start of `bytes`. Returns it with the remaining bytes, or `None` if the bytes are malformed.
+/// Decodes the string at the start of `bytes`. Returns it with the remaining bytes, or `None` if
+/// the bytes are malformed.
 pub(crate) fn decode(bytes: &[u8]) -> Option<(Vec<u8>, &[u8])> {
     let mut decoded = Vec::with_capacity(bytes.len());
     let mut rest = bytes;
@@ -94,7 +100,8 @@ mod tests {
         out
     }
 
-    /// Generates strings with few different byte values, so that common prefixes and trailing zeros are frequent.
+    /// Generates strings with few different byte values, so that common prefixes and trailing zeros
+    /// are frequent.
     fn strings() -> impl Strategy<Value = Vec<u8>> {
         let byte = prop_oneof![Just(0), Just(1), Just(0xfe), Just(0xff), any::<u8>()];
         proptest::collection::vec(byte, 0..20)

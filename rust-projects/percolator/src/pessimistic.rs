@@ -2,19 +2,23 @@
 //!
 //! # What it is
 //!
-//! A pessimistic transaction locks keys while it runs, so that it waits for other transactions instead of failing at commit. This goes beyond the
-//! Percolator paper; the behaviour is TiKV's. Each lock has a *for-update timestamp*: the transaction has seen all changes of the key up to this
-//! timestamp.
+//! A pessimistic transaction locks keys while it runs, so that it waits for other transactions
+//! instead of failing at commit. This goes beyond the Percolator paper; the behaviour is TiKV's.
+//! Each lock has a *for-update timestamp*: the transaction has seen all changes of the key up to
+//! this timestamp.
 //!
 //! # What it guarantees
 //!
-//! While a transaction holds the lock, the key has no commits above the for-update timestamp, except those that [`Acquire::accepts_up_to`] allows. All keys of a request are locked, or none. A repeated
-//! request changes nothing. A request that arrives after the transaction was committed or rolled back on the key is refused.
+//! While a transaction holds the lock, the key has no commits above the for-update timestamp,
+//! except those that [`Acquire::accepts_up_to`] allows. All keys of a request are locked, or none.
+//! A repeated request changes nothing. A request that arrives after the transaction was committed
+//! or rolled back on the key is refused.
 //!
 //! # Limits
 //!
-//! [`Release`] leaves no record of a removed lock. A delayed copy of the lock request therefore locks the key again, until the lock expires or the
-//! transaction commits. These locks don't block readers, because they announce no change.
+//! [`Release`] leaves no record of a removed lock. A delayed copy of the lock request therefore
+//! locks the key again, until the lock expires or the transaction commits. These locks don't block
+//! readers, because they announce no change.
 //!
 //! # How it works
 //!
@@ -40,8 +44,9 @@ use crate::{
 
 /// A request for pessimistic locks. The reply has the values of the keys, in the order of `keys`.
 ///
-/// Can fail with [`Refusal::Locked`], which lists all conflicting locks. [`Refusal::WriteConflict`], [`Refusal::AlreadyExists`],
-/// [`Refusal::Prewritten`] and [`Refusal::Committed`] name only the first affected key.
+/// Can fail with [`Refusal::Locked`], which lists all conflicting locks.
+/// [`Refusal::WriteConflict`], [`Refusal::AlreadyExists`], [`Refusal::Prewritten`] and
+/// [`Refusal::Committed`] name only the first affected key.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Acquire {
     /// The keys to lock, each once.
@@ -54,10 +59,12 @@ pub struct Acquire {
     pub primary: Bytes,
     /// Start timestamp of the transaction.
     pub start_ts: Timestamp,
-    /// Timestamp up to which the transaction has seen all changes of the keys; not below `start_ts`.
+    /// Timestamp up to which the transaction has seen all changes of the keys; not below
+    /// `start_ts`.
     pub for_update_ts: Timestamp,
-    /// Commits up to this timestamp are not conflicts, even above `for_update_ts`. Set it only if the transaction uses the values in the
-    /// reply, and commits above this timestamp. Otherwise it is [`Timestamp::ZERO`].
+    /// Commits up to this timestamp are not conflicts, even above `for_update_ts`. Set it only if
+    /// the transaction uses the values in the reply, and commits above this timestamp.
+    /// Otherwise it is [`Timestamp::ZERO`].
     pub accepts_up_to: Timestamp,
     /// Lifetime of the locks, counted from the transaction's start, in milliseconds.
     pub ttl_ms: u64,
@@ -100,7 +107,8 @@ impl Request for Acquire {
     }
 
     fn announce(&mut self, _: Ticket, in_flight: &mut ConcurrencyManager) -> Announced {
-        // The request reads up to this timestamp. If its locks expire, other transactions must still commit above it.
+        // The request reads up to this timestamp. If its locks expire, other transactions must
+        // still commit above it.
         in_flight.saw(self.for_update_ts.max(self.accepts_up_to));
         Ok(())
     }
@@ -126,7 +134,8 @@ fn acquire_key(
         Some(_) => {}
         None => must_be_unchanged(columns, request, key)?,
     }
-    // The key has no commit that conflicts with the lock: this was checked above, or when the transaction got its lock.
+    // The key has no commit that conflicts with the lock: this was checked above, or when the
+    // transaction got its lock.
     let visible = columns.visible(key, Timestamp::MAX)?;
     let existing = visible.as_ref().map(|(_, write)| write.start_ts);
     if let Some(existing_start_ts) = existing.filter(|_| request.must_be_new && held.is_none()) {
@@ -181,7 +190,8 @@ fn hold(draft: &mut Draft<'_>, request: &Acquire, key: &Bytes, held: Option<Lock
     let mut lock =
         held.unwrap_or_else(|| Lock::new(kind, request.start_ts, request.primary.clone(), 0));
     if request.for_update_ts > lock.for_update_ts {
-        // The client may have missed the reply to its first request and then chosen another primary.
+        // The client may have missed the reply to its first request and then chosen another
+        // primary.
         lock.primary = request.primary.clone();
     }
     lock.ttl_ms = lock.ttl_ms.max(request.ttl_ms);
@@ -192,8 +202,9 @@ fn hold(draft: &mut Draft<'_>, request: &Acquire, key: &Bytes, held: Option<Lock
     }
 }
 
-/// A request to remove the transaction's pessimistic locks on `keys` whose for-update timestamp is at most `for_update_ts`. Newer locks and
-/// prewritten locks stay, so that a delayed request does no harm.
+/// A request to remove the transaction's pessimistic locks on `keys` whose for-update timestamp is
+/// at most `for_update_ts`. Newer locks and prewritten locks stay, so that a delayed request does
+/// no harm.
 #[derive(Clone, Debug)]
 pub struct Release {
     /// The keys to unlock.

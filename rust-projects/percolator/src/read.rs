@@ -2,22 +2,25 @@
 //!
 //! # What it is
 //!
-//! Get, batch get and scan (Percolator paper, section 2.2 and Figure 6: `Get`). A read at `ts` sees what was committed at or below `ts`.
+//! Get, batch get and scan (Percolator paper, section 2.2 and Figure 6: `Get`). A read at `ts` sees
+//! what was committed at or below `ts`.
 //!
 //! # What it guarantees
 //!
-//! A read never ignores a lock whose transaction could still commit at or below the read's timestamp (bug class P6 in `docs/security.md`): it refuses
-//! the request, or returns the lock instead of the pair. It ignores all other locks: those of transactions that began later, that leave the key
-//! unchanged, or whose minimum commit timestamp is above `ts`.
+//! A read never ignores a lock whose transaction could still commit at or below the read's
+//! timestamp (bug class P6 in `docs/security.md`): it refuses the request, or returns the lock
+//! instead of the pair. It ignores all other locks: those of transactions that began later, that
+//! leave the key unchanged, or whose minimum commit timestamp is above `ts`.
 //!
 //! # Limits
 //!
-//! It does not wait for locks or resolve them; the client does. A scan seeks once or more per key instead of reading the whole column, so that old
-//! versions of a key cost nothing.
+//! It does not wait for locks or resolve them; the client does. A scan seeks once or more per key
+//! instead of reading the whole column, so that old versions of a key cost nothing.
 //!
 //! # How it works
 //!
-//! Below, `l k` is the lock on key `k`, `w k !15` the record of `k` at timestamp 15, and `d k !10` the value of `k` that transaction 10 wrote.
+//! Below, `l k` is the lock on key `k`, `w k !15` the record of `k` at timestamp 15, and `d k !10`
+//! the value of `k` that transaction 10 wrote.
 //!
 //! ```text
 //!   get k at 20:   lock l k ?   none, or start_ts 25 > 20: go on       start_ts 15 <= 20: Locked
@@ -41,15 +44,17 @@ use crate::{
 /// Timestamp of a read, and the locks that it may ignore.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ReadAt {
-    /// Snapshot timestamp: versions committed at or below it are visible. [`Timestamp::MAX`] reads the latest version, and ignores a lock on the
-    /// primary key of a two-phase commit.
+    /// Snapshot timestamp: versions committed at or below it are visible. [`Timestamp::MAX`] reads
+    /// the latest version, and ignores a lock on the primary key of a two-phase commit.
     pub ts: Timestamp,
-    /// Start timestamps of transactions that were rolled back, or that commit only above `ts`: their locks are ignored.
+    /// Start timestamps of transactions that were rolled back, or that commit only above `ts`:
+    /// their locks are ignored.
     pub bypass: BTreeSet<Timestamp>,
-    /// Start timestamps of transactions that are committed at or below `ts`: their locks are read as committed values.
+    /// Start timestamps of transactions that are committed at or below `ts`: their locks are read
+    /// as committed values.
     pub access: BTreeSet<Timestamp>,
-    /// True to refuse the read with [`Refusal::WriteConflict`] if a key was changed above `ts`, or is being changed. TiKV calls this isolation
-    /// level `RcCheckTs`.
+    /// True to refuse the read with [`Refusal::WriteConflict`] if a key was changed above `ts`, or
+    /// is being changed. TiKV calls this isolation level `RcCheckTs`.
     pub must_be_latest: bool,
 }
 
@@ -69,7 +74,8 @@ impl ReadAt {
 pub struct Pair {
     /// The user key.
     pub key: Bytes,
-    /// The value, or the lock that must be resolved first. The box keeps a list of many values small.
+    /// The value, or the lock that must be resolved first. The box keeps a list of many values
+    /// small.
     pub value: std::result::Result<Bytes, Box<LockInfo>>,
 }
 
@@ -82,7 +88,8 @@ enum Met {
 
 fn meet(key: &[u8], lock: &Lock, at: &ReadAt) -> Met {
     let announces_nothing = matches!(lock.kind, LockKind::Lock | LockKind::Pessimistic);
-    // A read of the latest version ignores a lock on the primary of a two-phase commit: while this lock exists, the transaction is not committed.
+    // A read of the latest version ignores a lock on the primary of a two-phase commit: while this
+    // lock exists, the transaction is not committed.
     let is_undecided = at.ts == Timestamp::MAX && lock.primary == key && lock.secondaries.is_none();
     if announces_nothing
         || lock.start_ts > at.ts
@@ -98,7 +105,8 @@ fn meet(key: &[u8], lock: &Lock, at: &ReadAt) -> Met {
     }
 }
 
-/// A request for the value of a key. Refused with [`Refusal::Locked`] if the client must resolve a lock first.
+/// A request for the value of a key. Refused with [`Refusal::Locked`] if the client must resolve a
+/// lock first.
 #[derive(Clone, Debug)]
 pub struct Get {
     /// The key to read.
@@ -124,7 +132,8 @@ impl Request for Get {
     }
 }
 
-/// A request to read several keys. The reply has the order of `keys`, and omits keys that have neither a value nor a lock.
+/// A request to read several keys. The reply has the order of `keys`, and omits keys that have
+/// neither a value nor a lock.
 #[derive(Clone, Debug)]
 pub struct BatchGet {
     /// The keys to read.
@@ -151,7 +160,8 @@ impl Request for BatchGet {
     }
 }
 
-/// A request for the first `limit` pairs of `range` in the given direction. Locked keys count towards the limit.
+/// A request for the first `limit` pairs of `range` in the given direction. Locked keys count
+/// towards the limit.
 #[derive(Clone, Debug)]
 pub struct Scan {
     /// Range of the user keys to scan.
@@ -222,7 +232,8 @@ fn read(
     columns.value(key, at.ts).map(Ok)
 }
 
-/// Refuses a read if `key` has a version above the read's timestamp, or a lock that announces a new version.
+/// Refuses a read if `key` has a version above the read's timestamp, or a lock that announces a new
+/// version.
 fn check_latest(
     columns: MvccReader<'_>,
     key: &[u8],

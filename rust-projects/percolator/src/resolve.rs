@@ -2,7 +2,8 @@
 //!
 //! # What it is
 //!
-//! Commits or rolls back the locked keys other than the primary (Percolator paper, section 2.2). [`scan_locks`] finds locks.
+//! Commits or rolls back the locked keys other than the primary (Percolator paper, section 2.2).
+//! [`scan_locks`] finds locks.
 //!
 //! # What it guarantees
 //!
@@ -10,8 +11,8 @@
 //!
 //! # Limits
 //!
-//! It trusts a request that says that the transaction is committed: send [`crate::CheckStatus`] first. Only [`ResolveRolledBack`] keeps the locks
-//! of an undecided transaction.
+//! It trusts a request that says that the transaction is committed: send [`crate::CheckStatus`]
+//! first. Only [`ResolveRolledBack`] keeps the locks of an undecided transaction.
 
 use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet};
@@ -28,7 +29,8 @@ use crate::{
     Result, Ticket, Timestamp,
 };
 
-/// A request to commit or roll back the locks of a transaction on `keys`. Refused for the same reasons as a [`crate::Commit`] or [`crate::Rollback`].
+/// A request to commit or roll back the locks of a transaction on `keys`. Refused for the same
+/// reasons as a [`crate::Commit`] or [`crate::Rollback`].
 #[derive(Clone, Debug)]
 pub struct Resolve {
     /// The keys to resolve.
@@ -69,8 +71,9 @@ impl Request for Resolve {
     }
 }
 
-/// Returns the timestamp at which `key` is committed. A faulty client may have committed the primary at a `commit_ts` that the lock on `key` does
-/// not allow. The key then gets the lowest timestamp that is allowed, because its lock would otherwise stay for ever.
+/// Returns the timestamp at which `key` is committed. A faulty client may have committed the
+/// primary at a `commit_ts` that the lock on `key` does not allow. The key then gets the lowest
+/// timestamp that is allowed, because its lock would otherwise stay for ever.
 fn allowed_ts(
     columns: MvccReader<'_>,
     key: &Bytes,
@@ -86,18 +89,21 @@ fn allowed_ts(
     Ok(commit_ts)
 }
 
-/// A request to resolve the locks on `keys` of a transaction that the client believes is rolled back. If a lock's primary is in the range
-/// `held`, the store checks the primary itself, and commits or rolls back the key to match. The lock stays if the primary is undecided.
+/// A request to resolve the locks on `keys` of a transaction that the client believes is rolled
+/// back. If a lock's primary is in the range `held`, the store checks the primary itself, and
+/// commits or rolls back the key to match. The lock stays if the primary is undecided.
 ///
-/// The locks of a transaction can name different primaries. If a client never got the reply to its first lock request and chose another primary, the
-/// first lock still names its own key as the primary. The state of that key says nothing about the transaction.
+/// The locks of a transaction can name different primaries. If a client never got the reply to its
+/// first lock request and chose another primary, the first lock still names its own key as the
+/// primary. The state of that key says nothing about the transaction.
 #[derive(Clone, Debug)]
 pub struct ResolveRolledBack {
     /// The keys to resolve.
     pub keys: Vec<Bytes>,
     /// Start timestamp of the transaction.
     pub start_ts: Timestamp,
-    /// Key range of this store. If it contains the primary, the request also checks the primary's state.
+    /// Key range of this store. If it contains the primary, the request also checks the primary's
+    /// state.
     pub held: KeyRange,
 }
 
@@ -107,7 +113,8 @@ impl Request for ResolveRolledBack {
 
     fn decide(&self, columns: MvccReader<'_>) -> Result<Decided<Self::Reply>> {
         let mut draft = Draft::new(columns);
-        // The outcome for each primary. Finding it may take a read of each secondary, so it is not repeated for each key.
+        // The outcome for each primary. Finding it may take a read of each secondary, so it is not
+        // repeated for each key.
         let mut fates = BTreeMap::new();
         for key in &self.keys {
             let lock = columns
@@ -135,8 +142,8 @@ impl Request for ResolveRolledBack {
     }
 }
 
-/// Returns the outcome of the transaction according to the primary of `lock`; `None` if it is undecided. If the primary is outside `held`,
-/// assumes a rollback.
+/// Returns the outcome of the transaction according to the primary of `lock`; `None` if it is
+/// undecided. If the primary is outside `held`, assumes a rollback.
 fn fate_of(columns: MvccReader<'_>, lock: &Lock, held: &KeyRange) -> Result<Option<Fate>> {
     let (primary, start_ts) = (&lock.primary, lock.start_ts);
     if !held.contains(primary) {
@@ -147,8 +154,8 @@ fn fate_of(columns: MvccReader<'_>, lock: &Lock, held: &KeyRange) -> Result<Opti
     }
     let of_primary = columns.lock(primary)?;
     let Some(of_primary) = of_primary.filter(|lock| lock.start_ts == start_ts) else {
-        // The primary has neither a lock nor a record. A pessimistic lock then can't be committed any more. A prewritten lock stays until the primary
-        // is decided.
+        // The primary has neither a lock nor a record. A pessimistic lock then can't be committed
+        // any more. A prewritten lock stays until the primary is decided.
         let is_pessimistic = lock.kind == LockKind::Pessimistic;
         return Ok(is_pessimistic.then_some(Fate::RolledBack));
     };
@@ -188,8 +195,8 @@ pub fn scan_locks(
 pub struct ScanLocks {
     /// Range of the user keys to search for locks.
     pub range: KeyRange,
-    /// Return only locks of transactions that started at or below this timestamp. The caller must know that no further transaction will commit at or
-    /// below this timestamp.
+    /// Return only locks of transactions that started at or below this timestamp. The caller must
+    /// know that no further transaction will commit at or below this timestamp.
     pub max_ts: Timestamp,
     /// Maximum number of locks in the reply.
     pub limit: usize,

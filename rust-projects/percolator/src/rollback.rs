@@ -2,22 +2,26 @@
 //!
 //! # What it is
 //!
-//! A rollback removes the lock and the value, and writes a record at the transaction's start timestamp. The Percolator paper only removes the lock
-//! (section 2.2); a delayed prewrite could then lock the key again (bug class P1 in `docs/security.md`).
+//! A rollback removes the lock and the value, and writes a record at the transaction's start
+//! timestamp. The Percolator paper only removes the lock (section 2.2); a delayed prewrite could
+//! then lock the key again (bug class P1 in `docs/security.md`).
 //!
 //! # What it guarantees
 //!
-//! After a rollback, the transaction can't prewrite or commit the key any more. A repeated rollback changes nothing. A committed transaction is not
-//! rolled back. If another transaction committed at exactly this timestamp, its record stays and gets a flag for the rollback (bug class P2).
+//! After a rollback, the transaction can't prewrite or commit the key any more. A repeated rollback
+//! changes nothing. A committed transaction is not rolled back. If another transaction committed at
+//! exactly this timestamp, its record stays and gets a flag for the rollback (bug class P2).
 //!
 //! # Limits
-//! Not every rollback record is kept. The record is *unprotected* if the rollback removed an optimistic lock from a secondary key. In this
-//! case, any later record of the key is enough to refuse a delayed copy of the prewrite. The next rollback of the key replaces an
-//! unprotected record, so that records do not pile up on a busy key.
+//! Not every rollback record is kept. The record is *unprotected* if the rollback removed an
+//! optimistic lock from a secondary key. In this case, any later record of the key is enough to
+//! refuse a delayed copy of the prewrite. The next rollback of the key replaces an unprotected
+//! record, so that records do not pile up on a busy key.
 //!
 //! # How it works
 //!
-//! Below, `l k` is the lock on key `k`, `w k !15` the record of `k` at timestamp 15, and `d k !10` the value of `k` that transaction 10 wrote.
+//! Below, `l k` is the lock on key `k`, `w k !15` the record of `k` at timestamp 15, and `d k !10`
+//! the value of `k` that transaction 10 wrote.
 //!
 //! ```text
 //!   roll back k for 10:   lock l k by 10:        delete it, and d k !10;  put w k !10 = rollback
@@ -36,7 +40,8 @@ use crate::{
     WriteKind,
 };
 
-/// A request to roll back `keys`. Refused with [`Refusal::Committed`] if the transaction is committed on one of the keys or on their primary.
+/// A request to roll back `keys`. Refused with [`Refusal::Committed`] if the transaction is
+/// committed on one of the keys or on their primary.
 #[derive(Clone, Debug)]
 pub struct Rollback {
     /// The keys to roll back.
@@ -67,7 +72,8 @@ impl Request for Rollback {
     }
 }
 
-/// Refuses a rollback of `keys` if one of them is prewritten and its primary is committed in this store.
+/// Refuses a rollback of `keys` if one of them is prewritten and its primary is committed in this
+/// store.
 pub(crate) fn check_primaries(
     columns: MvccReader<'_>,
     keys: &[Bytes],
@@ -122,8 +128,8 @@ pub(crate) fn rollback_lock(draft: &mut Draft<'_>, key: &Bytes, lock: &Lock) -> 
     record_rollback(draft, key, lock.start_ts, protected)
 }
 
-/// Records on `key` that the transaction with this start timestamp was rolled back. If `protected` is true, the record stays until garbage
-/// collection.
+/// Records on `key` that the transaction with this start timestamp was rolled back. If `protected`
+/// is true, the record stays until garbage collection.
 pub(crate) fn record_rollback(
     draft: &mut Draft<'_>,
     key: &Bytes,

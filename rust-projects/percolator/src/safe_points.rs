@@ -2,17 +2,19 @@
 //!
 //! # What it is
 //!
-//! The garbage collection state of a TiKV cluster's placement driver: the safe point, and the services (backups, long readers, change feeds) that
-//! hold it back, each with a time to live.
+//! The garbage collection state of a TiKV cluster's placement driver: the safe point, and the
+//! services (backups, long readers, change feeds) that hold it back, each with a time to live.
 //!
 //! # What it guarantees
 //!
-//! The safe point never moves back, and never passes a timestamp that a live service holds. A read below the safe point is refused, because its
-//! snapshot may be incomplete (bug class P7 in `docs/security.md`).
+//! The safe point never moves back, and never passes a timestamp that a live service holds. A read
+//! below the safe point is refused, because its snapshot may be incomplete (bug class P7 in
+//! `docs/security.md`).
 //!
 //! # Limits
 //!
-//! It removes and persists nothing. The server that handles a read must check it against the safe point.
+//! It removes and persists nothing. The server that handles a read must check it against the safe
+//! point.
 //!
 //! # How it works
 //!
@@ -45,11 +47,12 @@ pub struct SafePoints {
 }
 
 impl SafePoints {
-    /// Longest time to live of a service, in milliseconds: 30 days. A forgotten service must not stop garbage collection for ever.
+    /// Longest time to live of a service, in milliseconds: 30 days. A forgotten service must not
+    /// stop garbage collection for ever.
     pub const MAX_TTL_MS: u64 = 30 * 24 * 60 * 60 * 1000;
 
-    /// The service name that TiKV's placement driver expects from the program that moves the safe point. It does not hold the safe point
-    /// back, so that another program can take over.
+    /// The service name that TiKV's placement driver expects from the program that moves the safe
+    /// point. It does not hold the safe point back, so that another program can take over.
     pub const COLLECTOR: &str = "gc_worker";
 
     /// Creates a safe point at the lowest timestamp: garbage collection may remove nothing yet.
@@ -64,7 +67,8 @@ impl SafePoints {
         self.safe_point
     }
 
-    /// Moves the safe point up to `wanted`, or as far as the services that are live at the time `now_ms` allow. Returns the new safe point.
+    /// Moves the safe point up to `wanted`, or as far as the services that are live at the time
+    /// `now_ms` allow. Returns the new safe point.
     pub fn advance(&mut self, wanted: Timestamp, now_ms: u64) -> Timestamp {
         self.expire(now_ms);
         let others = self
@@ -77,7 +81,8 @@ impl SafePoints {
         self.safe_point
     }
 
-    /// Removes expired services. Also shortens the unlimited times to live that release 0.1 has stored.
+    /// Removes expired services. Also shortens the unlimited times to live that release 0.1 has
+    /// stored.
     fn expire(&mut self, now_ms: u64) {
         self.services.retain(|_, hold| {
             hold.expires_at_ms = hold
@@ -107,11 +112,13 @@ impl SafePoints {
         Ok(())
     }
 
-    /// Keeps all versions that reads at or above `wanted` need, on behalf of a service such as a backup. The service must repeat the call within
-    /// `ttl_ms` milliseconds from `now_ms`. A time to live of 0 releases the versions.
+    /// Keeps all versions that reads at or above `wanted` need, on behalf of a service such as a
+    /// backup. The service must repeat the call within `ttl_ms` milliseconds from `now_ms`. A
+    /// time to live of 0 releases the versions.
     ///
     /// # Errors
-    /// [`Refusal::BelowSafePoint`] if the versions may already be removed. An earlier hold of the service stays in force.
+    /// [`Refusal::BelowSafePoint`] if the versions may already be removed. An earlier hold of the
+    /// service stays in force.
     pub fn hold(
         &mut self,
         service: &str,
@@ -152,8 +159,8 @@ const FORM: u8 = 1;
 
 /// Encodes and decodes the safe points for storage.
 impl SafePoints {
-    /// Encodes the format version, the safe point and the services. Each service has a timestamp, an expiry time and a name. Numbers are
-    /// big-endian.
+    /// Encodes the format version, the safe point and the services. Each service has a timestamp,
+    /// an expiry time and a name. Numbers are big-endian.
     #[must_use]
     pub fn encode(&self) -> Vec<u8> {
         let mut out = vec![FORM];

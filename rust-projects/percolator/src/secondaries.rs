@@ -2,14 +2,15 @@
 //!
 //! # What it is
 //!
-//! An asynchronous commit is complete once all keys of the transaction are prewritten; the lock of the primary lists the other keys. A client that
-//! meets a lock of the transaction checks all secondaries. If all are locked, the transaction is committed at the highest of their minimum commit
-//! timestamps. This goes beyond the Percolator paper; the behaviour is TiKV's.
+//! An asynchronous commit is complete once all keys of the transaction are prewritten; the lock of
+//! the primary lists the other keys. A client that meets a lock of the transaction checks all
+//! secondaries. If all are locked, the transaction is committed at the highest of their minimum
+//! commit timestamps. This goes beyond the Percolator paper; the behaviour is TiKV's.
 //!
 //! # What it guarantees
 //!
-//! The answers *committed* and *rolled back* are final. A secondary that is not locked at the time of the check gets a rollback record, so it can't
-//! be locked later.
+//! The answers *committed* and *rolled back* are final. A secondary that is not locked at the time
+//! of the check gets a rollback record, so it can't be locked later.
 //!
 //! # Limits
 //!
@@ -45,14 +46,16 @@ pub enum Secondaries {
 }
 
 impl Secondaries {
-    /// Returns true if a key was prewritten in two phases. The client has then changed its commit protocol, and only the primary key decides.
+    /// Returns true if a key was prewritten in two phases. The client has then changed its commit
+    /// protocol, and only the primary key decides.
     #[must_use]
     pub fn needs_two_phases(&self) -> bool {
         matches!(self, Self::Locked(locks) if locks.iter().any(|lock| lock.secondaries.is_none()))
     }
 
-    /// Returns the commit timestamp of the transaction, or `None` if it was rolled back. If all keys are still locked, the result is their
-    /// highest `min_commit_ts`, but at least `others`, which is the minimum for the transaction's remaining keys.
+    /// Returns the commit timestamp of the transaction, or `None` if it was rolled back. If all
+    /// keys are still locked, the result is their highest `min_commit_ts`, but at least
+    /// `others`, which is the minimum for the transaction's remaining keys.
     #[must_use]
     pub fn commit_ts(&self, others: Timestamp) -> Option<Timestamp> {
         match self {
@@ -66,7 +69,8 @@ impl Secondaries {
     }
 }
 
-/// A request for the state of `keys`, which are secondaries of an asynchronous commit. A key that is neither prewritten nor committed is rolled back.
+/// A request for the state of `keys`, which are secondaries of an asynchronous commit. A key that
+/// is neither prewritten nor committed is rolled back.
 #[derive(Clone, Debug)]
 pub struct CheckSecondaries {
     /// The secondary keys to check.
@@ -87,7 +91,8 @@ impl Request for CheckSecondaries {
                 .lock(key)?
                 .filter(|lock| lock.start_ts == self.start_ts);
             match lock {
-                // The key is not prewritten yet. The check does not wait for the prewrite, but rolls the key back.
+                // The key is not prewritten yet. The check does not wait for the prewrite, but
+                // rolls the key back.
                 Some(lock) if lock.kind == LockKind::Pessimistic => {
                     rollback_lock(&mut draft, key, &lock)?;
                     return Ok(draft.finish(Secondaries::RolledBack));

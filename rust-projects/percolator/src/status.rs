@@ -2,17 +2,21 @@
 //!
 //! # What it is
 //!
-//! The clean-up of the Percolator paper (section 2.2). The lock or record of the primary decides. If the client of the transaction seems dead, the
-//! transaction is rolled back there. The lock has a time to live, which its owner extends by [`Heartbeat`]. The paper uses tokens in Chubby instead.
+//! The clean-up of the Percolator paper (section 2.2). The lock or record of the primary decides.
+//! If the client of the transaction seems dead, the transaction is rolled back there. The lock has
+//! a time to live, which its owner extends by [`Heartbeat`]. The paper uses tokens in Chubby
+//! instead.
 //!
 //! # What it guarantees
 //!
-//! The answers *committed* and *rolled back* are final. *Alive* can include the promise that the transaction will not commit at or below the caller's
-//! start timestamp, so that a reader need not wait: the check raises the transaction's minimum commit timestamp.
+//! The answers *committed* and *rolled back* are final. *Alive* can include the promise that the
+//! transaction will not commit at or below the caller's start timestamp, so that a reader need not
+//! wait: the check raises the transaction's minimum commit timestamp.
 //!
 //! # Limits
 //!
-//! An expired lock does not prove that the client is dead. If the client tries to commit later, it is refused.
+//! An expired lock does not prove that the client is dead. If the client tries to commit later, it
+//! is refused.
 //!
 //! # How it works
 //!
@@ -36,8 +40,8 @@ use crate::{
     Decided, Fate, Lock, LockInfo, LockKind, MvccReader, Refusal, Request, Result, Timestamp,
 };
 
-/// A request for the state of a transaction. If the lock of the primary has expired, the request rolls the transaction back, except in an
-/// asynchronous commit.
+/// A request for the state of a transaction. If the lock of the primary has expired, the request
+/// rolls the transaction back, except in an asynchronous commit.
 ///
 /// Refused with [`Refusal::TxnNotFound`] or [`Refusal::PrimaryMismatch`].
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -46,14 +50,17 @@ pub struct CheckStatus {
     pub primary: Bytes,
     /// Start timestamp of the transaction to check.
     pub start_ts: Timestamp,
-    /// Start timestamp of the caller. A live transaction must not commit at or below it. [`Timestamp::ZERO`] allows any commit timestamp. A reader of
-    /// the latest version passes [`Timestamp::MAX`].
+    /// Start timestamp of the caller. A live transaction must not commit at or below it.
+    /// [`Timestamp::ZERO`] allows any commit timestamp. A reader of the latest version passes
+    /// [`Timestamp::MAX`].
     pub caller_start_ts: Timestamp,
     /// Current time, from the oracle.
     pub now: Timestamp,
-    /// True to roll the transaction back if its primary has neither a lock nor a record; false to refuse the request in this case.
+    /// True to roll the transaction back if its primary has neither a lock nor a record; false to
+    /// refuse the request in this case.
     pub rollback_if_unknown: bool,
-    /// True if the lock that the caller met is pessimistic. Such a transaction may be running without a lock on its primary.
+    /// True if the lock that the caller met is pessimistic. Such a transaction may be running
+    /// without a lock on its primary.
     pub about_pessimistic_lock: bool,
     /// True to treat an asynchronous commit as a two-phase commit.
     pub force_two_phases: bool,
@@ -62,7 +69,8 @@ pub struct CheckStatus {
 /// State of a transaction.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum TxnStatus {
-    /// The primary is locked. The lock has not expired, or belongs to an asynchronous commit, whose outcome depends on the secondaries.
+    /// The primary is locked. The lock has not expired, or belongs to an asynchronous commit, whose
+    /// outcome depends on the secondaries.
     Alive {
         /// The current lock of the primary.
         lock: LockInfo,
@@ -73,9 +81,11 @@ pub enum TxnStatus {
     Committed(Timestamp),
     /// Rolled back, for this reason.
     RolledBack(RollbackCause),
-    /// The primary's pessimistic lock had expired and was removed. The transaction is undecided and may continue.
+    /// The primary's pessimistic lock had expired and was removed. The transaction is undecided and
+    /// may continue.
     PessimisticLockDropped,
-    /// The primary has neither a lock nor a record, and nothing was changed. The caller may remove the pessimistic lock that it met.
+    /// The primary has neither a lock nor a record, and nothing was changed. The caller may remove
+    /// the pessimistic lock that it met.
     Unknown,
 }
 
@@ -109,7 +119,8 @@ impl Request for CheckStatus {
                     }
                     .into());
                 }
-                // Do not roll back: the transaction may be alive and may not have locked its primary yet.
+                // Do not roll back: the transaction may be alive and may not have locked its
+                // primary yet.
                 None if self.about_pessimistic_lock => TxnStatus::Unknown,
                 None => {
                     record_rollback(&mut draft, key, self.start_ts, true)?;
@@ -159,13 +170,15 @@ fn locked(draft: &mut Draft<'_>, request: &CheckStatus, mut lock: Lock) -> Resul
     Ok(TxnStatus::Alive { lock, pushed })
 }
 
-/// Raises the minimum commit timestamp above the caller's start timestamp. Returns true if a reader with this start timestamp may ignore the lock.
+/// Raises the minimum commit timestamp above the caller's start timestamp. Returns true if a reader
+/// with this start timestamp may ignore the lock.
 fn push(draft: &mut Draft<'_>, request: &CheckStatus, lock: &mut Lock) -> bool {
     let caller = request.caller_start_ts;
     if caller == Timestamp::MAX {
         return true;
     }
-    // If the client set no minimum commit timestamp, do not set one here: the client does not expect that its commit is refused for this reason.
+    // If the client set no minimum commit timestamp, do not set one here: the client does not
+    // expect that its commit is refused for this reason.
     if caller == Timestamp::ZERO || lock.min_commit_ts == Timestamp::ZERO {
         return false;
     }
@@ -177,8 +190,9 @@ fn push(draft: &mut Draft<'_>, request: &CheckStatus, lock: &mut Lock) -> bool {
     true
 }
 
-/// A request to extend the lifetime of a transaction's lock on its primary. The reply is the resulting lifetime in milliseconds. Refused with
-/// [`Refusal::LockNotFound`] if the transaction does not hold this lock.
+/// A request to extend the lifetime of a transaction's lock on its primary. The reply is the
+/// resulting lifetime in milliseconds. Refused with [`Refusal::LockNotFound`] if the transaction
+/// does not hold this lock.
 #[derive(Clone, Debug)]
 pub struct Heartbeat {
     /// Primary key of the transaction.

@@ -5,7 +5,8 @@ use std::fmt;
 /// Number of low bits that hold the counter within one millisecond.
 pub const LOGICAL_BITS: u32 = 18;
 
-/// A timestamp of the oracle: milliseconds since 1970 in the high bits, and a counter in the low [`LOGICAL_BITS`].
+/// A timestamp of the oracle: milliseconds since 1970 in the high bits, and a counter in the low
+/// [`LOGICAL_BITS`].
 ///
 /// TiKV uses the same split, so its clients can read the time from a timestamp.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -17,7 +18,8 @@ impl Timestamp {
     /// Highest timestamp. A read at it returns the latest committed version.
     pub const MAX: Self = Self(u64::MAX);
 
-    /// Creates a timestamp from its parts. A counter that is too large carries over into the milliseconds.
+    /// Creates a timestamp from its parts. A counter that is too large carries over into the
+    /// milliseconds.
     #[must_use]
     pub const fn new(physical_ms: u64, logical: u64) -> Self {
         Self((physical_ms << LOGICAL_BITS).saturating_add(logical))

@@ -6,13 +6,15 @@
 //!
 //! # What it guarantees
 //!
-//! When a lock is released, the waiting transaction with the lowest start timestamp gets the next turn: it has probably waited longest and holds the
-//! most locks. No request waits beyond its deadline.
+//! When a lock is released, the waiting transaction with the lowest start timestamp gets the next
+//! turn: it has probably waited longest and holds the most locks. No request waits beyond its
+//! deadline.
 //!
 //! # Limits
 //!
-//! It grants no locks. The request whose turn it is must retry, and may find that another request was faster or that the key has changed. If the key
-//! is locked again, the other requests wait for [the new holder](WaitQueues::held_by). Otherwise the next request is woken.
+//! It grants no locks. The request whose turn it is must retry, and may find that another request
+//! was faster or that the key has changed. If the key is locked again, the other requests wait for
+//! [the new holder](WaitQueues::held_by). Otherwise the next request is woken.
 //!
 //! # How it works
 //!
@@ -36,14 +38,16 @@ pub struct Waiter {
     pub start_ts: Timestamp,
     /// Start timestamp of the transaction that holds the lock.
     pub holder: Timestamp,
-    /// Time at which the wait ends, in milliseconds; [`WaitQueues::expire`] compares it with the current time.
+    /// Time at which the wait ends, in milliseconds; [`WaitQueues::expire`] compares it with the
+    /// current time.
     pub deadline_ms: u64,
 }
 
 /// The waiting requests, by key.
 #[derive(Debug, Default)]
 pub struct WaitQueues {
-    /// Waiting requests of each key, by start timestamp and then by ticket, as a transaction may have several requests.
+    /// Waiting requests of each key, by start timestamp and then by ticket, as a transaction may
+    /// have several requests.
     queues: BTreeMap<Bytes, BTreeMap<(Timestamp, Ticket), Waiter>>,
     /// Key and start timestamp of each waiting request.
     places: BTreeMap<Ticket, (Bytes, Timestamp)>,
@@ -65,7 +69,8 @@ impl WaitQueues {
         queue.insert((waiter.start_ts, waiter.ticket), waiter);
     }
 
-    /// Makes all requests in the queue of `key` wait for the new lock holder. Returns the changed requests as they were before the change.
+    /// Makes all requests in the queue of `key` wait for the new lock holder. Returns the changed
+    /// requests as they were before the change.
     pub fn held_by(&mut self, key: &[u8], holder: Timestamp) -> Vec<Waiter> {
         let queue = self.queues.get_mut(key).into_iter();
         let others = queue
@@ -86,7 +91,8 @@ impl WaitQueues {
         self.cancel(ticket)
     }
 
-    /// Removes and returns the requests whose deadline has passed at the time `now_ms`, ordered by ticket.
+    /// Removes and returns the requests whose deadline has passed at the time `now_ms`, ordered by
+    /// ticket.
     pub fn expire(&mut self, now_ms: u64) -> Vec<Waiter> {
         let waiters = self.queues.values().flat_map(BTreeMap::values);
         let late = waiters.filter(|waiter| waiter.deadline_ms <= now_ms);

@@ -4,9 +4,10 @@
 //!   kind: u8   flags: u8   [start_ts: 8, if the kind is not a rollback]   [short value: bytes, if flags & 1]
 //! ```
 //!
-//! A record at `commit_ts` says that the transaction of `start_ts` wrote, deleted or only locked the key. A *rollback* record is stored at its
-//! transaction's `start_ts` and says that the transaction can't commit the key any more. If another transaction committed at exactly that timestamp,
-//! both share one record: the commit with the flag *overlapped rollback* (2).
+//! A record at `commit_ts` says that the transaction of `start_ts` wrote, deleted or only locked
+//! the key. A *rollback* record is stored at its transaction's `start_ts` and says that the
+//! transaction can't commit the key any more. If another transaction committed at exactly that
+//! timestamp, both share one record: the commit with the flag *overlapped rollback* (2).
 
 use bytes::Bytes;
 
@@ -56,9 +57,11 @@ pub struct Write {
     pub start_ts: Timestamp,
     /// The value of a put, if it has at most [`crate::SHORT_VALUE_BYTES`] bytes; otherwise `None`.
     pub short_value: Option<Bytes>,
-    /// True if another transaction, which started at exactly this record's timestamp, was rolled back on the key.
+    /// True if another transaction, which started at exactly this record's timestamp, was rolled
+    /// back on the key.
     pub overlapped_rollback: bool,
-    /// For a rollback record: true if it must stay until garbage collection, because a late prewrite must find it.
+    /// For a rollback record: true if it must stay until garbage collection, because a late
+    /// prewrite must find it.
     pub protected: bool,
 }
 
@@ -75,7 +78,8 @@ impl Write {
         }
     }
 
-    /// Creates the rollback record of the transaction that started at `start_ts`. If `protected` is true, the record stays until garbage collection.
+    /// Creates the rollback record of the transaction that started at `start_ts`. If `protected` is
+    /// true, the record stays until garbage collection.
     #[must_use]
     pub fn rollback(start_ts: Timestamp, protected: bool) -> Self {
         Self {

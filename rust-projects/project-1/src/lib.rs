@@ -2,7 +2,8 @@
 //!
 //! # What it is
 //!
-//! [`KvStore`], a thin wrapper around the standard hash map, and `kvs-1`, the command line that all later milestones keep.
+//! [`KvStore`], a thin wrapper around the standard hash map, and `kvs-1`, the command line that all
+//! later milestones keep.
 //!
 //! # What it guarantees
 //!
@@ -10,7 +11,8 @@
 //!
 //! # Limits
 //!
-//! The data does not outlive the process; milestone 2 changes that. The store has one owner and one thread; milestone 4 changes that.
+//! The data does not outlive the process; milestone 2 changes that. The store has one owner and one
+//! thread; milestone 4 changes that.
 //!
 //! # How it works
 //!

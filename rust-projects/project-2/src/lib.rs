@@ -2,17 +2,18 @@
 //!
 //! # What it is
 //!
-//! [`KvStore`], the course's string interface over the log-structured engine of the `storage` crate, and `kvs-2`, its command line for the store in
-//! the current directory.
+//! [`KvStore`], the course's string interface over the log-structured engine of the `storage`
+//! crate, and `kvs-2`, its command line for the store in the current directory.
 //!
 //! # What it guarantees
 //!
-//! A write that returned is on the disk. After any crash, the store opens with all of these writes. The space of replaced and removed values is freed
-//! in the background.
+//! A write that returned is on the disk. After any crash, the store opens with all of these writes.
+//! The space of replaced and removed values is freed in the background.
 //!
 //! # Limits
 //!
-//! Only one process can use a store at a time; a second process is refused. There is no network; milestone 3 adds it.
+//! Only one process can use a store at a time; a second process is refused. There is no network;
+//! milestone 3 adds it.
 //!
 //! # How it works
 //!
@@ -24,8 +25,9 @@
 //!   index   { a -> third frame }                  in memory: key -> position in the log; rebuilt when the store is opened
 //! ```
 //!
-//! The log, the index, recovery and compaction are parts of `storage::kvs`. The lesson (`talent-plan/project-2.md`) explains each of them. This crate
-//! only provides the interface that the course asks for:
+//! The log, the index, recovery and compaction are parts of `storage::kvs`. The lesson
+//! (`talent-plan/project-2.md`) explains each of them. This crate only provides the interface that
+//! the course asks for:
 //!
 //! ```
 //! # let directory = tempfile::tempdir().unwrap();
@@ -66,7 +68,8 @@ impl KvStore {
         Self::open_with(path, Options::small())
     }
 
-    /// Opens the store in the directory `path` with the given sizes and sync policy, and creates the directory if it does not exist.
+    /// Opens the store in the directory `path` with the given sizes and sync policy, and creates
+    /// the directory if it does not exist.
     ///
     /// # Errors
     /// The directory is in use, belongs to another engine, or is corrupt; I/O errors.
@@ -97,14 +100,15 @@ impl KvStore {
     /// Removes `key`.
     ///
     /// # Errors
-    /// [`KvsError::KeyNotFound`] if the key does not exist; [`KvsError::Store`] if the disk fails or is full.
+    /// [`KvsError::KeyNotFound`] if the key does not exist; [`KvsError::Store`] if the disk fails
+    /// or is full.
     #[expect(clippy::needless_pass_by_value)]
     pub fn remove(&mut self, key: String) -> Result<()> {
         plain::remove(&self.engine, &key, now_ms())
     }
 
-    /// Compacts the log if a large enough part of it is outdated. A background thread does this too, so only programs that end soon after a write
-    /// need to call this.
+    /// Compacts the log if a large enough part of it is outdated. A background thread does this
+    /// too, so only programs that end soon after a write need to call this.
     ///
     /// # Errors
     /// [`KvsError::Store`] if the disk fails.
@@ -113,7 +117,8 @@ impl KvStore {
     }
 }
 
-/// Returns the milliseconds since 1970. Reads need them to hide expired keys; only `kvs-server` sets an expiry.
+/// Returns the milliseconds since 1970. Reads need them to hide expired keys; only `kvs-server`
+/// sets an expiry.
 fn now_ms() -> u64 {
     SystemTime::now()
         .duration_since(UNIX_EPOCH)

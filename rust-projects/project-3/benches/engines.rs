@@ -1,6 +1,8 @@
-//! The course's comparison of the engines `kvs` and `sled`: 100 writes of random pairs, and 1000 reads of them.
+//! The course's comparison of the engines `kvs` and `sled`: 100 writes of random pairs, and 1000
+//! reads of them.
 //!
-//! Neither engine syncs on its own here. Each measurement of writes ends with one sync, so that both engines do the same work on the disk.
+//! Neither engine syncs on its own here. Each measurement of writes ends with one sync, so that
+//! both engines do the same work on the disk.
 
 #![allow(missing_docs)]
 
@@ -24,7 +26,8 @@ fn text(random: &mut StdRng) -> String {
         .collect()
 }
 
-/// Returns the same pairs for every engine and run. Keys are shortened to a length that both engines accept.
+/// Returns the same pairs for every engine and run. Keys are shortened to a length that both
+/// engines accept.
 fn pairs() -> Vec<(String, String)> {
     let mut random = StdRng::seed_from_u64(3);
     (0..PAIRS)
@@ -61,7 +64,8 @@ where
                     store.set(key, value).expect("written");
                 }
                 store.engine().sync().expect("synced");
-                // Return the store and the directory, so that closing and deleting them is not measured.
+                // Return the store and the directory, so that closing and deleting them is not
+                // measured.
                 (store, directory)
             },
             BatchSize::PerIteration,

@@ -15,7 +15,8 @@ pub enum ClientError {
     /// The key to remove does not exist. Nothing was changed.
     #[error("Key not found")]
     KeyNotFound,
-    /// The client can't connect, or the connection failed. It is unknown whether the server executed the request.
+    /// The client can't connect, or the connection failed. It is unknown whether the server
+    /// executed the request.
     #[error("no reply from the server at {addr}: {source}")]
     Connection {
         /// Address of the server.

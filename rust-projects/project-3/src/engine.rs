@@ -14,20 +14,22 @@ pub trait KvsEngine {
     /// Sets `key` to `value` and replaces an earlier value.
     ///
     /// # Errors
-    /// [`KvsError::Store`](crate::KvsError::Store) if the key or value is too long, or the disk fails or is full.
+    /// [`KvsError::Store`](crate::KvsError::Store) if the key or value is too long, or the disk
+    /// fails or is full.
     fn set(&mut self, key: String, value: String) -> Result<()>;
 
     /// Returns the value of `key`.
     ///
     /// # Errors
-    /// [`KvsError::Store`](crate::KvsError::Store) if reading fails, or another program wrote a value that is not text.
+    /// [`KvsError::Store`](crate::KvsError::Store) if reading fails, or another program wrote a
+    /// value that is not text.
     fn get(&mut self, key: String) -> Result<Option<String>>;
 
     /// Removes `key`.
     ///
     /// # Errors
-    /// [`KvsError::KeyNotFound`](crate::KvsError::KeyNotFound) if the key does not exist; [`KvsError::Store`](crate::KvsError::Store) if the disk
-    /// fails or is full.
+    /// [`KvsError::KeyNotFound`](crate::KvsError::KeyNotFound) if the key does not exist;
+    /// [`KvsError::Store`](crate::KvsError::Store) if the disk fails or is full.
     fn remove(&mut self, key: String) -> Result<()>;
 }
 
@@ -55,7 +57,8 @@ impl<E: Engine> Store<E> {
 }
 
 impl KvStore {
-    /// Opens the store in `directory`, and creates the directory if it does not exist. A write that returned is on the disk.
+    /// Opens the store in `directory`, and creates the directory if it does not exist. A write that
+    /// returned is on the disk.
     ///
     /// # Errors
     /// The directory is in use, belongs to another engine, or is corrupt; I/O errors.
@@ -66,7 +69,8 @@ impl KvStore {
 }
 
 impl SledKvsEngine {
-    /// Opens the store in `directory` with the engine `sled`, and creates the directory if it does not exist. A write that returned is on the disk.
+    /// Opens the store in `directory` with the engine `sled`, and creates the directory if it does
+    /// not exist. A write that returned is on the disk.
     ///
     /// # Errors
     /// The directory is in use, belongs to another engine, or is corrupt; I/O errors.
@@ -90,7 +94,8 @@ impl<E: Engine> KvsEngine for Store<E> {
     }
 }
 
-/// Returns the milliseconds since 1970. Reads need them to hide expired keys; only `kvs-server` sets an expiry.
+/// Returns the milliseconds since 1970. Reads need them to hide expired keys; only `kvs-server`
+/// sets an expiry.
 fn now_ms() -> u64 {
     SystemTime::now()
         .duration_since(UNIX_EPOCH)

@@ -2,19 +2,21 @@
 //!
 //! # What it is
 //!
-//! The trait [`KvsEngine`] lets a [`Server`] use [`KvStore`] (the project's engine) or [`SledKvsEngine`] (the `sled` library). [`KvsClient`] is the
-//! client. The programs are `kvs-server-3` and `kvs-client-3`.
+//! The trait [`KvsEngine`] lets a [`Server`] use [`KvStore`] (the project's engine) or
+//! [`SledKvsEngine`] (the `sled` library). [`KvsClient`] is the client. The programs are
+//! `kvs-server-3` and `kvs-client-3`.
 //!
 //! # What it guarantees
 //!
-//! A write that was answered is on the disk. No input ends the server, whether it is well-formed or not, and the memory that a client can make the
-//! server use is limited.
+//! A write that was answered is on the disk. No input ends the server, whether it is well-formed or
+//! not, and the memory that a client can make the server use is limited.
 //!
 //! # Limits
 //!
-//! The server serves one connection at a time. The next client waits until this connection closes or has been silent for [`server::IDLE_TIMEOUT`], so
-//! a client that sends a byte from time to time blocks all others. Milestone 4 serves many at once. There is no password, so the server listens on
-//! loopback only. It supports the Redis commands PING, SET, GET and DEL.
+//! The server serves one connection at a time. The next client waits until this connection closes
+//! or has been silent for [`server::IDLE_TIMEOUT`], so a client that sends a byte from time to time
+//! blocks all others. Milestone 4 serves many at once. There is no password, so the server listens
+//! on loopback only. It supports the Redis commands PING, SET, GET and DEL.
 //!
 //! # How it works
 //!

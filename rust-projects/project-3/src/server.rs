@@ -13,10 +13,12 @@ use crate::{KvsEngine, KvsError, Result};
 /// Time without input after which a connection is closed, because all other clients wait for it.
 pub const IDLE_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// Pause after a failed accept. The usual cause is too many open files, and an immediate retry would fail too.
+/// Pause after a failed accept. The usual cause is too many open files, and an immediate retry
+/// would fail too.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 
-/// Limits on requests. They are lower than those of Redis, so that a client can't make the server use much memory.
+/// Limits on requests. They are lower than those of Redis, so that a client can't make the server
+/// use much memory.
 const LIMITS: Limits = Limits {
     max_args: 1 << 10,
     max_arg_bytes: 16 << 20,
@@ -76,7 +78,8 @@ impl<E: KvsEngine> Server<E> {
                 Ok(Some(request)) => connection.write_reply(&self.answer(&request.args))?,
                 Ok(None) => return connection.flush(),
                 Err(error) => {
-                    // After malformed input, the start of the next request is unknown, so send an error and close the connection.
+                    // After malformed input, the start of the next request is unknown, so send an
+                    // error and close the connection.
                     if let ConnectionError::Protocol(error) = &error {
                         connection.write_reply(&error.to_reply())?;
                         connection.flush()?;

@@ -1,7 +1,8 @@
 //! The course's comparisons of thread pools and of engines, with 1, 2 and 4 threads.
 //!
-//! One measurement is 32 connections, opened by four client threads, with 16 requests each. The engines don't sync here: with the sync policy
-//! `Always`, all measurements would only show the speed of the disk.
+//! One measurement is 32 connections, opened by four client threads, with 16 requests each. The
+//! engines don't sync here: with the sync policy `Always`, all measurements would only show the
+//! speed of the disk.
 
 #![allow(missing_docs)]
 
@@ -23,7 +24,8 @@ const CLIENT_THREADS: usize = 4;
 const CONNECTIONS_EACH: usize = 8;
 const REQUESTS_EACH: usize = 16;
 
-/// Starts a server whose pool has `threads` threads, runs `measure` with the server's address, and stops the server.
+/// Starts a server whose pool has `threads` threads, runs `measure` with the server's address, and
+/// stops the server.
 fn with_server<P: ThreadPool>(
     engine: impl KvsEngine,
     threads: u32,

@@ -1,4 +1,5 @@
-//! An engine trait for many threads: its methods take `&self`, and a clone is a handle to the same store.
+//! An engine trait for many threads: its methods take `&self`, and a clone is a handle to the same
+//! store.
 
 use std::hash::{BuildHasher, RandomState};
 use std::path::Path;
@@ -16,20 +17,22 @@ pub trait KvsEngine: Clone + Send + 'static {
     /// Sets `key` to `value` and replaces an earlier value.
     ///
     /// # Errors
-    /// [`KvsError::Store`](crate::KvsError::Store) if the key or value is too long, or the disk fails or is full.
+    /// [`KvsError::Store`](crate::KvsError::Store) if the key or value is too long, or the disk
+    /// fails or is full.
     fn set(&self, key: String, value: String) -> Result<()>;
 
     /// Returns the value of `key`.
     ///
     /// # Errors
-    /// [`KvsError::Store`](crate::KvsError::Store) if reading fails, or another program wrote a value that is not text.
+    /// [`KvsError::Store`](crate::KvsError::Store) if reading fails, or another program wrote a
+    /// value that is not text.
     fn get(&self, key: String) -> Result<Option<String>>;
 
     /// Removes `key`.
     ///
     /// # Errors
-    /// [`KvsError::KeyNotFound`](crate::KvsError::KeyNotFound) if the key does not exist; [`KvsError::Store`](crate::KvsError::Store) if the disk
-    /// fails or is full.
+    /// [`KvsError::KeyNotFound`](crate::KvsError::KeyNotFound) if the key does not exist;
+    /// [`KvsError::Store`](crate::KvsError::Store) if the disk fails or is full.
     fn remove(&self, key: String) -> Result<()>;
 }
 
@@ -44,15 +47,16 @@ pub type KvStore = Store<LogEngine>;
 /// A store in the engine of the `sled` library.
 pub type SledKvsEngine = Store<SledEngine>;
 
-/// Number of locks for removals. It is large enough that removals of different keys rarely wait for each other: each removal holds its lock until the
-/// change is on the disk.
+/// Number of locks for removals. It is large enough that removals of different keys rarely wait for
+/// each other: each removal holds its lock until the change is on the disk.
 const STRIPES: usize = 64;
 
 struct Shared<E> {
     engine: E,
     hasher: RandomState,
-    /// A removal holds one of these locks, chosen by the key, while it looks for the key and deletes it. Without them, two threads could both remove
-    /// the same key successfully. Setting and getting are single operations of the engine and need no lock.
+    /// A removal holds one of these locks, chosen by the key, while it looks for the key and
+    /// deletes it. Without them, two threads could both remove the same key successfully.
+    /// Setting and getting are single operations of the engine and need no lock.
     removing: [Mutex<()>; STRIPES],
 }
 
@@ -79,7 +83,8 @@ impl<E: Engine> Store<E> {
 }
 
 impl KvStore {
-    /// Opens the store in `directory`, and creates the directory if it does not exist. A write that returned is on the disk.
+    /// Opens the store in `directory`, and creates the directory if it does not exist. A write that
+    /// returned is on the disk.
     ///
     /// # Errors
     /// The directory is in use, belongs to another engine, or is corrupt; I/O errors.
@@ -90,7 +95,8 @@ impl KvStore {
 }
 
 impl SledKvsEngine {
-    /// Opens the store in `directory` with the engine `sled`, and creates the directory if it does not exist. A write that returned is on the disk.
+    /// Opens the store in `directory` with the engine `sled`, and creates the directory if it does
+    /// not exist. A write that returned is on the disk.
     ///
     /// # Errors
     /// The directory is in use, belongs to another engine, or is corrupt; I/O errors.
@@ -118,7 +124,8 @@ impl<E: Engine> KvsEngine for Store<E> {
     }
 }
 
-/// Returns the milliseconds since 1970. Reads need them to hide expired keys; only `kvs-server` sets an expiry.
+/// Returns the milliseconds since 1970. Reads need them to hide expired keys; only `kvs-server`
+/// sets an expiry.
 fn now_ms() -> u64 {
     SystemTime::now()
         .duration_since(UNIX_EPOCH)

@@ -1,21 +1,25 @@
-//! Milestone 4: one engine shared by many threads, three thread pools, and a server that works with any engine and pool.
+//! Milestone 4: one engine shared by many threads, three thread pools, and a server that works with
+//! any engine and pool.
 //!
 //! # What it is
 //!
-//! The trait [`KvsEngine`], whose methods take `&self` and whose clones share one store; the trait [`ThreadPool`] with three
-//! [implementations](thread_pool); and [`Server`], which passes each connection to a pool. The program is `kvs-server-4`.
+//! The trait [`KvsEngine`], whose methods take `&self` and whose clones share one store; the trait
+//! [`ThreadPool`] with three [implementations](thread_pool); and [`Server`], which passes each
+//! connection to a pool. The program is `kvs-server-4`.
 //!
 //! # What it guarantees
 //!
-//! A write that was answered is on the disk, and no input ends the server. Readers take no lock and never wait for writers or compaction. Writers
-//! that wait for the disk at the same time share one fdatasync. A request that panics ends only its own connection. If several clients remove the
+//! A write that was answered is on the disk, and no input ends the server. Readers take no lock and
+//! never wait for writers or compaction. Writers that wait for the disk at the same time share one
+//! fdatasync. A request that panics ends only its own connection. If several clients remove the
 //! same key at the same time, exactly one of them succeeds.
 //!
 //! # Limits
 //!
-//! A connection uses a thread as long as it is open. With a pool of four threads, the fifth client waits until one of the first four closes its
-//! connection or has been silent for [`server::IDLE_TIMEOUT`]. Milestone 5 removes this limit. There is no password, so the server listens on
-//! loopback only.
+//! A connection uses a thread as long as it is open. With a pool of four threads, the fifth client
+//! waits until one of the first four closes its connection or has been silent for
+//! [`server::IDLE_TIMEOUT`]. Milestone 5 removes this limit. There is no password, so the server
+//! listens on loopback only.
 //!
 //! # How it works
 //!

@@ -16,16 +16,19 @@ use crate::{KvsEngine, KvsError, Result, ThreadPool};
 /// Time without input after which a connection is closed, to release its thread.
 pub const IDLE_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// Default limit on open connections, including those that wait in the pool's queue. It is needed because the queues of the pools have no limit.
+/// Default limit on open connections, including those that wait in the pool's queue. It is needed
+/// because the queues of the pools have no limit.
 pub const MAX_CONNECTIONS: usize = 1024;
 
 /// Interval at which an idle connection checks whether the server is stopping.
 const TICK: Duration = Duration::from_millis(100);
 
-/// Pause after a failed accept. The usual cause is too many open files, and an immediate retry would fail too.
+/// Pause after a failed accept. The usual cause is too many open files, and an immediate retry
+/// would fail too.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 
-/// Limits on requests, lower than in Redis. Together with the number of threads, they bound the memory used for clients.
+/// Limits on requests, lower than in Redis. Together with the number of threads, they bound the
+/// memory used for clients.
 const LIMITS: Limits = Limits {
     max_args: 1 << 10,
     max_arg_bytes: 16 << 20,
@@ -50,10 +53,12 @@ pub struct StopHandle {
 }
 
 impl StopHandle {
-    /// Stops the server. [`Server::run`] returns after each connection has received the replies to the requests that have arrived.
+    /// Stops the server. [`Server::run`] returns after each connection has received the replies to
+    /// the requests that have arrived.
     pub fn stop(&self) {
         self.stopping.store(true, Ordering::SeqCst);
-        // Connect once, so that the thread that waits for connections continues. An error means that the server no longer listens.
+        // Connect once, so that the thread that waits for connections continues. An error means
+        // that the server no longer listens.
         let _ = TcpStream::connect(self.addr);
     }
 
@@ -63,7 +68,8 @@ impl StopHandle {
 }
 
 impl<E: KvsEngine, P: ThreadPool> Server<E, P> {
-    /// Listens on `addr`; with port 0, the system chooses a port. Clients can connect from now on and are served by [`Server::run`].
+    /// Listens on `addr`; with port 0, the system chooses a port. Clients can connect from now on
+    /// and are served by [`Server::run`].
     ///
     /// # Errors
     /// The address is in use, or does not belong to this machine.
@@ -101,7 +107,8 @@ impl<E: KvsEngine, P: ThreadPool> Server<E, P> {
         self.stop.clone()
     }
 
-    /// Serves connections until the server is stopped, then waits until the open connections are closed.
+    /// Serves connections until the server is stopped, then waits until the open connections are
+    /// closed.
     pub fn run(self) {
         let open = Arc::new(AtomicUsize::new(0));
         while !self.stop.is_stopping() {
@@ -125,8 +132,9 @@ impl<E: KvsEngine, P: ThreadPool> Server<E, P> {
             stop: self.stop.clone(),
         };
         self.pool.spawn(move || {
-            // Count the connection as open until the job ends, even if it panics. `_open` is dropped before `stream`, so a client
-            // that sees its connection close can connect again at once.
+            // Count the connection as open until the job ends, even if it panics. `_open` is
+            // dropped before `stream`, so a client that sees its connection close can
+            // connect again at once.
             let _open = open;
             if let Err(error) = job.serve(&stream) {
                 debug!(%peer, %error, "connection ended");
@@ -177,7 +185,8 @@ struct Job<E> {
 }
 
 impl<E: KvsEngine> Job<E> {
-    /// Answers the requests of a connection in order until the client closes it, the idle timeout is over, or the server stops.
+    /// Answers the requests of a connection in order until the client closes it, the idle timeout
+    /// is over, or the server stops.
     fn serve(&self, stream: &TcpStream) -> std::result::Result<(), ConnectionError> {
         stream.set_read_timeout(Some(TICK))?;
         stream.set_write_timeout(Some(IDLE_TIMEOUT))?;
@@ -197,7 +206,8 @@ impl<E: KvsEngine> Job<E> {
                     }
                 }
                 Err(error) => {
-                    // After malformed input, the start of the next request is unknown, so send an error and close the connection.
+                    // After malformed input, the start of the next request is unknown, so send an
+                    // error and close the connection.
                     if let ConnectionError::Protocol(error) = &error {
                         connection.write_reply(&error.to_reply())?;
                         connection.flush()?;

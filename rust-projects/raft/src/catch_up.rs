@@ -1,7 +1,8 @@
 //! Sends compacted entries from the leader's disk to a follower that has received a snapshot.
 //!
-//! The transfer of a large snapshot takes long, and the leader compacts its log in the meantime. Without the compacted entries, the follower
-//! would need one snapshot after the other. So the caller can keep them on its disk, and loads them in parts when the core asks for them.
+//! The transfer of a large snapshot takes long, and the leader compacts its log in the meantime.
+//! Without the compacted entries, the follower would need one snapshot after the other. So the
+//! caller can keep them on its disk, and loads them in parts when the core asks for them.
 
 use std::ops::RangeInclusive;
 
@@ -32,7 +33,8 @@ impl Kept {
         self.loaded.as_ref().filter(contains)
     }
 
-    /// Returns the entries that the caller must load, or `None` if it is already loading entries. `log` is the leader's log.
+    /// Returns the entries that the caller must load, or `None` if it is already loading entries.
+    /// `log` is the leader's log.
     pub(crate) fn load(&mut self, first: Index, log: &Log) -> Option<RangeInclusive<Index>> {
         self.loaded = None;
         (!std::mem::replace(&mut self.is_loading, true)).then(|| first..=log.start().index)
@@ -50,8 +52,9 @@ impl Kept {
 }
 
 impl Core {
-    /// Tells the leader that the caller keeps the entries after `last` for `peer`, also after their compaction. `last` is the last entry of the
-    /// snapshot that the caller is about to send. The caller must then handle [`crate::Outputs::load`].
+    /// Tells the leader that the caller keeps the entries after `last` for `peer`, also after their
+    /// compaction. `last` is the last entry of the snapshot that the caller is about to send.
+    /// The caller must then handle [`crate::Outputs::load`].
     pub fn keep_entries(&mut self, peer: NodeId, last: LogId) {
         let later = self.log.range(last.index + 1, self.log.last().index);
         let mut terms = vec![last];
@@ -69,14 +72,16 @@ impl Core {
         }
     }
 
-    /// Ends [`Core::keep_entries`]. If `peer` still needs compacted entries, it gets another snapshot.
+    /// Ends [`Core::keep_entries`]. If `peer` still needs compacted entries, it gets another
+    /// snapshot.
     pub fn release_entries(&mut self, peer: NodeId) {
         if let Some(progress) = self.progress_of(peer) {
             progress.kept = None;
         }
     }
 
-    /// Returns each follower for which entries are kept, and the index of the first entry that it needs. Only a leader keeps entries.
+    /// Returns each follower for which entries are kept, and the index of the first entry that it
+    /// needs. Only a leader keeps entries.
     pub fn kept_entries(&self) -> impl Iterator<Item = (NodeId, Index)> {
         let followers = match &self.part {
             RoleState::Leader(leader) => Some(&leader.progress),

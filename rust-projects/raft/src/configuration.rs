@@ -1,7 +1,9 @@
-//! The members of a cluster and their majorities: simple and joint configurations with learners (section 6; Ongaro's thesis, 4.3).
+//! The members of a cluster and their majorities: simple and joint configurations with learners
+//! (section 6; Ongaro's thesis, 4.3).
 //!
-//! During a membership change, the configuration is joint: an election or a commit needs a majority of the old voters (`outgoing`) *and* a majority
-//! of the new voters (`voters`). An old voter that becomes a learner is in `incoming_learners` until the change ends:
+//! During a membership change, the configuration is joint: an election or a commit needs a majority
+//! of the old voters (`outgoing`) *and* a majority of the new voters (`voters`). An old voter that
+//! becomes a learner is in `incoming_learners` until the change ends:
 //!
 //! ```text
 //! before the change       voters {1 2 3}
@@ -18,8 +20,8 @@ use crate::NodeId;
 pub struct Configuration {
     /// The voters. An election or a commit needs a majority of them.
     pub voters: BTreeSet<NodeId>,
-    /// The voters of the old configuration while a membership change is in progress; empty otherwise. Each election and each commit also needs a
-    /// majority of them.
+    /// The voters of the old configuration while a membership change is in progress; empty
+    /// otherwise. Each election and each commit also needs a majority of them.
     pub outgoing: BTreeSet<NodeId>,
     /// Members that receive the log but have no vote.
     pub learners: BTreeSet<NodeId>,
@@ -47,7 +49,8 @@ pub enum ChangeError {
     /// The same server was named as a voter and as a learner.
     #[error("server {0} cannot be both a voter and a learner")]
     Both(NodeId),
-    /// An earlier membership change is not finished, or the leader has not committed an entry of its own term yet.
+    /// An earlier membership change is not finished, or the leader has not committed an entry of
+    /// its own term yet.
     #[error("an earlier membership change is still in progress; try again later")]
     UnderWay,
     /// The requested members are equal to the current ones.
@@ -65,7 +68,8 @@ impl Configuration {
         }
     }
 
-    /// Returns whether a membership change is in progress, so that decisions need a majority of the old voters and one of the new voters (section 6).
+    /// Returns whether a membership change is in progress, so that decisions need a majority of the
+    /// old voters and one of the new voters (section 6).
     #[must_use]
     pub fn is_joint(&self) -> bool {
         !self.outgoing.is_empty()
@@ -92,8 +96,9 @@ impl Configuration {
         self.voters.union(&self.outgoing).copied()
     }
 
-    /// Returns the highest `value` that a majority of the voters has reached, or `None` if there are no voters. A joint configuration needs
-    /// a majority of both the old and the new voters. For example, if `value` returns match indexes, the result is the index that may be
+    /// Returns the highest `value` that a majority of the voters has reached, or `None` if there
+    /// are no voters. A joint configuration needs a majority of both the old and the new
+    /// voters. For example, if `value` returns match indexes, the result is the index that may be
     /// committed.
     pub fn quorum<T: Ord + Copy>(&self, value: impl Fn(NodeId) -> T) -> Option<T> {
         let of_half = |half: &BTreeSet<NodeId>| {
@@ -107,7 +112,8 @@ impl Configuration {
         }
     }
 
-    /// Returns the result of an election, given the answers received so far. A configuration without voters never wins.
+    /// Returns the result of an election, given the answers received so far. A configuration
+    /// without voters never wins.
     #[must_use]
     pub fn tally(&self, answers: &BTreeMap<NodeId, bool>) -> VoteResult {
         let of_half = |half: &BTreeSet<NodeId>| {
@@ -136,11 +142,12 @@ impl Configuration {
         }
     }
 
-    /// Returns the first configuration of a change to the given members: a joint configuration if the voters change, otherwise the final
-    /// configuration.
+    /// Returns the first configuration of a change to the given members: a joint configuration if
+    /// the voters change, otherwise the final configuration.
     ///
     /// # Errors
-    /// Returns a [`ChangeError`] if this configuration is joint, or if the new members are invalid or equal to the current ones.
+    /// Returns a [`ChangeError`] if this configuration is joint, or if the new members are invalid
+    /// or equal to the current ones.
     pub fn change_to(
         &self,
         voters: BTreeSet<NodeId>,
@@ -176,7 +183,8 @@ impl Configuration {
         })
     }
 
-    /// Returns the final configuration that follows this joint configuration: the new voters and learners, without the old voters.
+    /// Returns the final configuration that follows this joint configuration: the new voters and
+    /// learners, without the old voters.
     #[must_use]
     pub fn leave_joint(&self) -> Self {
         Self {
@@ -198,7 +206,8 @@ mod tests {
 
     use super::*;
 
-    /// Upper limit (exclusive) of the server ids in these tests. It is small, so that the tests can try all subsets of servers.
+    /// Upper limit (exclusive) of the server ids in these tests. It is small, so that the tests can
+    /// try all subsets of servers.
     const SERVERS: u32 = 6;
 
     fn set(bits: u32) -> BTreeSet<NodeId> {
@@ -212,7 +221,8 @@ mod tests {
         (1..1u32 << SERVERS).prop_map(set)
     }
 
-    /// Returns whether the servers in `of` include a majority of the new voters and, in a joint configuration, a majority of the old voters.
+    /// Returns whether the servers in `of` include a majority of the new voters and, in a joint
+    /// configuration, a majority of the old voters.
     fn is_quorum(configuration: &Configuration, of: &BTreeSet<NodeId>) -> bool {
         let most = |half: &BTreeSet<NodeId>| {
             half.is_empty() || half.intersection(of).count() * 2 > half.len()
@@ -229,7 +239,8 @@ mod tests {
             .collect()
     }
 
-    /// Generates a random configuration, and the first configuration of a random membership change that starts from it.
+    /// Generates a random configuration, and the first configuration of a random membership change
+    /// that starts from it.
     fn change() -> impl Strategy<Value = (Configuration, Configuration)> {
         let learners = 0..1u32 << SERVERS;
         let changed = (voters(), learners.clone(), voters(), learners);

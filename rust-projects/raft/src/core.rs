@@ -1,4 +1,5 @@
-//! The state of one Raft server, the function that processes an input, and the time of the next timeout.
+//! The state of one Raft server, the function that processes an input, and the time of the next
+//! timeout.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -18,15 +19,17 @@ use crate::{
 pub struct Config {
     /// The id of this server, which is unique in the cluster.
     pub id: NodeId,
-    /// Minimum time without a message from a leader after which a follower starts an election. A random time up to `election_spread` is added. A
-    /// leader also steps down if it does not hear from a majority for this long (section 5.2; thesis, 6.2).
+    /// Minimum time without a message from a leader after which a follower starts an election. A
+    /// random time up to `election_spread` is added. A leader also steps down if it does not
+    /// hear from a majority for this long (section 5.2; thesis, 6.2).
     pub election_timeout: Duration,
     /// Upper limit of the random part of the election timeout.
     pub election_spread: Duration,
     /// Time between two heartbeats of a leader; much shorter than the election timeout.
     pub heartbeat_interval: Duration,
-    /// Time after a message from a leader during which a server refuses to vote for a candidate (section 6, last part; thesis, 4.2.3). Equal to the
-    /// election timeout, or zero in a model checker, which has no clock.
+    /// Time after a message from a leader during which a server refuses to vote for a candidate
+    /// (section 6, last part; thesis, 4.2.3). Equal to the election timeout, or zero in a
+    /// model checker, which has no clock.
     pub leader_stickiness: Duration,
     /// Limits on the unacknowledged messages to each follower.
     pub flow: FlowControl,
@@ -35,7 +38,8 @@ pub struct Config {
 }
 
 impl Config {
-    /// Returns default settings for server `id`, with an election timeout from 150 to 300 ms as in section 5.6.
+    /// Returns default settings for server `id`, with an election timeout from 150 to 300 ms as in
+    /// section 5.6.
     #[must_use]
     pub fn new(id: NodeId) -> Self {
         Self {
@@ -53,7 +57,8 @@ impl Config {
         }
     }
 
-    /// Returns the same settings with a random election timeout between `timeout` and twice `timeout`, and with three heartbeats per `timeout`.
+    /// Returns the same settings with a random election timeout between `timeout` and twice
+    /// `timeout`, and with three heartbeats per `timeout`.
     #[must_use]
     pub fn with_election_timeout(self, timeout: Duration) -> Self {
         Self {
@@ -73,19 +78,22 @@ pub struct Start {
     pub hard_state: HardState,
     /// Id of the last entry that was deleted from the log by compaction; 0 for a new server.
     pub compacted: LogId,
-    /// The members at entry `compacted`. For a new server these are the initial members of the cluster, or none if the server will join a cluster
-    /// later.
+    /// The members at entry `compacted`. For a new server these are the initial members of the
+    /// cluster, or none if the server will join a cluster later.
     pub configuration: Configuration,
     /// The entries after `compacted`.
     pub entries: Vec<Entry>,
-    /// Index of the last entry that the state machine has applied; at least `compacted.index`. [`Start::reconcile`] sets it.
+    /// Index of the last entry that the state machine has applied; at least `compacted.index`.
+    /// [`Start::reconcile`] sets it.
     pub applied: Index,
 }
 
 impl Start {
-    /// Makes the log consistent with the state machine, whose last applied entry is `state` and whose members are `configuration`. Sets
-    /// `applied`. The log can lack `state` if the server crashed while installing a snapshot ([`Outputs::install`]). In this case, deletes
-    /// all entries (section 7) and returns true. The caller must then delete the entries on disk before the first write.
+    /// Makes the log consistent with the state machine, whose last applied entry is `state` and
+    /// whose members are `configuration`. Sets `applied`. The log can lack `state` if the
+    /// server crashed while installing a snapshot ([`Outputs::install`]). In this case, deletes
+    /// all entries (section 7) and returns true. The caller must then delete the entries on disk
+    /// before the first write.
     #[must_use]
     pub fn reconcile(&mut self, state: LogId, configuration: &Configuration) -> bool {
         self.applied = state.index;
@@ -96,7 +104,8 @@ impl Start {
             self.configuration = configuration.clone();
             self.entries.clear();
         }
-        // A snapshot can come from a term that this server has not stored. The new term need not be written: each start computes it again.
+        // A snapshot can come from a term that this server has not stored. The new term need not be
+        // written: each start computes it again.
         if state.term > self.hard_state.term {
             self.hard_state = HardState {
                 term: state.term,
@@ -106,7 +115,8 @@ impl Start {
         !is_held
     }
 
-    /// Applies `write` to this state, for simulations that keep the disk in memory. Returns false if the write leaves a gap in the log.
+    /// Applies `write` to this state, for simulations that keep the disk in memory. Returns false
+    /// if the write leaves a gap in the log.
     #[must_use]
     pub fn write(&mut self, write: Write) -> bool {
         self.hard_state = write.hard_state.unwrap_or(self.hard_state);
@@ -124,7 +134,8 @@ impl Start {
         first == last.index + 1
     }
 
-    /// Deletes the log entries up to `last`, for simulations that keep the disk in memory. `configuration` holds the members at `last`.
+    /// Deletes the log entries up to `last`, for simulations that keep the disk in memory.
+    /// `configuration` holds the members at `last`.
     pub fn purge(&mut self, last: LogId, configuration: Configuration) {
         if last.index > self.compacted.index {
             self.entries.retain(|entry| entry.id.index > last.index);
@@ -139,7 +150,8 @@ impl Start {
 pub enum Role {
     /// The server follows a leader, or waits for one.
     Follower,
-    /// The server asks the other voters whether they would vote for it. It has not started an election yet.
+    /// The server asks the other voters whether they would vote for it. It has not started an
+    /// election yet.
     PreCandidate,
     /// The server asks for votes.
     Candidate,
@@ -155,7 +167,8 @@ pub(crate) enum RoleState {
     Leader(Box<Leader>),
 }
 
-/// A Raft server as a state machine without clock, network or disk: it processes inputs, and returns the work that the caller has to do.
+/// A Raft server as a state machine without clock, network or disk: it processes inputs, and
+/// returns the work that the caller has to do.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Core {
     pub(crate) config: Config,
@@ -174,14 +187,15 @@ pub struct Core {
     pub(crate) election_deadline: Time,
     /// The latest snapshot that can be sent to a follower that lags behind.
     pub(crate) snapshot: Option<SnapshotMeta>,
-    /// Ids of the reads for which this follower has asked the leader for the commit index, and has no answer yet.
+    /// Ids of the reads for which this follower has asked the leader for the commit index, and has
+    /// no answer yet.
     pub(crate) asked: BTreeSet<u64>,
     pub(crate) out: Outputs,
 }
 
 impl Core {
-    /// Starts or restarts a server at time `now`. `seed` determines the random part of its election timeouts. Use a different seed for each server
-    /// and each start.
+    /// Starts or restarts a server at time `now`. `seed` determines the random part of its election
+    /// timeouts. Use a different seed for each server and each start.
     #[must_use]
     pub fn new(config: Config, start: Start, now: Time, seed: u64) -> Self {
         let mut log = Log::new(start.compacted, start.configuration);
@@ -210,7 +224,8 @@ impl Core {
         core
     }
 
-    /// Processes an input and returns the work for the caller. If `now` is earlier than in a previous call, the latest time so far is used instead.
+    /// Processes an input and returns the work for the caller. If `now` is earlier than in a
+    /// previous call, the latest time so far is used instead.
     #[must_use]
     pub fn step(&mut self, now: Time, input: Input) -> Outputs {
         self.now = self.now.max(now);
@@ -234,7 +249,8 @@ impl Core {
         self.finish()
     }
 
-    /// Returns the time at which the caller must pass [`Input::Tick`] if it has no other input before. `None` means that no tick is needed.
+    /// Returns the time at which the caller must pass [`Input::Tick`] if it has no other input
+    /// before. `None` means that no tick is needed.
     #[must_use]
     pub fn deadline(&self) -> Option<Time> {
         match &self.part {
@@ -269,14 +285,16 @@ impl Core {
                 .quorum_deadline(leader)
                 .is_some_and(|deadline| deadline <= self.now)
         {
-            // A leader that does not reach a majority may have been replaced, so it steps down, and its clients can try another server (thesis, 6.2).
+            // A leader that does not reach a majority may have been replaced, so it steps down, and
+            // its clients can try another server (thesis, 6.2).
             self.become_follower(self.hard_state.term, None);
         } else if heartbeat_is_due {
             self.heartbeat();
         }
     }
 
-    /// Returns the outputs of this step. Numbers the step's write, and releases messages whose write is already durable.
+    /// Returns the outputs of this step. Numbers the step's write, and releases messages whose
+    /// write is already durable.
     fn finish(&mut self) -> Outputs {
         let mut out = std::mem::take(&mut self.out);
         if let Some(write) = &mut out.write {
@@ -310,8 +328,9 @@ impl Core {
         self.out.messages.push(Outgoing { after, envelope });
     }
 
-    /// Returns the write that must be durable before `message` is sent. After a crash, a server must still know what it has promised to other servers
-    /// (Figure 2, "updated on stable storage before responding to RPCs").
+    /// Returns the write that must be durable before `message` is sent. After a crash, a server
+    /// must still know what it has promised to other servers (Figure 2, "updated on stable
+    /// storage before responding to RPCs").
     fn write_before(&self, message: &Message) -> Option<WriteNumber> {
         match message {
             Message::AppendReply {
@@ -326,7 +345,8 @@ impl Core {
             | Message::AppendReply { .. }
             | Message::HeartbeatReply { .. }
             | Message::StaleTerm => Some(self.writes.hard_state()),
-            // These messages do not depend on a write in this step, so they can be sent at once. A leader's term is durable since its election.
+            // These messages do not depend on a write in this step, so they can be sent at once. A
+            // leader's term is durable since its election.
             Message::PreVote { .. }
             | Message::PreVoteReply { .. }
             | Message::Append { .. }
@@ -347,7 +367,8 @@ impl Core {
         self.write().hard_state = Some(hard_state);
     }
 
-    /// Handles the report that write `number` is durable. Its entries and its vote now count towards a majority.
+    /// Handles the report that write `number` is durable. Its entries and its vote now count
+    /// towards a majority.
     fn persisted(&mut self, number: WriteNumber) {
         self.writes.complete(number);
         if let RoleState::Leader(leader) = &mut self.part {
@@ -359,8 +380,9 @@ impl Core {
         self.hand_out_committed();
     }
 
-    /// Adds the entries that are committed and durable on this server to the outputs, to be applied. An entry can be committed before it is durable
-    /// on this server. If such an entry were applied, the state machine could be ahead of the log after a crash.
+    /// Adds the entries that are committed and durable on this server to the outputs, to be
+    /// applied. An entry can be committed before it is durable on this server. If such an entry
+    /// were applied, the state machine could be ahead of the log after a crash.
     pub(crate) fn hand_out_committed(&mut self) {
         let last = self.committed.min(self.writes.stable());
         if last > self.applied {
@@ -402,8 +424,8 @@ impl Core {
         self.leader
     }
 
-    /// Returns the time at which this server last heard from a leader. Before the first message from a leader, this is the time of the server's
-    /// start.
+    /// Returns the time at which this server last heard from a leader. Before the first message
+    /// from a leader, this is the time of the server's start.
     #[must_use]
     pub fn heard_from_leader(&self) -> Time {
         self.heard_from_leader
@@ -421,7 +443,8 @@ impl Core {
         self.applied
     }
 
-    /// Returns the committed entries that can't be applied yet, because they are not durable on this server.
+    /// Returns the committed entries that can't be applied yet, because they are not durable on
+    /// this server.
     pub fn unapplied(&self) -> impl Iterator<Item = &Entry> {
         self.log.range(self.applied + 1, self.committed)
     }
@@ -455,13 +478,15 @@ impl Core {
         self.log.entries()
     }
 
-    /// Returns the configuration that is in effect now, even if it is not committed, and the index of its log entry.
+    /// Returns the configuration that is in effect now, even if it is not committed, and the index
+    /// of its log entry.
     #[must_use]
     pub fn configuration(&self) -> (Index, &Configuration) {
         self.log.configuration()
     }
 
-    /// Returns the configuration that was in effect at `index`. The entry at `index` must not be compacted.
+    /// Returns the configuration that was in effect at `index`. The entry at `index` must not be
+    /// compacted.
     #[must_use]
     pub fn configuration_at(&self, index: Index) -> &Configuration {
         self.log
@@ -470,12 +495,14 @@ impl Core {
             .expect("the first configuration is never deleted")
     }
 
-    /// Returns, for each peer, the index up to which its log is known to match the leader's log. Returns nothing if this server is not the leader.
+    /// Returns, for each peer, the index up to which its log is known to match the leader's log.
+    /// Returns nothing if this server is not the leader.
     pub fn matched(&self) -> impl Iterator<Item = (NodeId, Index)> {
         self.progress().map(|peer| (peer.node, peer.matched))
     }
 
-    /// Returns the replication progress of each member, including this leader. Returns nothing if this server is not the leader.
+    /// Returns the replication progress of each member, including this leader. Returns nothing if
+    /// this server is not the leader.
     pub fn progress(&self) -> impl Iterator<Item = PeerProgress> {
         let leader = match &self.part {
             RoleState::Leader(leader) => Some(leader),
@@ -495,7 +522,8 @@ impl Core {
         })
     }
 
-    /// Returns the number of the latest round of heartbeats in the current term; 0 if this server is not the leader.
+    /// Returns the number of the latest round of heartbeats in the current term; 0 if this server
+    /// is not the leader.
     #[must_use]
     pub fn heartbeat_round(&self) -> u64 {
         match &self.part {

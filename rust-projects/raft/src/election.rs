@@ -10,8 +10,9 @@ use crate::reads::{Question, Reads};
 use crate::{HardState, LogId, Message, NodeId, Payload, ReadState, Term};
 
 impl Core {
-    /// Returns whether this server may start an election. It must be a voter in the committed configuration or a later one, and its term
-    /// must be below the maximum. A server whose removal is not committed yet may campaign, because it may be the only one that can win
+    /// Returns whether this server may start an election. It must be a voter in the committed
+    /// configuration or a later one, and its term must be below the maximum. A server whose
+    /// removal is not committed yet may campaign, because it may be the only one that can win
     /// (thesis, 4.2.2).
     pub(crate) fn may_campaign(&self) -> bool {
         let mut since_commit = self.log.configurations_since(self.committed);
@@ -38,8 +39,9 @@ impl Core {
         self.count_votes();
     }
 
-    /// Starts an election in a new term (section 5.2). This server's vote for itself counts once the vote is durable. `forced` is true if the
-    /// previous leader asked for this election, to transfer its leadership.
+    /// Starts an election in a new term (section 5.2). This server's vote for itself counts once
+    /// the vote is durable. `forced` is true if the previous leader asked for this election, to
+    /// transfer its leadership.
     pub(crate) fn stand(&mut self, forced: bool) {
         self.set_hard_state(HardState {
             term: self.hard_state.term + 1,
@@ -74,7 +76,8 @@ impl Core {
         }
     }
 
-    /// Counts the answers to a pre-vote or an election. Starts the election after a won pre-vote, and becomes the leader after a won election.
+    /// Counts the answers to a pre-vote or an election. Starts the election after a won pre-vote,
+    /// and becomes the leader after a won election.
     fn count_votes(&mut self) {
         let (RoleState::PreCandidate(votes) | RoleState::Candidate(votes)) = &self.part else {
             return;
@@ -87,7 +90,8 @@ impl Core {
         }
     }
 
-    /// Answers a candidate's request for this server's vote. `last` is the last entry of the candidate's log.
+    /// Answers a candidate's request for this server's vote. `last` is the last entry of the
+    /// candidate's log.
     pub(crate) fn handle_vote(&mut self, from: NodeId, term: Term, last: LogId) {
         let free = self.hard_state.voted_for.is_none_or(|voted| voted == from);
         let granted = term == self.hard_state.term && free && self.would_elect(last);
@@ -103,19 +107,20 @@ impl Core {
 
     pub(crate) fn pre_vote_asked(&mut self, from: NodeId, term: Term, last: LogId) {
         let granted = term > self.hard_state.term && self.would_elect(last);
-        // A refusal contains this server's own term, so that a candidate with an older term learns the current one. Otherwise its requests would fail
-        // forever.
+        // A refusal contains this server's own term, so that a candidate with an older term learns
+        // the current one. Otherwise its requests would fail forever.
         let term = if granted { term } else { self.hard_state.term };
         self.send_in_term(from, term, Message::PreVoteReply { granted });
     }
 
-    /// Returns whether a log that ends with entry `last` is at least as up-to-date as this server's log (section 5.4.1).
+    /// Returns whether a log that ends with entry `last` is at least as up-to-date as this server's
+    /// log (section 5.4.1).
     fn would_elect(&self, last: LogId) -> bool {
         last >= self.log.last()
     }
 
-    /// Returns whether this server heard from a leader recently. In this case it ignores requests for its vote, because a removed server may have
-    /// sent them (section 6).
+    /// Returns whether this server heard from a leader recently. In this case it ignores requests
+    /// for its vote, because a removed server may have sent them (section 6).
     pub(crate) fn hears_leader(&self) -> bool {
         matches!(self.part, RoleState::Leader(_))
             || self.leader.is_some()
@@ -138,7 +143,8 @@ impl Core {
         }
     }
 
-    /// Becomes a follower in `term`, which must not be lower than the current term. `leader` is the leader of `term`, or `None` if it is unknown.
+    /// Becomes a follower in `term`, which must not be lower than the current term. `leader` is the
+    /// leader of `term`, or `None` if it is unknown.
     pub(crate) fn become_follower(&mut self, term: Term, leader: Option<NodeId>) {
         if term > self.hard_state.term {
             self.set_hard_state(HardState {
@@ -158,9 +164,11 @@ impl Core {
 
     /// Steps down, and forgets the uncommitted entries of this term.
     ///
-    /// This is as safe as a crash before these entries were durable. This server has not acknowledged them to another leader, and it never
-    /// leads in this term again, so no commit will count its copies. It keeps entries of earlier terms, because they may be committed. The
-    /// forgotten entries stay on the disk until others replace them; after a restart they are ordinary uncommitted entries again.
+    /// This is as safe as a crash before these entries were durable. This server has not
+    /// acknowledged them to another leader, and it never leads in this term again, so no commit
+    /// will count its copies. It keeps entries of earlier terms, because they may be committed. The
+    /// forgotten entries stay on the disk until others replace them; after a restart they are
+    /// ordinary uncommitted entries again.
     pub(crate) fn resign(&mut self) {
         let RoleState::Leader(leader) = &self.part else {
             return;
@@ -169,21 +177,24 @@ impl Core {
         self.become_follower(self.hard_state.term, None);
         self.log.truncate(first);
         self.writes.overwrite(first);
-        // Let the other servers campaign first: a leader without the entries of earlier terms replaces them.
+        // Let the other servers campaign first: a leader without the entries of earlier terms
+        // replaces them.
         self.election_deadline += self.config.election_timeout + self.config.election_spread;
     }
 
     fn fail_reads(&mut self, reads: Reads) {
         for Question { from, id } in reads.into_questions() {
-            // Only reads of this server's own clients fail here. The other servers fail their reads when they learn of the new term.
+            // Only reads of this server's own clients fail here. The other servers fail their reads
+            // when they learn of the new term.
             if from == self.config.id {
                 self.out.reads.push(ReadState { id, index: None });
             }
         }
     }
 
-    /// Becomes the leader after a won election (section 5.2). The new leader's first entry is a no-op: once it is committed, the leader knows which
-    /// earlier entries are committed (section 8).
+    /// Becomes the leader after a won election (section 5.2). The new leader's first entry is a
+    /// no-op: once it is committed, the leader knows which earlier entries are committed
+    /// (section 8).
     fn become_leader(&mut self) {
         let last = self.log.last().index;
         let uncommitted = self.log.range(self.committed + 1, last);

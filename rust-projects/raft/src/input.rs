@@ -27,21 +27,26 @@ pub enum Input {
         /// The new learners, which receive the log but have no vote.
         learners: BTreeSet<NodeId>,
     },
-    /// Asks for the index that must be applied before a linearizable read can be answered (thesis, 6.4). The answer is in [`Outputs::reads`] of this
-    /// step or a later one. Followers accept this input too.
+    /// Asks for the index that must be applied before a linearizable read can be answered (thesis,
+    /// 6.4). The answer is in [`Outputs::reads`] of this step or a later one. Followers accept
+    /// this input too.
     Read {
         /// Id of the read, chosen by the caller. Every read needs a new id, even a repeated one.
         id: u64,
     },
-    /// A request to transfer leadership to the voter with this id. If it is refused, the reason is in [`Outputs::proposed`].
+    /// A request to transfer leadership to the voter with this id. If it is refused, the reason is
+    /// in [`Outputs::proposed`].
     Transfer(NodeId),
-    /// A request to step down, because the followers cannot store the uncommitted entries. The leader forgets those that it has appended itself.
+    /// A request to step down, because the followers cannot store the uncommitted entries. The
+    /// leader forgets those that it has appended itself.
     Resign,
-    /// All writes up to this number are durable. One such input can confirm several writes, and it may come late.
+    /// All writes up to this number are durable. One such input can confirm several writes, and it
+    /// may come late.
     Persisted(WriteNumber),
     /// The state machine has a snapshot that can be sent.
     SnapshotTaken(SnapshotMeta),
-    /// The transport has sent a snapshot to a peer, or has failed to. The caller passes this input once for each [`crate::Message::InstallSnapshot`].
+    /// The transport has sent a snapshot to a peer, or has failed to. The caller passes this input
+    /// once for each [`crate::Message::InstallSnapshot`].
     SnapshotSent {
         /// The receiver of the snapshot.
         to: NodeId,
@@ -52,7 +57,8 @@ pub enum Input {
     Loaded {
         /// The follower that needs the entries.
         to: NodeId,
-        /// One or more entries from the start of the requested range, in order; empty if they cannot be read.
+        /// One or more entries from the start of the requested range, in order; empty if they
+        /// cannot be read.
         entries: Vec<Entry>,
     },
     /// A request to delete the log up to this index. Only applied entries are deleted.
@@ -66,7 +72,8 @@ pub enum Input {
 /// A message to send, and the disk write that must be durable before the message is sent.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Outgoing {
-    /// The write that must be durable before the message is sent; `None` if the message can be sent at once.
+    /// The write that must be durable before the message is sent; `None` if the message can be
+    /// sent at once.
     pub after: Option<WriteNumber>,
     /// The message.
     pub envelope: Envelope,
@@ -77,8 +84,8 @@ pub struct Outgoing {
 pub struct ReadState {
     /// The id that the caller gave to the read.
     pub id: u64,
-    /// The read can be answered once the entry at this index is applied. `None` if there was no leader, or if the leader changed in the meantime; the
-    /// caller can then start a new read.
+    /// The read can be answered once the entry at this index is applied. `None` if there was no
+    /// leader, or if the leader changed in the meantime; the caller can then start a new read.
     pub index: Option<Index>,
 }
 
@@ -94,41 +101,47 @@ pub enum Refused {
     /// The disks have too little space for the request. The caller of the core decides this.
     #[error("disk full: delete keys or add disk space")]
     DiskFull,
-    /// The leader is transferring its leadership to the server with this id, and accepts no proposals in the meantime.
+    /// The leader is transferring its leadership to the server with this id, and accepts no
+    /// proposals in the meantime.
     #[error("leadership is being transferred to server {0}")]
     Transferring(NodeId),
     /// The requested membership change is invalid, or an earlier one is still in progress.
     #[error(transparent)]
     Change(#[from] ChangeError),
-    /// Leadership cannot be transferred to the server with this id, because that server is the leader itself or has no vote.
+    /// Leadership cannot be transferred to the server with this id, because that server is the
+    /// leader itself or has no vote.
     #[error(
         "cannot transfer leadership to server {0}: it is the leader already, or not a voting member"
     )]
     NotAVoter(NodeId),
 }
 
-/// The work for the caller after a step. The caller carries out the fields in their order. It delays a message only if [`Outgoing::after`] names a
-/// write that is not durable yet.
+/// The work for the caller after a step. The caller carries out the fields in their order. It
+/// delays a message only if [`Outgoing::after`] names a write that is not durable yet.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub struct Outputs {
     /// A write to disk. When it is durable, the caller passes [`Input::Persisted`].
     pub write: Option<Write>,
     /// Messages to send.
     pub messages: Vec<Outgoing>,
-    /// A snapshot whose data has been received. The caller replaces the state machine's state by this snapshot before it begins [`Outputs::write`].
-    /// If the server crashes in between, the log is behind the state machine, and [`crate::Start::reconcile`] repairs the log. In the opposite order,
-    /// a crash could leave a gap between the state machine and the log.
+    /// A snapshot whose data has been received. The caller replaces the state machine's state by
+    /// this snapshot before it begins [`Outputs::write`]. If the server crashes in between,
+    /// the log is behind the state machine, and [`crate::Start::reconcile`] repairs the log. In
+    /// the opposite order, a crash could leave a gap between the state machine and the log.
     pub install: Option<SnapshotMeta>,
-    /// Committed entries that the caller applies to the state machine. Each entry is returned once, in the order of the log.
+    /// Committed entries that the caller applies to the state machine. Each entry is returned
+    /// once, in the order of the log.
     pub apply: Vec<Entry>,
     /// Answers to earlier [`Input::Read`] inputs.
     pub reads: Vec<ReadState>,
-    /// The result of a proposal, a membership change or a leadership transfer in this step: the id of the last appended entry, or the reason for the
-    /// refusal.
+    /// The result of a proposal, a membership change or a leadership transfer in this step: the id
+    /// of the last appended entry, or the reason for the refusal.
     pub proposed: Option<Result<LogId, Refused>>,
-    /// True if the caller should take a new snapshot, because a peer needs compacted entries and no snapshot covers them.
+    /// True if the caller should take a new snapshot, because a peer needs compacted entries and
+    /// no snapshot covers them.
     pub snapshot_wanted: bool,
-    /// Followers that need compacted entries (see [`crate::Core::keep_entries`]), each with the range of indexes. The caller reads entries from
-    /// the start of the range, and passes [`Input::Loaded`].
+    /// Followers that need compacted entries (see [`crate::Core::keep_entries`]), each with the
+    /// range of indexes. The caller reads entries from the start of the range, and passes
+    /// [`Input::Loaded`].
     pub load: Vec<(NodeId, RangeInclusive<Index>)>,
 }

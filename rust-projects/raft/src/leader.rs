@@ -6,16 +6,18 @@ use crate::progress::Progress;
 use crate::reads::Reads;
 use crate::{Configuration, Index, NodeId, Time};
 
-/// The state that a server has only while it is the leader ("volatile state on leaders" in Figure 2).
+/// The state that a server has only while it is the leader ("volatile state on leaders" in Figure
+/// 2).
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(crate) struct Leader {
     /// The replication progress of every member, including this leader.
     pub(crate) progress: BTreeMap<NodeId, Progress>,
-    /// Index of the first entry that the leader appended in its term. Once this entry is committed, all entries before it are committed as well
-    /// (section 8).
+    /// Index of the first entry that the leader appended in its term. Once this entry is
+    /// committed, all entries before it are committed as well (section 8).
     pub(crate) first_of_term: Index,
     pub(crate) heartbeat_deadline: Time,
-    /// Number of the last round of heartbeats that was started by the heartbeat timer, and not by a read.
+    /// Number of the last round of heartbeats that was started by the heartbeat timer, and not by
+    /// a read.
     pub(crate) timed_round: u64,
     /// Total size of the uncommitted entries, in bytes.
     pub(crate) uncommitted_bytes: usize,
@@ -40,16 +42,17 @@ impl Leader {
             .expect("the leader always keeps its own progress, even if it is not a member")
     }
 
-    /// Returns the replication progress of a peer. Returns `None` if the peer is not a member, or if `session` belongs to an earlier membership of
-    /// the peer.
+    /// Returns the replication progress of a peer. Returns `None` if the peer is not a member, or
+    /// if `session` belongs to an earlier membership of the peer.
     pub(crate) fn peer(&mut self, node: NodeId, session: u64) -> Option<&mut Progress> {
         self.progress
             .get_mut(&node)
             .filter(|progress| progress.session == session)
     }
 
-    /// Updates the list of members to a new configuration: adds the replication progress of new members, and removes the progress of former members.
-    /// `from` is the index of the log entry that contains the configuration.
+    /// Updates the list of members to a new configuration: adds the replication progress of new
+    /// members, and removes the progress of former members. `from` is the index of the log
+    /// entry that contains the configuration.
     pub(crate) fn follow_configuration(
         &mut self,
         configuration: &Configuration,

@@ -2,28 +2,33 @@
 //!
 //! # What it is
 //!
-//! One server of a Raft group as a state machine: [`Core::step`] takes a time and an input, and returns the work for the caller.
-//! It has no thread, clock, file or socket, and its only randomness is a seeded generator in its state. So the same inputs give
-//! the same outputs, and a simulator or a model checker runs the same code as a server.
+//! One server of a Raft group as a state machine: [`Core::step`] takes a time and an input, and
+//! returns the work for the caller. It has no thread, clock, file or socket, and its only
+//! randomness is a seeded generator in its state. So the same inputs give the same outputs, and a
+//! simulator or a model checker runs the same code as a server.
 //!
 //! # The paper
 //!
-//! "Section" and "Figure" refer to Diego Ongaro and John Ousterhout, *In Search of an Understandable Consensus Algorithm (Extended Version)*, 2014.
-//! "Thesis" refers to Diego Ongaro, *Consensus: Bridging Theory and Practice*, 2014. The core adds to the paper, all from the thesis: pre-vote,
-//! leaders that step down without a majority, linearizable reads without log entries, and leadership transfer. It also adds learners to joint
-//! consensus.
+//! "Section" and "Figure" refer to Diego Ongaro and John Ousterhout, *In Search of an
+//! Understandable Consensus Algorithm (Extended Version)*, 2014. "Thesis" refers to Diego Ongaro,
+//! *Consensus: Bridging Theory and Practice*, 2014. The core adds to the paper, all from the
+//! thesis: pre-vote, leaders that step down without a majority, linearizable reads without log
+//! entries, and leadership transfer. It also adds learners to joint consensus.
 //!
 //! # What it guarantees
 //!
-//! The five properties of Figure 3, if the caller follows three rules: writes reach the disk in the order of their numbers; a message is sent only
-//! after the write that it names is durable ([`Outgoing::after`]); and [`Core::new`] gets everything that was durable. Messages may be lost, delayed,
-//! duplicated and reordered, and completions of writes may come late. Clocks affect liveness only, never safety.
+//! The five properties of Figure 3, if the caller follows three rules: writes reach the disk in the
+//! order of their numbers; a message is sent only after the write that it names is durable
+//! ([`Outgoing::after`]); and [`Core::new`] gets everything that was durable. Messages may be lost,
+//! delayed, duplicated and reordered, and completions of writes may come late. Clocks affect
+//! liveness only, never safety.
 //!
 //! # Limits
 //!
-//! The core does not recognise repeated requests (the crate `replica` does), does not interpret commands, and trusts the other servers: there is no
-//! defence against a server that sends false messages. There are no leases: each read asks a majority. The part of the log that is not compacted is
-//! kept in memory.
+//! The core does not recognise repeated requests (the crate `replica` does), does not interpret
+//! commands, and trusts the other servers: there is no defence against a server that sends false
+//! messages. There are no leases: each read asks a majority. The part of the log that is not
+//! compacted is kept in memory.
 //!
 //! # How it works
 //!
@@ -37,10 +42,12 @@
 //!   leader      counts the follower: a majority has entry 12, so the entry is committed
 //! ```
 //!
-//! A leader sends entries before its own write is durable, so that the disks of the leader and the followers work at the same time. Votes and
-//! acknowledgements are sent only after the sender's own write is durable. The modules follow the parts of the paper: `election`, `replication`,
-//! `membership`, `snapshot` and `reads`. `receive` has the rules on terms that hold for every message; `log`, `writes` and `progress` hold the data.
-//! `catch_up` sends compacted entries from the disk.
+//! A leader sends entries before its own write is durable, so that the disks of the leader and the
+//! followers work at the same time. Votes and acknowledgements are sent only after the sender's own
+//! write is durable. The modules follow the parts of the paper: `election`, `replication`,
+//! `membership`, `snapshot` and `reads`. `receive` has the rules on terms that hold for every
+//! message; `log`, `writes` and `progress` hold the data. `catch_up` sends compacted entries from
+//! the disk.
 
 mod catch_up;
 mod configuration;

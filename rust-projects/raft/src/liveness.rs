@@ -1,20 +1,24 @@
-//! Hints of the transport about whether another server is running. Hints only lengthen or shorten timeouts, so a wrong hint cannot violate safety.
+//! Hints of the transport about whether another server is running. Hints only lengthen or shorten
+//! timeouts, so a wrong hint cannot violate safety.
 //!
-//! Without hints, one election timeout must be short enough to replace a dead leader quickly, and long enough to tolerate a busy one.
+//! Without hints, one election timeout must be short enough to replace a dead leader quickly, and
+//! long enough to tolerate a busy one.
 
 use crate::core::{Core, RoleState};
 use crate::{NodeId, Term, Time};
 
-/// Number of election timeouts after a server's last message during which its keep-alives are accepted. A server that is silent for longer is
-/// treated as dead, because its disk may hang.
+/// Number of election timeouts after a server's last message during which its keep-alives are
+/// accepted. A server that is silent for longer is treated as dead, because its disk may hang.
 pub const MAX_BUSY_TIMEOUTS: u32 = 10;
-/// When the leader has disconnected, the random delay before an election is this many times shorter than usual.
+/// When the leader has disconnected, the random delay before an election is this many times shorter
+/// than usual.
 const DISCONNECT_SPEEDUP: u32 = 3;
 
 /// A hint about another server, for [`Core::observe`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Liveness {
-    /// The server's process is running, although its messages may be delayed by other work or by large entries.
+    /// The server's process is running, although its messages may be delayed by other work or by
+    /// large entries.
     KeepAlive {
         /// The server's current term.
         term: Term,
@@ -26,7 +30,8 @@ pub enum Liveness {
 }
 
 impl Core {
-    /// Adjusts the timeouts to a hint about `peer` that arrived at time `at`. Call [`Core::deadline`] again afterwards.
+    /// Adjusts the timeouts to a hint about `peer` that arrived at time `at`. Call
+    /// [`Core::deadline`] again afterwards.
     pub fn observe(&mut self, peer: NodeId, at: Time, hint: Liveness) {
         match hint {
             Liveness::KeepAlive { term, leader }

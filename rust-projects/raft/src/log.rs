@@ -5,8 +5,8 @@
 //!   compacted   |  in memory
 //! ```
 //!
-//! All entries that are not compacted stay in memory, so only the module `catch_up` needs entries from the disk. The crate `replica` limits the
-//! size of the log by compaction.
+//! All entries that are not compacted stay in memory, so only the module `catch_up` needs entries
+//! from the disk. The crate `replica` limits the size of the log by compaction.
 
 use std::collections::VecDeque;
 
@@ -17,7 +17,8 @@ pub(crate) struct Log {
     /// Id of the last compacted entry; 0 if no entry was compacted.
     start: LogId,
     entries: VecDeque<Entry>,
-    /// All configurations in the log, each with the index of its entry. The first one is in effect at `start`, and the last one is in effect now.
+    /// All configurations in the log, each with the index of its entry. The first one is in effect
+    /// at `start`, and the last one is in effect now.
     configurations: Vec<(Index, Configuration)>,
 }
 
@@ -43,7 +44,8 @@ impl Log {
         self.entries.iter()
     }
 
-    /// Returns the position of the entry with this log index in the list `entries`, or `None` if the log does not hold it.
+    /// Returns the position of the entry with this log index in the list `entries`, or `None` if
+    /// the log does not hold it.
     fn position(&self, index: Index) -> Option<usize> {
         usize::try_from(index.checked_sub(self.start.index + 1)?).ok()
     }
@@ -52,7 +54,8 @@ impl Log {
         self.entries.get(self.position(index)?)
     }
 
-    /// Returns the term of the entry at `index`, or `None` if it is compacted or not in the log yet.
+    /// Returns the term of the entry at `index`, or `None` if it is compacted or not in the log
+    /// yet.
     pub(crate) fn term_at(&self, index: Index) -> Option<Term> {
         if index == self.start.index {
             return Some(self.start.term);
@@ -64,17 +67,20 @@ impl Log {
         self.term_at(id.index) == Some(id.term)
     }
 
-    /// Returns the last entry whose index is at most `limit` and whose term is at most `term`. After a conflict, this skips all entries
-    /// that can't match the other server's log (section 5.3, "one RPC per conflicting term").
+    /// Returns the last entry whose index is at most `limit` and whose term is at most `term`.
+    /// After a conflict, this skips all entries that can't match the other server's log
+    /// (section 5.3, "one RPC per conflicting term").
     pub(crate) fn last_possible_match(&self, limit: Index, term: Term) -> LogId {
-        // Indexes increase along the log, and terms never decrease, so the possible entries come before all others.
+        // Indexes increase along the log, and terms never decrease, so the possible entries come
+        // before all others.
         let possible = |entry: &Entry| entry.id.index <= limit && entry.id.term <= term;
         let count = self.entries.partition_point(possible);
         let last = count.checked_sub(1).and_then(|last| self.entries.get(last));
         last.map_or(self.start, |entry| entry.id)
     }
 
-    /// Returns the entries from index `first` on, up to `max_bytes` in total. The entry at `first` is returned even if it is larger.
+    /// Returns the entries from index `first` on, up to `max_bytes` in total. The entry at `first`
+    /// is returned even if it is larger.
     pub(crate) fn slice(&self, first: Index, max_bytes: usize) -> Vec<Entry> {
         let Some(position) = self.position(first) else {
             return Vec::new();
@@ -100,7 +106,8 @@ impl Log {
             .take(usize::try_from(count).unwrap_or(usize::MAX))
     }
 
-    /// Appends an entry to the log. If it contains a configuration, this configuration is in effect immediately (section 6).
+    /// Appends an entry to the log. If it contains a configuration, this configuration is in effect
+    /// immediately (section 6).
     pub(crate) fn push(&mut self, entry: Entry) {
         debug_assert_eq!(entry.id.index, self.last().index + 1);
         if let Payload::Configuration(configuration) = &entry.payload {
@@ -146,7 +153,8 @@ impl Log {
         (*from, configuration)
     }
 
-    /// Returns the configuration that was in effect at `index`, and all later ones. The entry at `index` must not be compacted.
+    /// Returns the configuration that was in effect at `index`, and all later ones. The entry at
+    /// `index` must not be compacted.
     pub(crate) fn configurations_since(
         &self,
         index: Index,
@@ -184,8 +192,9 @@ mod tests {
         ]
     }
 
-    /// A simple model of the log, to compare the log with. `entries` holds all entries from index 1 on, even compacted ones. `None` stands for an
-    /// entry that a snapshot replaced before the server had received the entry.
+    /// A simple model of the log, to compare the log with. `entries` holds all entries from index 1
+    /// on, even compacted ones. `None` stands for an entry that a snapshot replaced before the
+    /// server had received the entry.
     struct Model {
         entries: Vec<Option<Entry>>,
         start: LogId,
@@ -204,7 +213,8 @@ mod tests {
             self.entries[start..].iter().flatten()
         }
 
-        /// Returns the configuration that was in effect at `index`, and the index of the entry that contains it.
+        /// Returns the configuration that was in effect at `index`, and the index of the entry that
+        /// contains it.
         fn configuration_at(&self, index: Index) -> (Index, Configuration) {
             let upto = self.kept().take_while(|entry| entry.id.index <= index);
             upto.filter_map(|entry| match &entry.payload {

@@ -1,4 +1,5 @@
-//! Membership changes by joint consensus (section 6; thesis, 4.3), and leadership transfer (thesis, 3.10).
+//! Membership changes by joint consensus (section 6; thesis, 4.3), and leadership transfer (thesis,
+//! 3.10).
 
 use std::collections::BTreeSet;
 
@@ -7,7 +8,8 @@ use crate::leader::Transfer;
 use crate::{ChangeError, Message, NodeId, Payload, Refused};
 
 impl Core {
-    /// Starts a membership change: appends the joint configuration to the log, where it is in effect immediately.
+    /// Starts a membership change: appends the joint configuration to the log, where it is in
+    /// effect immediately.
     pub(crate) fn change(&mut self, voters: BTreeSet<NodeId>, learners: BTreeSet<NodeId>) {
         let changed = self.try_change(voters, learners);
         self.out.proposed = Some(changed.map(|()| self.log.last()));
@@ -25,7 +27,8 @@ impl Core {
             return Err(Refused::Transferring(transfer.to));
         }
         let (from, configuration) = self.log.configuration();
-        // Until an entry of its own term is committed, a leader may not know that an earlier membership change is still in progress.
+        // Until an entry of its own term is committed, a leader may not know that an earlier
+        // membership change is still in progress.
         if from > self.committed || self.committed < leader.first_of_term {
             return Err(ChangeError::UnderWay.into());
         }
@@ -35,8 +38,9 @@ impl Core {
         Ok(())
     }
 
-    /// Continues a membership change after entries were committed. If the latest configuration is committed and joint, the leader appends the final
-    /// one. If it is final and the leader is not a member, the leader steps down (section 6).
+    /// Continues a membership change after entries were committed. If the latest configuration is
+    /// committed and joint, the leader appends the final one. If it is final and the leader is
+    /// not a member, the leader steps down (section 6).
     pub(crate) fn configuration_committed(&mut self) {
         let (from, configuration) = self.log.configuration();
         if from > self.committed || !matches!(self.part, RoleState::Leader(_)) {
@@ -51,8 +55,9 @@ impl Core {
         }
     }
 
-    /// Starts a leadership transfer to server `to`: refuses proposals, waits until `to` has the whole log, and then sends `TimeoutNow` to it. The
-    /// transfer is cancelled after an election timeout.
+    /// Starts a leadership transfer to server `to`: refuses proposals, waits until `to` has the
+    /// whole log, and then sends `TimeoutNow` to it. The transfer is cancelled after an
+    /// election timeout.
     pub(crate) fn transfer(&mut self, to: NodeId) {
         let begun = self.try_transfer(to);
         self.out.proposed = Some(begun.map(|()| self.log.last()));

@@ -1,4 +1,5 @@
-//! The leader's view of one follower: how much of the log the follower has, and whether it can receive more messages.
+//! The leader's view of one follower: how much of the log the follower has, and whether it can
+//! receive more messages.
 //!
 //! ```text
 //!   Probe      sends one message at a time, until the last entry that both logs contain is known
@@ -30,8 +31,8 @@ pub struct FlowControl {
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(crate) enum State {
-    /// The leader searches for the last entry that both logs contain. It sends one message at a time; `waiting` is true until that message is
-    /// answered.
+    /// The leader searches for the last entry that both logs contain. It sends one message at a
+    /// time; `waiting` is true until that message is answered.
     Probe { waiting: bool },
     /// The leader sends several messages with entries without waiting for the answers.
     Replicate,
@@ -39,18 +40,21 @@ pub(crate) enum State {
     Snapshot(Index),
 }
 
-/// The leader's view of one follower: `nextIndex` and `matchIndex` of Figure 2, and the state of flow control.
+/// The leader's view of one follower: `nextIndex` and `matchIndex` of Figure 2, and the state of
+/// flow control.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(crate) struct Progress {
-    /// Identifies the follower's current membership: the index of the configuration with which the leader began to track the follower. A server that
-    /// is removed and added again has a new session, so that the leader ignores its replies from before the removal.
+    /// Identifies the follower's current membership: the index of the configuration with which the
+    /// leader began to track the follower. A server that is removed and added again has a new
+    /// session, so that the leader ignores its replies from before the removal.
     pub(crate) session: u64,
     /// Index up to which the follower's log is durable and equal to the leader's log.
     pub(crate) matched: Index,
     /// Index of the next entry to send to the follower.
     pub(crate) next: Index,
     pub(crate) state: State,
-    /// For each unacknowledged message with entries, the index of its last entry and the size of its entries in bytes.
+    /// For each unacknowledged message with entries, the index of its last entry and the size of
+    /// its entries in bytes.
     inflight: VecDeque<(Index, usize)>,
     /// Number of the latest round of heartbeats that the follower answered.
     pub(crate) round: u64,
@@ -80,8 +84,9 @@ impl Progress {
         }
     }
 
-    /// Returns the next message for the follower, if flow control allows one now. If there are no entries to send and `probe` is true, returns a
-    /// message without entries: the follower refuses it if earlier messages were lost.
+    /// Returns the next message for the follower, if flow control allows one now. If there are no
+    /// entries to send and `probe` is true, returns a message without entries: the follower
+    /// refuses it if earlier messages were lost.
     pub(crate) fn next_message(
         &mut self,
         log: &Log,
@@ -162,7 +167,8 @@ impl Progress {
         }
     }
 
-    /// Records that the follower's log is equal to the leader's log up to `index`. Returns true if `index` is higher than before.
+    /// Records that the follower's log is equal to the leader's log up to `index`. Returns true if
+    /// `index` is higher than before.
     pub(crate) fn matched(&mut self, index: Index, log: &Log) -> bool {
         while self
             .inflight
@@ -188,7 +194,8 @@ impl Progress {
         self.next = self.matched + 1;
     }
 
-    /// Handles the follower's answer that it does not have the entry at `previous`. Ignores the answer if it is outdated.
+    /// Handles the follower's answer that it does not have the entry at `previous`. Ignores the
+    /// answer if it is outdated.
     pub(crate) fn conflict(&mut self, previous: Index, hint: LogId, log: &Log) {
         let next = match self.state {
             State::Replicate if previous > self.matched => self.matched + 1,
@@ -198,16 +205,16 @@ impl Progress {
             }
             _ => return,
         };
-        // A follower that refuses an entry that it had acknowledged has lost this entry. It would refuse the same message again, so the leader waits
-        // for the next heartbeat.
+        // A follower that refuses an entry that it had acknowledged has lost this entry. It would
+        // refuse the same message again, so the leader waits for the next heartbeat.
         let waiting = next > previous;
         self.next = next;
         self.state = State::Probe { waiting };
         self.inflight.clear();
     }
 
-    /// Allows one more message after the follower has answered a heartbeat: an earlier message may be lost, or may still wait for the follower's
-    /// disk.
+    /// Allows one more message after the follower has answered a heartbeat: an earlier message may
+    /// be lost, or may still wait for the follower's disk.
     pub(crate) fn resume(&mut self, flow: &FlowControl) {
         let is_full = self.is_full(flow);
         match &mut self.state {
@@ -219,8 +226,9 @@ impl Progress {
         }
     }
 
-    /// Handles the end of a snapshot transfer, successful or not. The next message to the follower finds out which entries it has, because it may
-    /// have installed the snapshot even if its answer was lost.
+    /// Handles the end of a snapshot transfer, successful or not. The next message to the follower
+    /// finds out which entries it has, because it may have installed the snapshot even if its
+    /// answer was lost.
     pub(crate) fn snapshot_sent(&mut self, delivered: bool) {
         if let State::Snapshot(last) = self.state {
             let assumed = if delivered { last } else { 0 };
@@ -263,7 +271,8 @@ mod tests {
         Send {
             probe: bool,
         },
-        /// A message arrives. The test chooses any message that was sent, so messages can arrive in any order, several times or never.
+        /// A message arrives. The test chooses any message that was sent, so messages can arrive in
+        /// any order, several times or never.
         Deliver(prop::sample::Index),
         Answer(prop::sample::Index),
         Heartbeat,
@@ -289,7 +298,8 @@ mod tests {
         Conflict(Index, LogId),
     }
 
-    /// A leader and a follower whose logs have a common prefix. In the leader's log, entry `n` has term `n`. All writes are durable at once.
+    /// A leader and a follower whose logs have a common prefix. In the leader's log, entry `n` has
+    /// term `n`. All writes are durable at once.
     struct World {
         log: Log,
         progress: Progress,

@@ -1,8 +1,10 @@
-//! The random numbers for election timeouts. The generator's state is a part of the server's state, so that a run can be repeated.
+//! The random numbers for election timeouts. The generator's state is a part of the server's state,
+//! so that a run can be repeated.
 
 use std::time::Duration;
 
-/// The random number generator `SplitMix64` (Steele, Lea, Flood 2014). It is suitable for timeouts, but not for secrets.
+/// The random number generator `SplitMix64` (Steele, Lea, Flood 2014). It is suitable for timeouts,
+/// but not for secrets.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(crate) struct Random(u64);
 
@@ -19,8 +21,8 @@ impl Random {
         z ^ (z >> 31)
     }
 
-    /// Returns a random duration from zero up to `limit` (exclusive). Does not advance the generator if the result can only be zero, which
-    /// saves states in model checking.
+    /// Returns a random duration from zero up to `limit` (exclusive). Does not advance the
+    /// generator if the result can only be zero, which saves states in model checking.
     pub(crate) fn below(&mut self, limit: Duration) -> Duration {
         let limit = u64::try_from(limit.as_nanos()).unwrap_or(u64::MAX);
         if limit <= 1 {

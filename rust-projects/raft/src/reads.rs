@@ -1,8 +1,10 @@
 //! Linearizable reads without a log entry: `ReadIndex` (thesis, 6.4).
 //!
-//! A leader may answer a read from the state at the current commit index, if it is still the leader *after* the read began. So each read needs a
-//! round of heartbeats that starts after the read began. A majority must answer this round or a later one. Reads that arrive during a round wait for
-//! the next round. Each round has its own number, so that delayed answers to an earlier round do not confirm newer reads.
+//! A leader may answer a read from the state at the current commit index, if it is still the leader
+//! *after* the read began. So each read needs a round of heartbeats that starts after the read
+//! began. A majority must answer this round or a later one. Reads that arrive during a round wait
+//! for the next round. Each round has its own number, so that delayed answers to an earlier round
+//! do not confirm newer reads.
 
 use crate::core::{Core, RoleState};
 use crate::{Index, Message, NodeId, ReadState};
@@ -21,7 +23,8 @@ pub(crate) struct Reads {
     pub(crate) round: u64,
     /// Reads that wait for the next round of heartbeats.
     waiting: Vec<Question>,
-    /// The round of heartbeats that is in progress: its number, the commit index when it started, and the reads that it will confirm.
+    /// The round of heartbeats that is in progress: its number, the commit index when it started,
+    /// and the reads that it will confirm.
     under_way: Option<(u64, Index, Vec<Question>)>,
 }
 
@@ -53,8 +56,8 @@ impl Core {
         }
     }
 
-    /// Handles a follower's request for a read index. Does nothing if this server is not the leader: the follower will learn of the new leader and
-    /// fail the read itself.
+    /// Handles a follower's request for a read index. Does nothing if this server is not the
+    /// leader: the follower will learn of the new leader and fail the read itself.
     pub(crate) fn read_index_asked(&mut self, from: NodeId, id: u64) {
         if let RoleState::Leader(leader) = &mut self.part {
             leader.reads.waiting.push(Question { from, id });
@@ -69,8 +72,9 @@ impl Core {
         }
     }
 
-    /// Starts a round of heartbeats for the waiting reads. Does nothing while another round is in progress, or while no entry of the leader's term is
-    /// committed: until then, the commit index may be lower than the index that an earlier leader acknowledged (section 8).
+    /// Starts a round of heartbeats for the waiting reads. Does nothing while another round is in
+    /// progress, or while no entry of the leader's term is committed: until then, the commit
+    /// index may be lower than the index that an earlier leader acknowledged (section 8).
     pub(crate) fn begin_round(&mut self) {
         let committed = self.committed;
         let RoleState::Leader(leader) = &mut self.part else {

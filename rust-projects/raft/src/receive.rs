@@ -1,10 +1,12 @@
-//! Handling of received messages: the rules on terms that hold for all messages (Figure 2, "Rules for Servers, All Servers").
+//! Handling of received messages: the rules on terms that hold for all messages (Figure 2, "Rules
+//! for Servers, All Servers").
 
 use crate::core::Core;
 use crate::{Entry, Envelope, Index, LogId, Message, NodeId, Term};
 
-/// Maximum number of terms by which one message can advance the receiver's term. Without this limit, one message with the highest possible term would
-/// prevent all further elections. A server that is further behind needs several messages to catch up.
+/// Maximum number of terms by which one message can advance the receiver's term. Without this
+/// limit, one message with the highest possible term would prevent all further elections. A server
+/// that is further behind needs several messages to catch up.
 const MAX_TERM_STEP: Term = 1 << 20;
 /// Maximum index of a snapshot's last entry. It leaves enough indexes for all later entries.
 const MAX_INDEX: Index = 1 << 62;
@@ -24,7 +26,8 @@ impl Envelope {
     }
 }
 
-/// Returns whether `entries` can follow the entry `previous` in a log of term `term`: the indexes have no gaps, and the terms never decrease.
+/// Returns whether `entries` can follow the entry `previous` in a log of term `term`: the indexes
+/// have no gaps, and the terms never decrease.
 fn follow_each_other(previous: LogId, entries: &[Entry], term: Term) -> bool {
     let mut last = previous;
     entries.iter().all(|entry| {
@@ -79,7 +82,8 @@ impl Core {
         }
     }
 
-    /// Tells the sender of an outdated message which term is current, if the sender acted as a leader or a candidate.
+    /// Tells the sender of an outdated message which term is current, if the sender acted as a
+    /// leader or a candidate.
     fn refuse_stale(&mut self, from: NodeId, message: &Message) {
         if message.is_from_leader() {
             self.send(from, Message::StaleTerm);
@@ -130,8 +134,9 @@ impl Core {
         }
     }
 
-    /// Accepts `leader` as the leader of the current term. Returns false if this server already knows another leader of this term: a term has only
-    /// one leader (Election Safety), so the message cannot be valid.
+    /// Accepts `leader` as the leader of the current term. Returns false if this server already
+    /// knows another leader of this term: a term has only one leader (Election Safety), so the
+    /// message cannot be valid.
     fn follow(&mut self, leader: NodeId) -> bool {
         if self.leader.is_some_and(|known| known != leader) {
             return false;

@@ -7,7 +7,8 @@ use crate::leader::Leader;
 use crate::progress::{Next, Progress};
 use crate::{Appended, Entry, Index, LogId, Message, NodeId, Payload, Refused, Time};
 
-/// The round in a heartbeat that only announces a new commit index. Followers do not answer such a heartbeat.
+/// The round in a heartbeat that only announces a new commit index. Followers do not answer such a
+/// heartbeat.
 const NO_ROUND: u64 = 0;
 
 /// Replication on the leader.
@@ -70,8 +71,9 @@ impl Core {
         all.filter(|&node| node != self.config.id).collect()
     }
 
-    /// Sends to a follower as many messages as flow control allows. If `probe` is true, sends at least a message without entries, which the follower
-    /// refuses if earlier messages were lost.
+    /// Sends to a follower as many messages as flow control allows. If `probe` is true, sends at
+    /// least a message without entries, which the follower refuses if earlier messages were
+    /// lost.
     pub(crate) fn replicate_to(&mut self, peer: NodeId, mut probe: bool) {
         loop {
             let RoleState::Leader(leader) = &mut self.part else {
@@ -139,16 +141,17 @@ impl Core {
         }
     }
 
-    /// Sends the commit index to a follower that acknowledged entries after they were committed, so that its clients need not wait for the
-    /// next heartbeat. `held` is the follower's previous match index. Does nothing while the log has uncommitted entries.
+    /// Sends the commit index to a follower that acknowledged entries after they were committed, so
+    /// that its clients need not wait for the next heartbeat. `held` is the follower's previous
+    /// match index. Does nothing while the log has uncommitted entries.
     fn tell_late(&mut self, peer: NodeId, held: Index) {
         if held < self.committed && self.committed == self.log.last().index {
             self.tell_commit(NO_ROUND, |node, _| node == peer);
         }
     }
 
-    /// Sends a heartbeat to the followers for which `is_told` returns true. The commit index in it is limited to the entries that the follower is
-    /// known to hold.
+    /// Sends a heartbeat to the followers for which `is_told` returns true. The commit index in it
+    /// is limited to the entries that the follower is known to hold.
     fn tell_commit(&mut self, round: u64, is_told: impl Fn(NodeId, &Progress) -> bool) {
         let RoleState::Leader(leader) = &self.part else {
             return;
@@ -181,10 +184,12 @@ impl Core {
             return;
         };
         progress.heard = self.now;
-        // Call `resume` at most once per heartbeat interval, because each call allows one more message with entries. Heartbeats for reads and commits
-        // are often more frequent: with a call for each of them, a follower with a slow disk would get too many messages.
+        // Call `resume` at most once per heartbeat interval, because each call allows one more
+        // message with entries. Heartbeats for reads and commits are often more frequent:
+        // with a call for each of them, a follower with a slow disk would get too many messages.
         let answers_latest = progress.round < timed_round && round >= timed_round;
-        // If a round trip takes longer than the heartbeat interval, the follower never answers the latest heartbeat in time.
+        // If a round trip takes longer than the heartbeat interval, the follower never answers the
+        // latest heartbeat in time.
         let is_overdue = self.now > progress.resumed + self.config.election_timeout;
         progress.round = progress.round.max(round);
         if answers_latest || is_overdue {
@@ -197,8 +202,9 @@ impl Core {
         self.confirm_reads();
     }
 
-    /// Advances the commit index to the last entry that a majority holds, if this entry has the leader's current term. An entry of an earlier term
-    /// can still be overwritten, even if a majority holds it (section 5.4.2, Figure 8).
+    /// Advances the commit index to the last entry that a majority holds, if this entry has the
+    /// leader's current term. An entry of an earlier term can still be overwritten, even if a
+    /// majority holds it (section 5.4.2, Figure 8).
     pub(crate) fn advance_commit(&mut self) {
         let (_, configuration) = self.log.configuration();
         let RoleState::Leader(leader) = &mut self.part else {
@@ -216,7 +222,8 @@ impl Core {
         leader.uncommitted_bytes = leader.uncommitted_bytes.saturating_sub(bytes);
         let before = std::mem::replace(&mut self.committed, index);
         self.hand_out_committed();
-        // Send the new commit index only to the followers that hold some of the newly committed entries. `tell_late` sends it to the others later.
+        // Send the new commit index only to the followers that hold some of the newly committed
+        // entries. `tell_late` sends it to the others later.
         self.tell_commit(NO_ROUND, |_, progress| progress.matched > before);
         self.configuration_committed();
         self.begin_round();
@@ -244,8 +251,9 @@ impl Core {
         entries: Vec<Entry>,
         committed: Index,
     ) {
-        // An entry that this follower knows to be committed is also in the leader's log (Leader Completeness). So the new entries are accepted even
-        // if `previous` is already compacted on this follower.
+        // An entry that this follower knows to be committed is also in the leader's log (Leader
+        // Completeness). So the new entries are accepted even if `previous` is already
+        // compacted on this follower.
         if previous.index > self.committed && !self.log.holds(previous) {
             let limit = (previous.index - 1).min(self.log.last().index);
             let outcome = Appended::Conflict {
@@ -269,7 +277,8 @@ impl Core {
         self.send(from, Message::AppendReply { session, outcome });
     }
 
-    /// Appends the entries that this log does not contain yet, and first deletes existing entries that conflict with them.
+    /// Appends the entries that this log does not contain yet, and first deletes existing entries
+    /// that conflict with them.
     fn take_over(&mut self, entries: Vec<Entry>) {
         let committed = self.committed;
         let new = entries
@@ -302,7 +311,8 @@ impl Core {
         }
     }
 
-    /// Advances the commit index to `index`. The entry at `index` must be committed by the leader and present in this server's log.
+    /// Advances the commit index to `index`. The entry at `index` must be committed by the leader
+    /// and present in this server's log.
     pub(crate) fn commit_to(&mut self, index: Index) {
         self.committed = self.committed.max(index);
         self.hand_out_committed();

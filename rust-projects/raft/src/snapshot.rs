@@ -1,4 +1,5 @@
-//! Snapshots and log compaction (section 7). This module handles only the log; the state machine holds the snapshot's data.
+//! Snapshots and log compaction (section 7). This module handles only the log; the state machine
+//! holds the snapshot's data.
 
 use crate::core::{Core, RoleState};
 use crate::{Appended, Index, LogId, Message, NodeId, SnapshotMeta};
@@ -36,12 +37,14 @@ impl Core {
             .take_if(|snapshot| snapshot.last.index < index);
     }
 
-    /// Handles InstallSnapshot from the leader (section 7). The snapshot's data has already been received.
+    /// Handles InstallSnapshot from the leader (section 7). The snapshot's data has already been
+    /// received.
     pub(crate) fn install_asked(&mut self, from: NodeId, session: u64, snapshot: SnapshotMeta) {
         let last = snapshot.last;
         if last.index > self.committed {
             if self.log.holds(last) {
-                // The log contains all entries of the snapshot, so the state machine can apply these entries instead.
+                // The log contains all entries of the snapshot, so the state machine can apply
+                // these entries instead.
                 self.commit_to(last.index);
             } else {
                 self.log.reset(&snapshot);

@@ -13,9 +13,11 @@ pub type Index = u64;
 /// Number of a [`Write`], from 1, in the order in which the writes must reach the disk.
 pub type WriteNumber = u64;
 
-/// Term and index of an entry. If two logs contain an entry with the same id, they are equal up to this entry (Log Matching, section 5.3).
+/// Term and index of an entry. If two logs contain an entry with the same id, they are equal up to
+/// this entry (Log Matching, section 5.3).
 ///
-/// Ids are compared by term first, then by index. So the log with the greater last id is more up-to-date (section 5.4.1).
+/// Ids are compared by term first, then by index. So the log with the greater last id is more
+/// up-to-date (section 5.4.1).
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct LogId {
     /// Term of the leader that created the entry.
@@ -44,7 +46,8 @@ pub struct HardState {
 /// The content of an entry.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum Payload {
-    /// No content. Each leader appends such an entry first: once it is committed, all entries before it are committed too (section 8).
+    /// No content. Each leader appends such an entry first: once it is committed, all entries
+    /// before it are committed too (section 8).
     Noop,
     /// A command for the state machine. The core does not interpret it.
     Command(Bytes),
@@ -74,7 +77,8 @@ pub struct Entry {
 }
 
 impl Entry {
-    /// Returns the approximate size of the entry in memory and in a message, in bytes, for flow control.
+    /// Returns the approximate size of the entry in memory and in a message, in bytes, for flow
+    /// control.
     #[must_use]
     pub fn size(&self) -> usize {
         // 24 bytes for term, index and kind.
@@ -96,13 +100,16 @@ pub struct SnapshotMeta {
 /// A write to disk. It is atomic, and must become durable after all writes with lower numbers.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub struct Write {
-    /// Number of the write, by which [`crate::Input::Persisted`] and [`crate::Outgoing::after`] refer to it.
+    /// Number of the write, by which [`crate::Input::Persisted`] and [`crate::Outgoing::after`]
+    /// refer to it.
     pub number: WriteNumber,
     /// The new term and vote; `None` if they did not change.
     pub hard_state: Option<HardState>,
-    /// If set, the log on disk is deleted first, and the new log begins after this snapshot's last entry.
+    /// If set, the log on disk is deleted first, and the new log begins after this snapshot's last
+    /// entry.
     pub snapshot: Option<SnapshotMeta>,
-    /// Consecutive entries to append. They replace all entries on disk from the index of the first new entry on.
+    /// Consecutive entries to append. They replace all entries on disk from the index of the first
+    /// new entry on.
     pub entries: Vec<Entry>,
 }
 

@@ -5,8 +5,9 @@ use std::hash::{Hash, Hasher};
 
 use crate::{Index, WriteNumber};
 
-/// Tracks pending disk writes, and the last log index that each one makes durable. If entries of a pending write are overwritten, its index
-/// is lowered. Otherwise, completing the old write would mark the new entries as durable.
+/// Tracks pending disk writes, and the last log index that each one makes durable. If entries of a
+/// pending write are overwritten, its index is lowered. Otherwise, completing the old write would
+/// mark the new entries as durable.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Writes {
     /// Number of the latest write.
@@ -21,8 +22,8 @@ pub(crate) struct Writes {
     hard_state: WriteNumber,
 }
 
-/// The hash contains write numbers relative to the last durable write. So states that differ only in the number of earlier writes have equal hashes,
-/// and a model checker treats them as one state.
+/// The hash contains write numbers relative to the last durable write. So states that differ only
+/// in the number of earlier writes have equal hashes, and a model checker treats them as one state.
 impl Hash for Writes {
     fn hash<H: Hasher>(&self, state: &mut H) {
         let Self {
@@ -76,7 +77,8 @@ impl Writes {
         self.hard_state = self.next();
     }
 
-    /// Starts a write, and returns its number. Once it is durable, the log is durable up to `last_index`.
+    /// Starts a write, and returns its number. Once it is durable, the log is durable up to
+    /// `last_index`.
     pub(crate) fn begin(&mut self, last_index: Index) -> WriteNumber {
         self.last += 1;
         self.outstanding.push_back((self.last, last_index));
@@ -91,13 +93,15 @@ impl Writes {
         }
     }
 
-    /// Records that the log was replaced by an empty log that begins after `index`. The snapshot up to `index` is already durable.
+    /// Records that the log was replaced by an empty log that begins after `index`. The snapshot up
+    /// to `index` is already durable.
     pub(crate) fn reset(&mut self, index: Index) {
         self.overwrite(1);
         self.stable = index;
     }
 
-    /// Records that all writes up to `number` are durable. Late, repeated and unknown numbers have no effect.
+    /// Records that all writes up to `number` are durable. Late, repeated and unknown numbers have
+    /// no effect.
     pub(crate) fn complete(&mut self, number: WriteNumber) {
         let number = number.min(self.last);
         self.durable = self.durable.max(number);
@@ -142,7 +146,8 @@ mod tests {
     enum Step {
         /// The server deletes the last `dropped` entries and writes `written` new ones.
         Write { dropped: u64, written: u64 },
-        /// The server installs a snapshot that is this many entries ahead of the log, in a separate write.
+        /// The server installs a snapshot that is this many entries ahead of the log, in a separate
+        /// write.
         Reset(u64),
         /// The disk completes this many writes, and the server learns of it.
         Complete(u64),
@@ -184,7 +189,8 @@ mod tests {
             }
         }
 
-        /// Returns the index up to which the disk holds the same entries as the log. The entries of a snapshot count as durable.
+        /// Returns the index up to which the disk holds the same entries as the log. The entries of
+        /// a snapshot count as durable.
         fn durable(&self) -> u64 {
             if self.disk_start != self.start {
                 return self.start;

@@ -1,12 +1,12 @@
-//! Checks the decoders of segments and hint files with arbitrary bytes. Used by the fuzz targets and by
-//! `tests/all/hostile_bytes.rs`.
+//! Checks the decoders of segments and hint files with arbitrary bytes. Used by the fuzz targets
+//! and by `tests/all/hostile_bytes.rs`.
 
 use storage::kvs::decode_hint_for_fuzzing;
 use storage::kvs::format::{FRAME_LEN, Frame, FrameKind, HEADER_LEN, Header, SegmentKind};
 use storage::kvs::segment::scan;
 
-/// Scans `data` as a segment; if `data` has no valid header, adds one first. Also decodes `data` as the records of one
-/// frame.
+/// Scans `data` as a segment; if `data` has no valid header, adds one first. Also decodes `data` as
+/// the records of one frame.
 pub fn segment(data: &[u8]) {
     match Header::decode(data) {
         Ok(header) => frames(data, &header),

@@ -28,8 +28,8 @@ pub enum Op {
     },
 }
 
-/// Changes that are applied in order, and all together or not at all. If two of them write the same key, the later one
-/// wins.
+/// Changes that are applied in order, and all together or not at all. If two of them write the same
+/// key, the later one wins.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Batch {
     ops: Vec<Op>,
@@ -97,8 +97,9 @@ impl Batch {
     }
 }
 
-/// Returns the range deletions of a batch in order, each with its index. If a range is deleted several times, returns
-/// only the last deletion, so that the list is short even for a batch of many `FLUSHDB` commands.
+/// Returns the range deletions of a batch in order, each with its index. If a range is deleted
+/// several times, returns only the last deletion, so that the list is short even for a batch of
+/// many `FLUSHDB` commands.
 pub(crate) fn last_range_deletions(ops: &[Op]) -> Vec<(usize, &KeyRange)> {
     let mut ranges: Vec<_> = ops.iter().enumerate().rev().filter_map(as_range).collect();
     if ranges.len() > 1 {

@@ -1,5 +1,6 @@
-//! The traits of storage engines, one for each capability. An engine implements only the traits whose contract it
-//! fulfils. The contract suite in `tests/contract/` checks each trait on every engine that implements it.
+//! The traits of storage engines, one for each capability. An engine implements only the traits
+//! whose contract it fulfils. The contract suite in `tests/contract/` checks each trait on every
+//! engine that implements it.
 
 use std::ops::Bound;
 use std::path::Path;
@@ -9,7 +10,8 @@ use bytes::Bytes;
 
 use crate::{Batch, EngineKind, Error, KeyRange, Op, Result};
 
-/// Position of a batch in the order of all batches of an engine, counted from 1. 0 means before the first batch.
+/// Position of a batch in the order of all batches of an engine, counted from 1. 0 means before the
+/// first batch.
 pub type Seq = u64;
 
 /// Key-value pairs of a scan, in the direction of the scan.
@@ -27,8 +29,8 @@ pub enum Direction {
     Reverse,
 }
 
-/// Methods for reading. Implemented by engines, by their snapshots, and by readers that also show changes that are not
-/// written to the engine yet.
+/// Methods for reading. Implemented by engines, by their snapshots, and by readers that also show
+/// changes that are not written to the engine yet.
 pub trait Reader {
     /// Returns the value of `key`; `None` if the key does not exist.
     ///
@@ -42,7 +44,8 @@ pub trait Reader {
     /// As [`Reader::get`].
     fn multi_get(&self, keys: &[&[u8]]) -> Result<Vec<Option<Bytes>>>;
 
-    /// Returns whether `key` has a value. Engines that keep their index in memory answer without I/O.
+    /// Returns whether `key` has a value. Engines that keep their index in memory answer without
+    /// I/O.
     ///
     /// # Errors
     /// As [`Reader::get`].
@@ -50,17 +53,18 @@ pub trait Reader {
         Ok(self.get(key)?.is_some())
     }
 
-    /// Returns the length of the value of `key` in bytes, if the key exists and the reader knows the length without I/O.
+    /// Returns the length of the value of `key` in bytes, if the key exists and the reader knows
+    /// the length without I/O.
     fn known_len(&self, _key: &[u8]) -> Option<usize> {
         None
     }
 
-    /// Announces reads of `keys`, so that the reader can load their data into the processor's cache. Performs no I/O, and
-    /// does not change the result of any read.
+    /// Announces reads of `keys`, so that the reader can load their data into the processor's
+    /// cache. Performs no I/O, and does not change the result of any read.
     fn prefetch(&self, _keys: &[&[u8]]) {}
 
-    /// Returns the key-value pairs that `range` contains at the time of the call, in the given direction. An empty or
-    /// inverted range contains none.
+    /// Returns the key-value pairs that `range` contains at the time of the call, in the given
+    /// direction. An empty or inverted range contains none.
     fn scan(&self, range: &KeyRange, direction: Direction) -> Entries<'_>;
 
     /// Returns the keys that `range` contains at the time of the call, in the given direction.
@@ -71,9 +75,9 @@ pub trait Reader {
         )
     }
 
-    /// Returns the approximate size of all pairs in `range`, in bytes. It is accurate to a factor of two for ranges
-    /// with thousands of pairs, and 0 for a range that never had a pair. The default implementation reads the range and
-    /// returns the exact size.
+    /// Returns the approximate size of all pairs in `range`, in bytes. It is accurate to a factor
+    /// of two for ranges with thousands of pairs, and 0 for a range that never had a pair. The
+    /// default implementation reads the range and returns the exact size.
     ///
     /// # Errors
     /// As [`Reader::get`].
@@ -83,9 +87,9 @@ pub trait Reader {
             .sum()
     }
 
-    /// Returns the exact number and size of the pairs whose key begins with the byte `column`. The default
-    /// implementation reads these pairs. The engine `kvs` keeps counters for its latest state, so a reader that wraps
-    /// another reader should forward this call.
+    /// Returns the exact number and size of the pairs whose key begins with the byte `column`. The
+    /// default implementation reads these pairs. The engine `kvs` keeps counters for its latest
+    /// state, so a reader that wraps another reader should forward this call.
     ///
     /// # Errors
     /// As [`Reader::get`].
@@ -117,7 +121,8 @@ impl Usage {
         Ok(usage)
     }
 
-    /// Counts a change of `key`. `old` and `new` are the lengths of its value, or `None` if it has no value.
+    /// Counts a change of `key`. `old` and `new` are the lengths of its value, or `None` if it has
+    /// no value.
     pub fn change(&mut self, key: &[u8], old: Option<usize>, new: Option<usize>) {
         if let Some(len) = new {
             self.keys += 1;
@@ -153,11 +158,12 @@ impl Default for Limits {
 }
 
 impl Limits {
-    /// Checks `batch` against the limits. The two bounds of a range deletion count towards the size of the batch, but
-    /// each of them can be longer than the limit for keys.
+    /// Checks `batch` against the limits. The two bounds of a range deletion count towards the size
+    /// of the batch, but each of them can be longer than the limit for keys.
     ///
     /// # Errors
-    /// [`Error::KeyTooLarge`], [`Error::ValueTooLarge`] or [`Error::BatchTooLarge`], for the first limit exceeded.
+    /// [`Error::KeyTooLarge`], [`Error::ValueTooLarge`] or [`Error::BatchTooLarge`], for the first
+    /// limit exceeded.
     pub fn check(&self, batch: &Batch) -> Result<()> {
         let mut total = 0_usize;
         for op in batch.ops() {
@@ -176,8 +182,8 @@ impl Limits {
         self.check_total(total)
     }
 
-    /// Checks whether a batch that sets one key is within the limits. `key` is the length of the key, and `value` the
-    /// length of the value, in bytes.
+    /// Checks whether a batch that sets one key is within the limits. `key` is the length of the
+    /// key, and `value` the length of the value, in bytes.
     ///
     /// # Errors
     /// As [`Limits::check`].
@@ -228,17 +234,17 @@ pub trait Engine: Reader + Send + Sync + 'static {
     /// Returns the limits on keys, values and batches.
     fn limits(&self) -> Limits;
 
-    /// Applies `batch` atomically and returns once the batch is as durable as the engine's [`SyncPolicy`] promises. An
-    /// empty batch does nothing.
+    /// Applies `batch` atomically and returns once the batch is as durable as the engine's
+    /// [`SyncPolicy`] promises. An empty batch does nothing.
     ///
     /// # Errors
-    /// After the errors of [`Limits::check`] and [`crate::Error::DiskFull`] the engine is unchanged. After
-    /// [`crate::Error::Poisoned`] and I/O errors, the caller must open the engine again to find out whether the batch
-    /// was applied.
+    /// After the errors of [`Limits::check`] and [`crate::Error::DiskFull`] the engine is
+    /// unchanged. After [`crate::Error::Poisoned`] and I/O errors, the caller must open the
+    /// engine again to find out whether the batch was applied.
     fn write(&self, batch: &Batch) -> Result<()>;
 
-    /// Sets `key` to `value`, like [`Engine::write`] with a batch of this one change. Some engines override this method
-    /// to avoid building a batch.
+    /// Sets `key` to `value`, like [`Engine::write`] with a batch of this one change. Some engines
+    /// override this method to avoid building a batch.
     ///
     /// # Errors
     /// As [`Engine::write`].
@@ -308,8 +314,8 @@ impl<T: Engine + ?Sized> Engine for Box<T> {
 
 /// Engines with snapshots: views that later writes do not change.
 pub trait Snapshots: Engine {
-    /// Returns a read-only view of the current state of the engine. The view stays valid after later writes, after
-    /// compaction, and after the engine's handle is dropped.
+    /// Returns a read-only view of the current state of the engine. The view stays valid after
+    /// later writes, after compaction, and after the engine's handle is dropped.
     ///
     /// # Errors
     /// I/O errors of the engine.
@@ -319,52 +325,56 @@ pub trait Snapshots: Engine {
 /// When a write is forced to the disk.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum SyncPolicy {
-    /// Each write is synced before its acknowledgement; concurrent writers share one fdatasync (group commit).
+    /// Each write is synced before its acknowledgement; concurrent writers share one fdatasync
+    /// (group commit).
     Always,
-    /// Each write is synced in the background, at most this long after its acknowledgement. A killed process loses no
-    /// writes; a power cut loses at most the writes of the last interval.
+    /// Each write is synced in the background, at most this long after its acknowledgement. A
+    /// killed process loses no writes; a power cut loses at most the writes of the last
+    /// interval.
     Interval(Duration),
-    /// The operating system decides when writes reach the disk, unless [`Durability::sync`] is called. A killed process
-    /// loses no writes.
+    /// The operating system decides when writes reach the disk, unless [`Durability::sync`] is
+    /// called. A killed process loses no writes.
     Never,
 }
 
-/// Engines that can apply a batch without waiting for the disk: batches are applied immediately, in order, and
-/// acknowledged later in groups.
+/// Engines that can apply a batch without waiting for the disk: batches are applied immediately, in
+/// order, and acknowledged later in groups.
 pub trait Durability: Engine {
     /// Returns the [`SyncPolicy`] with which the engine was opened.
     fn sync_policy(&self) -> SyncPolicy;
 
-    /// Applies `batch` and returns its position, without waiting for the disk. [`Durability::latest`] shows the batch
-    /// at once. All other readers see it at the latest when it is acknowledged.
+    /// Applies `batch` and returns its position, without waiting for the disk.
+    /// [`Durability::latest`] shows the batch at once. All other readers see it at the latest
+    /// when it is acknowledged.
     ///
     /// # Errors
     /// As [`Engine::write`]. After [`Error::Io`](crate::Error::Io), the batch had no effect.
     fn submit(&self, batch: &Batch) -> Result<Seq>;
 
-    /// Returns a reader that sees all applied batches, durable or not. The caller must not send a result to a client
-    /// until [`Durability::acknowledged`] has reached the position at which the result was read.
+    /// Returns a reader that sees all applied batches, durable or not. The caller must not send a
+    /// result to a client until [`Durability::acknowledged`] has reached the position at which
+    /// the result was read.
     fn latest(&self) -> &dyn Reader;
 
     /// Returns the position of the last batch applied.
     fn applied(&self) -> Seq;
 
-    /// Makes all applied batches as durable as the [`SyncPolicy`] promises. Returns the position of the last of these
-    /// batches.
+    /// Makes all applied batches as durable as the [`SyncPolicy`] promises. Returns the position of
+    /// the last of these batches.
     ///
     /// # Errors
     /// [`crate::Error::Poisoned`] if this or an earlier write or sync failed.
     fn commit(&self) -> Result<Seq>;
 
-    /// Makes all applied batches durable with an fsync, under every [`SyncPolicy`]. Returns the position of the last of
-    /// these batches.
+    /// Makes all applied batches durable with an fsync, under every [`SyncPolicy`]. Returns the
+    /// position of the last of these batches.
     ///
     /// # Errors
     /// As [`Durability::commit`].
     fn sync(&self) -> Result<Seq>;
 
-    /// Returns the position of the last acknowledged batch. All batches up to this position are as durable as the
-    /// [`SyncPolicy`] promises.
+    /// Returns the position of the last acknowledged batch. All batches up to this position are as
+    /// durable as the [`SyncPolicy`] promises.
     fn acknowledged(&self) -> Seq;
 
     /// Returns the reason why the engine stopped writing; `None` if it still writes.
@@ -373,9 +383,9 @@ pub trait Durability: Engine {
 
 /// Engines that can be copied while they run.
 pub trait Checkpoint: Engine {
-    /// Copies the engine's data to the directory `dir`, which must be empty or not exist. The same kind of engine can
-    /// open the copy. The copy contains all batches that were acknowledged before this method was called. Reads and
-    /// writes continue meanwhile.
+    /// Copies the engine's data to the directory `dir`, which must be empty or not exist. The same
+    /// kind of engine can open the copy. The copy contains all batches that were acknowledged
+    /// before this method was called. Reads and writes continue meanwhile.
     ///
     /// # Errors
     /// I/O errors, after which the caller must delete the incomplete copy in `dir`.

@@ -38,7 +38,8 @@ pub enum Error {
         /// Largest batch accepted, in bytes.
         max: usize,
     },
-    /// The disk is full. Reads and deletes still work; free space or enlarge the disk, then write again.
+    /// The disk is full. Reads and deletes still work; free space or enlarge the disk, then write
+    /// again.
     #[error("no space left on the device of {path}: free some space; deletes and reads still work")]
     DiskFull {
         /// File or directory being written.
@@ -54,8 +55,8 @@ pub enum Error {
         /// The operating system's error.
         source: Arc<io::Error>,
     },
-    /// A file is damaged in a way that no crash explains. Run `kvs-admin verify`, then restore a backup or run
-    /// `kvs-admin repair`.
+    /// A file is damaged in a way that no crash explains. Run `kvs-admin verify`, then restore a
+    /// backup or run `kvs-admin repair`.
     #[error(
         "{path} is corrupt at offset {offset}: {what}; run `kvs-admin verify` on the directory"
     )]
@@ -67,7 +68,8 @@ pub enum Error {
         /// Description of the damage.
         what: String,
     },
-    /// The engine `sled` or `fjall` has lost writes that were flushed. Restore a backup, or delete `file`.
+    /// The engine `sled` or `fjall` has lost writes that were flushed. Restore a backup, or delete
+    /// `file`.
     #[error(
         "{dir} has lost confirmed writes, probably because a file is damaged: check the disk and restore a backup; to continue without these writes, delete {file}"
     )]
@@ -89,7 +91,8 @@ pub enum Error {
         /// Engine that was asked for.
         wanted: EngineKind,
     },
-    /// The directory contains data that does not belong to a storage engine. Choose another directory.
+    /// The directory contains data that does not belong to a storage engine. Choose another
+    /// directory.
     #[error(
         "{dir} contains data of {found}, which is not a storage engine: pass another directory"
     )]
@@ -107,8 +110,8 @@ pub enum Error {
         /// Owner of the data in the directory.
         found: Owner,
     },
-    /// The directory was written by a newer version of this software, in a format that this version cannot read. Use
-    /// the newer version.
+    /// The directory was written by a newer version of this software, in a format that this version
+    /// cannot read. Use the newer version.
     #[error(
         "{dir} was written by a newer version of {owner} (format {found}, this version reads up to {supported}): use that version"
     )]
@@ -128,15 +131,15 @@ pub enum Error {
         /// The data directory.
         dir: PathBuf,
     },
-    /// An earlier write or sync failed, so the content of the disk is unknown. Do not retry the write. Reopen the
-    /// engine: it recovers the data that can still be read.
+    /// An earlier write or sync failed, so the content of the disk is unknown. Do not retry the
+    /// write. Reopen the engine: it recovers the data that can still be read.
     #[error("the engine stopped writing after a failure ({cause}): check the disk, then restart")]
     Poisoned {
         /// The failure after which the engine stopped writing.
         cause: String,
     },
-    /// The engine keeps its data in a cluster, so it cannot open a directory. Pass the cluster's address if the program
-    /// accepts addresses.
+    /// The engine keeps its data in a cluster, so it cannot open a directory. Pass the cluster's
+    /// address if the program accepts addresses.
     #[error(
         "engine `{engine}` keeps its data in a cluster, not in a directory: programs that support it accept an address, such as `--store tikv://127.0.0.1:2379`"
     )]
@@ -144,8 +147,8 @@ pub enum Error {
         /// The engine.
         engine: EngineKind,
     },
-    /// The address needs the engine `tikv`, but the program was built without it. Build the program with the feature
-    /// `tikv`, or pass a directory.
+    /// The address needs the engine `tikv`, but the program was built without it. Build the program
+    /// with the feature `tikv`, or pass a directory.
     #[error(
         "{address}: this program was built without engine `tikv`: build it with `--features tikv`, or pass a directory"
     )]
@@ -153,7 +156,8 @@ pub enum Error {
         /// The address of the cluster.
         address: String,
     },
-    /// The cluster does not answer. Nothing was written. Start the cluster or correct its address, then try again.
+    /// The cluster does not answer. Nothing was written. Start the cluster or correct its address,
+    /// then try again.
     #[error(
         "no answer from {address} ({cause}): is the cluster running? `kvs-node dev` starts one for development"
     )]
@@ -163,8 +167,9 @@ pub enum Error {
         /// Error of the last attempt to reach the cluster.
         cause: String,
     },
-    /// The connection failed while a batch was being committed. The batch was applied as a whole or not at all. When
-    /// the cluster answers again, read the keys of the batch, and repeat the batch if its changes are missing.
+    /// The connection failed while a batch was being committed. The batch was applied as a whole or
+    /// not at all. When the cluster answers again, read the keys of the batch, and repeat the
+    /// batch if its changes are missing.
     #[error(
         "it is unknown whether {address} wrote the batch ({cause}): read its keys when the cluster responds again, and repeat the batch if it is missing"
     )]
@@ -174,7 +179,8 @@ pub enum Error {
         /// Error of the last attempt to commit the batch.
         cause: String,
     },
-    /// Other clients kept writing the same keys. Nothing was written; try again, or use fewer writers.
+    /// Other clients kept writing the same keys. Nothing was written; try again, or use fewer
+    /// writers.
     #[error(
         "{attempts} attempts to write to {address} failed, because other clients kept changing the same keys: nothing was written, try again"
     )]
@@ -190,14 +196,15 @@ pub enum Error {
         /// The locked key.
         key: bytes::Bytes,
     },
-    /// The batch changes more keys than the engine accepts, so the engine wrote none of its changes. Each key that a
-    /// range deletion removes counts as changed.
+    /// The batch changes more keys than the engine accepts, so the engine wrote none of its
+    /// changes. Each key that a range deletion removes counts as changed.
     #[error("the batch changes more than {max} keys: split it, or delete the range in parts")]
     TooManyKeys {
         /// Maximum number of keys that a batch can change.
         max: usize,
     },
-    /// A read from a remote engine has passed its time limit. Nothing was written; read less at a time.
+    /// A read from a remote engine has passed its time limit. Nothing was written; read less at a
+    /// time.
     #[error("the read took too long: ask for less at a time")]
     TooSlow,
     /// A failure inside a third-party engine (sled, fjall or tikv).
@@ -225,8 +232,9 @@ impl Error {
         }
     }
 
-    /// Returns true if stored data is lost: it is corrupt, its file is missing or too short, or the disk cannot read it.
-    /// Returns false for errors that can pass, such as a lack of memory or of file descriptors.
+    /// Returns true if stored data is lost: it is corrupt, its file is missing or too short, or the
+    /// disk cannot read it. Returns false for errors that can pass, such as a lack of memory or
+    /// of file descriptors.
     pub fn is_damage(&self) -> bool {
         /// Linux file systems report damage of their own structures with this code.
         const EUCLEAN: i32 = 117;

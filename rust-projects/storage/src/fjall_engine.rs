@@ -2,24 +2,26 @@
 //!
 //! # What it is
 //!
-//! An established log-structured merge tree, for key sets larger than memory. It keeps its files in the subdirectory
-//! `fjall` of the data directory.
+//! An established log-structured merge tree, for key sets larger than memory. It keeps its files in
+//! the subdirectory `fjall` of the data directory.
 //!
 //! # What it guarantees
 //!
-//! The contracts of [`Engine`], [`Snapshots`], [`Durability`] and [`Checkpoint`]. Under [`SyncPolicy::Always`]
-//! concurrent writers share one fdatasync of the journal, and all readers except [`Durability::latest`] see the state
-//! at the last fdatasync. A failed write or flush poisons the engine.
+//! The contracts of [`Engine`], [`Snapshots`], [`Durability`] and [`Checkpoint`]. Under
+//! [`SyncPolicy::Always`] concurrent writers share one fdatasync of the journal, and all readers
+//! except [`Durability::latest`] see the state at the last fdatasync. A failed write or flush
+//! poisons the engine.
 //!
 //! # Limits
 //!
-//! - Puts are refused while the disk is nearly full. If it fills up nevertheless, the engine is poisoned; reads still
-//!   work.
-//! - fjall may take damage in its journal for the end of the journal, and then drops all later batches. If they
-//!   were flushed, opening fails with [`Error::LostWrites`].
-//! - A range deletion deletes each key on its own; [`Reader::approximate_size`] reads the whole range.
-//! - A scan reads all tombstones in its range. Only [`Reader::scan_keys`] of [`Durability::latest`] skips those before
-//!   its first key, if an earlier scan has read them.
+//! - Puts are refused while the disk is nearly full. If it fills up nevertheless, the engine is
+//!   poisoned; reads still work.
+//! - fjall may take damage in its journal for the end of the journal, and then drops all later
+//!   batches. If they were flushed, opening fails with [`Error::LostWrites`].
+//! - A range deletion deletes each key on its own; [`Reader::approximate_size`] reads the whole
+//!   range.
+//! - A scan reads all tombstones in its range. Only [`Reader::scan_keys`] of [`Durability::latest`]
+//!   skips those before its first key, if an earlier scan has read them.
 //! - A checkpoint exports a snapshot: it takes as long as writing all pairs again.
 //! - The directory stays locked while a snapshot exists, because the snapshot keeps the files open.
 //!
@@ -127,7 +129,8 @@ fn translate(op: &'static str, dir: &Path, error: fjall::Error) -> Error {
     }
 }
 
-/// Creates fjall's files in `dir` atomically. fjall cannot open files whose creation was interrupted.
+/// Creates fjall's files in `dir` atomically. fjall cannot open files whose creation was
+/// interrupted.
 fn create_files(dir: &Path) -> Result<()> {
     let new = dir.join(NEW_FILES);
     if RealFs.exists(&new)? {
@@ -169,8 +172,8 @@ fn tagged_span(range: &KeyRange) -> Span {
     start..end
 }
 
-/// Returns a range that contains the same stored keys as `span`, with bounds that are not longer than a stored key.
-/// fjall panics on longer bounds.
+/// Returns a range that contains the same stored keys as `span`, with bounds that are not longer
+/// than a stored key. fjall panics on longer bounds.
 fn short_range(span: &Span) -> KeyRange {
     let longest = KEY_BYTES + 1;
     let cut = |key: &[u8]| Bytes::copy_from_slice(&key[..key.len().min(longest)]);
@@ -302,8 +305,9 @@ struct Journal {
 }
 
 impl Backend for Journal {
-    /// The snapshot that the engine's readers see under [`SyncPolicy::Always`]. Under the other policies there is no
-    /// snapshot, and readers see the latest state: an old snapshot would only delay compaction.
+    /// The snapshot that the engine's readers see under [`SyncPolicy::Always`]. Under the other
+    /// policies there is no snapshot, and readers see the latest state: an old snapshot would
+    /// only delay compaction.
     type View = Option<View>;
 
     fn view(&self) -> Option<View> {
@@ -330,8 +334,9 @@ impl FjallEngine {
     /// Opens or creates the data directory `dir`.
     ///
     /// # Errors
-    /// [`Error::Locked`], [`Error::WrongEngine`] and [`Error::NewerFormat`] when this engine cannot open the directory;
-    /// [`Error::LostWrites`]; [`Error::Io`] and [`Error::Backend`] from fjall.
+    /// [`Error::Locked`], [`Error::WrongEngine`] and [`Error::NewerFormat`] when this engine cannot
+    /// open the directory; [`Error::LostWrites`]; [`Error::Io`] and [`Error::Backend`] from
+    /// fjall.
     pub fn open(dir: &Path, policy: SyncPolicy) -> Result<Self> {
         RealFs.create_dir_all(dir)?;
         let lock = RealFs.lock_dir(dir)?;
@@ -360,7 +365,8 @@ impl FjallEngine {
             occupied: Mutex::new(Occupied::new(tagged_span(&KeyRange::all()))),
             _lock: lock,
         });
-        // A killed process may have left data in the page cache only: sync it before readers see it.
+        // A killed process may have left data in the page cache only: sync it before readers see
+        // it.
         store.persist(PersistMode::SyncAll)?;
         let count = store.keyspace.get(FLUSH_COUNT_KEY).map_err(fail)?;
         let journal = Journal {
@@ -489,7 +495,8 @@ impl Checkpoint for FjallEngine {
         }
         copy.write(&batch)?;
         copy.sync()?;
-        // Write the identity file last: an interrupted copy has none, so the engine refuses to open the copy.
+        // Write the identity file last: an interrupted copy has none, so the engine refuses to open
+        // the copy.
         IDENTITY.record(&RealFs, dir)
     }
 }

@@ -1,9 +1,9 @@
-//! Code shared by the engines that wrap another library: positions of batches, group flush, the poisoned state, and the
-//! expansion of a batch into single keys.
+//! Code shared by the engines that wrap another library: positions of batches, group flush, the
+//! poisoned state, and the expansion of a batch into single keys.
 //!
-//! Many writers share one flush. A writer that needs durability first waits for the flush in progress. Then one of the
-//! waiting writers starts the next flush, which covers all batches applied so far. The other writers find their batches
-//! flushed.
+//! Many writers share one flush. A writer that needs durability first waits for the flush in
+//! progress. Then one of the waiting writers starts the next flush, which covers all batches
+//! applied so far. The other writers find their batches flushed.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -23,8 +23,8 @@ use crate::{Batch, EngineKind, Error, KeyRange, Keys, Op, Result, Seq, SyncPolic
 /// Disk space in bytes that new values must leave free; at most a quarter of the disk.
 const SPARE_BYTES: u64 = 256 << 20;
 
-/// Refuses a batch that stores values if the disk of `dir` is nearly full. The libraries cannot undo a write that they
-/// began, so a full disk would poison the engine.
+/// Refuses a batch that stores values if the disk of `dir` is nearly full. The libraries cannot
+/// undo a write that they began, so a full disk would poison the engine.
 pub(crate) fn check_space(files: &dyn FileSystem, dir: &Path, batch: &Batch) -> Result<()> {
     if Purpose::of(batch) != Purpose::Growth {
         return Ok(());
@@ -43,11 +43,12 @@ pub(crate) fn check_space(files: &dyn FileSystem, dir: &Path, batch: &Batch) -> 
 
 /// A storage library whose writes are flushed in groups.
 pub(crate) trait Backend: Send + Sync + 'static {
-    /// A snapshot of the applied batches. All readers except [`crate::Durability::latest`] use it once these batches
-    /// are flushed.
+    /// A snapshot of the applied batches. All readers except [`crate::Durability::latest`] use it
+    /// once these batches are flushed.
     type View: Send + Sync;
 
-    /// Returns a view of all applied batches. The caller ensures that no batch is applied during the call.
+    /// Returns a view of all applied batches. The caller ensures that no batch is applied during
+    /// the call.
     fn view(&self) -> Self::View;
 
     /// Makes all batches durable that were applied before this method was called.
@@ -57,13 +58,14 @@ pub(crate) trait Backend: Send + Sync + 'static {
 struct Shared<B: Backend> {
     policy: SyncPolicy,
     backend: B,
-    /// Held while a batch is applied, so that batches are numbered in the order in which they are applied.
+    /// Held while a batch is applied, so that batches are numbered in the order in which they are
+    /// applied.
     writer: Mutex<()>,
     applied: AtomicU64,
     /// Held during a flush.
     flushing: Mutex<()>,
-    /// Position of the last flushed batch, and a view of the engine's content up to this batch. Both are replaced by
-    /// one atomic store, so they always match.
+    /// Position of the last flushed batch, and a view of the engine's content up to this batch.
+    /// Both are replaced by one atomic store, so they always match.
     flushed: ArcSwap<(Seq, B::View)>,
     poison: OnceLock<String>,
     stop: Mutex<bool>,
@@ -96,7 +98,8 @@ impl<B: Backend> Shared<B> {
         }
     }
 
-    /// Flushes if there are unflushed batches, or in any case if `force` is true. Returns the last flushed position.
+    /// Flushes if there are unflushed batches, or in any case if `force` is true. Returns the last
+    /// flushed position.
     fn flush(&self, force: bool) -> Result<Seq> {
         let target = self.applied.load(Ordering::Acquire);
         let _flushing = lock(&self.flushing);
@@ -136,8 +139,8 @@ pub(crate) struct Flusher<B: Backend> {
 }
 
 impl<B: Backend> Flusher<B> {
-    /// Creates the flusher of an engine. If `policy` has an interval, also starts a thread that flushes at this
-    /// interval. The thread's name contains `kind`.
+    /// Creates the flusher of an engine. If `policy` has an interval, also starts a thread that
+    /// flushes at this interval. The thread's name contains `kind`.
     pub(crate) fn new(kind: EngineKind, policy: SyncPolicy, backend: B) -> Result<Self> {
         let shared = Arc::new(Shared {
             policy,
@@ -172,7 +175,8 @@ impl<B: Backend> Flusher<B> {
         &self.shared.backend
     }
 
-    /// Returns the position of the last flushed batch, and a view of the engine's content up to this batch.
+    /// Returns the position of the last flushed batch, and a view of the engine's content up to
+    /// this batch.
     pub(crate) fn flushed(&self) -> arc_swap::Guard<Arc<(Seq, B::View)>> {
         self.shared.flushed.load()
     }
@@ -181,8 +185,9 @@ impl<B: Backend> Flusher<B> {
         self.shared.policy
     }
 
-    /// Runs `apply`, which applies one batch, while no other batch is applied. Returns the position of the batch. A
-    /// failure poisons the engine, because a part of the batch may have been written.
+    /// Runs `apply`, which applies one batch, while no other batch is applied. Returns the position
+    /// of the batch. A failure poisons the engine, because a part of the batch may have been
+    /// written.
     pub(crate) fn apply(&self, apply: impl FnOnce() -> Result<()>) -> Result<Seq> {
         let _writer = lock(&self.shared.writer);
         self.shared.check()?;
@@ -212,7 +217,8 @@ impl<B: Backend> Flusher<B> {
     }
 
     pub(crate) fn sync(&self) -> Result<Seq> {
-        // Flush even if no batch was applied: the data of an earlier, killed process may be in the page cache only.
+        // Flush even if no batch was applied: the data of an earlier, killed process may be in the
+        // page cache only.
         self.shared.flush(true)
     }
 
@@ -232,9 +238,9 @@ impl<B: Backend> Drop for Flusher<B> {
     }
 }
 
-/// Expands `batch` into one entry per key: its new value, or `None` for a deletion. `keys` lists the stored keys of a
-/// range. Takes memory in proportion to the number of keys, including those that range deletions remove. For engines
-/// whose library cannot delete a range.
+/// Expands `batch` into one entry per key: its new value, or `None` for a deletion. `keys` lists
+/// the stored keys of a range. Takes memory in proportion to the number of keys, including those
+/// that range deletions remove. For engines whose library cannot delete a range.
 ///
 /// # Errors
 /// Those of `keys`.

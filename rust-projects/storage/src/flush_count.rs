@@ -1,8 +1,9 @@
 //! Detection of lost writes in the engines that wrap another library.
 //!
-//! sled and fjall mistake damage in their log for the end of the log, and drop all later writes without an error. So each
-//! flush stores its number twice: before the flush in the library, and after the flush in the file `FLUSHES`. If the
-//! library has a lower number than the file, it has lost flushed writes.
+//! sled and fjall mistake damage in their log for the end of the log, and drop all later writes
+//! without an error. So each flush stores its number twice: before the flush in the library, and
+//! after the flush in the file `FLUSHES`. If the library has a lower number than the file, it has
+//! lost flushed writes.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -21,7 +22,8 @@ pub(crate) struct FlushCount {
 }
 
 impl FlushCount {
-    /// Compares the number that the library has `stored` with the number in the file. Ignores a damaged file.
+    /// Compares the number that the library has `stored` with the number in the file. Ignores a
+    /// damaged file.
     ///
     /// # Errors
     /// [`Error::LostWrites`]; I/O errors.
@@ -42,13 +44,14 @@ impl FlushCount {
         Ok(Self { file, count })
     }
 
-    /// Counts a flush. `flush` must store the given bytes in the library, and then make all writes durable. Calls must
-    /// not overlap.
+    /// Counts a flush. `flush` must store the given bytes in the library, and then make all writes
+    /// durable. Calls must not overlap.
     pub(crate) fn count(&self, flush: impl FnOnce(&[u8]) -> Result<()>) -> Result<()> {
         let number = (self.count.fetch_add(1, Ordering::Relaxed) + 1).to_le_bytes();
         let bytes = [&number[..], &crc32fast::hash(&number).to_le_bytes()].concat();
         flush(&bytes)?;
-        // The file needs no sync, and an error does no harm: an older number only detects fewer losses.
+        // The file needs no sync, and an error does no harm: an older number only detects fewer
+        // losses.
         let _ = self.file.write_all_at(&bytes, 0);
         Ok(())
     }

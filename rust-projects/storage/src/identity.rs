@@ -1,7 +1,8 @@
 //! The identity of a data directory: its owner, and the version of the owner's format.
 //!
-//! The file `KEYPROOF` holds one line, `keyproof <owner> <format>`. It is written before the owner writes any data. An
-//! engine refuses a directory that belongs to another owner, and its error names that owner.
+//! The file `KEYPROOF` holds one line, `keyproof <owner> <format>`. It is written before the owner
+//! writes any data. An engine refuses a directory that belongs to another owner, and its error
+//! names that owner.
 
 use std::fmt;
 use std::path::Path;
@@ -25,7 +26,8 @@ pub enum EngineKind {
     Fjall,
     /// The engine in memory, which has no directory.
     Memory,
-    /// A cluster that speaks TiKV's protocol. It has an address and no directory, so it is not in [`EngineKind::ALL`].
+    /// A cluster that speaks TiKV's protocol. It has an address and no directory, so it is not in
+    /// [`EngineKind::ALL`].
     Tikv,
 }
 
@@ -101,8 +103,9 @@ impl fmt::Display for Owner {
     }
 }
 
-/// Returns whether `dir` is the data directory of a `kvs-node`, or the directory of its state machine. No other program
-/// may change these, because the node would then serve other values than the rest of its cluster.
+/// Returns whether `dir` is the data directory of a `kvs-node`, or the directory of its state
+/// machine. No other program may change these, because the node would then serve other values than
+/// the rest of its cluster.
 pub fn belongs_to_node(dir: &Path) -> bool {
     let is_of_node = |dir: &Path| {
         let name = dir.file_name().unwrap_or_default().to_string_lossy();
@@ -132,7 +135,8 @@ impl Identity {
             return Ok(None);
         }
         let bytes = files.read(&path)?;
-        // A crash between creation and sync can leave the file empty. No engine has written data at that point.
+        // A crash between creation and sync can leave the file empty. No engine has written data at
+        // that point.
         if bytes.is_empty() {
             return Ok(None);
         }
@@ -168,12 +172,12 @@ impl Identity {
         }
     }
 
-    /// Returns the engine to open `dir` with: `wanted` if given, else the owner of the data in `dir`, else
-    /// [`EngineKind::Kvs`]. [`EngineKind::Memory`] ignores the directory.
+    /// Returns the engine to open `dir` with: `wanted` if given, else the owner of the data in
+    /// `dir`, else [`EngineKind::Kvs`]. [`EngineKind::Memory`] ignores the directory.
     ///
     /// # Errors
-    /// [`Error::WrongEngine`] when the data belongs to another engine than `wanted`; [`Error::NoDirectory`] for
-    /// [`EngineKind::Tikv`]; otherwise as [`Identity::read_engine`].
+    /// [`Error::WrongEngine`] when the data belongs to another engine than `wanted`;
+    /// [`Error::NoDirectory`] for [`EngineKind::Tikv`]; otherwise as [`Identity::read_engine`].
     pub fn choose(
         files: &dyn FileSystem,
         dir: &Path,
@@ -192,11 +196,12 @@ impl Identity {
         }
     }
 
-    /// Claims `dir` for this identity: writes the identity file durably in a new directory, or checks the existing one.
+    /// Claims `dir` for this identity: writes the identity file durably in a new directory, or
+    /// checks the existing one.
     ///
     /// # Errors
-    /// [`Error::WrongEngine`], [`Error::NoEngine`], [`Error::NotRaftLog`] or [`Error::NewerFormat`] when the directory
-    /// belongs to another owner or a newer version; I/O errors.
+    /// [`Error::WrongEngine`], [`Error::NoEngine`], [`Error::NotRaftLog`] or [`Error::NewerFormat`]
+    /// when the directory belongs to another owner or a newer version; I/O errors.
     pub fn claim(self, files: &dyn FileSystem, dir: &Path) -> Result<()> {
         let supported = match self.owner {
             Owner::Engine(_) => self.format.max(UPGRADED_FORMAT),
@@ -215,9 +220,10 @@ impl Identity {
         }
     }
 
-    /// Marks the directory of an open engine as format 2, which programs of version 0.1 refuse. A server calls this
-    /// before it stores values that version 0.1 would misread. For the engine `kvs`, call
-    /// [`crate::kvs::LogEngine::list_segments`] first, because format 2 requires the list.
+    /// Marks the directory of an open engine as format 2, which programs of version 0.1 refuse. A
+    /// server calls this before it stores values that version 0.1 would misread. For the engine
+    /// `kvs`, call [`crate::kvs::LogEngine::list_segments`] first, because format 2 requires
+    /// the list.
     ///
     /// # Errors
     /// As [`Identity::read`].

@@ -2,20 +2,22 @@
 //!
 //! # What it is
 //!
-//! One trait per capability ([`Reader`], [`Engine`], [`Snapshots`], [`Durability`], [`Checkpoint`]) and four engines:
-//! [`kvs`], keyproof's log-structured engine; [`MemoryEngine`]; and two established libraries behind the same traits,
-//! [`SledEngine`] and [`FjallEngine`]. The crate `storage-tikv` adds a fifth, which stores its data in a cluster.
+//! One trait per capability ([`Reader`], [`Engine`], [`Snapshots`], [`Durability`], [`Checkpoint`])
+//! and four engines: [`kvs`], keyproof's log-structured engine; [`MemoryEngine`]; and two
+//! established libraries behind the same traits, [`SledEngine`] and [`FjallEngine`]. The crate
+//! `storage-tikv` adds a fifth, which stores its data in a cluster.
 //!
 //! # What it guarantees
 //!
-//! A batch is atomic: readers see all of it or nothing, also after a crash. Under [`SyncPolicy::Always`] a write that
-//! returned survives power loss, and only [`Durability::latest`] shows a value that power loss could still remove. A
-//! failed fsync poisons the engine; it is never retried. The engine `sled` [guarantees less](sled_engine#limits).
+//! A batch is atomic: readers see all of it or nothing, also after a crash. Under
+//! [`SyncPolicy::Always`] a write that returned survives power loss, and only
+//! [`Durability::latest`] shows a value that power loss could still remove. A failed fsync poisons
+//! the engine; it is never retried. The engine `sled` [guarantees less](sled_engine#limits).
 //!
 //! # Limits
 //!
-//! The crate has no notion of time: expiry belongs to the layer above. The engines use neither the network nor an async
-//! runtime.
+//! The crate has no notion of time: expiry belongs to the layer above. The engines use neither the
+//! network nor an async runtime.
 
 mod batch;
 mod engine;

@@ -2,20 +2,21 @@
 //!
 //! # What it is
 //!
-//! An ordered map behind a lock. It is the simplest engine, and has every capability except files. Uses: tests, caches,
-//! and as the reference for the other engines.
+//! An ordered map behind a lock. It is the simplest engine, and has every capability except files.
+//! Uses: tests, caches, and as the reference for the other engines.
 //!
 //! # What it guarantees
 //!
-//! The contract of [`Engine`], [`Snapshots`] and [`Durability`]. A batch is acknowledged once it is applied, because
-//! there is no disk to wait for.
+//! The contract of [`Engine`], [`Snapshots`] and [`Durability`]. A batch is acknowledged once it is
+//! applied, because there is no disk to wait for.
 //!
 //! # Limits
 //!
 //! - The data is lost when the engine is dropped, so there is no [`crate::Checkpoint`].
-//! - Snapshots and open scans share the map. The first write while one is open copies the whole map, in time and memory
-//!   proportional to its number of pairs (the bytes of keys and values stay shared). This keeps the engine free of
-//!   versions; for many snapshots together with many writes, use [`crate::kvs`].
+//! - Snapshots and open scans share the map. The first write while one is open copies the whole
+//!   map, in time and memory proportional to its number of pairs (the bytes of keys and values stay
+//!   shared). This keeps the engine free of versions; for many snapshots together with many writes,
+//!   use [`crate::kvs`].
 //!
 //! # How it works
 //!
@@ -72,7 +73,8 @@ impl MemoryEngine {
     }
 
     fn view(&self) -> View {
-        // A batch cannot panic half way, so the map is consistent even if a thread died while it held the lock.
+        // A batch cannot panic half way, so the map is consistent even if a thread died while it
+        // held the lock.
         let state = self.state.read().unwrap_or_else(PoisonError::into_inner);
         View(Arc::clone(&state.map))
     }

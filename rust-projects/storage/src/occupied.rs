@@ -1,8 +1,8 @@
 //! The parts of the key space that may contain keys.
 //!
-//! A scan of a log-structured merge tree reads every tombstone before its first key. Some callers repeat such a scan
-//! often, for example to find the next key that expires. [`Occupied`] remembers where a scan has found nothing, so that
-//! the next scan skips these tombstones.
+//! A scan of a log-structured merge tree reads every tombstone before its first key. Some callers
+//! repeat such a scan often, for example to find the next key that expires. [`Occupied`] remembers
+//! where a scan has found nothing, so that the next scan skips these tombstones.
 
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -45,8 +45,9 @@ impl Occupied {
         }
     }
 
-    /// Returns the part of `span` that begins with its first key in `direction`. `first` must return the first key of a
-    /// span in this direction. The engine must not change during the call.
+    /// Returns the part of `span` that begins with its first key in `direction`. `first` must
+    /// return the first key of a span in this direction. The engine must not change during the
+    /// call.
     pub(crate) fn trim(
         &mut self,
         span: Span,
@@ -110,7 +111,8 @@ impl Occupied {
         }
     }
 
-    /// Closes at least half of the gaps between spans: those whose bounds have the longest common prefix.
+    /// Closes at least half of the gaps between spans: those whose bounds have the longest common
+    /// prefix.
     fn close_narrow_gaps(&mut self) {
         let gaps = self.spans.values().zip(self.spans.keys().skip(1));
         let mut lengths: Vec<_> = gaps.map(|(low, high)| common_bytes(low, high)).collect();
@@ -148,7 +150,8 @@ mod tests {
         Vec::new()..vec![0xff]
     }
 
-    /// Returns the part of all keys that a scan must read, and the number of tombstones that were read to find it.
+    /// Returns the part of all keys that a scan must read, and the number of tombstones that were
+    /// read to find it.
     fn trim(occupied: &mut Occupied, tree: &Tree, direction: Direction) -> (Span, usize) {
         let mut tombstones = 0;
         let rest = occupied.trim(all(), direction, |span| {

@@ -59,7 +59,8 @@ impl KeyRange {
         RangeBounds::<[u8]>::contains(&self.as_slices(), key)
     }
 
-    /// Returns whether no key can be in the range. Standard maps panic on such ranges, so engines check first.
+    /// Returns whether no key can be in the range. Standard maps panic on such ranges, so engines
+    /// check first.
     pub fn is_empty(&self) -> bool {
         match (&self.start, &self.end) {
             (Bound::Included(start), Bound::Included(end)) => start > end,
@@ -77,8 +78,8 @@ impl KeyRange {
         }
     }
 
-    /// Returns whether the range can contain keys that a scan in `direction` reaches from `bound` on. A forward scan
-    /// includes `bound` itself, a reverse scan does not.
+    /// Returns whether the range can contain keys that a scan in `direction` reaches from `bound`
+    /// on. A forward scan includes `bound` itself, a reverse scan does not.
     pub(crate) fn is_left(&self, bound: &[u8], direction: Direction) -> bool {
         match (direction, &self.start, &self.end) {
             (Direction::Forward, _, Bound::Included(end)) => bound > &end[..],
@@ -90,8 +91,8 @@ impl KeyRange {
         }
     }
 
-    /// Returns the number of bytes that both bounds take in a record of the log: a tag for each bound, and a length and
-    /// a key for each bound that is not `Unbounded`.
+    /// Returns the number of bytes that both bounds take in a record of the log: a tag for each
+    /// bound, and a length and a key for each bound that is not `Unbounded`.
     pub(crate) fn encoded_len(&self) -> u64 {
         let bound_len = |bound: &Bound<Bytes>| match bound {
             Bound::Included(key) | Bound::Excluded(key) => {

@@ -2,33 +2,36 @@
 //!
 //! # What it is
 //!
-//! An established embedded B-link tree, with which the course compares its own engine. It keeps its files in the
-//! subdirectory `sled` of the data directory.
+//! An established embedded B-link tree, with which the course compares its own engine. It keeps its
+//! files in the subdirectory `sled` of the data directory.
 //!
 //! # What it guarantees
 //!
-//! While the disk does not fail, the contracts of [`Engine`] and [`Durability`]: batches are atomic, and under
-//! [`SyncPolicy::Always`] a write returns after a flush that concurrent writers share. A failed write or flush poisons
-//! the engine.
+//! While the disk does not fail, the contracts of [`Engine`] and [`Durability`]: batches are
+//! atomic, and under [`SyncPolicy::Always`] a write returns after a flush that concurrent writers
+//! share. A failed write or flush poisons the engine.
 //!
 //! # Limits
 //!
-//! - Do not use this engine for important data. A failed read while sled opens its files can erase data, and a failed
-//!   write can leave a part of a batch.
-//! - sled has no snapshots. A scan reads chunks of 1,024 pairs (fewer if they take more than a mebibyte). Each chunk is
-//!   consistent in itself, and the first one shows the state at the call; only a scan that fits in one chunk is
-//!   consistent as a whole.
-//! - A batch is visible once applied: under `Always` a reader may see it before its flush is complete.
-//! - sled buffers writes in the process. Under [`SyncPolicy::Interval`] and [`SyncPolicy::Never`] a killed process
-//!   therefore loses what was not flushed. sled also flushes by itself every half second, and reclaims space then; it
-//!   only logs failures of these flushes.
-//! - sled does not call fdatasync on Linux, so each flush of this engine syncs sled's files. But sled also moves old data
-//!   in the background without a sync, so a power failure can still lose acknowledged writes.
-//! - Puts are refused while the disk is nearly full. If it fills up nevertheless, the engine is poisoned; reads still
-//!   work.
-//! - sled takes damage in its log for the end of the log, and drops all later batches. If they were flushed, opening
-//!   fails with [`Error::LostWrites`].
-//! - A range deletion deletes each key on its own; [`Reader::approximate_size`] reads the whole range.
+//! - Do not use this engine for important data. A failed read while sled opens its files can erase
+//!   data, and a failed write can leave a part of a batch.
+//! - sled has no snapshots. A scan reads chunks of 1,024 pairs (fewer if they take more than a
+//!   mebibyte). Each chunk is consistent in itself, and the first one shows the state at the call;
+//!   only a scan that fits in one chunk is consistent as a whole.
+//! - A batch is visible once applied: under `Always` a reader may see it before its flush is
+//!   complete.
+//! - sled buffers writes in the process. Under [`SyncPolicy::Interval`] and [`SyncPolicy::Never`] a
+//!   killed process therefore loses what was not flushed. sled also flushes by itself every half
+//!   second, and reclaims space then; it only logs failures of these flushes.
+//! - sled does not call fdatasync on Linux, so each flush of this engine syncs sled's files. But
+//!   sled also moves old data in the background without a sync, so a power failure can still lose
+//!   acknowledged writes.
+//! - Puts are refused while the disk is nearly full. If it fills up nevertheless, the engine is
+//!   poisoned; reads still work.
+//! - sled takes damage in its log for the end of the log, and drops all later batches. If they were
+//!   flushed, opening fails with [`Error::LostWrites`].
+//! - A range deletion deletes each key on its own; [`Reader::approximate_size`] reads the whole
+//!   range.
 
 use std::collections::BTreeSet;
 use std::io::ErrorKind;
@@ -77,8 +80,9 @@ impl SledEngine {
     /// Opens or creates the data directory `dir`.
     ///
     /// # Errors
-    /// [`Error::Locked`], [`Error::WrongEngine`] and [`Error::NewerFormat`] when this engine cannot open the directory;
-    /// [`Error::LostWrites`]; [`Error::Io`] and [`Error::Backend`] from sled.
+    /// [`Error::Locked`], [`Error::WrongEngine`] and [`Error::NewerFormat`] when this engine cannot
+    /// open the directory; [`Error::LostWrites`]; [`Error::Io`] and [`Error::Backend`] from
+    /// sled.
     pub fn open(dir: &Path, policy: SyncPolicy) -> Result<Self> {
         RealFs.create_dir_all(dir)?;
         let lock = RealFs.lock_dir(dir)?;
@@ -107,8 +111,9 @@ impl SledEngine {
     }
 }
 
-/// Opens sled's files, and retries while they are locked: sled's threads release its lock some time after its handle is
-/// dropped. The caller holds the lock of the directory, so no other engine can have them open.
+/// Opens sled's files, and retries while they are locked: sled's threads release its lock some time
+/// after its handle is dropped. The caller holds the lock of the directory, so no other engine can
+/// have them open.
 fn open_tree(dir: &Path) -> Result<sled::Db> {
     // sled would create a directory that other users can read.
     RealFs.create_dir_all(&dir.join("sled"))?;
@@ -263,8 +268,9 @@ impl Backend for Store {
     }
 }
 
-/// Calls `flush`, which makes sled write its buffers, and then syncs sled's files in `dir`. sled itself calls only
-/// sync_file_range, which writes neither the size of a file nor the cache of the disk.
+/// Calls `flush`, which makes sled write its buffers, and then syncs sled's files in `dir`. sled
+/// itself calls only sync_file_range, which writes neither the size of a file nor the cache of the
+/// disk.
 fn sync_files(
     files: &dyn FileSystem,
     dir: &Path,

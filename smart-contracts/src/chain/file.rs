@@ -1,6 +1,8 @@
-//! The file `chain.json`, which stores a chain: accounts with code and storage, all events, and the names of contracts.
+//! The file `chain.json`, which stores a chain: accounts with code and storage, all events, and the
+//! names of contracts.
 //!
-//! Numbers are written as hexadecimal text with `0x`, maps in order, so that two equal chains have equal files.
+//! Numbers are written as hexadecimal text with `0x`, maps in order, so that two equal chains have
+//! equal files.
 
 use std::collections::BTreeMap;
 use std::fs::{self, File};
@@ -18,7 +20,8 @@ use super::{Block, Chain, Event};
 
 const NAME: &str = "chain.json";
 const TEMPORARY: &str = "chain.json.new";
-/// Chains of version 1 contain older contracts, which have security flaws and a different interface.
+/// Chains of version 1 contain older contracts, which have security flaws and a different
+/// interface.
 const VERSION: u32 = 2;
 
 /// Reasons why reading or writing the chain file fails.
@@ -83,7 +86,8 @@ struct SavedAccount {
 }
 
 impl Chain {
-    /// Returns whether the directory may contain a chain. After an I/O error it returns true, so that the caller does not replace a chain.
+    /// Returns whether the directory may contain a chain. After an I/O error it returns true, so
+    /// that the caller does not replace a chain.
     #[must_use]
     pub fn exists(directory: &Path) -> bool {
         directory.join(NAME).try_exists().unwrap_or(true)
@@ -93,14 +97,15 @@ impl Chain {
     ///
     /// # Errors
     ///
-    /// [`ChainFileError::Io`]. The directory normally keeps the old chain. If only the final directory sync failed, the new chain is
-    /// visible but may not survive a power cut.
+    /// [`ChainFileError::Io`]. The directory normally keeps the old chain. If only the final
+    /// directory sync failed, the new chain is visible but may not survive a power cut.
     pub fn save(&self, directory: &Path) -> Result<(), ChainFileError> {
         let path = directory.join(NAME);
         let temporary = directory.join(TEMPORARY);
         let write = || -> std::io::Result<()> {
             let json = serde_json::to_vec(&self.to_saved())?;
-            // Never open an existing file: it could be a link to another file. If it cannot be removed, `create_new` fails.
+            // Never open an existing file: it could be a link to another file. If it cannot be
+            // removed, `create_new` fails.
             let _ = fs::remove_file(&temporary);
             let mut file = File::create_new(&temporary)?;
             file.write_all(&json)?;

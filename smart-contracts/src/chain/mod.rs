@@ -2,18 +2,21 @@
 //!
 //! # What it is
 //!
-//! [`Chain`] runs contracts on revm with the rules of one pinned hard fork ([`HARD_FORK`]). The tests of the contracts use it, and so does
-//! `zk-prove`, whose commands save the chain in a directory and load it again ([`Chain::save`], [`Chain::load`]).
+//! [`Chain`] runs contracts on revm with the rules of one pinned hard fork ([`HARD_FORK`]). The
+//! tests of the contracts use it, and so does `zk-prove`, whose commands save the chain in a
+//! directory and load it again ([`Chain::save`], [`Chain::load`]).
 //!
 //! # What it guarantees
 //!
-//! Contracts run and use gas as on Ethereum's mainnet. Chain id, block number and timestamp are arguments, and there are no random numbers,
-//! so the same calls give the same addresses, events and state. Saving replaces an earlier chain completely or not at all.
+//! Contracts run and use gas as on Ethereum's mainnet. Chain id, block number and timestamp are
+//! arguments, and there are no random numbers, so the same calls give the same addresses, events
+//! and state. Saving replaces an earlier chain completely or not at all.
 //!
 //! # Limits
 //!
-//! There are no signatures, no mempool and no consensus: the caller chooses the sender. Gas is free, so that balances in tests are exact,
-//! but the gas used is reported. The chain is not encrypted: anyone who can read the directory can read it.
+//! There are no signatures, no mempool and no consensus: the caller chooses the sender. Gas is
+//! free, so that balances in tests are exact, but the gas used is reported. The chain is not
+//! encrypted: anyone who can read the directory can read it.
 //!
 //! # How it works
 //!
@@ -87,7 +90,8 @@ pub struct Receipt<T = Bytes> {
     pub returned: T,
     /// Gas that the sender pays for, after refunds.
     pub gas: u64,
-    /// Gas of the execution alone: without refunds, and without the base cost and the data cost of a transaction.
+    /// Gas of the execution alone: without refunds, and without the base cost and the data cost of
+    /// a transaction.
     pub execution_gas: u64,
     /// Events of this transaction, in order.
     pub events: Vec<Event>,
@@ -106,7 +110,8 @@ pub enum CallError {
         /// Gas that the transaction used.
         gas: u64,
     },
-    /// The execution stopped with an error of the EVM, such as "out of gas" or "invalid instruction".
+    /// The execution stopped with an error of the EVM, such as "out of gas" or "invalid
+    /// instruction".
     #[error("the EVM stopped the transaction: {reason}")]
     Halted {
         /// The EVM's name for the error.
@@ -114,13 +119,15 @@ pub enum CallError {
         /// Gas that the transaction used.
         gas: u64,
     },
-    /// The transaction could not start. For example, the sender cannot pay the value, or the code is too large.
+    /// The transaction could not start. For example, the sender cannot pay the value, or the code
+    /// is too large.
     #[error("transaction refused: {reason}")]
     InvalidTransaction {
         /// The EVM's name for the error.
         reason: String,
     },
-    /// The returned data does not have the declared type. For example, the address has no code, or the code of another contract.
+    /// The returned data does not have the declared type. For example, the address has no code, or
+    /// the code of another contract.
     #[error("the contract returned 0x{}, which does not match the declared return type", alloy_primitives::hex::encode(.data))]
     UnexpectedReturnData {
         /// The returned data.
@@ -200,7 +207,8 @@ impl Chain {
             .filter_map(move |event| event.decode(contract))
     }
 
-    /// Gives a contract a name. The name is saved with the chain, so that it never refers to a contract that the chain has lost.
+    /// Gives a contract a name. The name is saved with the chain, so that it never refers to a
+    /// contract that the chain has lost.
     pub fn set_name(&mut self, name: &str, contract: Address) {
         self.names.insert(name.to_owned(), contract);
     }

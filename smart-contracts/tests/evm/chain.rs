@@ -31,7 +31,8 @@ fn chain_state_survives_reopening() {
         fs::read(directory.path().join("chain.json")).unwrap(),
         first
     );
-    // Both chains have the same nonces, storage and balances, so the same calls have the same results.
+    // Both chains have the same nonces, storage and balances, so the same calls have the same
+    // results.
     let there = call(&mut before.chain, before.mixer, &withdrawal);
     let here = call(&mut chain, before.mixer, &withdrawal);
     assert_eq!((here.gas, here.events), (there.gas, there.events));
@@ -78,7 +79,8 @@ fn damaged_chain_file_is_refused_with_reason() {
 
 #[test]
 fn contract_sees_the_chosen_block_number_time_and_payment() {
-    // The code writes the results of TIMESTAMP, NUMBER, CHAINID and CALLVALUE to memory, and returns all four.
+    // The code writes the results of TIMESTAMP, NUMBER, CHAINID and CALLVALUE to memory, and
+    // returns all four.
     let code = [
         0x42, 0x5f, 0x52, 0x43, 0x60, 0x20, 0x52, 0x46, 0x60, 0x40, 0x52, 0x34, 0x60, 0x60, 0x52,
         0x60, 0x80, 0x5f, 0xf3,
@@ -127,7 +129,8 @@ fn failed_transaction_changes_only_the_nonce() {
         chain.send(ALICE, BOB, U256::ZERO, Bytes::new()),
         Err(CallError::Halted { .. })
     ));
-    // The nonce counts the deployments of verifier and mixer and the two failed transactions, but not the transaction that could not start.
+    // The nonce counts the deployments of verifier and mixer and the two failed transactions, but
+    // not the transaction that could not start.
     let token = deploy(&mut chain, contracts::DEMO_TOKEN, &());
     assert_eq!(token, ALICE.create(4));
 }

@@ -1,5 +1,6 @@
-//! Tests that solc compiles an exported verifier to the contract that [`creation_code`] creates without a compiler. The tests need Node.js
-//! and the packages that `npm ci` installs in this crate's directory. If something is missing, the tests print `SKIPPED`.
+//! Tests that solc compiles an exported verifier to the contract that [`creation_code`] creates
+//! without a compiler. The tests need Node.js and the packages that `npm ci` installs in this
+//! crate's directory. If something is missing, the tests print `SKIPPED`.
 
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -17,7 +18,8 @@ use crate::support::{ALICE, Prover, arbitrary_inputs, new_chain};
 /// Names of public inputs. A key with n public inputs uses the first n names.
 const NAMES: &str = "root nullifier_hash context signal e f g h i j k l";
 
-/// Returns the `node_modules` directory that contains solc. If Node.js or solc is missing, prints that the test is skipped.
+/// Returns the `node_modules` directory that contains solc. If Node.js or solc is missing, prints
+/// that the test is skipped.
 fn modules() -> Option<PathBuf> {
     let here = PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("node_modules");
     let modules = std::env::var_os("KEYPROOF_NODE_MODULES").map_or(here, PathBuf::from);
@@ -69,7 +71,8 @@ fn exported(keys: &[VerifyingKey], origin: Origin) -> Vec<String> {
         .collect()
 }
 
-/// Returns a key in which no coordinate begins with a zero byte, because solc writes shorter code for a coordinate that begins with zero.
+/// Returns a key in which no coordinate begins with a zero byte, because solc writes shorter code
+/// for a coordinate that begins with zero.
 fn without_short_words(inputs: usize) -> VerifyingKey {
     let keys = (1..).map(|seed| Prover::with_seed(inputs, seed).verifying_key());
     let mut full = keys.filter(|key| {
@@ -106,7 +109,8 @@ fn verifier_bytecode_with_inserted_key_behaves_like_solc_output() {
         let mut calls = vec![good.clone(), good[..good.len() - 1].to_vec()];
         calls.push(Verifier::keyHashCall {}.abi_encode());
         calls.push(Verifier::setupCall {}.abi_encode());
-        // Change each word of the proof and the inputs in two ways: to a value that is too large, and in its lowest bit.
+        // Change each word of the proof and the inputs in two ways: to a value that is too large,
+        // and in its lowest bit.
         for at in (4..good.len()).step_by(32) {
             for (byte, value) in [(at, 0xff), (at + 31, good[at + 31] ^ 1)] {
                 let mut bad = good.clone();
@@ -154,7 +158,8 @@ fn exported_verifiers_work_with_many_and_with_no_inputs() {
     }
 }
 
-/// Compiles and deploys a key's verifier, and checks that it returns the key's hash. Returns a function that calls the verifier.
+/// Compiles and deploys a key's verifier, and checks that it returns the key's hash. Returns a
+/// function that calls the verifier.
 fn deployed(
     modules: &Path,
     abi: Abi,

@@ -115,8 +115,8 @@ fn of_mixer(table: &mut Table) -> u64 {
     *gas.iter().max().unwrap()
 }
 
-/// Deposits leaf 2^20 - 2, which needs the most gas: the tree loads three nodes on each of nine levels, loads two nodes on the lowest
-/// level, and writes a new storage slot.
+/// Deposits leaf 2^20 - 2, which needs the most gas: the tree loads three nodes on each of nine
+/// levels, loads two nodes on the lowest level, and writes a new storage slot.
 fn worst_deposit() -> Receipt<smart_contracts::abi::Mixer::depositReturn> {
     let mut scene = mixer::scene();
     scene

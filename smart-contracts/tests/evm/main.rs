@@ -1,6 +1,8 @@
-//! Tests of the contracts in the local EVM. All tests are one program, so that dependencies are linked once.
+//! Tests of the contracts in the local EVM. All tests are one program, so that dependencies are
+//! linked once.
 //!
-//! `BLESS=1 cargo test -p smart-contracts --test evm` writes generated sources and golden files again; review the difference.
+//! `BLESS=1 cargo test -p smart-contracts --test evm` writes generated sources and golden files
+//! again; review the difference.
 
 #![allow(clippy::unwrap_used, reason = "every function here is part of a test")]
 

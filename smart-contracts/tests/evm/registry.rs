@@ -67,7 +67,8 @@ impl Scene {
     }
 }
 
-/// If the user's account counted as the sender, any contract that the user calls could log in as the user.
+/// If the user's account counted as the sender, any contract that the user calls could log in as
+/// the user.
 #[test]
 fn login_proof_must_name_the_calling_contract_as_sender() {
     let mut scene = scene();
@@ -109,7 +110,8 @@ fn user_names_are_unique_and_need_a_valid_commitment() {
     assert_eq!((event.user, event.commitment), (other, arbitrary(2)));
 }
 
-/// A service chooses the action of a login, and could set it to the action of a change of the password (bug Z19 in docs/security.md).
+/// A service chooses the action of a login, and could set it to the action of a change of the
+/// password (bug Z19 in docs/security.md).
 #[test]
 fn login_proof_cannot_change_the_password() {
     let mut scene = scene();

@@ -1,7 +1,7 @@
 //! Functions for the contracts' tests: chains, accounts, and a prover for any public inputs.
 //!
-//! The tests of this crate use a circuit that accepts any public inputs, because the contracts only depend on the public inputs of a proof.
-//! The tests of the applications use the real circuits.
+//! The tests of this crate use a circuit that accepts any public inputs, because the contracts only
+//! depend on the public inputs of a proof. The tests of the applications use the real circuits.
 
 use std::sync::OnceLock;
 
@@ -71,7 +71,8 @@ pub(crate) fn context(encoded: &[u8]) -> U256 {
     U256::from_be_bytes(hash.0) % order()
 }
 
-/// Adds a constraint `x * a = b` for each public input x. The prover can choose a and b, so every x is accepted.
+/// Adds a constraint `x * a = b` for each public input x. The prover can choose a and b, so every x
+/// is accepted.
 fn synthesize(circuit: &CircuitBuilder) -> Result<(), SynthesisError> {
     for x in circuit.all_public_inputs() {
         let a = circuit.private_input(Fr::from(3))?;
@@ -116,7 +117,8 @@ impl Prover {
         proof::solidity::calldata(&self.prove(inputs), &numbers)
     }
 
-    /// Changes a valid proof into another valid proof of the same public inputs, without the witness.
+    /// Changes a valid proof into another valid proof of the same public inputs, without the
+    /// witness.
     pub(crate) fn rerandomize(&self, proof: &Proof) -> Proof {
         let (t, u) = (Fr::from(5), Fr::from(7));
         let delta = self.0.key().verifying.delta_g2;
@@ -141,7 +143,8 @@ impl Prover {
     }
 }
 
-/// Calls `target` several times in one transaction: Alice calls the contract `batch`, which makes the calls.
+/// Calls `target` several times in one transaction: Alice calls the contract `batch`, which makes
+/// the calls.
 pub(crate) fn through_a_contract(
     chain: &mut Chain,
     batch: Address,

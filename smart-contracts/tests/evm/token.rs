@@ -1,4 +1,5 @@
-//! Tests that the shielded token spends each note only once, and reverts if the token contract does not transfer the exact amount.
+//! Tests that the shielded token spends each note only once, and reverts if the token contract does
+//! not transfer the exact amount.
 
 use alloy_primitives::{Address, Bytes, U256, keccak256};
 use alloy_sol_types::{SolCall, SolError, SolValue};
@@ -73,7 +74,8 @@ fn hash(numbers: &[U256]) -> U256 {
 }
 
 impl Scene {
-    /// Returns an example transaction with the number `n`. Transactions with different numbers have no notes in common.
+    /// Returns an example transaction with the number `n`. Transactions with different numbers have
+    /// no notes in common.
     pub(crate) fn transaction(
         &self,
         n: u64,
@@ -190,7 +192,8 @@ fn out_of_range_field_elements_and_amounts_are_refused() {
         change(&mut t);
         scene.transact(&t)
     };
-    // The proof is still valid: its public inputs are hashes of these numbers after reduction modulo r.
+    // The proof is still valid: its public inputs are hashes of these numbers after reduction
+    // modulo r.
     let beyond: [fn(&mut Transaction); 4] = [
         |t| t.nullifiers[0] = U256::from(1) + order(),
         |t| t.nullifiers[1] = U256::from(1) + order(),
@@ -308,8 +311,8 @@ fn reentrant_call_from_token_is_refused() {
     call(&mut scene.chain, scene.pool, &inner);
 }
 
-/// The shielded pool takes the tokens from its caller, not from the account that signed the transaction: this account can have approved the
-/// pool for another purpose.
+/// The shielded pool takes the tokens from its caller, not from the account that signed the
+/// transaction: this account can have approved the pool for another purpose.
 #[test]
 fn deposit_takes_tokens_from_the_calling_contract() {
     let mut scene = scene();

@@ -220,8 +220,8 @@ fn no_proof_is_accepted_without_precompiles() {
     let verifier = prover.deploy(&mut chain);
     let code = chain.code(verifier);
     let honest = prover.prove_words(&inputs);
-    // The pairing precompile writes its result over the x coordinate of -A. If this coordinate is 1, it already looks like the result
-    // "valid".
+    // The pairing precompile writes its result over the x coordinate of -A. If this coordinate is
+    // 1, it already looks like the result "valid".
     let mut forged = honest;
     forged[0] = U256::ONE;
     forged[1] = U256::from(2);
@@ -236,8 +236,9 @@ fn no_proof_is_accepted_without_precompiles() {
     assert_reverts(outcome, &Verifier::PrecompileFailed);
 }
 
-/// Returns code that calls `precompile` with the received call data, and returns or reverts with the output. `returned` is the length of
-/// the output in bytes, and `end` is the opcode of `RETURN` or `REVERT`.
+/// Returns code that calls `precompile` with the received call data, and returns or reverts with
+/// the output. `returned` is the length of the output in bytes, and `end` is the opcode of `RETURN`
+/// or `REVERT`.
 fn stand_in(precompile: u8, returned: u8, end: u8) -> Bytes {
     let code = [
         0x36, 0x5f, 0x5f, 0x37, // CALLDATACOPY

@@ -1,6 +1,8 @@
-//! Tests that the sources of the verifier templates match the export template. The sources have placeholders for the words of a key.
+//! Tests that the sources of the verifier templates match the export template. The sources have
+//! placeholders for the words of a key.
 //!
-//! `BLESS=1 cargo test -p smart-contracts --test evm` writes the sources again; `cargo xtask sol` then compiles them.
+//! `BLESS=1 cargo test -p smart-contracts --test evm` writes the sources again; `cargo xtask sol`
+//! then compiles them.
 
 use std::path::PathBuf;
 

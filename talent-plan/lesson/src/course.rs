@@ -6,7 +6,8 @@ use std::path::{Path, PathBuf};
 
 use crate::{Error, Lesson};
 
-/// Returns the root of the keyproof repository: the directory in `KEYPROOF_DIR`, or else the one in which this tool was built.
+/// Returns the root of the keyproof repository: the directory in `KEYPROOF_DIR`, or else the one in
+/// which this tool was built.
 pub fn root() -> Result<PathBuf, Error> {
     let built_in = || Path::new(env!("CARGO_MANIFEST_DIR")).join("../..");
     let root = std::env::var_os("KEYPROOF_DIR").map_or_else(built_in, PathBuf::from);
@@ -34,9 +35,11 @@ pub fn hours(page: &str) -> Option<u32> {
     }
 }
 
-/// Copies the starter of the series of `lesson` to `target`, and then the solutions of the lessons in `solved`.
+/// Copies the starter of the series of `lesson` to `target`, and then the solutions of the lessons
+/// in `solved`.
 ///
-/// A file of a later solution replaces the file of the same name. `language` is the name of a directory, such as `python`.
+/// A file of a later solution replaces the file of the same name. `language` is the name of a
+/// directory, such as `python`.
 ///
 /// # Errors
 ///

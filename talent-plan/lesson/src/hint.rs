@@ -13,7 +13,8 @@ pub struct Hint<Text = &'static str> {
     pub question: Text,
     /// The idea of the solution.
     pub idea: Text,
-    /// A file in the directory `solutions`, and a text in the first line of the function that solves the problem.
+    /// A file in the directory `solutions`, and a text in the first line of the function that
+    /// solves the problem.
     pub solution: (Text, Text),
 }
 
@@ -45,7 +46,8 @@ impl<Text: AsRef<str>> Hint<Text> {
     }
 }
 
-/// Returns the number of lines of the function that begins in `lines[0]`, judged by their indentation.
+/// Returns the number of lines of the function that begins in `lines[0]`, judged by their
+/// indentation.
 fn function_length(lines: &[&str]) -> usize {
     let indentation = |line: &str| line.len() - line.trim_start().len();
     let mut length = 1;

@@ -34,7 +34,8 @@ const CRASH: Hint = Hint {
 
 /// One process of the learner's program. Dropping it kills the process.
 ///
-/// The events are recorded in the file `NAME.jsonl` in the directory of the trial, and standard error in `NAME.stderr`.
+/// The events are recorded in the file `NAME.jsonl` in the directory of the trial, and standard
+/// error in `NAME.stderr`.
 pub struct JsonLines {
     process: Process,
     input: PipeWriter,
@@ -67,16 +68,19 @@ impl JsonLines {
         })
     }
 
-    /// Returns a shell command that gives the program all events so far, and prints its last answer.
+    /// Returns a shell command that gives the program all events so far, and prints its last
+    /// answer.
     pub fn replay(&self) -> String {
         format!("{} < {} | tail -n 1", self.program, self.file)
     }
 
-    /// Sends an event, and returns the answer. `Answer` can be [`Value`], or a type that describes the fields.
+    /// Sends an event, and returns the answer. `Answer` can be [`Value`], or a type that describes
+    /// the fields.
     ///
     /// # Errors
     ///
-    /// Returns a [`Failure`] without a timeline if the program ends, does not answer in time, or prints something else than one such JSON object.
+    /// Returns a [`Failure`] without a timeline if the program ends, does not answer in time, or
+    /// prints something else than one such JSON object.
     pub fn ask<Answer: DeserializeOwned>(&mut self, event: &Value) -> Outcome<Answer> {
         let event = format!("{event}\n");
         self.events.write_all(event.as_bytes())?;

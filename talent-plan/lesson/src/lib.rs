@@ -1,7 +1,8 @@
 //! Tests the programs that learners write for the course, in any language.
 //!
-//! A [`Lesson`] is a list of [`Stage`]s. A stage starts the learner's [`Program`], and judges only what it can see from outside.
-//! If the program is wrong, the stage returns a [`Failure`] with commands that show the mistake without this tool.
+//! A [`Lesson`] is a list of [`Stage`]s. A stage starts the learner's [`Program`], and judges only
+//! what it can see from outside. If the program is wrong, the stage returns a [`Failure`] with
+//! commands that show the mistake without this tool.
 //!
 //! The files for learners are in the directories `starters` and `solutions` of the course.
 

@@ -13,11 +13,14 @@ use rustix::process::{
     Pid, PidfdFlags, Resource, Rlimit, Signal, kill_process, pidfd_open, prlimit,
 };
 
-/// An environment variable of all processes of the learner's program. Its value is the id of this process, a colon, and a directory.
+/// An environment variable of all processes of the learner's program. Its value is the id of this
+/// process, a colon, and a directory.
 const MARK: &str = "KEYPROOF_LESSON_TRIAL";
-/// An environment variable that makes this tool a cleaner: see [`start_cleaner`]. Its value is the id of the process that it cleans up after.
+/// An environment variable that makes this tool a cleaner: see [`start_cleaner`]. Its value is the
+/// id of the process that it cleans up after.
 const CLEANER: &str = "KEYPROOF_LESSON_CLEANER";
-/// The largest file that a process may write, in bytes. Without a limit, an endless loop that prints would fill the disk.
+/// The largest file that a process may write, in bytes. Without a limit, an endless loop that
+/// prints would fill the disk.
 const LARGEST_FILE: u64 = 1 << 30;
 
 /// The command that starts the learner's program. It works in every directory.
@@ -32,10 +35,11 @@ pub struct Program {
 }
 
 impl Program {
-    /// Returns the program that `words` start in the directory `base`, or `None` if there are no words.
+    /// Returns the program that `words` start in the directory `base`, or `None` if there are no
+    /// words.
     ///
-    /// A word that names a file or a directory in `base` becomes an absolute path. As in a shell, this holds for the first word only if
-    /// it contains a slash.
+    /// A word that names a file or a directory in `base` becomes an absolute path. As in a shell,
+    /// this holds for the first word only if it contains a slash.
     pub fn new(words: &[impl AsRef<str>], base: &Path) -> Option<Self> {
         let absolute = |(index, word): (usize, &str)| match std::path::absolute(base.join(word)) {
             Ok(path) if path.exists() && !word.is_empty() && (index > 0 || word.contains('/')) => {
@@ -54,7 +58,8 @@ impl Program {
         })
     }
 
-    /// Returns a copy whose processes [`Self::kill_all`] can find. No other program of this process may use `directory`.
+    /// Returns a copy whose processes [`Self::kill_all`] can find. No other program of this process
+    /// may use `directory`.
     pub(crate) fn marked(&self, directory: &Path) -> Self {
         Self {
             mark: format!("{}:{}", std::process::id(), directory.display()),
@@ -62,7 +67,8 @@ impl Program {
         }
     }
 
-    /// Kills all processes that the marked program has left behind, such as the workers of a server that has crashed.
+    /// Kills all processes that the marked program has left behind, such as the workers of a server
+    /// that has crashed.
     pub(crate) fn kill_all(&self) {
         kill_marked(|mark| mark == self.mark);
     }
@@ -74,7 +80,8 @@ impl Program {
         self.with_environment(command)
     }
 
-    /// Returns a command that starts the program under `strace` with these options. It also traces threads and child processes.
+    /// Returns a command that starts the program under `strace` with these options. It also traces
+    /// threads and child processes.
     pub fn under_strace(&self, options: &[&str]) -> Command {
         let mut command = Command::new("strace");
         command.args(["-f", "-qq"]).args(options);
@@ -84,7 +91,8 @@ impl Program {
 
     /// Marks `command` as a part of this program, so that it ends with the stage or with this tool.
     pub(crate) fn with_environment(&self, mut command: Command) -> Command {
-        // A failure shows the end of standard error, where a backtrace would hide the message of a panic.
+        // A failure shows the end of standard error, where a backtrace would hide the message of a
+        // panic.
         command.env(MARK, &self.mark).env("RUST_BACKTRACE", "0");
         command
     }
@@ -111,15 +119,17 @@ fn kill_marked(is_wanted: impl Fn(&str) -> bool) {
     }
 }
 
-/// Starts a second process of this tool, which kills the learner's programs when this process ends, even by Ctrl-C or `kill -9`. The
-/// caller must not drop the result before, because that starts the cleaning.
+/// Starts a second process of this tool, which kills the learner's programs when this process ends,
+/// even by Ctrl-C or `kill -9`. The caller must not drop the result before, because that starts the
+/// cleaning.
 ///
 /// `main` must call this first. In the second process, the function does not return.
 pub fn start_cleaner() -> io::Result<Child> {
     if let Ok(parent) = std::env::var(CLEANER) {
         // The input ends when the parent ends.
         let _ = io::stdin().read_to_end(&mut Vec::new());
-        // Look several times: a process has no environment during `exec`, and may start a child just before it is killed.
+        // Look several times: a process has no environment during `exec`, and may start a child
+        // just before it is killed.
         for pause_ms in [0, 10, 100, 1000] {
             std::thread::sleep(Duration::from_millis(pause_ms));
             kill_marked(|mark| mark.split(':').next() == Some(&parent));
@@ -136,7 +146,8 @@ pub fn start_cleaner() -> io::Result<Child> {
         .spawn()
 }
 
-/// Returns the interpreter that `name` starts, if it is Python. Version managers put a slow script in front of it.
+/// Returns the interpreter that `name` starts, if it is Python. Version managers put a slow script
+/// in front of it.
 fn python_executable(name: &str, base: &Path) -> Option<PathBuf> {
     if !matches!(name, "python" | "python3") {
         return None;
@@ -223,7 +234,8 @@ impl Process {
         };
         // This fails if the limit is already lower, or if the process has ended.
         let _ = prlimit(Some(Pid::from_child(&child)), Resource::Fsize, limit);
-        // If a loop fills the memory, the kernel must kill this process, and not the learner's editor. See proc_pid_oom_score_adj(5).
+        // If a loop fills the memory, the kernel must kill this process, and not the learner's
+        // editor. See proc_pid_oom_score_adj(5).
         let _ = fs::write(format!("/proc/{}/oom_score_adj", child.id()), "1000");
         Ok(Self { child })
     }
@@ -308,7 +320,8 @@ fn text(file: File) -> io::Result<String> {
     Ok(String::from_utf8_lossy(&bytes).into_owned())
 }
 
-/// Returns the last `count` lines of `text` that are not empty. Each one is shortened, and follows a line break and `prefix`.
+/// Returns the last `count` lines of `text` that are not empty. Each one is shortened, and follows
+/// a line break and `prefix`.
 pub(crate) fn last_lines(text: &str, count: usize, prefix: &str) -> String {
     let lines = text
         .lines()

@@ -48,7 +48,8 @@ pub struct Repository {
 ///
 /// # Errors
 ///
-/// Fails if another user may have put the file there, because it decides which commands this tool runs.
+/// Fails if another user may have put the file there, because it decides which commands this tool
+/// runs.
 pub fn nearest_file() -> Result<Option<PathBuf>, Error> {
     let current = std::env::current_dir()?;
     let in_directory = |directory: &Path| [REPAIR_MARKER, FILE].map(|name| directory.join(name));
@@ -69,7 +70,8 @@ pub fn nearest_file() -> Result<Option<PathBuf>, Error> {
     )
 }
 
-/// Checks that the current directory is not among the files of a failure, where the learner's own work would be deleted.
+/// Checks that the current directory is not among the files of a failure, where the learner's own
+/// work would be deleted.
 pub fn check_current_directory() -> Result<(), Error> {
     let current = std::env::current_dir()
         .map_err(|_| "the current directory no longer exists; go back to your repository")?;
@@ -84,7 +86,8 @@ pub fn check_current_directory() -> Result<(), Error> {
     .into())
 }
 
-/// Creates `directory`, and calls `fill`. If `fill` fails without creating a file, a new directory is removed again.
+/// Creates `directory`, and calls `fill`. If `fill` fails without creating a file, a new directory
+/// is removed again.
 ///
 /// # Errors
 ///
@@ -110,7 +113,8 @@ pub fn fill_new_directory<T>(
     })
 }
 
-/// Replaces the file or the symbolic link at `path`. After a failure, such as a full disk, the old content remains.
+/// Replaces the file or the symbolic link at `path`. After a failure, such as a full disk, the old
+/// content remains.
 pub fn replace_file(path: &Path, content: &[u8]) -> Result<(), Error> {
     let replace = || -> Result<(), Error> {
         let mut file = tempfile::NamedTempFile::new_in(path.parent().unwrap_or(path))?;
@@ -125,11 +129,13 @@ pub fn replace_file(path: &Path, content: &[u8]) -> Result<(), Error> {
 }
 
 impl Repository {
-    /// Creates a repository for `lesson` in `directory`, with the solutions of the lessons in `solved`.
+    /// Creates a repository for `lesson` in `directory`, with the solutions of the lessons in
+    /// `solved`.
     ///
     /// # Errors
     ///
-    /// Fails if the directory is not empty, or if the course does not have the files in this language.
+    /// Fails if the directory is not empty, or if the course does not have the files in this
+    /// language.
     pub fn create(
         directory: &Path,
         lesson: &Lesson,
@@ -175,7 +181,8 @@ impl Repository {
         Ok(repository)
     }
 
-    /// Waits until no other `lesson` works in the repository, and keeps others out until the result is dropped.
+    /// Waits until no other `lesson` works in the repository, and keeps others out until the result
+    /// is dropped.
     pub fn lock(self) -> Result<Self, Error> {
         // Do not lock the directory itself: the learner's store may do that.
         fs::create_dir_all(self.failures())?;
@@ -202,7 +209,8 @@ impl Repository {
         self.directory.join(FAILURES)
     }
 
-    /// Runs the build command, and returns the program. The output of the build goes to standard error.
+    /// Runs the build command, and returns the program. The output of the build goes to standard
+    /// error.
     pub fn build(&self) -> Result<Program, Error> {
         let mut shell = Command::new("sh");
         shell.args(["-c", &self.build]).current_dir(&self.directory);
@@ -216,7 +224,8 @@ impl Repository {
         )?)
     }
 
-    /// Writes the names of the next lesson and stage to `lesson.toml`. It does not change the other lines.
+    /// Writes the names of the next lesson and stage to `lesson.toml`. It does not change the other
+    /// lines.
     pub fn save_progress(&mut self, lesson: &str, stage: &str) -> Result<(), Error> {
         if (self.lesson.as_str(), self.stage.as_str()) == (lesson, stage) {
             return Ok(());

@@ -38,17 +38,20 @@ pub fn stage(lesson: &Lesson, stage: &Stage, program: &Program, failures: &Path)
     Report { outcome, directory }
 }
 
-/// Cuts off each line of `text` after 1000 characters. It may contain the output of the learner's program.
+/// Cuts off each line of `text` after 1000 characters. It may contain the output of the learner's
+/// program.
 fn shorten_lines(text: &mut String) {
     *text = Vec::from_iter(text.lines().map(|line| format!("{line:.1000}"))).join("\n");
 }
 
-/// Prints that a test is skipped. Unlike the output of `eprintln!`, the line also appears if the test passes.
+/// Prints that a test is skipped. Unlike the output of `eprintln!`, the line also appears if the
+/// test passes.
 pub fn skip(reason: &str) {
     command_line::print_to_stderr(format_args!("SKIPPED: {reason}"));
 }
 
-/// Checks that the program `words` passes all stages of the lesson `name`. This function is for the tests of other crates.
+/// Checks that the program `words` passes all stages of the lesson `name`. This function is for the
+/// tests of other crates.
 ///
 /// It prints `SKIPPED` for a stage that needs a program that is not installed.
 ///
@@ -87,7 +90,8 @@ impl Report {
         }
     }
 
-    /// Returns the shell commands that show the failure. They work in every directory, and return to it.
+    /// Returns the shell commands that show the failure. They work in every directory, and return
+    /// to it.
     pub fn commands(&self) -> Vec<String> {
         let Some(failure) = self.failure() else {
             return Vec::new();

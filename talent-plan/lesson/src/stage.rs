@@ -20,7 +20,8 @@ pub struct Stage {
 pub struct Trial {
     /// The learner's program.
     pub program: Program,
-    /// An empty directory with an absolute path. It is kept if the stage fails, so the commands of the failure can use its files.
+    /// An empty directory with an absolute path. It is kept if the stage fails, so the commands of
+    /// the failure can use its files.
     pub directory: PathBuf,
 }
 
@@ -32,9 +33,11 @@ pub type Outcome<T = Option<String>> = Result<T, Stop>;
 pub enum Stop {
     /// The program is wrong.
     Failed(Box<Failure>),
-    /// The stage cannot judge the program, for example because it uses memory-mapped files. The text says what to do.
+    /// The stage cannot judge the program, for example because it uses memory-mapped files. The
+    /// text says what to do.
     CannotTest(String),
-    /// The stage needs a tool such as `strace`, which is missing or does not work. The text says how to install it.
+    /// The stage needs a tool such as `strace`, which is missing or does not work. The text says
+    /// how to install it.
     NotInstalled(String),
 }
 
@@ -50,7 +53,8 @@ pub(crate) struct Rule {
 pub struct Failure {
     /// What happened before the mistake, one event in each line. It may be empty.
     pub timeline: Vec<String>,
-    /// Shell commands that show the mistake without this tool. They start in the directory of the [`Trial`].
+    /// Shell commands that show the mistake without this tool. They start in the directory of the
+    /// [`Trial`].
     pub commands: Vec<String>,
     /// What a correct program does.
     pub expected: String,

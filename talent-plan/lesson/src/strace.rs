@@ -30,7 +30,8 @@ pub(crate) fn check(options: &[&str]) -> Outcome<()> {
 pub(crate) struct Entry {
     /// The call as `name(arguments) = result`.
     pub text: String,
-    /// The numbers of the lines on which the call starts and ends. `end` is `usize::MAX` if it has not ended.
+    /// The numbers of the lines on which the call starts and ends. `end` is `usize::MAX` if it has
+    /// not ended.
     pub start: usize,
     pub end: usize,
 }

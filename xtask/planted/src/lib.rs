@@ -10,8 +10,9 @@
 //! diff --git ...
 //! ```
 //!
-//! `Row` is the row in `docs/security.md`. Each `Test` (there may be several) has the same form as there: the file relative to the package's
-//! directory, and the test function. With a line `Seeds: 2000`, the simulation (`raft-sim`) must also fail within this number of seeds; such a bug
+//! `Row` is the row in `docs/security.md`. Each `Test` (there may be several) has the same form as
+//! there: the file relative to the package's directory, and the test function. With a line `Seeds:
+//! 2000`, the simulation (`raft-sim`) must also fail within this number of seeds; such a bug
 //! need not name another test.
 
 use std::fmt;
@@ -82,7 +83,8 @@ impl Bug {
         })
     }
 
-    /// Returns true if `filter` is a part of the patch file's name, or of the bug's row in `docs/security.md`, such as `S3`.
+    /// Returns true if `filter` is a part of the patch file's name, or of the bug's row in
+    /// `docs/security.md`, such as `S3`.
     pub fn matches(&self, filter: &str) -> bool {
         self.row.contains(filter) || self.name.contains(filter)
     }

@@ -2,18 +2,19 @@
 //!
 //! # What it is
 //!
-//! Each patch in `xtask/planted/` adds a bug of a known class and names the tests that must fail (see [`planted_bugs`] for the format). The command copies the
-//! workspace and checks that these tests pass. Then it adds one bug after another and checks that the tests fail.
+//! Each patch in `xtask/planted/` adds a bug of a known class and names the tests that must fail
+//! (see [`planted_bugs`] for the format). The command copies the workspace and checks that these
+//! tests pass. Then it adds one bug after another and checks that the tests fail.
 //!
 //! # What it guarantees
 //!
-//! The working tree is not changed. If a patch does not apply, does not compile or names a missing test, the command fails. A test that runs longer
-//! than [`scratch::PATIENCE`] counts as failed.
+//! The working tree is not changed. If a patch does not apply, does not compile or names a missing
+//! test, the command fails. A test that runs longer than [`scratch::PATIENCE`] counts as failed.
 //!
 //! # Limits
 //!
-//! It is not part of `.ci/run`, because each bug needs a new build of its crates. `.ci/run` uses `tidy` to check that every patch applies and that
-//! its tests exist.
+//! It is not part of `.ci/run`, because each bug needs a new build of its crates. `.ci/run` uses
+//! `tidy` to check that every patch applies and that its tests exist.
 
 mod scratch;
 
@@ -39,7 +40,8 @@ const STATEMENT_TESTS: &str = "zk-projects/lib/runtime/testkit/src/lib.rs";
   cargo xtask planted S3         only the bugs of row S3 in docs/security.md
   cargo xtask planted --check    only check that the patches still apply")]
 pub(crate) struct Arguments {
-    /// Plant only bugs whose patch file name, or row in docs/security.md such as S3, contains this text
+    /// Plant only bugs whose patch file name, or row in docs/security.md such as S3, contains this
+    /// text
     filter: Option<String>,
     /// Only check that every patch applies and names existing tests; builds nothing
     #[arg(long)]
@@ -74,7 +76,8 @@ pub(crate) fn run(arguments: &Arguments) -> Result<(), Error> {
     report(findings)
 }
 
-/// Checks that each test passes on the unchanged code. A test that always fails would prove nothing.
+/// Checks that each test passes on the unchanged code. A test that always fails would prove
+/// nothing.
 fn see_them_pass(scratch: &Scratch, bugs: &[Bug]) -> Result<(), Error> {
     println!("without a bug:");
     scratch.refresh()?;
@@ -96,7 +99,8 @@ fn see_them_pass(scratch: &Scratch, bugs: &[Bug]) -> Result<(), Error> {
     report(findings)
 }
 
-/// Plants one bug and runs its tests. Returns an error message if one of them does not detect the bug.
+/// Plants one bug and runs its tests. Returns an error message if one of them does not detect the
+/// bug.
 fn plant(scratch: &Scratch, bug: &Bug) -> Result<Option<String>, Error> {
     println!("{} {}:", bug.row, bug.name);
     scratch.refresh()?;
@@ -146,7 +150,8 @@ fn see(
     Ok(outcome)
 }
 
-/// Returns a message for each patch that does not apply, has an invalid header, or names a missing package or test.
+/// Returns a message for each patch that does not apply, has an invalid header, or names a missing
+/// package or test.
 pub(crate) fn findings(metadata: &Metadata) -> Result<Vec<String>, Error> {
     let mut findings = Vec::new();
     for path in patches()? {

@@ -1,7 +1,7 @@
 //! A copy of the workspace, in which bugs are planted.
 //!
-//! The copy has its own target directory. In a shared directory, cargo could confuse programs with and without a bug, because it names them
-//! by paths relative to the workspace.
+//! The copy has its own target directory. In a shared directory, cargo could confuse programs with
+//! and without a bug, because it names them by paths relative to the workspace.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -16,7 +16,8 @@ use serde::Deserialize;
 use crate::run::{Error, doing, root};
 use crate::tidy;
 
-/// Maximum duration of a test. A test that exceeds it counts as failed, because some bugs cause endless waits.
+/// Maximum duration of a test. A test that exceeds it counts as failed, because some bugs cause
+/// endless waits.
 pub(crate) const PATIENCE: Duration = Duration::from_secs(180);
 
 /// Maximum duration of a simulation with many seeds.
@@ -49,7 +50,8 @@ impl fmt::Display for Outcome {
 
 /// The copy of the workspace, and the original files.
 pub(crate) struct Scratch {
-    /// Content of the original files when the command started. Later changes of the working tree have no effect.
+    /// Content of the original files when the command started. Later changes of the working tree
+    /// have no effect.
     files: BTreeMap<PathBuf, Vec<u8>>,
     sources: PathBuf,
     target: PathBuf,
@@ -74,7 +76,8 @@ impl Scratch {
         })
     }
 
-    /// Restores the original files in the copy. Does not rewrite unchanged files, so that cargo does not rebuild them.
+    /// Restores the original files in the copy. Does not rewrite unchanged files, so that cargo
+    /// does not rebuild them.
     pub(crate) fn refresh(&self) -> Result<(), Error> {
         for (file, content) in &self.files {
             let path = self.sources.join(file);
@@ -109,7 +112,8 @@ impl Scratch {
             .arg("apply")
             .arg(patch)
             .current_dir(&self.sources)
-            // The copy lies within the repository. Without this variable, git would treat the copy as a subdirectory of the repository.
+            // The copy lies within the repository. Without this variable, git would treat the copy
+            // as a subdirectory of the repository.
             .env(
                 "GIT_CEILING_DIRECTORIES",
                 self.sources.parent().unwrap_or(root()),
@@ -125,7 +129,8 @@ impl Scratch {
         }
     }
 
-    /// Builds and runs a test in the copy. `seeds` is the number of seeds for a simulation, or `None` for other tests.
+    /// Builds and runs a test in the copy. `seeds` is the number of seeds for a simulation, or
+    /// `None` for other tests.
     pub(crate) fn test(
         &self,
         package: &str,
@@ -209,7 +214,8 @@ struct Program {
     package: PathBuf,
 }
 
-/// Returns the test program that a JSON message of cargo names, or `None` if the message names no test program.
+/// Returns the test program that a JSON message of cargo names, or `None` if the message names no
+/// test program.
 fn test_program(message: &str) -> Option<Program> {
     #[derive(Deserialize)]
     struct Message {

@@ -61,7 +61,8 @@ fn committee(committee: &Committee) -> Contract::Committee {
     }
 }
 
-/// Returns one element for each member. Leaves out the signatures beyond a quorum, because each one costs gas.
+/// Returns one element for each member. Leaves out the signatures beyond a quorum, because each one
+/// costs gas.
 fn signatures(committee: &Committee, signed: &Signatures) -> Vec<[B256; 2]> {
     let mut list = vec![[B256::ZERO; 2]; committee.members.len()];
     let found = committee

@@ -30,14 +30,16 @@ const STUCK: &str = "the handover to the next committee lacks signatures: start 
 /// Name of the contract.
 const NAME: &str = "light";
 
-/// Light client: a contract accepts values from a cluster of kvs-node, with the signatures of its nodes
+/// Light client: a contract accepts values from a cluster of kvs-node, with the signatures of its
+/// nodes
 #[derive(Debug, Parser)]
 #[command(name = "light", after_help = EXAMPLES)]
 enum Command {
     /// Deploy a contract that trusts the cluster's current committee, which is its voting nodes
     #[command(after_help = EXAMPLES)]
     Deploy(Place),
-    /// Let the nodes sign the value of a key, and store it in the contract. The value becomes public
+    /// Let the nodes sign the value of a key, and store it in the contract. The value becomes
+    /// public
     #[command(after_help = EXAMPLES)]
     Prove {
         #[command(flatten)]
@@ -48,7 +50,8 @@ enum Command {
     /// Tell the contract about all changes of the committee; `prove` does this too
     #[command(after_help = EXAMPLES)]
     Follow(Place),
-    /// Start five nodes in a temporary directory, replace all of them, and try forgeries. Needs kvs-node and kvs-admin
+    /// Start five nodes in a temporary directory, replace all of them, and try forgeries. Needs
+    /// kvs-node and kvs-admin
     #[command(after_help = EXAMPLES)]
     Demo,
 }
@@ -197,7 +200,8 @@ impl LightClient {
         Ok(())
     }
 
-    /// Collects the signatures for the current value of `key`. Returns the call that stores it, and the result for each node.
+    /// Collects the signatures for the current value of `key`. Returns the call that stores it, and
+    /// the result for each node.
     pub(crate) fn prepare(
         &mut self,
         devnet: &mut Devnet,

@@ -78,7 +78,8 @@ impl Cluster {
         })
     }
 
-    /// Asks all nodes at the same time for their signatures of a claim. Returns the answers in the order of the nodes' numbers.
+    /// Asks all nodes at the same time for their signatures of a claim. Returns the answers in the
+    /// order of the nodes' numbers.
     pub fn signatures(&self, claim: &Claim) -> Result<Vec<Answer>> {
         let mut nodes = self.ask(&self.node, &[b"CLUSTER", b"NODES"], nodes)?;
         nodes.sort();
@@ -114,7 +115,8 @@ impl Cluster {
         Ok(answers.collect())
     }
 
-    /// Sends one request to the node at `addr`. `read` returns `None` if the reply has the wrong form.
+    /// Sends one request to the node at `addr`. `read` returns `None` if the reply has the wrong
+    /// form.
     pub(crate) fn ask<T>(
         &self,
         addr: &str,
@@ -146,7 +148,8 @@ impl Cluster {
     }
 }
 
-/// Returns the number and the address of each node, and whether it is down. The lines of CLUSTER NODES begin with `number host:port@port`.
+/// Returns the number and the address of each node, and whether it is down. The lines of CLUSTER
+/// NODES begin with `number host:port@port`.
 fn nodes(reply: &Reply) -> Option<Vec<(u64, String, bool)>> {
     let Reply::Bulk(text) = reply else {
         return None;

@@ -1,4 +1,5 @@
-//! The demo: five nodes sign a value, are replaced one by one, and their successors sign the next value.
+//! The demo: five nodes sign a value, are replaced one by one, and their successors sign the next
+//! value.
 
 use std::io::{self, BufRead, BufReader, Read};
 use std::path::{Path, PathBuf};

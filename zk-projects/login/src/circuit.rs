@@ -34,7 +34,8 @@ impl R1csCircuit for Credential {
         let blinding = circuit.private_input(private.blinding)?;
         let path = PathVariables::allocate(circuit, &private.merkle_path(), private.leaf())?;
 
-        // Without both ranges, the prover could split the same attributes into another birth and region.
+        // Without both ranges, the prover could split the same attributes into another birth and
+        // region.
         bits(circuit, &birth, DAY_BITS)?;
         let region_bits = bits(circuit, &region, REGION_BITS)?;
         let attributes = birth.plus(&region.times(Fr::from(1 << DAY_BITS)));
@@ -50,8 +51,9 @@ impl R1csCircuit for Credential {
     }
 }
 
-/// Returns the bit of `set` whose index has the eight bits `index`. Selects one of 16 groups of 16 bits first, and then a bit of this
-/// group. That needs 47 constraints, and a selection among all bits would need 252.
+/// Returns the bit of `set` whose index has the eight bits `index`. Selects one of 16 groups of 16
+/// bits first, and then a bit of this group. That needs 47 constraints, and a selection among all
+/// bits would need 252.
 fn bit_at(
     circuit: &CircuitBuilder,
     set: &Variable,

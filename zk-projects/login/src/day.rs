@@ -8,7 +8,8 @@ const DAYS_IN_FOUR_YEARS: u32 = 1_461;
 
 /// A date from 1 March 1900 to 4 August 2079, as the number of days since the first one.
 ///
-/// In this module a year begins in March, so that it ends with its leap day. Within this range, every fourth year has one.
+/// In this module a year begins in March, so that it ends with its leap day. Within this range,
+/// every fourth year has one.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Day(pub u16);
 
@@ -24,8 +25,9 @@ impl Day {
         u16::try_from(seconds / 86_400 + UNIX_EPOCH).ok().map(Self)
     }
 
-    /// Returns the last day of birth of a person who is `age` years old on this day, or `None` if it is before 1900. In a year without
-    /// 29 February, a person who was born on that day becomes older on 1 March.
+    /// Returns the last day of birth of a person who is `age` years old on this day, or `None` if
+    /// it is before 1900. In a year without 29 February, a person who was born on that day
+    /// becomes older on 1 March.
     #[must_use]
     pub fn born_until(self, age: u8) -> Option<Self> {
         let today = u32::from(self.0);

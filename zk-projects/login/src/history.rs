@@ -1,8 +1,9 @@
 //! The wallet's memory of what each service knows.
 //!
-//! A service recognises a holder at each login. If it asked another question each time, it would learn the region and the age step by step.
-//! So the wallet remembers the answers, and warns when a question adds to them. Without the wallet's secret, the entries show neither
-//! services nor pseudonyms nor answers.
+//! A service recognises a holder at each login. If it asked another question each time, it would
+//! learn the region and the age step by step. So the wallet remembers the answers, and warns when a
+//! question adds to them. Without the wallet's secret, the entries show neither services nor
+//! pseudonyms nor answers.
 
 use ark_bn254::Fr;
 use gadgets::context::keccak;
@@ -24,7 +25,8 @@ pub struct History {
 pub struct Disclosure {
     /// True if the wallet has answered this service before.
     pub is_known: bool,
-    /// The warning for the holder, if the service would learn more than it knows from earlier logins.
+    /// The warning for the holder, if the service would learn more than it knows from earlier
+    /// logins.
     pub warning: Option<String>,
     /// The text to store under [`History::key`] before the answer is sent.
     pub entry: String,
@@ -48,7 +50,8 @@ impl History {
         long_name(gadgets::context::hash(&[self.seed]))
     }
 
-    /// Returns the effect of proving `policy`. `stored` is the text that is stored under [`Self::key`], or an empty text.
+    /// Returns the effect of proving `policy`. `stored` is the text that is stored under
+    /// [`Self::key`], or an empty text.
     #[must_use]
     pub fn disclose(&self, stored: &str, policy: Policy) -> Disclosure {
         let before = self.decrypt(stored);
@@ -71,7 +74,8 @@ impl History {
         }
     }
 
-    /// Returns the entry for a policy. The nonce is a hash of the policy, so different policies get different masks.
+    /// Returns the entry for a policy. The nonce is a hash of the policy, so different policies get
+    /// different masks.
     fn encrypt(&self, policy: Policy) -> String {
         let nonce = &keccak(&[&self.seed[..], &policy.to_bytes()].concat())[..NONCE_BYTES];
         encode_checksummed(

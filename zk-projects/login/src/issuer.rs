@@ -9,7 +9,8 @@ use crate::protocol::long_name;
 use crate::statement::TREE;
 use crate::wallet::Enrolment;
 
-/// The public list, and the id of the holder of each leaf. The issuer does not keep dates of birth or regions.
+/// The public list, and the id of the holder of each leaf. The issuer does not keep dates of birth
+/// or regions.
 #[derive(Debug, Clone)]
 pub struct Issuer {
     list: Tree<3>,
@@ -58,7 +59,8 @@ impl Issuer {
         self.holders.iter().filter(|id| **id != Fr::ZERO).count()
     }
 
-    /// Adds a credential. The caller must have checked its attributes, and that this person has no other credential.
+    /// Adds a credential. The caller must have checked its attributes, and that this person has no
+    /// other credential.
     ///
     /// # Errors
     ///
@@ -73,7 +75,8 @@ impl Issuer {
         Ok(())
     }
 
-    /// Removes the credential of the holder whose [id](long_name) begins with `digits`, and returns this id.
+    /// Removes the credential of the holder whose [id](long_name) begins with `digits`, and returns
+    /// this id.
     ///
     /// # Errors
     ///
@@ -98,7 +101,8 @@ impl Issuer {
         [self.list.to_bytes(), holders.collect()]
     }
 
-    /// Reads the result of [`Self::to_bytes`]. Returns `None` if the bytes are damaged, or the list does not have the root `root`.
+    /// Reads the result of [`Self::to_bytes`]. Returns `None` if the bytes are damaged, or the list
+    /// does not have the root `root`.
     #[must_use]
     pub fn from_bytes(list: &[u8], holders: &[u8], root: Fr) -> Option<Self> {
         let mut computed = Tree::new(TREE);

@@ -1,4 +1,5 @@
-//! Login with a credential: a service learns "at least 18, in one of these regions", and a pseudonym that only this service can recognise.
+//! Login with a credential: a service learns "at least 18, in one of these regions", and a
+//! pseudonym that only this service can recognise.
 //!
 //! # How it works
 //!
@@ -10,7 +11,8 @@
 //! Wallet::prepare, and a proof    --------------------------->     Service::log_in
 //! ```
 //!
-//! The module [`statement`] describes the proof. The README lists the attacks that it prevents, and those that it does not.
+//! The module [`statement`] describes the proof. The README lists the attacks that it prevents, and
+//! those that it does not.
 
 mod circuit;
 #[cfg(feature = "cli")]

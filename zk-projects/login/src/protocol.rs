@@ -1,4 +1,5 @@
-//! The messages between a service and a wallet. Both are one word of text, so they fit into a URL's fragment, and users can copy them.
+//! The messages between a service and a wallet. Both are one word of text, so they fit into a URL's
+//! fragment, and users can copy them.
 
 use std::fmt;
 use std::str::FromStr;
@@ -15,8 +16,8 @@ use crate::day::Day;
 use crate::region::Regions;
 use crate::statement::Public;
 
-/// The minimum ages that a service may ask for; 0 asks for none. With any age allowed, a service could find a holder's year of birth
-/// in a few logins.
+/// The minimum ages that a service may ask for; 0 asks for none. With any age allowed, a service
+/// could find a holder's year of birth in a few logins.
 pub const AGES: [u8; 9] = [0, 12, 14, 16, 18, 21, 25, 60, 65];
 /// Seconds for which a request can be answered.
 pub const REQUEST_LIFETIME: u64 = 120;
@@ -24,7 +25,8 @@ pub const REQUEST_LIFETIME: u64 = 120;
 const REQUEST_PREFIX: &str = "login-request-1-";
 const ANSWER_PREFIX: &str = "login-answer-1-";
 
-/// The address of a service: scheme, host and port, as a browser writes them. Each service has exactly one such text.
+/// The address of a service: scheme, host and port, as a browser writes them. Each service has
+/// exactly one such text.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Address(String);
 
@@ -92,7 +94,8 @@ pub struct Policy {
 }
 
 impl Policy {
-    /// Returns what a service knows about a holder who has proved both policies, or `None` if no holder can prove both.
+    /// Returns what a service knows about a holder who has proved both policies, or `None` if no
+    /// holder can prove both.
     #[must_use]
     pub fn and(self, other: Self) -> Option<Self> {
         Some(Self {
@@ -130,14 +133,16 @@ impl fmt::Display for Policy {
 pub struct Request {
     /// The conditions.
     pub policy: Policy,
-    /// The service's time when it created the request, in seconds since 1970. The age must be reached on this day.
+    /// The service's time when it created the request, in seconds since 1970. The age must be
+    /// reached on this day.
     pub created: u64,
     /// A number that belongs to the browser which asked for the request.
     pub challenge: [u8; 16],
 }
 
 impl Request {
-    /// Returns the public inputs of an answer, or `None` if the request's time is outside the range of [`Day`].
+    /// Returns the public inputs of an answer, or `None` if the request's time is outside the range
+    /// of [`Day`].
     #[must_use]
     pub fn public(&self, service: &Address, root: Fr, pseudonym: Fr) -> Option<Public> {
         let born_until = Day::of_timestamp(self.created)?.born_until(self.policy.min_age)?;
@@ -184,7 +189,8 @@ impl FromStr for Request {
     }
 }
 
-/// The answer of a wallet. It is useful only together with the cookie of the browser that asked for the request.
+/// The answer of a wallet. It is useful only together with the cookie of the browser that asked for
+/// the request.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Answer {
     /// [`Request::created`] of the request.
@@ -227,14 +233,16 @@ impl FromStr for Answer {
     }
 }
 
-/// Returns a pseudonym or a holder's id as 64 hexadecimal digits, the lowest byte first, so that the first digits are random.
+/// Returns a pseudonym or a holder's id as 64 hexadecimal digits, the lowest byte first, so that
+/// the first digits are random.
 #[must_use]
 pub fn long_name(number: Fr) -> String {
     let bytes = number_bytes(number).into_iter().rev();
     bytes.map(|byte| format!("{byte:02x}")).collect()
 }
 
-/// Returns the beginning of [`long_name`], such as `3f9a-20c1`. It is for people to read, and is not unique.
+/// Returns the beginning of [`long_name`], such as `3f9a-20c1`. It is for people to read, and is
+/// not unique.
 #[must_use]
 pub fn short_name(number: Fr) -> String {
     let name = long_name(number);

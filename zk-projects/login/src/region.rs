@@ -9,7 +9,8 @@ use ark_ff::{BigInt, BigInteger, PrimeField};
 /// Maximum number of regions: a set of them is one field element.
 pub const MAX_REGIONS: usize = 253;
 
-/// The codes of ISO 3166-1, and XK for Kosovo. Credentials contain the position of their code, so only ever append to this list.
+/// The codes of ISO 3166-1, and XK for Kosovo. Credentials contain the position of their code, so
+/// only ever append to this list.
 const CODES: &str = "\
     AD AE AF AG AI AL AM AO AQ AR AS AT AU AW AX AZ BA BB BD BE BF BG BH BI BJ BL BM BN BO BQ BR BS BT BV BW BY BZ CA CC CD \
     CF CG CH CI CK CL CM CN CO CR CU CV CW CX CY CZ DE DJ DK DM DO DZ EC EE EG EH ER ES ET FI FJ FK FM FO FR GA GB GD GE GF \
@@ -52,7 +53,8 @@ impl Regions {
         Self(BigInt::from_bits_le(&vec![true; CODES.split(' ').count()]))
     }
 
-    /// Reads the result of [`Self::number`]. Returns `None` if the set is empty or contains an unknown region.
+    /// Reads the result of [`Self::number`]. Returns `None` if the set is empty or contains an
+    /// unknown region.
     #[must_use]
     pub fn of_number(number: Fr) -> Option<Self> {
         let bits = number.into_bigint();
@@ -84,7 +86,8 @@ impl Regions {
     }
 }
 
-/// Reads codes that are separated by commas. `EU` stands for the 27 members of the European Union, and `any` for all regions.
+/// Reads codes that are separated by commas. `EU` stands for the 27 members of the European Union,
+/// and `any` for all regions.
 impl FromStr for Regions {
     type Err = RegionError;
 

@@ -1,7 +1,8 @@
-//! The service's side: requests, the check of answers, and sessions. The caller passes time and randomness, and transports the cookies.
+//! The service's side: requests, the check of answers, and sessions. The caller passes time and
+//! randomness, and transports the cookies.
 //!
-//! The service stores nothing for a request: it computes the challenge again from the visitor's cookie. So only a holder with a valid
-//! proof can make it use memory.
+//! The service stores nothing for a request: it computes the challenge again from the visitor's
+//! cookie. So only a holder with a valid proof can make it use memory.
 
 use std::collections::{HashMap, VecDeque};
 use std::sync::{Mutex, MutexGuard, PoisonError};
@@ -75,7 +76,8 @@ impl Service {
         }
     }
 
-    /// Returns the request for the browser that has the cookie `visitor`. `now` is in seconds since 1970.
+    /// Returns the request for the browser that has the cookie `visitor`. `now` is in seconds since
+    /// 1970.
     #[must_use]
     pub fn request(&self, visitor: &Token, now: u64) -> Request {
         let hash = keccak(&[&self.key[..], visitor, &now.to_be_bytes()].concat());
@@ -86,8 +88,8 @@ impl Service {
         }
     }
 
-    /// Checks the answer that the browser with the cookie `visitor` has sent, and begins a session with the random token `session`.
-    /// `is_valid_root` must ask the issuer's contract.
+    /// Checks the answer that the browser with the cookie `visitor` has sent, and begins a session
+    /// with the random token `session`. `is_valid_root` must ask the issuer's contract.
     ///
     /// # Errors
     ///
@@ -162,7 +164,8 @@ impl State {
             return;
         }
         self.cleaned = now;
-        // Keep a challenge for twice its lifetime: another thread may still check an answer with an earlier time.
+        // Keep a challenge for twice its lifetime: another thread may still check an answer with an
+        // earlier time.
         self.used
             .retain(|_, created| now.abs_diff(*created) < 2 * REQUEST_LIFETIME);
         self.sessions

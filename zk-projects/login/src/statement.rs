@@ -10,8 +10,8 @@
 //! birth <= born_until,   bit number `region` of `regions` is 1
 //! ```
 //!
-//! `P1` to `P3` are Poseidon hashes. The list of leaves is public. Without `blinding`, an attacker who knows `P1(secret)` could try all
-//! dates and regions.
+//! `P1` to `P3` are Poseidon hashes. The list of leaves is public. Without `blinding`, an attacker
+//! who knows `P1(secret)` could try all dates and regions.
 //!
 //! | input | chosen by | attack | prevented by |
 //! |---|---|---|---|

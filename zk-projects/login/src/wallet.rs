@@ -59,7 +59,8 @@ impl Content {
 #[derive(Clone, PartialEq, Eq)]
 pub struct Wallet(Content);
 
-/// The part of a wallet that the issuer needs. It cannot be used to log in, or to recognise pseudonyms.
+/// The part of a wallet that the issuer needs. It cannot be used to log in, or to recognise
+/// pseudonyms.
 #[derive(Clone, PartialEq, Eq)]
 pub struct Enrolment(Content);
 
@@ -152,8 +153,9 @@ impl Wallet {
         History::new(self.0.key, service)
     }
 
-    /// Checks a request, and returns the inputs of its proof. `service` must be the address that will get the answer. `list` is the
-    /// result of [`Tree::to_bytes`], `root` comes from the chain, and `now` is in seconds since 1970.
+    /// Checks a request, and returns the inputs of its proof. `service` must be the address that
+    /// will get the answer. `list` is the result of [`Tree::to_bytes`], `root` comes from the
+    /// chain, and `now` is in seconds since 1970.
     ///
     /// # Errors
     ///

@@ -1,13 +1,15 @@
-//! The Merkle tree of a group's members. Members use the tree to prepare proofs, and a verifier uses it to accept the members' messages
-//! (*signals*).
+//! The Merkle tree of a group's members. Members use the tree to prepare proofs, and a verifier
+//! uses it to accept the members' messages (*signals*).
 //!
-//! Guarantees: a proof stays valid when leaves are added, because earlier roots stay known. [`Group::accept`] accepts one signal from each
-//! member in each *scope*, which is the subject of the signal. It stores the signal's nullifier before it returns, and several
-//! verifiers may share a store. The store does not learn which member prepares a proof. With [`Group::at_root`], a program that changes the
-//! store cannot add members.
+//! Guarantees: a proof stays valid when leaves are added, because earlier roots stay known.
+//! [`Group::accept`] accepts one signal from each member in each *scope*, which is the subject of
+//! the signal. It stores the signal's nullifier before it returns, and several verifiers may share
+//! a store. The store does not learn which member prepares a proof. With [`Group::at_root`], a
+//! program that changes the store cannot add members.
 //!
-//! Limits: [`Group`] does not verify proofs; the caller must do that before [`Group::accept`]. [`Group`] does not know which member a leaf
-//! belongs to. [`Group::accept`] trusts the store, and only one process may add leaves.
+//! Limits: [`Group`] does not verify proofs; the caller must do that before [`Group::accept`].
+//! [`Group`] does not know which member a leaf belongs to. [`Group::accept`] trusts the store, and
+//! only one process may add leaves.
 
 use std::collections::BTreeSet;
 
@@ -23,7 +25,8 @@ use crate::statement::{Private, Public, PublicValue, TREE, ValuePath, leaf_of_va
 use gadgets::identity::Identity;
 
 const LEAVES: TreeStore<3> = TreeStore::new("merkle/leaves", TREE);
-/// Maximum number of values that are recorded in one transaction, which then stays within the limits of every storage engine.
+/// Maximum number of values that are recorded in one transaction, which then stays within the
+/// limits of every storage engine.
 const PIECE: usize = 1 << 12;
 
 /// An error from [`Group`].
@@ -73,7 +76,8 @@ pub struct Group<E> {
 }
 
 impl<E: Engine> Group<E> {
-    /// Opens the group whose state is stored in `engine`. Trusts the store: every stored leaf is a member.
+    /// Opens the group whose state is stored in `engine`. Trusts the store: every stored leaf is a
+    /// member.
     pub fn new(engine: E) -> Self {
         Self {
             engine,
@@ -84,8 +88,9 @@ impl<E: Engine> Group<E> {
         }
     }
 
-    /// Opens the group with the root `root`, such as the root in a contract. Stored leaves that do not belong to this root are ignored.
-    /// The leaves of each root that [`Self::add`] returns stay in the store, so the group can be opened at any of these roots.
+    /// Opens the group with the root `root`, such as the root in a contract. Stored leaves that do
+    /// not belong to this root are ignored. The leaves of each root that [`Self::add`] returns
+    /// stay in the store, so the group can be opened at any of these roots.
     pub fn at_root(engine: E, root: Fr) -> Self {
         Self {
             trusted_root: Some(root),
@@ -93,14 +98,16 @@ impl<E: Engine> Group<E> {
         }
     }
 
-    /// Sets the roots that the group has had. [`Self::add`] can then restore lost leaves step by step.
+    /// Sets the roots that the group has had. [`Self::add`] can then restore lost leaves step by
+    /// step.
     #[must_use]
     pub fn with_earlier_roots(mut self, roots: impl IntoIterator<Item = Fr>) -> Self {
         self.earlier_roots.extend(roots);
         self
     }
 
-    /// Returns the number of leaves in the tree: members and public values. Returns 0 if the leaves are lost.
+    /// Returns the number of leaves in the tree: members and public values. Returns 0 if the leaves
+    /// are lost.
     ///
     /// # Errors
     ///
@@ -141,7 +148,8 @@ impl<E: Engine> Group<E> {
             .map_or_else(|| LEAVES.root(&self.engine), Ok)?)
     }
 
-    /// Reads the leaves of the root from the stored tree, or from the history if the tree does not contain them.
+    /// Reads the leaves of the root from the stored tree, or from the history if the tree does not
+    /// contain them.
     fn load(&self) -> Result<Tree<3>, GroupError> {
         let root = self.root()?;
         let loaded = LEAVES.load(&self.engine, root).or_else(|error| {
@@ -160,7 +168,8 @@ impl<E: Engine> Group<E> {
         }
     }
 
-    /// Removes leaves of value 0 from the end. They do not change the root, so the store could add them to move the next leaves.
+    /// Removes leaves of value 0 from the end. They do not change the root, so the store could add
+    /// them to move the next leaves.
     fn without_trailing_zeros(&self, tree: Tree<3>) -> Result<Tree<3>, GroupError> {
         if tree.all_leaves().last() != Some(&Fr::ZERO) {
             return Ok(tree);
@@ -172,15 +181,19 @@ impl<E: Engine> Group<E> {
         Ok(shorter)
     }
 
-    /// Adds members' leaves and returns the new root. Skips 0, which marks an empty place, and leaves that the tree contains already. Writes
-    /// a long list in several transactions: after a crash, the store may contain only the first part of the list. If the stored leaves
-    /// are lost, `leaves` restore them, provided that they lead to the group's root or to an [earlier one](Self::with_earlier_roots).
+    /// Adds members' leaves and returns the new root. Skips 0, which marks an empty place, and
+    /// leaves that the tree contains already. Writes a long list in several transactions: after
+    /// a crash, the store may contain only the first part of the list. If the stored leaves are
+    /// lost, `leaves` restore them, provided that they lead to the group's root or to an [earlier
+    /// one](Self::with_earlier_roots).
     ///
     /// # Errors
     ///
-    /// [`GroupError::LeavesLost`], [`GroupError::PartlyRestored`], or [`GroupError::Store`] if the store fails.
+    /// [`GroupError::LeavesLost`], [`GroupError::PartlyRestored`], or [`GroupError::Store`] if the
+    /// store fails.
     pub fn add(&mut self, leaves: &[Fr]) -> Result<Fr, GroupError> {
-        // Compute the new root in memory, from verified leaves: the caller publishes it, so it must not depend on the store.
+        // Compute the new root in memory, from verified leaves: the caller publishes it, so it must
+        // not depend on the store.
         let mut tree = match self.load() {
             Err(GroupError::LeavesLost) => return self.restore(leaves),
             tree => tree?,
@@ -195,7 +208,8 @@ impl<E: Engine> Group<E> {
         Ok(tree.root())
     }
 
-    /// Appends `leaves` to the stored tree, or else to the empty tree. Stores the result if its root is one of the group's roots.
+    /// Appends `leaves` to the stored tree, or else to the empty tree. Stores the result if its
+    /// root is one of the group's roots.
     fn restore(&self, leaves: &[Fr]) -> Result<Fr, GroupError> {
         let (root, empty) = (self.root()?, LEAVES.empty_root());
         let stored = LEAVES
@@ -299,20 +313,23 @@ impl<E: Engine> Group<E> {
         Ok((tree.root(), path))
     }
 
-    /// Accepts a member's message (signal) whose proof the caller has verified, and stores its nullifier. `scope` is the subject for which
-    /// messages are accepted now. Returns the number of leaves that the tree had when the proof was made. The sender is hidden among the
+    /// Accepts a member's message (signal) whose proof the caller has verified, and stores its
+    /// nullifier. `scope` is the subject for which messages are accepted now. Returns the
+    /// number of leaves that the tree had when the proof was made. The sender is hidden among the
     /// members with these leaves.
     ///
     /// # Errors
     ///
-    /// [`GroupError::ForeignScope`], [`GroupError::UnknownRoot`], [`GroupError::NullifierUsed`], or [`GroupError::Store`] if the store fails.
+    /// [`GroupError::ForeignScope`], [`GroupError::UnknownRoot`], [`GroupError::NullifierUsed`], or
+    /// [`GroupError::Store`] if the store fails.
     pub fn accept(&mut self, public: &Public, scope: Fr) -> Result<u64, GroupError> {
         if public.scope != scope {
             return Err(GroupError::ForeignScope);
         }
         let known = LEAVES.leaf_count_at_root(&self.engine, public.root)?;
         let members = known.ok_or(GroupError::UnknownRoot)?;
-        // A member's nullifier is different in each scope, so one set of used nullifiers is enough for all scopes.
+        // A member's nullifier is different in each scope, so one set of used nullifiers is enough
+        // for all scopes.
         match self.used_nullifiers.claim(&self.engine, public.nullifier)? {
             true => Ok(members),
             false => Err(GroupError::NullifierUsed),

@@ -1,4 +1,5 @@
-//! The constraints of the statements, and their number for each part. `P1` and `P2` are Poseidon hashes of one and two numbers.
+//! The constraints of the statements, and their number for each part. `P1` and `P2` are Poseidon
+//! hashes of one and two numbers.
 //!
 //! | part | constraints |
 //! |---|---|

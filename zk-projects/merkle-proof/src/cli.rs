@@ -1,4 +1,5 @@
-//! The command `zk-prove merkle`: members of a group send messages without showing which member sent them.
+//! The command `zk-prove merkle`: members of a group send messages without showing which member
+//! sent them.
 
 use std::fmt;
 use std::path::{Path, PathBuf};
@@ -43,7 +44,8 @@ enum Command {
         #[arg(long, value_name = "FILE")]
         secret: PathBuf,
     },
-    /// Add leaves to the group, and publish the new root in the contract. Leaves that the group contains already are skipped
+    /// Add leaves to the group, and publish the new root in the contract. Leaves that the group
+    /// contains already are skipped
     #[command(alias = "build", after_help = EXAMPLES)]
     Add {
         #[command(flatten)]
@@ -63,7 +65,8 @@ enum Command {
         /// File with the member's secret
         #[arg(long, value_name = "FILE", required_unless_present = "value")]
         secret: Option<PathBuf>,
-        /// Prove that this public value is in the tree, instead of proving membership. Only the position of the value is hidden
+        /// Prove that this public value is in the tree, instead of proving membership. Only the
+        /// position of the value is hidden
         #[arg(long, value_name = "NUMBER", value_parser = proof::field_text::parse::<Fr>, conflicts_with = "secret")]
         value: Option<Fr>,
         /// Subject of the message. A member can send only one message on each subject
@@ -122,7 +125,8 @@ impl Application for App {
     }
 }
 
-/// A group of members on the devnet: the members' tree, and the contract that stores the tree's root.
+/// A group of members on the devnet: the members' tree, and the contract that stores the tree's
+/// root.
 struct GroupContract<'w> {
     devnet: &'w mut Devnet,
     loaded: LoadedProver<Membership>,
@@ -223,7 +227,8 @@ impl<'w> GroupContract<'w> {
                 "the group's contract is from an earlier version: add the group's files again, in a new directory with --dir",
             ));
         }
-        // The contract's root decides who is a member. Other stored leaves come from an intruder, or from an `add` that did not finish.
+        // The contract's root decides who is a member. Other stored leaves come from an intruder,
+        // or from an `add` that did not finish.
         let root = devnet
             .chain()
             .view(OPERATOR, address, &contract::rootCall {})?;
@@ -340,8 +345,9 @@ fn leaves_of(path: &Path) -> Result<Vec<Fr>> {
     proof::field_text::parse_lines(&application::read(path)?).map_err(Error::file(path))
 }
 
-/// Creates a group of ten members, and sends a message from one of them. The contract must refuse two attacks: a second message on the same
-/// subject, and reuse of the proof for a different message.
+/// Creates a group of ten members, and sends a message from one of them. The contract must refuse
+/// two attacks: a second message on the same subject, and reuse of the proof for a different
+/// message.
 fn demo(devnet: &mut Devnet) -> Result<DemoReport> {
     let members: Vec<Identity> = (0..10).map(|_| Identity::random(&mut OsRng)).collect();
     let leaves: Vec<Fr> = members.iter().map(Identity::leaf).collect();

@@ -1,5 +1,5 @@
-//! The leaves that each published root has added. These records are never deleted: a reorganisation of the chain can drop a root and
-//! bring it back later, and the chain does not contain the leaves.
+//! The leaves that each published root has added. These records are never deleted: a reorganisation
+//! of the chain can drop a root and bring it back later, and the chain does not contain the leaves.
 //!
 //! ```text
 //! merkle/parent/ROOT               the root before the leaves were added, 32 bytes
@@ -13,7 +13,8 @@ use gadgets::encoding::{number_bytes, read_number};
 use merkle_store::StoreError;
 use storage::{Direction, Engine, KeyRange};
 
-/// Maximum number of leaves in one record, which then stays within the limits of every storage engine.
+/// Maximum number of leaves in one record, which then stays within the limits of every storage
+/// engine.
 const PIECE: usize = 1 << 12;
 
 /// Records that appending `leaves` to the tree with the root `parent` gives the root `root`.
@@ -31,8 +32,8 @@ pub(crate) fn record(
     Ok(engine.put(&parent_key(root), &number_bytes(parent))?)
 }
 
-/// Follows the recorded parents of `root`. Returns the oldest root that it reaches, and the leaves that were added since. The caller must
-/// verify them.
+/// Follows the recorded parents of `root`. Returns the oldest root that it reaches, and the leaves
+/// that were added since. The caller must verify them.
 pub(crate) fn read(engine: &impl Engine, mut root: Fr) -> Result<(Fr, Vec<Fr>), StoreError> {
     let mut reversed = Vec::new();
     // An attacker can store a cycle of parents.

@@ -3,8 +3,9 @@
 //! # What it is
 //!
 //! [`Membership`]: a member sends a message (*signal*) on a subject (*scope*), such as a poll, without showing which member it is. Each
-//! member can send one message on each subject. The member's leaf commits to a secret. [`PublicMembership`]: a public value is in the tree;
-//! only its position is hidden. [`app`] keeps the tree, its roots and, for a verifier, the nullifiers.
+//! member can send one message on each subject. The member's leaf commits to a secret.
+//! [`PublicMembership`]: a public value is in the tree; only its position is hidden. [`app`] keeps
+//! the tree, its roots and, for a verifier, the nullifiers.
 //!
 //! # What it guarantees
 //!
@@ -12,7 +13,8 @@
 //!
 //! # Limits
 //!
-//! A member is hidden only among the leaves of the tree. The operator who builds the tree decides who is a member.
+//! A member is hidden only among the leaves of the tree. The operator who builds the tree decides
+//! who is a member.
 
 pub mod app;
 pub mod circuit;

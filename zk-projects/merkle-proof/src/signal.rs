@@ -4,15 +4,15 @@ use ark_bn254::Fr;
 use ark_ff::PrimeField;
 use gadgets::context::{self, Word, abi_encode_address, abi_encode_uint, keccak};
 
-/// Hashes a text to a field element: `keccak256(message) % r`. Use it for messages. With a single verifier, it can also compute the scope
-/// from a subject.
+/// Hashes a text to a field element: `keccak256(message) % r`. Use it for messages. With a single
+/// verifier, it can also compute the scope from a subject.
 #[must_use]
 pub fn number_of(message: &[u8]) -> Fr {
     Fr::from_be_bytes_mod_order(&keccak(message))
 }
 
-/// Returns the scope: the number that represents the subject `topic` in proofs for one contract. It is
-/// `uint256(keccak256(abi.encode(block.chainid, address(this), topic))) % r`.
+/// Returns the scope: the number that represents the subject `topic` in proofs for one contract. It
+/// is `uint256(keccak256(abi.encode(block.chainid, address(this), topic))) % r`.
 #[must_use]
 pub fn scope_of(chain_id: u64, contract: [u8; 20], topic: Word) -> Fr {
     context::hash(&[

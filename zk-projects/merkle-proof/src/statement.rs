@@ -9,7 +9,8 @@
 //! signal    is squared by one constraint, so that a proof is valid for one signal only
 //! ```
 //!
-//! `signal` is the member's message, and `scope` is the subject of the message. `P1` and `P2` are Poseidon hashes of one and two numbers.
+//! `signal` is the member's message, and `scope` is the subject of the message. `P1` and `P2` are
+//! Poseidon hashes of one and two numbers.
 //!
 //! | input | chosen by | attack | prevented by |
 //! |---|---|---|---|
@@ -20,8 +21,8 @@
 //! | leaf | the member, when joining | a proof by an attacker who has the list of leaves | the leaf is a hash; its secret must be known |
 //! | position, path | the tree | a path to a leaf that is not there; an inner node as a leaf | constraints force each bit of the position to be 0 or 1; all paths have the same length; a leaf is the hash of one number, an inner node that of four |
 //!
-//! A copied proof has the same effect as the original, and a verifier accepts it only once. If there are several verifiers, the scope must
-//! name the verifier.
+//! A copied proof has the same effect as the original, and a verifier accepts it only once. If
+//! there are several verifiers, the scope must name the verifier.
 //!
 //! # Membership of a public value
 //!
@@ -32,9 +33,11 @@
 //! root = the root that path leads to from P2("keyproof value", leaf) at position
 //! ```
 //!
-//! This proof shows that a public value is in the tree, so the verifier does not need to hash a path of 16 levels. Anyone who has the list
-//! of values can create such a proof for each of them: the proof does not authenticate the prover, has no nullifier, and hides only the
-//! position. The tag makes the leaf of a value differ from the leaf of a member: otherwise anyone could use the value as a secret.
+//! This proof shows that a public value is in the tree, so the verifier does not need to hash a
+//! path of 16 levels. Anyone who has the list of values can create such a proof for each of them:
+//! the proof does not authenticate the prover, has no nullifier, and hides only the position. The
+//! tag makes the leaf of a value differ from the leaf of a member: otherwise anyone could use the
+//! value as a secret.
 
 use ark_bn254::Fr;
 use ark_ff::{PrimeField, UniformRand};

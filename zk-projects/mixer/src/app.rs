@@ -1,10 +1,12 @@
 //! The prover's copy of a mixer's state, built from the contract's events.
 //!
-//! Guarantees: the stored tree follows the contract's deposits, also after a reorganisation of the chain, and is compared with the
-//! contract's root. The store does not learn which deposit is withdrawn. A withdrawal is prepared only for a note that is in the tree and
-//! belongs to this contract.
+//! Guarantees: the stored tree follows the contract's deposits, also after a reorganisation of the
+//! chain, and is compared with the contract's root. The store does not learn which deposit is
+//! withdrawn. A withdrawal is prepared only for a note that is in the tree and belongs to this
+//! contract.
 //!
-//! Limits: notes and withdrawals are not stored. The contract's events show whether a note is spent.
+//! Limits: notes and withdrawals are not stored. The contract's events show whether a note is
+//! spent.
 
 use ark_bn254::Fr;
 use merkle_store::{StoreError, TreeStore};
@@ -44,12 +46,14 @@ pub enum MixerError {
 #[derive(Debug)]
 pub struct Mixer<E> {
     engine: E,
-    /// The contract's root. It is not read from the store: a store that gives each client another root could recognise withdrawals.
+    /// The contract's root. It is not read from the store: a store that gives each client another
+    /// root could recognise withdrawals.
     root: Fr,
 }
 
 impl<E: Engine> Mixer<E> {
-    /// Opens the tree that is stored in `engine`. The mixer has no deposits until [`Self::follow`] is called.
+    /// Opens the tree that is stored in `engine`. The mixer has no deposits until [`Self::follow`]
+    /// is called.
     pub fn new(engine: E) -> Self {
         Self {
             engine,
@@ -57,10 +61,11 @@ impl<E: Engine> Mixer<E> {
         }
     }
 
-    /// Updates the stored tree. `deposits` are all events `Deposited` of the contract in order, each as commitment and root.
+    /// Updates the stored tree. `deposits` are all events `Deposited` of the contract in order,
+    /// each as commitment and root.
     ///
-    /// Call this only for a withdrawal. The store records the number of deposits at each call, so a call before or after a deposit would
-    /// show which deposit is the caller's.
+    /// Call this only for a withdrawal. The store records the number of deposits at each call, so a
+    /// call before or after a deposit would show which deposit is the caller's.
     ///
     /// # Errors
     ///
@@ -73,7 +78,8 @@ impl<E: Engine> Mixer<E> {
         Ok(())
     }
 
-    /// Returns the inputs of the proof that withdraws `note` with the arguments in `call`. Reads all deposits from the store.
+    /// Returns the inputs of the proof that withdraws `note` with the arguments in `call`. Reads
+    /// all deposits from the store.
     ///
     /// # Errors
     ///

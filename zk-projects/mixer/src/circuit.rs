@@ -1,4 +1,5 @@
-//! The 3,476 constraints of the statement. `P1` and `P2` are Poseidon hashes of one and two numbers.
+//! The 3,476 constraints of the statement. `P1` and `P2` are Poseidon hashes of one and two
+//! numbers.
 //!
 //! | part | constraints |
 //! |---|---|

@@ -1,4 +1,5 @@
-//! The command `zk-prove mixer`: deposits, and withdrawals that do not show which deposit they belong to.
+//! The command `zk-prove mixer`: deposits, and withdrawals that do not show which deposit they
+//! belong to.
 
 use std::fmt;
 use std::path::{Path, PathBuf};
@@ -50,8 +51,8 @@ enum Command {
         #[arg(long, value_name = "FILE")]
         note: PathBuf,
     },
-    /// Print the input of a withdrawal's proof, for `zk-prove prove mixer`. The input contains the note's secrets. Later deposits
-    /// do not hide this withdrawal
+    /// Print the input of a withdrawal's proof, for `zk-prove prove mixer`. The input contains the
+    /// note's secrets. Later deposits do not hide this withdrawal
     #[command(after_help = EXAMPLES)]
     Input {
         #[command(flatten)]
@@ -70,7 +71,8 @@ enum Command {
         /// File with the note
         #[arg(long, value_name = "FILE", required_unless_present = "proof")]
         note: Option<PathBuf>,
-        /// Directory with proof.json and public.json of an existing proof, which is sent instead of a new one
+        /// Directory with proof.json and public.json of an existing proof, which is sent instead
+        /// of a new one
         #[arg(long, value_name = "DIR", conflicts_with = "note")]
         proof: Option<PathBuf>,
         #[command(flatten)]
@@ -215,8 +217,8 @@ impl fmt::Display for Withdrawn {
 }
 
 impl<'w> Pool<'w> {
-    /// Opens the mixer. The first call creates the proving key and deploys the contracts. Loads the key even for a deposit, because a
-    /// deposit without a usable key would be lost.
+    /// Opens the mixer. The first call creates the proving key and deploys the contracts. Loads the
+    /// key even for a deposit, because a deposit without a usable key would be lost.
     fn open(devnet: &'w mut Devnet) -> Result<Self> {
         let loaded = devnet.load_prover()?;
         let arguments = (devnet.verifier(&loaded)?, U256::from(DENOMINATION));
@@ -231,7 +233,8 @@ impl<'w> Pool<'w> {
         self.devnet.chain().events_of(self.address)
     }
 
-    /// Opens the stored tree, and updates it from the contract's events. A deposit must not call this: see [`Mixer::follow`].
+    /// Opens the stored tree, and updates it from the contract's events. A deposit must not call
+    /// this: see [`Mixer::follow`].
     fn tree(&self) -> Result<Mixer<Box<dyn Engine>>> {
         let mut tree = Mixer::new(self.devnet.shared_store("mixer")?);
         let deposits = self
@@ -242,7 +245,8 @@ impl<'w> Pool<'w> {
         Ok(tree)
     }
 
-    /// Deposits ether with a new note. Saves the note first, in a new file of mode 0600, so that no deposit is lost if the program stops.
+    /// Deposits ether with a new note. Saves the note first, in a new file of mode 0600, so that no
+    /// deposit is lost if the program stops.
     fn deposit(&mut self, note_file: &Path) -> Result<Deposited> {
         let chain_id = self.devnet.chain().chain_id();
         let note = Note::random(chain_id, self.address.into_array(), &mut OsRng);
@@ -276,8 +280,8 @@ impl<'w> Pool<'w> {
         }
     }
 
-    /// Fails if the note with this nullifier hash was withdrawn. The error names the recipient, because another account may have sent a
-    /// copy of the user's own proof.
+    /// Fails if the note with this nullifier hash was withdrawn. The error names the recipient,
+    /// because another account may have sent a copy of the user's own proof.
     fn refuse_spent(&self, nullifier_hash: Fr) -> Result<()> {
         let mut withdrawals = self
             .devnet
@@ -309,7 +313,8 @@ impl<'w> Pool<'w> {
         Ok((self.loaded.prove(&public, &private)?, public))
     }
 
-    /// Reads the proof that `zk-prove prove` wrote to `directory`, and checks that it is valid for `payment` at this contract.
+    /// Reads the proof that `zk-prove prove` wrote to `directory`, and checks that it is valid for
+    /// `payment` at this contract.
     fn read_proof(&self, directory: &Path, payment: &Payment) -> Result<(Proof, Public)> {
         let path = directory.join("proof.json");
         let proof =
@@ -348,7 +353,8 @@ impl<'w> Pool<'w> {
         ))
     }
 
-    /// Returns the number of deposits to which a proof for `root` could belong: those up to this root, since the mixer was last empty.
+    /// Returns the number of deposits to which a proof for `root` could belong: those up to this
+    /// root, since the mixer was last empty.
     fn anonymity_set(&self, root: Fr) -> u64 {
         let (mut candidates, mut held, mut is_in_root) = (0, 0, true);
         for event in self.devnet.chain().events() {
@@ -406,8 +412,8 @@ impl<'w> Pool<'w> {
     }
 }
 
-/// Makes three deposits, and withdraws one of them through a relayer. The contract must refuse the copied proof with another recipient, and
-/// a second withdrawal with the same proof.
+/// Makes three deposits, and withdraws one of them through a relayer. The contract must refuse the
+/// copied proof with another recipient, and a second withdrawal with the same proof.
 fn demo(devnet: &mut Devnet, directory: &Path) -> Result<DemoReport> {
     let mut pool = Pool::open(devnet)?;
     let mut deposit_gas = 0;

@@ -6,7 +6,8 @@
 //! keyproof-mixer-1-<chain id, 8 bytes><contract, 20><nullifier, 32><secret, 32><checksum, 4>      in hexadecimal digits
 //! ```
 //!
-//! The checksum detects typing errors. Without it, a changed note would look like one that was never deposited.
+//! The checksum detects typing errors. Without it, a changed note would look like one that was
+//! never deposited.
 
 use std::str::FromStr;
 
@@ -25,7 +26,8 @@ use crate::statement::{ExtData, Private, Public};
 const PREFIX: &str = "keyproof-mixer-1-";
 const CONTENT_BYTES: usize = 8 + 20 + 32 + 32;
 
-/// The secrets of a deposit, and the mixer that contains the deposit. Wiped when dropped, never printed.
+/// The secrets of a deposit, and the mixer that contains the deposit. Wiped when dropped, never
+/// printed.
 #[derive(Clone, PartialEq, Eq, ZeroizeOnDrop)]
 pub struct Note {
     /// Id of the mixer's chain.

@@ -36,10 +36,12 @@ use zeroize::ZeroizeOnDrop;
 
 use crate::note::Note;
 
-/// Shape of the tree of commitments: 10 levels with four children per node, so at most 2^20 commitments.
+/// Shape of the tree of commitments: 10 levels with four children per node, so at most 2^20
+/// commitments.
 pub const TREE: Quaternary = Quaternary::new(10);
 
-/// The statement: the prover knows the secrets of a note in the tree, and `nullifier_hash` belongs to this note.
+/// The statement: the prover knows the secrets of a note in the tree, and `nullifier_hash` belongs
+/// to this note.
 #[derive(Debug, Clone, Copy)]
 pub struct Withdraw;
 
@@ -107,7 +109,8 @@ pub struct ExtData {
 }
 
 impl ExtData {
-    /// Returns `uint256(keccak256(abi.encode(block.chainid, address(this), recipient, relayer, fee))) % r`.
+    /// Returns `uint256(keccak256(abi.encode(block.chainid, address(this), recipient, relayer,
+    /// fee))) % r`.
     #[must_use]
     pub fn context(&self) -> Fr {
         context::hash(&[

@@ -49,7 +49,8 @@ enum Command {
         /// File to create for a random key, which protects the password against guessing
         #[arg(long, value_name = "FILE", required_unless_present = "no_key")]
         key: Option<PathBuf>,
-        /// Use no key file. Anyone who reads the chain or records a login can then try to guess the password
+        /// Use no key file. Anyone who reads the chain or records a login can then try to guess
+        /// the password
         #[arg(long, conflicts_with = "key")]
         no_key: bool,
     },
@@ -130,7 +131,8 @@ impl Application for App {
     }
 }
 
-/// Reads the password: the first line of `file`, which only its owner may read, or the user's input at a prompt.
+/// Reads the password: the first line of `file`, which only its owner may read, or the user's input
+/// at a prompt.
 fn read_password(file: Option<&Path>, prompt: &str) -> Result<Zeroizing<String>> {
     let text = match file {
         // Do not repeat the name, which may be the password itself.
@@ -160,7 +162,8 @@ struct Service<'w> {
     loaded: LoadedProver<Login>,
     address: Address,
     records: Registry<Box<dyn Engine>>,
-    /// A copy of the records in the devnet's directory. Other programs can change `records`, and an account is lost without its salt.
+    /// A copy of the records in the devnet's directory. Other programs can change `records`, and
+    /// an account is lost without its salt.
     own_records: Registry<LogEngine>,
 }
 
@@ -249,7 +252,8 @@ impl<'w> Service<'w> {
             .view(OPERATOR, self.address, &contract::usersCall { name })?)
     }
 
-    /// Registers a user. Creates the file `key_file` and adds its key to the credentials. Removes the file if the registration fails.
+    /// Registers a user. Creates the file `key_file` and adds its key to the credentials. Removes
+    /// the file if the registration fails.
     fn register(
         &mut self,
         of: &mut Credentials<'_>,
@@ -275,7 +279,8 @@ impl<'w> Service<'w> {
         })
     }
 
-    /// Stores the user's salt, sends the commitment to the contract, and returns the gas of the call.
+    /// Stores the user's salt, sends the commitment to the contract, and returns the gas of the
+    /// call.
     fn send_registration(&mut self, of: &Credentials<'_>) -> Result<u64> {
         let key = of.key.as_ref();
         let registration = Secrets::register(
@@ -286,8 +291,9 @@ impl<'w> Service<'w> {
             Cost::DEFAULT,
             &mut OsRng,
         )?;
-        // Save the salt before the transaction: without the salt, the user could never log in. If the transaction fails, the name is still
-        // free, and the next registration saves another salt.
+        // Save the salt before the transaction: without the salt, the user could never log in. If
+        // the transaction fails, the name is still free, and the next registration saves
+        // another salt.
         self.records.save_for_contract(of.user, &registration)?;
         self.own_records.save_for_contract(of.user, &registration)?;
         let call = contract::registerCall {
@@ -300,7 +306,8 @@ impl<'w> Service<'w> {
             .gas)
     }
 
-    /// Creates the proof for a login that allows one action. Also returns the time at which the proof expires, in seconds since 1970.
+    /// Creates the proof for a login that allows one action. Also returns the time at which the
+    /// proof expires, in seconds since 1970.
     fn prove(&mut self, of: &Credentials<'_>, action: &str) -> Result<(TimedProof, u64)> {
         let on_chain = self.on_chain(of.user)?;
         if on_chain.commitment.is_zero() {
@@ -319,7 +326,8 @@ impl<'w> Service<'w> {
         let (key, salt) = (of.key.as_ref(), &registration.salt);
         let secrets = Secrets::derive(SERVICE, of.user, of.password, key, salt, registration.cost)?;
         let nonce = on_chain.nonce.saturating_to();
-        // The contract compares the expiry with the chain's time, which can be ahead of this machine's clock.
+        // The contract compares the expiry with the chain's time, which can be ahead of this
+        // machine's clock.
         let now_s = self.devnet.chain().block().timestamp;
         let intent = Intent {
             chain_id: self.devnet.chain().chain_id(),
@@ -385,7 +393,8 @@ fn new_key_file(path: &Path) -> Result<KeyFile> {
     Ok(key)
 }
 
-/// Registers a user and logs in. The contract must refuse the same proof if the sender or the action differs, or if it is replayed.
+/// Registers a user and logs in. The contract must refuse the same proof if the sender or the
+/// action differs, or if it is replayed.
 fn demo(devnet: &mut Devnet, directory: &Path) -> Result<DemoReport> {
     let store = devnet.shared_store(STORE)?;
     let mut service = Service::open(devnet, store)?;

@@ -1,10 +1,11 @@
 //! The user's side: derives the secrets behind a commitment from a password and a key file.
 //!
-//! Guarantees: a guess costs at least [`Cost::MINIMUM`], even if a malicious registry sends a low cost or a short salt to get a commitment
-//! that is cheap to guess. A challenge is answered only if it matches the user's
-//! [`Intent`].
+//! Guarantees: a guess costs at least [`Cost::MINIMUM`], even if a malicious registry sends a low
+//! cost or a short salt to get a commitment that is cheap to guess. A challenge is answered only if
+//! it matches the user's [`Intent`].
 //!
-//! Limits: a weak password stays weak. Without a key file, an attacker who reads the registry or records a login can guess passwords.
+//! Limits: a weak password stays weak. Without a key file, an attacker who reads the registry or
+//! records a login can guess passwords.
 
 use argon2::{Algorithm, Argon2, Params, Version};
 use ark_bn254::Fr;
@@ -16,7 +17,8 @@ use zeroize::Zeroizing;
 
 use crate::statement::{Action, Challenge, Private, Public, identity, user_word};
 
-/// Length of the Argon2id output in bytes. The output is 128 bits longer than r, so its remainder modulo r is almost uniform.
+/// Length of the Argon2id output in bytes. The output is 128 bits longer than r, so its remainder
+/// modulo r is almost uniform.
 const HASH_BYTES: usize = 48;
 /// Shortest salt in bytes.
 pub const MIN_SALT_BYTES: usize = 16;
@@ -51,8 +53,8 @@ impl Cost {
         lanes: 1,
     };
 
-    /// The highest cost that the client accepts: 1 GiB of memory, 16 passes and 16 lanes. A registry could otherwise block its users by
-    /// asking for more than their machines have.
+    /// The highest cost that the client accepts: 1 GiB of memory, 16 passes and 16 lanes. A
+    /// registry could otherwise block its users by asking for more than their machines have.
     pub const MAXIMUM: Self = Self {
         memory_kib: 1 << 20,
         passes: 16,
@@ -104,8 +106,8 @@ pub enum ClientError {
     Argon2(argon2::Error),
 }
 
-/// A key of 32 random bytes, which the commitment contains besides the password. Wiped when dropped, never printed. As text it is
-/// `keyproof-login-key-1-<32 bytes><checksum, 4>`.
+/// A key of 32 random bytes, which the commitment contains besides the password. Wiped when
+/// dropped, never printed. As text it is `keyproof-login-key-1-<32 bytes><checksum, 4>`.
 #[derive(Clone, PartialEq, Eq)]
 pub struct KeyFile(Zeroizing<[u8; KEY_BYTES]>);
 
@@ -139,7 +141,8 @@ impl std::str::FromStr for KeyFile {
     }
 }
 
-/// The data that the registry stores for a user. Never printed: it allows guessing the password of a user without a key file.
+/// The data that the registry stores for a user. Never printed: it allows guessing the password of
+/// a user without a key file.
 #[derive(Clone, PartialEq, Eq)]
 pub struct Registration {
     /// The salt for Argon2id: random, and different for each user.
@@ -152,8 +155,9 @@ pub struct Registration {
 
 proof::secret_debug!(Registration);
 
-/// The login that the user wants. The client must know these values itself, and never copy them from a challenge: an attacker could ask the
-/// registry for a challenge for their own session, and pass it to the user.
+/// The login that the user wants. The client must know these values itself, and never copy them
+/// from a challenge: an attacker could ask the registry for a challenge for their own session, and
+/// pass it to the user.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Intent {
     /// Id of the contract's chain; 0 for a registry without a blockchain.
@@ -164,8 +168,9 @@ pub struct Intent {
     pub action: Action,
     /// The client's own session, as in [`Challenge::session`].
     pub session: Word,
-    /// The user's next nonce, which the client has read from the contract. A service that chooses nonces could collect several valid
-    /// proofs by asking the user to try again. `None` is accepted only for a registry without a blockchain, which is its own verifier.
+    /// The user's next nonce, which the client has read from the contract. A service that chooses
+    /// nonces could collect several valid proofs by asking the user to try again. `None` is
+    /// accepted only for a registry without a blockchain, which is its own verifier.
     pub nonce: Option<u64>,
     /// The latest expiry that the user accepts, in seconds since 1970.
     pub latest_expiry_s: u64,
@@ -182,8 +187,8 @@ pub struct Secrets {
 proof::secret_debug!(Secrets);
 
 impl Secrets {
-    /// Derives the secrets from a password. This needs the time and memory that `cost` sets. Without a key file, an attacker who reads the
-    /// registry can guess the password.
+    /// Derives the secrets from a password. This needs the time and memory that `cost` sets.
+    /// Without a key file, an attacker who reads the registry can guess the password.
     ///
     /// # Errors
     ///
@@ -249,14 +254,17 @@ impl Secrets {
 
     /// Returns the inputs of the proof with which the user answers a login challenge.
     ///
-    /// `registered` is the user's commitment. The client reads it from the contract, or keeps it from its registration. **A registry without a
-    /// blockchain must never send it**: anyone could then ask for it, and guess the password. A client that has lost it can pass
-    /// [`Self::commitment`], but must then itself make sure that a user who has a key file never logs in without it.
+    /// `registered` is the user's commitment. The client reads it from the contract, or keeps it
+    /// from its registration. **A registry without a blockchain must never send it**: anyone
+    /// could then ask for it, and guess the password. A client that has lost it can pass
+    /// [`Self::commitment`], but must then itself make sure that a user who has a key file never
+    /// logs in without it.
     ///
     /// # Errors
     ///
-    /// [`ClientError::OtherChallenge`] if the challenge is for another user, or differs from `intent`. [`ClientError::WrongSecrets`] if the
-    /// secrets have another commitment: a proof without the key file would let the registry guess the password.
+    /// [`ClientError::OtherChallenge`] if the challenge is for another user, or differs from
+    /// `intent`. [`ClientError::WrongSecrets`] if the secrets have another commitment: a proof
+    /// without the key file would let the registry guess the password.
     pub fn login(
         &self,
         registered: Fr,

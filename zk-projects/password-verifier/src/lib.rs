@@ -2,8 +2,9 @@
 //!
 //! # What it is
 //!
-//! A registry stores a commitment for each user. A login proves knowledge of the committed numbers, for one challenge: [`statement`]
-//! describes what is proved, [`client`] derives the numbers from password and key file, [`registry`] stores commitments and nonces.
+//! A registry stores a commitment for each user. A login proves knowledge of the committed numbers,
+//! for one challenge: [`statement`] describes what is proved, [`client`] derives the numbers from
+//! password and key file, [`registry`] stores commitments and nonces.
 //!
 //! # What it guarantees
 //!
@@ -11,9 +12,10 @@
 //!
 //! # Limits
 //!
-//! **The password is hashed outside the circuit**: Argon2id needs much memory by design, which a circuit cannot afford. The proof shows
-//! knowledge of the hash. **An attacker who reads the registry, or records one login, can guess passwords**, at the price of one
-//! Argon2id for each guess, unless the commitment also hides a key file, which is the default.
+//! **The password is hashed outside the circuit**: Argon2id needs much memory by design, which a
+//! circuit cannot afford. The proof shows knowledge of the hash. **An attacker who reads the
+//! registry, or records one login, can guess passwords**, at the price of one Argon2id for each
+//! guess, unless the commitment also hides a key file, which is the default.
 
 #[cfg(feature = "cli")]
 pub mod cli;

@@ -1,11 +1,12 @@
 //! A registry without a blockchain: users, their commitments and nonces, in a storage engine.
 //!
-//! Guarantees: a proof logs in once, because its nonce is marked as used on disk before the login is acknowledged. A proof for another
-//! user, action or session is refused, and so is an expired one. Several servers may share a store: at most one of them accepts a proof or a
-//! name.
+//! Guarantees: a proof logs in once, because its nonce is marked as used on disk before the login
+//! is acknowledged. A proof for another user, action or session is refused, and so is an expired
+//! one. Several servers may share a store: at most one of them accepts a proof or a name.
 //!
-//! Limits: a name belongs to the first user who registers it. Attempts are not limited: a wrong password gives no valid proof, so that each
-//! attempt costs one verification. If a server stops or a write fails during a registration, the name may stay taken without a user.
+//! Limits: a name belongs to the first user who registers it. Attempts are not limited: a wrong
+//! password gives no valid proof, so that each attempt costs one verification. If a server stops or
+//! a write fails during a registration, the name may stay taken without a user.
 //!
 //! ```text
 //! password/user/USER                 commitment (32), memory, passes, lanes (4 each), salt
@@ -25,9 +26,11 @@ use storage::{Direction, Engine, KeyRange};
 use crate::client::{Cost, MIN_SALT_BYTES, Registration};
 use crate::statement::{Action, Challenge, Login, Public, user_word};
 
-/// Longest time in seconds that a challenge is valid. The shorter it is, the less time an attacker has to use a stolen proof.
+/// Longest time in seconds that a challenge is valid. The shorter it is, the less time an attacker
+/// has to use a stolen proof.
 pub const MAX_OPEN_S: u64 = 600;
-/// Time in seconds for which a new challenge is valid. It is below [`MAX_OPEN_S`], so that a server whose clock is behind accepts it too.
+/// Time in seconds for which a new challenge is valid. It is below [`MAX_OPEN_S`], so that a server
+/// whose clock is behind accepts it too.
 const OPEN_S: u64 = 300;
 /// Longest salt in bytes that the registry stores.
 const MAX_SALT_BYTES: usize = 64;
@@ -90,7 +93,8 @@ impl<E: Engine> Registry<E> {
     ///
     /// # Errors
     ///
-    /// [`LoginError::Taken`], [`LoginError::SaltLength`], or [`LoginError::Store`] if the store fails.
+    /// [`LoginError::Taken`], [`LoginError::SaltLength`], or [`LoginError::Store`] if the store
+    /// fails.
     pub fn register(&mut self, user: &str, registration: &Registration) -> Result<(), LoginError> {
         let bytes = to_bytes(registration)?;
         let word = user_word(&self.service, user);
@@ -106,16 +110,19 @@ impl<E: Engine> Registry<E> {
         Ok(stored.map_err(StoreError::from)?)
     }
 
-    /// Saves the salt and the cost for a commitment that the user is about to send to the contract, in `register` or `change`. Only
-    /// [`Self::registration`] reads them: they neither take the name nor allow a login at this registry.
+    /// Saves the salt and the cost for a commitment that the user is about to send to the contract,
+    /// in `register` or `change`. Only [`Self::registration`] reads them: they neither take the
+    /// name nor allow a login at this registry.
     ///
-    /// **The user must not send the commitment anywhere else until this call has succeeded.** The first salt for a commitment stays for ever,
-    /// and cannot be checked. An attacker who saw the commitment earlier could save a wrong salt, and the user could never log in.
+    /// **The user must not send the commitment anywhere else until this call has succeeded.** The
+    /// first salt for a commitment stays for ever, and cannot be checked. An attacker who saw
+    /// the commitment earlier could save a wrong salt, and the user could never log in.
     ///
     /// # Errors
     ///
-    /// [`LoginError::Taken`] if the commitment already has another salt or cost: then do not send it, and create a new registration.
-    /// [`LoginError::SaltLength`], or [`LoginError::Store`] if the store fails.
+    /// [`LoginError::Taken`] if the commitment already has another salt or cost: then do not send
+    /// it, and create a new registration. [`LoginError::SaltLength`], or [`LoginError::Store`]
+    /// if the store fails.
     pub fn save_for_contract(
         &mut self,
         user: &str,
@@ -130,7 +137,8 @@ impl<E: Engine> Registry<E> {
         Ok(stored.map_err(StoreError::from)?)
     }
 
-    /// Returns the registration for the commitment that the contract has for a user, or `None` if the store has none.
+    /// Returns the registration for the commitment that the contract has for a user, or `None` if
+    /// the store has none.
     ///
     /// # Errors
     ///
@@ -152,8 +160,9 @@ impl<E: Engine> Registry<E> {
         Ok(None)
     }
 
-    /// Returns the salt and the cost of a user, which the client needs to derive the secrets. A server may send them to anyone. The commitment
-    /// never leaves the registry, because with it anyone could guess the password of a user without a key file.
+    /// Returns the salt and the cost of a user, which the client needs to derive the secrets. A
+    /// server may send them to anyone. The commitment never leaves the registry, because with
+    /// it anyone could guess the password of a user without a key file.
     ///
     /// # Errors
     ///
@@ -186,8 +195,8 @@ impl<E: Engine> Registry<E> {
         })
     }
 
-    /// Creates a challenge for a user's next login. `action` identifies what the login allows. `session` is the public key of the session
-    /// that the login opens.
+    /// Creates a challenge for a user's next login. `action` identifies what the login allows.
+    /// `session` is the public key of the session that the login opens.
     ///
     /// # Errors
     ///
@@ -211,11 +220,12 @@ impl<E: Engine> Registry<E> {
         })
     }
 
-    /// Logs in with a proof for `challenge`. Accepts each challenge only once. `session` is the key of the session through which the proof
-    /// was sent.
+    /// Logs in with a proof for `challenge`. Accepts each challenge only once. `session` is the key
+    /// of the session through which the proof was sent.
     ///
-    /// **Success shows only that `challenge.user` allows `challenge.action`.** Keep the challenge on the server. If the client sends it back,
-    /// first check that these two fields are the user and the action that you expect: a client can write a challenge itself.
+    /// **Success shows only that `challenge.user` allows `challenge.action`.** Keep the challenge
+    /// on the server. If the client sends it back, first check that these two fields are the
+    /// user and the action that you expect: a client can write a challenge itself.
     ///
     /// # Errors
     ///

@@ -10,8 +10,9 @@
 //!
 //! `P3` is the Poseidon hash of three numbers.
 //!
-//! `identity` is the hash of the service's and the user's names, each after its length; `password` is Argon2id of the password, 48 bytes
-//! modulo r; `key` is the number in a key file of 32 random bytes, or 0 without a key file.
+//! `identity` is the hash of the service's and the user's names, each after its length; `password`
+//! is Argon2id of the password, 48 bytes modulo r; `key` is the number in a key file of 32 random
+//! bytes, or 0 without a key file.
 //!
 //! | input | chosen by | attack | prevented by |
 //! |---|---|---|---|
@@ -73,8 +74,9 @@ impl Private {
     }
 }
 
-/// Returns the user's id in contracts: keccak256 of the service name and the user name. Each name is prefixed with its length (8 bytes,
-/// big-endian), so that different pairs of names have different encodings.
+/// Returns the user's id in contracts: keccak256 of the service name and the user name. Each name
+/// is prefixed with its length (8 bytes, big-endian), so that different pairs of names have
+/// different encodings.
 #[must_use]
 pub fn user_word(service: &str, user: &str) -> Word {
     let mut bytes = Vec::new();
@@ -85,11 +87,12 @@ pub fn user_word(service: &str, user: &str) -> Word {
     keccak(&bytes)
 }
 
-/// The effect that a proof allows. The context contains the variant as a word of its own, so a service that chooses the content of a
-/// `Login` cannot turn it into a `Change`.
+/// The effect that a proof allows. The context contains the variant as a word of its own, so a
+/// service that chooses the content of a `Login` cannot turn it into a `Change`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Action {
-    /// A login for an action: keccak256 of a description, or a value that a contract computes from its call.
+    /// A login for an action: keccak256 of a description, or a value that a contract computes from
+    /// its call.
     Login(Word),
     /// A change of the password to this new commitment.
     Change(Fr),
@@ -110,12 +113,14 @@ pub struct Challenge {
     pub expiry_s: u64,
     /// The effect that the proof allows.
     pub action: Action,
-    /// The session that is logged in: the address of a transaction's sender, or the public key of a session (or its hash).
+    /// The session that is logged in: the address of a transaction's sender, or the public key of
+    /// a session (or its hash).
     pub session: Word,
 }
 
 impl Challenge {
-    /// Returns `uint256(keccak256(abi.encode(chain_id, contract, user, nonce, expiry, purpose, action, session))) % r`.
+    /// Returns `uint256(keccak256(abi.encode(chain_id, contract, user, nonce, expiry, purpose,
+    /// action, session))) % r`.
     #[must_use]
     pub fn context(&self) -> Fr {
         let (purpose, action) = match self.action {
@@ -183,7 +188,8 @@ impl Statement for Login {
 }
 
 impl R1csCircuit for Login {
-    /// Adds 261 constraints for the hash, one that compares it with the commitment, and one for the context.
+    /// Adds 261 constraints for the hash, one that compares it with the commitment, and one for the
+    /// context.
     fn synthesize(circuit: &CircuitBuilder, private: &Private) -> Result<(), SynthesisError> {
         let [commitment, context] = circuit.public_inputs();
         let identity = circuit.private_input(private.identity)?;

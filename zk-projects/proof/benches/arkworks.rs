@@ -1,10 +1,11 @@
-//! Measures ark-groth16 on a key and a witness in snarkjs' formats: `cargo bench -p proof --bench arkworks -- KEY.zkey WITNESS.wtns
-//! REPEATS`. Without arguments, the benchmark uses the files of a small circuit. Prints one line of JSON, which `cargo xtask bench zk`
-//! reads.
+//! Measures ark-groth16 on a key and a witness in snarkjs' formats: `cargo bench -p proof --bench
+//! arkworks -- KEY.zkey WITNESS.wtns REPEATS`. Without arguments, the benchmark uses the files of a
+//! small circuit. Prints one line of JSON, which `cargo xtask bench zk` reads.
 //!
-//! The H points of a snarkjs key differ from those of an arkworks key: they are Lagrange points on a coset of the domain (explained in
-//! `proof::prove`), not powers of tau. arkworks lets the caller replace the computation of the factors for the H points. [`OddPlaces`]
-//! computes them for snarkjs keys, with arkworks' FFT.
+//! The H points of a snarkjs key differ from those of an arkworks key: they are Lagrange points on
+//! a coset of the domain (explained in `proof::prove`), not powers of tau. arkworks lets the caller
+//! replace the computation of the factors for the H points. [`OddPlaces`] computes them for snarkjs
+//! keys, with arkworks' FFT.
 
 use std::error::Error;
 use std::fs;
@@ -159,7 +160,8 @@ impl Key {
     }
 }
 
-/// Computes the values of `A(X) B(X) - C(X)` on the coset of the domain: at the 2n-th roots of unity that are not n-th roots.
+/// Computes the values of `A(X) B(X) - C(X)` on the coset of the domain: at the 2n-th roots of
+/// unity that are not n-th roots.
 struct OddPlaces;
 
 impl R1CSToQAP for OddPlaces {

@@ -1,5 +1,5 @@
-//! Compares the local setup with the setup of ark-groth16: `cargo bench -p proof --bench setup -- CIRCUIT.r1cs`. Without an argument, the
-//! benchmark uses a small circuit.
+//! Compares the local setup with the setup of ark-groth16: `cargo bench -p proof --bench setup --
+//! CIRCUIT.r1cs`. Without an argument, the benchmark uses a small circuit.
 
 use std::error::Error;
 use std::path::{Path, PathBuf};

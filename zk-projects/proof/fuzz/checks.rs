@@ -1,6 +1,7 @@
 //! Checks that must pass for any bytes. The fuzz targets and `tests/hostile_bytes.rs` use them.
 //!
-//! A reader accepts or refuses the bytes without a panic. If it accepts them, the content is written and read again without a difference.
+//! A reader accepts or refuses the bytes without a panic. If it accepts them, the content is
+//! written and read again without a difference.
 
 #![allow(dead_code, reason = "each fuzz target uses its own part")]
 
@@ -31,7 +32,8 @@ pub(crate) fn wtns(data: &[u8]) {
     assert_eq!(wtns::read(&out), Ok(wires));
 }
 
-/// Reads `data` as a proving key and creates a verifier and a prover from the key. No step may panic.
+/// Reads `data` as a proving key and creates a verifier and a prover from the key. No step may
+/// panic.
 pub(crate) fn zkey(data: &[u8]) {
     let Ok(key) = zkey::read(data) else { return };
     assert_eq!(zkey::read_verifying_key(data).as_ref(), Ok(&key.verifying));

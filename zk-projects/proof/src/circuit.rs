@@ -9,7 +9,8 @@ use crate::statement::Statement;
 
 /// A statement that is written as rank-1 constraints.
 pub trait R1csCircuit: Statement {
-    /// Allocates the private inputs, and adds the constraints. The constraints must not depend on values.
+    /// Allocates the private inputs, and adds the constraints. The constraints must not depend on
+    /// values.
     ///
     /// `circuit` already contains the public inputs, in the order of [`Statement::public_inputs`].
     ///
@@ -70,7 +71,8 @@ pub fn witness<S: R1csCircuit>(
     })
 }
 
-/// Computes the values of all wires, as [`witness`] does, for a circuit that is not a [`Statement`].
+/// Computes the values of all wires, as [`witness`] does, for a circuit that is not a
+/// [`Statement`].
 ///
 /// # Errors
 ///

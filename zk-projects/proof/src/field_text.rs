@@ -1,10 +1,12 @@
 //! Field elements as text: decimal as in snarkjs' JSON, or hexadecimal after `0x`.
 //!
-//! JSON has no numbers of 254 bits, so they are strings. A string whose number is not below the modulus is refused, never reduced: two
-//! texts for one number would let one nullifier pass twice. Signs, blanks, underscores and leading zeros of a decimal are refused for the
-//! same reason. Errors never contain the text, which may be secret.
+//! JSON has no numbers of 254 bits, so they are strings. A string whose number is not below the
+//! modulus is refused, never reduced: two texts for one number would let one nullifier pass twice.
+//! Signs, blanks, underscores and leading zeros of a decimal are refused for the same reason.
+//! Errors never contain the text, which may be secret.
 //!
-//! Use this module in serde's `with` attribute, for numbers, for lists and arrays of numbers, and for lists of arrays:
+//! Use this module in serde's `with` attribute, for numbers, for lists and arrays of numbers, and
+//! for lists of arrays:
 //!
 //! ```
 //! use ark_bn254::Fr;
@@ -34,7 +36,8 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 /// The error for a text that is not a field element.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum NumberError {
-    /// The text is not a number. A decimal number must not have leading zeros. Hexadecimal numbers are accepted only by [`parse`].
+    /// The text is not a number. A decimal number must not have leading zeros. Hexadecimal numbers
+    /// are accepted only by [`parse`].
     #[error("not a number: expected digits without a sign, blanks or leading zeros")]
     Malformed,
     /// The number is not below the modulus.
@@ -54,7 +57,8 @@ pub fn parse_decimal<F: Number>(text: &str) -> Result<F, NumberError> {
     parse_digits(text, 10)
 }
 
-/// Reads a decimal number, or a hexadecimal number after `0x`. A hexadecimal number may have leading zeros.
+/// Reads a decimal number, or a hexadecimal number after `0x`. A hexadecimal number may have
+/// leading zeros.
 ///
 /// # Errors
 ///
@@ -76,8 +80,8 @@ pub struct LineError {
     pub problem: NumberError,
 }
 
-/// Reads the field elements in a file's text: one per line, decimal or hexadecimal with the prefix `0x`. Skips empty lines and lines that
-/// begin with `#`.
+/// Reads the field elements in a file's text: one per line, decimal or hexadecimal with the prefix
+/// `0x`. Skips empty lines and lines that begin with `#`.
 ///
 /// # Errors
 ///
@@ -208,7 +212,8 @@ impl<'de, T: Decimal> Deserialize<'de> for Element<T> {
     }
 }
 
-/// A field element that serde writes and reads as a decimal string, as in snarkjs' JSON. Hexadecimal strings are refused.
+/// A field element that serde writes and reads as a decimal string, as in snarkjs' JSON.
+/// Hexadecimal strings are refused.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Strict<F>(pub(crate) F);
 

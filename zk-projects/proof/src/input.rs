@@ -9,8 +9,9 @@
 //! }
 //! ```
 //!
-//! `test_only` marks generated examples, whose secrets are public; it may be missing. Errors name the wrong field, such as
-//! `private.path[3]`, and never contain its value. Such a document holds secrets: use a file that only its owner can read.
+//! `test_only` marks generated examples, whose secrets are public; it may be missing. Errors name
+//! the wrong field, such as `private.path[3]`, and never contain its value. Such a document holds
+//! secrets: use a file that only its owner can read.
 
 use std::fmt;
 
@@ -65,8 +66,8 @@ impl From<JsonError> for InputError {
 ///
 /// # Errors
 ///
-/// [`InputError`] with the field: the document is for another statement, a field is missing, unknown or malformed, or the statement's own
-/// check ([`Statement::check`]) refuses it.
+/// [`InputError`] with the field: the document is for another statement, a field is missing,
+/// unknown or malformed, or the statement's own check ([`Statement::check`]) refuses it.
 pub fn read<S: Statement>(bytes: &[u8]) -> Result<Input<S::Public, S::Private>, InputError> {
     let Name { statement } = read_document("input", bytes)?;
     if statement != S::NAME {

@@ -8,7 +8,8 @@ use serde::{Deserialize, Serialize};
 
 pub use check::{Element, KeyError, ShapeError};
 
-/// log2 of the largest evaluation domain. The scalar field must have roots of unity for twice the domain's size.
+/// log2 of the largest evaluation domain. The scalar field must have roots of unity for twice the
+/// domain's size.
 pub const MAX_DOMAIN_LOG2: u32 = 27;
 
 /// A verification key ([Groth16], section 3.2, with gamma).
@@ -24,7 +25,8 @@ pub struct VerifyingKey {
     pub gamma_g2: G2Affine,
     /// The secret delta times the generator of G2.
     pub delta_g2: G2Affine,
-    /// `(beta A_i + alpha B_i + C_i) / gamma`, as one point for the constant 1 and one for each public input.
+    /// `(beta A_i + alpha B_i + C_i) / gamma`, as one point for the constant 1 and one for each
+    /// public input.
     pub ic: Vec<G1Affine>,
 }
 
@@ -40,7 +42,8 @@ impl VerifyingKey {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Origin {
-    /// The key was created by one process, which could keep the secrets. It is for development only.
+    /// The key was created by one process, which could keep the secrets. It is for development
+    /// only.
     #[serde(rename = "demo")]
     Insecure,
     /// The key was created by a ceremony with several contributors.
@@ -84,8 +87,8 @@ pub struct ProvingKey {
     pub wires: u32,
     /// Size of the evaluation domain, a power of two.
     pub domain_size: u32,
-    /// The coefficients of the matrices A and B, in the file's order. After the circuit's constraints, A has one row for the constant 1 and
-    /// one for each public input.
+    /// The coefficients of the matrices A and B, in the file's order. After the circuit's
+    /// constraints, A has one row for the constant 1 and one for each public input.
     pub coefficients: Vec<Coefficient>,
     /// For each wire, the polynomial of its column in A, evaluated at tau, as a point of G1.
     pub a_g1: Vec<G1Affine>,
@@ -95,8 +98,8 @@ pub struct ProvingKey {
     pub b_g2: Vec<G2Affine>,
     /// `(beta A_i + alpha B_i + C_i) / delta` for each private wire i, as a point of G1.
     pub l_g1: Vec<G1Affine>,
-    /// `domain_size` points for the quotient polynomial: the Lagrange polynomials on a coset of the domain, evaluated at tau and divided by
-    /// delta.
+    /// `domain_size` points for the quotient polynomial: the Lagrange polynomials on a coset of
+    /// the domain, evaluated at tau and divided by delta.
     pub h_g1: Vec<G1Affine>,
     /// The circuit's hash and the contributions.
     pub ceremony: Ceremony,
@@ -109,8 +112,9 @@ impl ProvingKey {
         self.verifying.public()
     }
 
-    /// Returns the number of the circuit's constraints: the rows of the matrix A without those that the setup added for the constant 1 and
-    /// the public inputs. Valid only for keys that [`Self::check`] accepts.
+    /// Returns the number of the circuit's constraints: the rows of the matrix A without those that
+    /// the setup added for the constant 1 and the public inputs. Valid only for keys that
+    /// [`Self::check`] accepts.
     #[must_use]
     pub fn constraints(&self) -> usize {
         let last = self

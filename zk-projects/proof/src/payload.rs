@@ -5,7 +5,8 @@ use serde::{Deserialize, Serialize};
 
 use crate::statement::{InputError, PublicInput};
 
-/// Descriptions of the three inputs, for [`Statement::PUBLIC_INPUTS`](crate::statement::Statement::PUBLIC_INPUTS).
+/// Descriptions of the three inputs, for
+/// [`Statement::PUBLIC_INPUTS`](crate::statement::Statement::PUBLIC_INPUTS).
 pub const PUBLIC_INPUTS: &[PublicInput] = &[
     PublicInput::of_field("commitment", "the prover: the hash of all public values"),
     PublicInput::of_field("challenge", "the verifier, from commitment and values"),

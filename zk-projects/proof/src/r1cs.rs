@@ -1,7 +1,9 @@
-//! Rank-1 constraint systems: read from circom's `.r1cs`, or synthesised by arkworks, and used by setup and audit.
+//! Rank-1 constraint systems: read from circom's `.r1cs`, or synthesised by arkworks, and used by
+//! setup and audit.
 //!
-//! With the wires `w`, `w[0] = 1`, each constraint says `(A_i . w) * (B_i . w) = C_i . w`. snarkjs and arkworks have the same order of
-//! wires: the constant 1, the public inputs in the order of the statement, all others.
+//! With the wires `w`, `w[0] = 1`, each constraint says `(A_i . w) * (B_i . w) = C_i . w`. snarkjs
+//! and arkworks have the same order of wires: the constant 1, the public inputs in the order of the
+//! statement, all others.
 
 mod digest;
 
@@ -18,7 +20,8 @@ pub struct Term {
     pub coefficient: Fr,
 }
 
-/// A sparse matrix, row after row. The order of the terms within a row is kept, because a key file lists its coefficients in this order.
+/// A sparse matrix, row after row. The order of the terms within a row is kept, because a key file
+/// lists its coefficients in this order.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Matrix {
     terms: Vec<Term>,
@@ -82,7 +85,8 @@ fn evaluate(row: &[Term], wires: &[Fr]) -> Fr {
 pub struct R1cs {
     /// Number of wires, including the wire of the constant 1.
     pub wires: u32,
-    /// Number of public outputs of a circom circuit; they come before its inputs. Zero for circuits in Rust.
+    /// Number of public outputs of a circom circuit; they come before its inputs. Zero for
+    /// circuits in Rust.
     pub public_outputs: u32,
     /// Number of public inputs.
     pub public_inputs: u32,
@@ -97,10 +101,12 @@ pub struct R1cs {
 }
 
 impl R1cs {
-    /// Copies the matrices of a constraint system that arkworks synthesised with its matrices, and finalised.
+    /// Copies the matrices of a constraint system that arkworks synthesised with its matrices, and
+    /// finalised.
     ///
-    /// The terms of each matrix row are ordered by wire. A row contains each wire at most once, and no coefficient is zero. arkworks does
-    /// not distinguish private inputs from other private wires, so `private_inputs` is 0 in the result.
+    /// The terms of each matrix row are ordered by wire. A row contains each wire at most once, and
+    /// no coefficient is zero. arkworks does not distinguish private inputs from other private
+    /// wires, so `private_inputs` is 0 in the result.
     ///
     /// # Errors
     ///

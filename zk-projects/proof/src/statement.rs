@@ -1,4 +1,5 @@
-//! The trait for statements that can be proved. It defines the public inputs once, for circuit, contract, command line and tests.
+//! The trait for statements that can be proved. It defines the public inputs once, for circuit,
+//! contract, command line and tests.
 
 use std::fmt;
 
@@ -81,19 +82,22 @@ macro_rules! secret_debug {
     )+};
 }
 
-/// A statement: public inputs, private inputs, and a check that relates them. It does not depend on a proof system: each
-/// [`ProofSystem`](crate::system::ProofSystem) has its own trait for circuits, such as [`R1csCircuit`](crate::circuit::R1csCircuit).
+/// A statement: public inputs, private inputs, and a check that relates them. It does not depend on
+/// a proof system: each [`ProofSystem`](crate::system::ProofSystem) has its own trait for circuits,
+/// such as [`R1csCircuit`](crate::circuit::R1csCircuit).
 pub trait Statement {
     /// The name on the command line, such as `mixer`.
     const NAME: &'static str;
 
-    /// Descriptions of the public inputs, in the order in which circuit and verifier take the inputs.
+    /// Descriptions of the public inputs, in the order in which circuit and verifier take the
+    /// inputs.
     const PUBLIC_INPUTS: &'static [PublicInput];
 
     /// The type of the public inputs: a struct with a named field for each input.
     type Public: Serialize + DeserializeOwned;
 
-    /// The type of the private inputs. Implementations wipe the inputs when dropped, and never print them.
+    /// The type of the private inputs. Implementations wipe the inputs when dropped, and never
+    /// print them.
     type Private: Serialize + DeserializeOwned;
 
     /// Returns the public inputs as numbers, in the order of [`Self::PUBLIC_INPUTS`].

@@ -1,4 +1,5 @@
-//! The interface of a proof system, so that tests and measurements can run one statement in several systems.
+//! The interface of a proof system, so that tests and measurements can run one statement in several
+//! systems.
 
 use ark_bn254::Fr;
 use ark_std::rand::{CryptoRng, RngCore};
@@ -15,7 +16,8 @@ pub type SystemError = Box<dyn std::error::Error + Send + Sync>;
 
 /// A proof system that can prove the statement `S`.
 ///
-/// The value holds the parameters that all statements share, such as the powers of tau of a system with a universal setup.
+/// The value holds the parameters that all statements share, such as the powers of tau of a system
+/// with a universal setup.
 pub trait ProofSystem<S: Statement> {
     /// The key that creates proofs.
     type ProvingKey;
@@ -24,7 +26,8 @@ pub trait ProofSystem<S: Statement> {
     /// A proof.
     type Proof;
 
-    /// Creates the keys of the statement. If the system needs secrets for this, the caller can forge proofs.
+    /// Creates the keys of the statement. If the system needs secrets for this, the caller can
+    /// forge proofs.
     ///
     /// # Errors
     ///

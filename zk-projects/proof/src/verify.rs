@@ -6,18 +6,21 @@
 //! e(A, B) = e(alpha, beta) * e(sum of x_i IC_i, gamma) * e(C, delta)        x_0 = 1
 //! ```
 //!
-//! The verifier guarantees that the key was checked ([`VerifyingKey::check`]), that the number of inputs is the key's, that each input is
-//! in the range that its statement declares, and that the proof's points are on their curves and in the subgroup. An [`Fr`] is always below
-//! r: the functions that read text or bytes refuse other numbers ([`crate::files::json::read_public`], [`crate::field_text`]). They compare
-//! with r, not with the base field's larger q.
+//! The verifier guarantees that the key was checked ([`VerifyingKey::check`]), that the number of
+//! inputs is the key's, that each input is in the range that its statement declares, and that the
+//! proof's points are on their curves and in the subgroup. An [`Fr`] is always below
+//! r: the functions that read text or bytes refuse other numbers
+//! ([`crate::files::json::read_public`], [`crate::field_text`]). They compare with r, not with the
+//! base field's larger q.
 //!
-//! The verifier does not guarantee that a proof is new. Anyone can turn a proof into another proof of the same statement (with A/t and tB).
-//! To recognise a repeated proof, use a nullifier.
+//! The verifier does not guarantee that a proof is new. Anyone can turn a proof into another proof
+//! of the same statement (with A/t and tB). To recognise a repeated proof, use a nullifier.
 //!
-//! e(alpha, beta) and the lines of gamma and delta do not depend on the proof and are computed once per key. The rest is a product of three
-//! Miller loops and one final exponentiation. Many proofs at once share the final exponentiation and the loops of gamma and delta: each
-//! equation is raised to a random power below 2^128, and all are multiplied. An invalid proof among them is accepted with a probability of
-//! 2^-128.
+//! e(alpha, beta) and the lines of gamma and delta do not depend on the proof and are computed once
+//! per key. The rest is a product of three Miller loops and one final exponentiation. Many proofs
+//! at once share the final exponentiation and the loops of gamma and delta: each equation is raised
+//! to a random power below 2^128, and all are multiplied. An invalid proof among them is accepted
+//! with a probability of 2^-128.
 //!
 //! [Groth16]: https://eprint.iacr.org/2016/260
 
@@ -73,7 +76,8 @@ pub enum VerifyError {
         /// Why the point is invalid.
         error: EncodingError,
     },
-    /// The equation does not hold: the proof is invalid, or it is for other public inputs or another circuit.
+    /// The equation does not hold: the proof is invalid, or it is for other public inputs or
+    /// another circuit.
     #[error("invalid proof: it does not match these public inputs and this verification key")]
     Rejected,
 }
@@ -107,7 +111,8 @@ pub struct Verifier {
 }
 
 impl Verifier {
-    /// Prepares a key for proofs of any circuit; its public inputs may have any values of the field.
+    /// Prepares a key for proofs of any circuit; its public inputs may have any values of the
+    /// field.
     ///
     /// # Errors
     ///
@@ -128,7 +133,8 @@ impl Verifier {
         }
     }
 
-    /// Prepares a key for proofs of a statement. The verifier also checks the range of each public input.
+    /// Prepares a key for proofs of a statement. The verifier also checks the range of each public
+    /// input.
     ///
     /// # Errors
     ///
@@ -147,7 +153,8 @@ impl Verifier {
         Ok(verifier.with_ranges(inputs.map(|input| (input.name.to_owned(), input.range))))
     }
 
-    /// Sets the name and the allowed range of each public input, in order. Inputs without an entry may be any field element.
+    /// Sets the name and the allowed range of each public input, in order. Inputs without an entry
+    /// may be any field element.
     #[must_use]
     pub fn with_ranges(self, ranges: impl IntoIterator<Item = (String, Range)>) -> Self {
         let ranges = ranges.into_iter().collect();

@@ -1,5 +1,5 @@
-//! Hostile files: every reader refuses or accepts them without a panic, and without allocating more than a small multiple of the input's
-//! size, whatever sizes the headers claim.
+//! Hostile files: every reader refuses or accepts them without a panic, and without allocating more
+//! than a small multiple of the input's size, whatever sizes the headers claim.
 
 #![allow(clippy::unwrap_used, reason = "every function here is part of a test")]
 
@@ -27,7 +27,8 @@ thread_local! {
     static LARGEST: Cell<usize> = const { Cell::new(0) };
 }
 
-// SAFETY: all calls are passed on to the system's allocator unchanged. The cell needs neither an allocation nor a destructor.
+// SAFETY: all calls are passed on to the system's allocator unchanged. The cell needs neither an
+// allocation nor a destructor.
 unsafe impl GlobalAlloc for Counting {
     unsafe fn alloc(&self, layout: Layout) -> *mut u8 {
         LARGEST.set(LARGEST.get().max(layout.size()));

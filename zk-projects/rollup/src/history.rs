@@ -5,8 +5,9 @@
 //! step     root' is the result of one operation, by the rules of a batch;   digest' = P4(digest, word, key.x, key.y)
 //! ```
 //!
-//! The verifier computes the last digest from the chain's data. The proof then shows that a valid signature exists for each published
-//! transfer, and that the operations lead to the contract's root. It does not depend on the key of the batches.
+//! The verifier computes the last digest from the chain's data. The proof then shows that a valid
+//! signature exists for each published transfer, and that the operations lead to the contract's
+//! root. It does not depend on the key of the batches.
 
 use std::collections::BTreeMap;
 
@@ -70,7 +71,8 @@ pub fn constraints() -> Result<R1cs, SynthesisError> {
     constraints_of(&[Fr::ZERO; 6], |circuit| synthesize(circuit, &step))
 }
 
-/// Returns the witness of each step, in order. `transfers` must contain the signed transfer of each operation that is not queued.
+/// Returns the witness of each step, in order. `transfers` must contain the signed transfer of each
+/// operation that is not queued.
 pub fn witnesses(
     ledger: &Ledger,
     transfers: Vec<Transfer>,

@@ -1,4 +1,5 @@
-//! The accounts and the queue of a rollup, rebuilt from the events of its contract. This needs nothing from the operator.
+//! The accounts and the queue of a rollup, rebuilt from the events of its contract. This needs
+//! nothing from the operator.
 
 use std::collections::BTreeSet;
 
@@ -37,7 +38,8 @@ pub struct Ledger {
     paid_out: BTreeSet<u64>,
 }
 
-/// The error for events that do not lead to the contract's root. This cannot happen with `Rollup.sol`.
+/// The error for events that do not lead to the contract's root. This cannot happen with
+/// `Rollup.sol`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 #[error(
     "the published operations do not lead to the contract's root: the operator has kept data secret"
@@ -96,7 +98,8 @@ impl Ledger {
         Ok(accounts)
     }
 
-    /// Returns all published operations except the empty ones, each with the key of its new account or two zeros.
+    /// Returns all published operations except the empty ones, each with the key of its new account
+    /// or two zeros.
     pub fn operations(&self) -> impl Iterator<Item = (Operation, [Fr; 2])> {
         let mut openings = self.openings();
         let operations = self
@@ -144,8 +147,9 @@ impl Ledger {
         self.waiting().iter().map(order)
     }
 
-    /// Returns whether an account has received ether since its last forced exit. Waiting requests count as done. If it has not, it is empty,
-    /// and its owner cannot have signed a transfer that is still valid.
+    /// Returns whether an account has received ether since its last forced exit. Waiting requests
+    /// count as done. If it has not, it is empty, and its owner cannot have signed a transfer
+    /// that is still valid.
     #[must_use]
     pub fn is_funded_since_exit(&self, account: u16) -> bool {
         let waiting = self
@@ -158,7 +162,8 @@ impl Ledger {
         since_exit.any(|operation| operation.to == account)
     }
 
-    /// Returns the number of each account from 1 on, with the request that opens it. The last ones may still be waiting.
+    /// Returns the number of each account from 1 on, with the request that opens it. The last ones
+    /// may still be waiting.
     pub fn openings(&self) -> impl Iterator<Item = (u16, &Request)> {
         self.requests.iter().filter_map(|request| {
             let operation = Operation::of_word(request.operation);
@@ -172,7 +177,8 @@ impl Ledger {
         self.paid_out.contains(&request.index)
     }
 
-    /// Returns the call that submits a batch, whose queued operations are those of the oldest waiting requests.
+    /// Returns the call that submits a batch, whose queued operations are those of the oldest
+    /// waiting requests.
     #[must_use]
     pub fn submit_call(&self, batch: &Steps, proof: Bytes) -> Rollup::submitCall {
         let operations = batch.steps.iter().map(|step| step.operation);
@@ -194,7 +200,8 @@ impl Ledger {
     }
 }
 
-/// Returns the call that pays out the account which `opening` has opened, or `None` if `state` does not have this account.
+/// Returns the call that pays out the account which `opening` has opened, or `None` if `state` does
+/// not have this account.
 #[must_use]
 pub fn escape_call(state: &State, opening: &Request) -> Option<Rollup::escapeCall> {
     let number = Operation::of_word(opening.operation).to;

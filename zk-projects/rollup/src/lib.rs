@@ -1,5 +1,6 @@
-//! A small rollup: accounts and transfers outside of the chain. The contract keeps one Merkle root, checks one proof for each batch of
-//! operations, and publishes the data of every operation, so that users can leave without the operator.
+//! A small rollup: accounts and transfers outside of the chain. The contract keeps one Merkle root,
+//! checks one proof for each batch of operations, and publishes the data of every operation, so
+//! that users can leave without the operator.
 //!
 //! | module | content |
 //! |---|---|

@@ -1,4 +1,5 @@
-//! Operations. Each one is a transfer between two accounts. Account 0 stands for the ether outside of the rollup.
+//! Operations. Each one is a transfer between two accounts. Account 0 stands for the ether outside
+//! of the rollup.
 //!
 //! | operation | from | to | authorised by |
 //! |---|---|---|---|
@@ -19,13 +20,15 @@ use serde::{Deserialize, Serialize};
 use smart_contracts::words::number;
 use zeroize::Zeroizing;
 
-/// Position of the lowest bit of each field in an operation's word. The amount has the bits 0 to 127.
+/// Position of the lowest bit of each field in an operation's word. The amount has the bits 0 to
+/// 127.
 pub(crate) const FROM: usize = 128;
 pub(crate) const TO: usize = 144;
 pub(crate) const QUEUED: usize = 160;
 pub(crate) const OPENS: usize = 161;
 
-/// A forced exit skips this many nonces. Otherwise the operator could execute an old transfer after the user's next deposit.
+/// A forced exit skips this many nonces. Otherwise the operator could execute an old transfer after
+/// the user's next deposit.
 pub(crate) const EXIT_NONCE_STEP: u64 = 1 << 32;
 
 const PREFIX: &str = "keyproof-rollup-1-";
@@ -119,13 +122,15 @@ impl Operation {
 /// An operation with the data that the operator needs for it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Order {
-    /// A request from the contract's queue, with the key of a new account. The amount of a forced exit is ignored.
+    /// A request from the contract's queue, with the key of a new account. The amount of a forced
+    /// exit is ignored.
     Queued(Operation, [Fr; 2]),
     /// A transfer from a user.
     Signed(Transfer),
 }
 
-/// A signed transfer. It stays valid until the sender's account has used its nonce, or has had a forced exit.
+/// A signed transfer. It stays valid until the sender's account has used its nonce, or has had a
+/// forced exit.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Transfer {
     /// Amount, sender and receiver.

@@ -6,8 +6,9 @@
 //! rollup/DOMAIN/signed/FROM NONCE AMOUNT TO     the same; never removed, because the chain has no signatures, and `fold` needs them
 //! ```
 //!
-//! All numbers are big-endian. The store may be lost, or belong to an attacker: the accounts are compared with the contract's root and
-//! rebuilt from the chain, and each transfer is verified. An attacker can hide or delay transfers that no batch contains yet.
+//! All numbers are big-endian. The store may be lost, or belong to an attacker: the accounts are
+//! compared with the contract's root and rebuilt from the chain, and each transfer is verified. An
+//! attacker can hide or delay transfers that no batch contains yet.
 
 use std::collections::HashMap;
 use std::time::{Duration, Instant};
@@ -23,17 +24,21 @@ use crate::operation::{Operation, Order, Transfer};
 use crate::state::{Accounts, OperationError, State};
 use crate::step::Account;
 
-/// Maximum number of changes in one transaction, which then stays within the limits of every storage engine.
+/// Maximum number of changes in one transaction, which then stays within the limits of every
+/// storage engine.
 const PIECE: usize = 1 << 12;
 /// Maximum number of pending transfers that a plan reads.
 const MAX_READ: usize = 1 << 16;
-/// Maximum number of pending transfers that a plan verifies. Checking a signature takes much longer than reading it.
+/// Maximum number of pending transfers that a plan verifies. Checking a signature takes much longer
+/// than reading it.
 const MAX_VERIFIED: usize = 1_024;
 /// Length of a valid key at most, in bytes.
 const MAX_KEY_BYTES: usize = 128;
-/// A scan ends after this many bytes of longer keys, which only an attacker writes. A plan deletes them, so the next scan gets further.
+/// A scan ends after this many bytes of longer keys, which only an attacker writes. A plan deletes
+/// them, so the next scan gets further.
 const MAX_LONG_KEY_BYTES: usize = 16 << 20;
-/// A scan may take this long, and a further [`TIME_PER_ENTRY`] for each entry. The directory is locked meanwhile, so users cannot leave.
+/// A scan may take this long, and a further [`TIME_PER_ENTRY`] for each entry. The directory is
+/// locked meanwhile, so users cannot leave.
 const SCAN_TIME: Duration = Duration::from_secs(5);
 const TIME_PER_ENTRY: Duration = Duration::from_micros(200);
 /// Length of the first two fields of a stored transfer, in bytes.
@@ -47,7 +52,8 @@ pub struct Store<E> {
     engine: E,
     domain: Fr,
     clock: fn() -> Instant,
-    /// Maximum number of stored signatures that are read. Some of them belong to cancelled transfers.
+    /// Maximum number of stored signatures that are read. Some of them belong to cancelled
+    /// transfers.
     max_signed: usize,
 }
 
@@ -79,7 +85,8 @@ pub struct Plan {
 }
 
 impl Plan {
-    /// Returns the work that the contract's queue demands, without any transfer. `state` is the state at the contract's root.
+    /// Returns the work that the contract's queue demands, without any transfer. `state` is the
+    /// state at the contract's root.
     ///
     /// # Errors
     ///
@@ -174,7 +181,8 @@ impl<E: Engine> Store<E> {
             .is_some())
     }
 
-    /// Returns the operator's work. Brings the stored accounts up to date, and removes the transfers that are done or cannot be applied.
+    /// Returns the operator's work. Brings the stored accounts up to date, and removes the
+    /// transfers that are done or cannot be applied.
     ///
     /// # Errors
     ///
@@ -187,12 +195,14 @@ impl<E: Engine> Store<E> {
             ..
         } = Plan::of_queue(self.state(ledger)?, ledger)?;
         let mut pending = self.scan("pending", MAX_READ, read_transfer)?;
-        // The scan goes by sender, so it may have missed transfers of its last sender and of all later ones.
+        // The scan goes by sender, so it may have missed transfers of its last sender and of all
+        // later ones.
         let last = pending
             .get(MAX_READ - 1)
             .map(|(_, transfer)| transfer.map_or(0, |it| it.operation.from));
         let unread = last.into_iter().flat_map(|first| first..=u16::MAX);
-        // The senders take turns. In each turn, the sender whose last transfer is the oldest comes first.
+        // The senders take turns. In each turn, the sender whose last transfer is the oldest comes
+        // first.
         let senders = ledger.operations().map(|(operation, _)| operation.from);
         let last_served: HashMap<u16, usize> = senders.zip(0..).collect();
         let turn = |Transfer {
@@ -203,7 +213,8 @@ impl<E: Engine> Store<E> {
         };
         pending.sort_by_key(|(_, transfer)| transfer.and_then(turn));
         let postponed = pending.split_off(pending.len().min(MAX_VERIFIED));
-        // A transfer may need the ether of one that comes later in the list, so repeat until none can be applied.
+        // A transfer may need the ether of one that comes later in the list, so repeat until none
+        // can be applied.
         loop {
             let before = orders.len();
             pending.retain_mut(|(_, transfer)| {
@@ -284,7 +295,8 @@ impl<E: Engine> Store<E> {
         format!("rollup/{}/{kind}/", self.domain).into_bytes()
     }
 
-    /// Returns the first `limit` keys of a kind with their content. `read` gets the key without its prefix, and the value.
+    /// Returns the first `limit` keys of a kind with their content. `read` gets the key without its
+    /// prefix, and the value.
     fn scan<T>(
         &self,
         kind: &str,

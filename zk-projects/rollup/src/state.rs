@@ -95,7 +95,8 @@ impl Accounts {
     ///
     /// # Errors
     ///
-    /// [`OperationError::UnknownAccount`] or [`OperationError::Balance`]. The accounts are then unchanged.
+    /// [`OperationError::UnknownAccount`] or [`OperationError::Balance`]. The accounts are then
+    /// unchanged.
     pub fn replay(&mut self, operation: Operation, key: [Fr; 2]) -> Result<(), OperationError> {
         let (from, to) = (usize::from(operation.from), usize::from(operation.to));
         let rest = self
@@ -153,7 +154,8 @@ impl State {
     /// [`OperationError`]. The state is then unchanged.
     pub fn apply(&mut self, order: &Order, domain: Fr) -> Result<Step, OperationError> {
         let operation = self.accounts.apply(order, domain)?;
-        // Undo the operation on copies of both accounts, in reverse order. Sender and receiver can be the same account.
+        // Undo the operation on copies of both accounts, in reverse order. Sender and receiver can
+        // be the same account.
         let credited = self.accounts.get(operation.to)?;
         let receiver = Account {
             balance: credited.balance - operation.amount,

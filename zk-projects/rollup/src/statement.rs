@@ -1,4 +1,5 @@
-//! The statement that the operator proves: a list of [steps](crate::step) leads from the contract's root to a new root.
+//! The statement that the operator proves: a list of [steps](crate::step) leads from the contract's
+//! root to a new root.
 //!
 //! | value of the payload | chosen by | attack | prevented by |
 //! |---|---|---|---|
@@ -45,7 +46,8 @@ pub struct Steps {
 }
 
 impl Steps {
-    /// Applies the first `size` orders to `state`. Fills the remaining places with empty operations.
+    /// Applies the first `size` orders to `state`. Fills the remaining places with empty
+    /// operations.
     ///
     /// # Errors
     ///
@@ -175,7 +177,8 @@ impl<const SIZE: usize> R1csCircuit for Batch<SIZE> {
     }
 }
 
-/// The statement of the demo's contract `Validium`: one signed transfer between users leads to the new root. It publishes no data.
+/// The statement of the demo's contract `Validium`: one signed transfer between users leads to the
+/// new root. It publishes no data.
 #[derive(Debug, Clone, Copy)]
 pub struct HiddenTransfer;
 

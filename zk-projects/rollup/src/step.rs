@@ -10,7 +10,8 @@
 //! opens             only if queued; the receiver's old leaf is 0, and its new one has only the amount
 //! ```
 //!
-//! Account 0 begins with 2^128 - 1 wei, and the sum of all balances never changes. So a receiver's balance cannot overflow.
+//! Account 0 begins with 2^128 - 1 wei, and the sum of all balances never changes. So a receiver's
+//! balance cannot overflow.
 //!
 //! | part | constraints |
 //! |---|---|
@@ -42,7 +43,8 @@ fn power_of_two(exponent: usize) -> Fr {
     Fr::from(2).pow([exponent as u64])
 }
 
-/// Returns the publicly known key that signs queued operations. Anyone can sign with it, so the contract must check the flag `queued`.
+/// Returns the publicly known key that signs queued operations. Anyone can sign with it, so the
+/// contract must check the flag `queued`.
 pub(crate) fn queue_key() -> SigningKey {
     SigningKey::from_seed(&[0; 32])
 }
@@ -51,7 +53,8 @@ pub(crate) fn queue_key() -> SigningKey {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Account {
-    /// The public key. With a key that is not a valid point, only a forced exit can move the balance.
+    /// The public key. With a key that is not a valid point, only a forced exit can move the
+    /// balance.
     #[serde(with = "proof::field_text")]
     pub key: [Fr; 2],
     /// The balance in wei.
@@ -85,7 +88,8 @@ pub struct Step {
     /// The siblings of the sender's leaf.
     #[serde(with = "proof::field_text")]
     pub sender_path: Vec<[Fr; 3]>,
-    /// The receiver's account after the sender has paid. A new account has its key, and neither balance nor nonce.
+    /// The receiver's account after the sender has paid. A new account has its key, and neither
+    /// balance nor nonce.
     pub receiver: Account,
     /// The siblings of the receiver's leaf, after the sender has paid.
     #[serde(with = "proof::field_text")]
@@ -288,7 +292,8 @@ impl StepVariables {
 
     /// Takes the amount from the sender, and returns the new root.
     fn debit(&self, circuit: &CircuitBuilder, root: &Variable) -> Result<Variable, SynthesisError> {
-        // The leaf fixes only balance + 2^160 nonce. Without the range of the nonce, a sender could claim any balance.
+        // The leaf fixes only balance + 2^160 nonce. Without the range of the nonce, a sender could
+        // claim any balance.
         bits(circuit, &self.nonce, u64::BITS as usize)?;
         let rest = self.balance.minus(&self.amount);
         bits(circuit, &rest, u128::BITS as usize)?;

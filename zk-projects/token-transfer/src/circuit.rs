@@ -46,7 +46,8 @@ impl InputWires {
         })
     }
 
-    /// Constrains the note to be in the tree or to have the value 0, and returns the note's nullifier.
+    /// Constrains the note to be in the tree or to have the value 0, and returns the note's
+    /// nullifier.
     fn nullifier(
         &self,
         circuit: &CircuitBuilder,
@@ -112,7 +113,8 @@ impl R1csCircuit for JoinSplit {
     }
 }
 
-/// Constrains the sum of `before` to equal the sum of `after`, and each amount to be below 2^128, so that the sums cannot reach r.
+/// Constrains the sum of `before` to equal the sum of `after`, and each amount to be below 2^128,
+/// so that the sums cannot reach r.
 fn conserve(
     circuit: &CircuitBuilder,
     before: [&Variable; 3],

@@ -45,7 +45,8 @@ Other users of this machine can see arguments, but not environment variables. Th
 #[derive(Debug, Parser)]
 #[command(name = "token", after_help = EXAMPLES)]
 enum Command {
-    /// Mint tokens on the local chain, and deposit them into a wallet, which is created if it does not exist
+    /// Mint tokens on the local chain, and deposit them into a wallet, which is created if it does
+    /// not exist
     #[command(after_help = EXAMPLES)]
     Mint {
         #[command(flatten)]
@@ -160,7 +161,8 @@ struct Account<'w> {
     wallet: Wallet<LogEngine>,
 }
 
-/// The result of a transfer. It names no payment, because it may be written to a log that others can read.
+/// The result of a transfer. It names no payment, because it may be written to a log that others
+/// can read.
 #[derive(Debug, Serialize)]
 struct TransferReceipt {
     what: String,
@@ -239,8 +241,8 @@ enum To {
 }
 
 impl<'w> Account<'w> {
-    /// Opens the wallet whose seed is in `seed_file`. If `create` is true, creates a missing seed file. The first call creates the proving
-    /// key and deploys the contracts.
+    /// Opens the wallet whose seed is in `seed_file`. If `create` is true, creates a missing seed
+    /// file. The first call creates the proving key and deploys the contracts.
     fn open(devnet: &'w mut Devnet, seed_file: &Path, create: bool) -> Result<Self> {
         let seed = read_seed(seed_file, create)?;
         let loaded = devnet.load_prover()?;
@@ -283,8 +285,8 @@ impl<'w> Account<'w> {
         Ok(self.wallet.follow(&events, root)?)
     }
 
-    /// Returns the transfers of all users in the contract's order, and the latest root. Each transfer emits `Spent` twice, `Made` if it has
-    /// new notes, and `Moved`.
+    /// Returns the transfers of all users in the contract's order, and the latest root. Each
+    /// transfer emits `Spent` twice, `Made` if it has new notes, and `Moved`.
     fn events(&self) -> (Vec<Event>, Fr) {
         let (mut events, mut root) = (Vec::new(), Tree::new(TREE).root());
         let no_notes = ([Note::EMPTY.commitment(); 2], [Vec::new(), Vec::new()]);
@@ -467,7 +469,8 @@ fn read_seed(path: &Path, create: bool) -> Result<Zeroizing<[u8; 32]>> {
     }
     let text = read_secret_text(path)?;
     if create && path.is_file() {
-        // The command that wrote the seed may have been killed before its sync. Ignore errors: not every file system can sync.
+        // The command that wrote the seed may have been killed before its sync. Ignore errors: not
+        // every file system can sync.
         for path in [path, &path.with_file_name(".")] {
             let _ = File::open(path).and_then(|file| file.sync_all());
         }
@@ -475,8 +478,9 @@ fn read_seed(path: &Path, create: bool) -> Result<Zeroizing<[u8; 32]>> {
     decode_checksummed(SEED_PREFIX, &text).map_err(Error::file(path))
 }
 
-/// Deposits tokens into a first wallet, pays a second wallet, and withdraws tokens from the second wallet. The contract must refuse the
-/// payment with a changed ciphertext, and the same payment a second time.
+/// Deposits tokens into a first wallet, pays a second wallet, and withdraws tokens from the second
+/// wallet. The contract must refuse the payment with a changed ciphertext, and the same payment a
+/// second time.
 fn demo(devnet: &mut Devnet, directory: &Path) -> Result<DemoReport> {
     let (receiver, setup) = {
         let bob = Account::open(devnet, &directory.join("bob"), true)?;

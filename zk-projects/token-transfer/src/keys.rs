@@ -7,10 +7,11 @@
 //! address = P1(secret_key), X25519 point of view_key, pool
 //! ```
 //!
-//! A seed has different keys in each pool. Otherwise a sender could create the same note in two pools, and recognise its nullifier.
+//! A seed has different keys in each pool. Otherwise a sender could create the same note in two
+//! pools, and recognise its nullifier.
 //!
-//! As text an address is `keyproof-token-2-<owner, 32 bytes><view, 32><pool, 28><checksum, 4>` in hexadecimal digits
-//! ([`gadgets::encoding::encode_checksummed`]).
+//! As text an address is `keyproof-token-2-<owner, 32 bytes><view, 32><pool, 28><checksum, 4>` in
+//! hexadecimal digits ([`gadgets::encoding::encode_checksummed`]).
 
 use std::fmt;
 use std::str::FromStr;
@@ -32,7 +33,8 @@ const PREFIX: &str = "keyproof-token-2-";
 /// A shielding contract on a chain.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Pool {
-    /// Id of the chain when the contract was created: the contract's `firstChainId`. A fork can change the chain's id, but not this one.
+    /// Id of the chain when the contract was created: the contract's `firstChainId`. A fork can
+    /// change the chain's id, but not this one.
     pub chain_id: u64,
     /// Address of the shielding contract.
     pub contract: [u8; 20],

@@ -2,10 +2,11 @@
 //!
 //! # What it is
 //!
-//! Users deposit tokens into a contract, transfer them inside it, and withdraw them. Inside, owners and amounts are hidden. Deposits,
-//! transfers and withdrawals are proved with the same statement: it spends two notes, creates two notes, and adds or removes a public
-//! amount ([`statement`], [`circuit`]). [`note`] encrypts a note for its recipient. [`wallet`] finds the owner's notes among the contract's
-//! events and prepares transfers.
+//! Users deposit tokens into a contract, transfer them inside it, and withdraw them. Inside, owners
+//! and amounts are hidden. Deposits, transfers and withdrawals are proved with the same statement:
+//! it spends two notes, creates two notes, and adds or removes a public amount ([`statement`],
+//! [`circuit`]). [`note`] encrypts a note for its recipient. [`wallet`] finds the owner's notes
+//! among the contract's events and prepares transfers.
 //!
 //! # What it guarantees
 //!
@@ -13,8 +14,9 @@
 //!
 //! # Limits
 //!
-//! Deposited and withdrawn amounts are public, and so are the account that sends the transaction and its time. The holder of a view key can
-//! read the notes that were sent to it, but cannot spend them.
+//! Deposited and withdrawn amounts are public, and so are the account that sends the transaction
+//! and its time. The holder of a view key can read the notes that were sent to it, but cannot spend
+//! them.
 
 pub mod circuit;
 #[cfg(feature = "cli")]

@@ -6,12 +6,15 @@
 //! tag               16 bytes      ChaCha20-Poly1305; the commitment is authenticated with it
 //! ```
 //!
-//! The key is `keccak256("keyproof note" | shared point | ephemeral point | view point)`, used once, with nonce 0.
+//! The key is `keccak256("keyproof note" | shared point | ephemeral point | view point)`, used
+//! once, with nonce 0.
 //!
-//! Guarantees: a note that [`decrypt_note`] returns has the commitment that the contract put into the tree, because the commitment is
-//! computed again with the reader's key. A sender cannot make a wallet accept a note that is not in the tree.
+//! Guarantees: a note that [`decrypt_note`] returns has the commitment that the contract put into
+//! the tree, because the commitment is computed again with the reader's key. A sender cannot make a
+//! wallet accept a note that is not in the tree.
 //!
-//! Limits: there is no forward secrecy. The holder of a view key can read all notes that were ever sent to it.
+//! Limits: there is no forward secrecy. The holder of a view key can read all notes that were ever
+//! sent to it.
 
 use ark_bn254::Fr;
 use ark_ff::{AdditiveGroup, UniformRand};
@@ -52,7 +55,8 @@ pub fn amount(value: u128) -> Fr {
 }
 
 impl Note {
-    /// The note without value, owner and blinding. A transfer whose new notes are both this note adds no leaf to the tree.
+    /// The note without value, owner and blinding. A transfer whose new notes are both this note
+    /// adds no leaf to the tree.
     pub const EMPTY: Self = Self {
         value: 0,
         owner: Fr::ZERO,
@@ -114,12 +118,14 @@ pub fn encrypt_note<R: RngCore + CryptoRng>(
     Ok([&point[..], &encrypted].concat())
 }
 
-/// The error for an address whose view key is a point of small order: anyone could read notes for it.
+/// The error for an address whose view key is a point of small order: anyone could read notes for
+/// it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 #[error("the address is not safe: anyone could read notes that are sent to it")]
 pub struct UnsafeAddress;
 
-/// Decrypts a note. Returns `None` if the note was encrypted for other keys, or does not match the commitment.
+/// Decrypts a note. Returns `None` if the note was encrypted for other keys, or does not match the
+/// commitment.
 #[must_use]
 pub fn decrypt_note(keys: &Keys, commitment: Fr, ciphertext: &[u8]) -> Option<Note> {
     if ciphertext.len() != CIPHERTEXT_BYTES {

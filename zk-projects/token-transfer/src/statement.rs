@@ -14,8 +14,8 @@
 //! context is squared by one constraint, so that a proof is valid for one context only
 //! ```
 //!
-//! The position of a note is twice that of its pair, plus one for the second of the pair. An input of value 0 (a dummy) need not be in
-//! the tree. It fills the place of a missing input.
+//! The position of a note is twice that of its pair, plus one for the second of the pair. An input
+//! of value 0 (a dummy) need not be in the tree. It fills the place of a missing input.
 //!
 //! | input | chosen by | attack | prevented by |
 //! |---|---|---|---|
@@ -24,10 +24,11 @@
 //! | spend | the contract, from nullifiers and amounts | spending twice, other amounts than paid | the contract hashes them itself; one nullifier for each note and position; the two differ |
 //! | context | the contract, from the call | a copied proof with another recipient, relayer, fee, token or ciphertext | the contract hashes all of them, its address and the chain id |
 //!
-//! The fee is a part of `amount_out`: the contract pays `fee` to the relayer and the rest to the recipient.
+//! The fee is a part of `amount_out`: the contract pays `fee` to the relayer and the rest to the
+//! recipient.
 //!
-//! Anyone can send a copied proof first. It has the same effect and can be sent only once. A second note with the same content has another
-//! position and therefore another nullifier.
+//! Anyone can send a copied proof first. It has the same effect and can be sent only once. A second
+//! note with the same content has another position and therefore another nullifier.
 
 use ark_bn254::Fr;
 use ark_ff::{AdditiveGroup, BigInteger, PrimeField, UniformRand};
@@ -40,12 +41,14 @@ use proof::statement::{InputError, PublicInput, Statement};
 use serde::{Deserialize, Serialize};
 use zeroize::{Zeroize, ZeroizeOnDrop};
 
-/// Shape of the tree: 10 levels with four children per node, so at most 2^20 leaves. Each leaf is the hash of a pair of commitments.
+/// Shape of the tree: 10 levels with four children per node, so at most 2^20 leaves. Each leaf is
+/// the hash of a pair of commitments.
 pub const TREE: Quaternary = Quaternary::new(10);
 /// Maximum length of an amount in bits.
 pub const AMOUNT_BITS: usize = 128;
 
-/// The statement: the prover spends notes of the tree, and creates new notes. No tokens are created or lost.
+/// The statement: the prover spends notes of the tree, and creates new notes. No tokens are created
+/// or lost.
 #[derive(Debug, Clone, Copy)]
 pub struct JoinSplit;
 
@@ -77,10 +80,12 @@ pub struct Input {
     /// Random number that hides the value in the commitment.
     #[serde(with = "proof::field_text")]
     pub blinding: Fr,
-    /// The commitment to the other note in the same leaf. Each leaf of the tree is the hash of two commitments.
+    /// The commitment to the other note in the same leaf. Each leaf of the tree is the hash of two
+    /// commitments.
     #[serde(with = "proof::field_text")]
     pub other: Fr,
-    /// Position of the note: twice the index of its leaf, plus one for the second note of the leaf.
+    /// Position of the note: twice the index of its leaf, plus one for the second note of the
+    /// leaf.
     pub position: u64,
     /// The sibling nodes from the leaf up to the root.
     #[serde(with = "proof::field_text")]
@@ -144,7 +149,8 @@ impl Input {
         }
     }
 
-    /// Returns the path from the note's commitment to its leaf: the leaf is the root of a tree with two commitments.
+    /// Returns the path from the note's commitment to its leaf: the leaf is the root of a tree with
+    /// two commitments.
     pub(crate) fn pair_path(&self) -> Path<1> {
         Path {
             position: self.position & 1,
@@ -182,7 +188,8 @@ impl Private {
         self.outputs.each_ref().map(Output::commitment)
     }
 
-    /// Returns the public inputs that belong to these private inputs and to the arguments in `call`.
+    /// Returns the public inputs that belong to these private inputs and to the arguments in
+    /// `call`.
     #[must_use]
     pub fn public(&self, root: Fr, call: &ExtData) -> Public {
         let [first, second] = self.nullifiers();
@@ -215,8 +222,8 @@ pub struct ExtData {
 }
 
 impl ExtData {
-    /// Returns `uint256(keccak256(abi.encode(block.chainid, address(this), token, recipient, relayer, fee, keccak256(ciphertext_0),
-    /// keccak256(ciphertext_1)))) % r`.
+    /// Returns `uint256(keccak256(abi.encode(block.chainid, address(this), token, recipient,
+    /// relayer, fee, keccak256(ciphertext_0), keccak256(ciphertext_1)))) % r`.
     #[must_use]
     pub fn context(&self) -> Fr {
         let [first, second] = self.ciphertexts.each_ref().map(|bytes| keccak(bytes));
@@ -322,7 +329,8 @@ fn check_input(root: Fr, owner: Fr, field: &str, input: &Input) -> Result<(), In
     Ok(())
 }
 
-/// Creates an example: a transfer from an owner who spends two notes, or one note and a dummy of value 0.
+/// Creates an example: a transfer from an owner who spends two notes, or one note and a dummy of
+/// value 0.
 fn sample<R: RngCore + CryptoRng>(random: &mut R) -> (Public, Private) {
     let secret_key = Fr::rand(random);
     let owner = public_key(secret_key);

@@ -11,8 +11,8 @@
 //! ciphertext k = (r_k G, r_k Y + m_k G)
 //! ```
 //!
-//! The radix is larger than the number of voters, so each digit of the sum of all `m_k` counts the votes for one option. A ballot for the
-//! last option has no `e_i` set.
+//! The radix is larger than the number of voters, so each digit of the sum of all `m_k` counts the
+//! votes for one option. A ballot for the last option has no `e_i` set.
 //!
 //! | value | chosen by | attack | prevented by |
 //! |---|---|---|---|
@@ -48,7 +48,8 @@ pub const TREE: Quaternary = Quaternary::new(10);
 /// Number of options that have a digit. A vote can have one option more.
 const DIGITS: usize = 8;
 
-/// Returns the largest number of voters of a vote with this number of options, or `None` if there are not 2 to 9 options.
+/// Returns the largest number of voters of a vote with this number of options, or `None` if there
+/// are not 2 to 9 options.
 #[must_use]
 pub fn max_voters(options: usize) -> Option<u64> {
     let radix = (2..=DIGITS + 1)
@@ -123,7 +124,8 @@ pub struct Private {
 proof::secret_debug!(Private);
 
 impl Private {
-    /// Creates a ballot for the option with the index `choice`. An index without a bit in the mask stands for the last option.
+    /// Creates a ballot for the option with the index `choice`. An index without a bit in the mask
+    /// stands for the last option.
     pub fn new<R: RngCore + CryptoRng>(
         rules: Rules,
         voter: &Identity,
@@ -278,7 +280,8 @@ impl R1csCircuit for Ballot {
     }
 }
 
-/// Constrains `chosen` to be bits, of which at most one is set, and only one that is also set in `mask`.
+/// Constrains `chosen` to be bits, of which at most one is set, and only one that is also set in
+/// `mask`.
 fn enforce_one_choice(
     circuit: &CircuitBuilder,
     chosen: &[Variable],

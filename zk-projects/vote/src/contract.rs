@@ -134,7 +134,8 @@ fn share(event: &Vote::Shared) -> Proved<Share> {
     }
 }
 
-/// Returns the account from which a trustee calls the contract on a local chain, which checks no signatures.
+/// Returns the account from which a trustee calls the contract on a local chain, which checks no
+/// signatures.
 #[must_use]
 pub fn account_of(encryption_key: [Fr; 2]) -> Address {
     Address::from_word(keccak256(encryption_key.map(word).abi_encode()))

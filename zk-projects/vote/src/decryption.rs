@@ -7,9 +7,10 @@
 //! Y = x G,   D_0 = x A_0,   D_1 = x A_1
 //! ```
 //!
-//! A trustee proves it twice. When it joins, x is the first coefficient of its polynomial, and both A are G: this shows that the trustee
-//! knows x. After the vote, x is its share of the key, and the A are the first points of the totals. The context names vote, trustee and
-//! step, so a proof cannot be copied.
+//! A trustee proves it twice. When it joins, x is the first coefficient of its polynomial, and both
+//! A are G: this shows that the trustee knows x. After the vote, x is its share of the key, and the
+//! A are the first points of the totals. The context names vote, trustee and step, so a proof
+//! cannot be copied.
 
 use ark_bn254::Fr;
 use ark_ff::{PrimeField, UniformRand};

@@ -1,5 +1,5 @@
-//! Private voting: members of a list vote once each. The ballots are added up while they are encrypted, and any t of n trustees together
-//! decrypt the total.
+//! Private voting: members of a list vote once each. The ballots are added up while they are
+//! encrypted, and any t of n trustees together decrypt the total.
 //!
 //! | step | module | function of `Vote.sol` |
 //! |---|---|---|

@@ -164,7 +164,8 @@ impl Record {
         Ok(sum.into())
     }
 
-    /// Returns the points A of both totals, and their points B. Like the contract, begins with the encryption (G, Y) of 0.
+    /// Returns the points A of both totals, and their points B. Like the contract, begins with the
+    /// encryption (G, Y) of 0.
     ///
     /// # Errors
     ///
@@ -182,7 +183,8 @@ impl Record {
         Ok([[a0, a1], [b0, b1]])
     }
 
-    /// Decrypts both totals with the first `threshold` shares. Returns each sum of messages times G.
+    /// Decrypts both totals with the first `threshold` shares. Returns each sum of messages times
+    /// G.
     fn decrypt(&self) -> Result<[Point; 2], AuditError> {
         let shares = self.shares.get(..self.threshold.into());
         let mut columns = [Vec::new(), Vec::new()];
@@ -195,8 +197,8 @@ impl Record {
         Ok([0, 1].map(|k| (masked[k] - interpolate(&columns[k])).into()))
     }
 
-    /// Computes the number of votes for each option from the ballots and the shares. Verifies no proofs. For the largest votes, the search
-    /// takes seconds.
+    /// Computes the number of votes for each option from the ballots and the shares. Verifies no
+    /// proofs. For the largest votes, the search takes seconds.
     ///
     /// # Errors
     ///
@@ -213,7 +215,8 @@ impl Record {
         Ok(counts)
     }
 
-    /// Checks that the named trustees have created the vote's key. A voter must do this before it encrypts a ballot.
+    /// Checks that the named trustees have created the vote's key. A voter must do this before it
+    /// encrypts a ballot.
     ///
     /// # Errors
     ///
@@ -230,8 +233,9 @@ impl Record {
         Ok(rules)
     }
 
-    /// Checks the key and all ballots. A trustee must do this before it decrypts: a ballot without a valid proof could be a multiple of
-    /// another one, whose content the total would then show.
+    /// Checks the key and all ballots. A trustee must do this before it decrypts: a ballot without
+    /// a valid proof could be a multiple of another one, whose content the total would then
+    /// show.
     ///
     /// # Errors
     ///

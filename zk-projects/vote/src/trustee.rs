@@ -1,10 +1,13 @@
-//! The trustees' joint key (Pedersen, *A Threshold Cryptosystem without a Trusted Party*, 1991, section 3).
+//! The trustees' joint key (Pedersen, *A Threshold Cryptosystem without a Trusted Party*, 1991,
+//! section 3).
 //!
-//! Each trustee i chooses a secret polynomial `f_i` with t coefficients. It publishes the coefficients times G, and sends `f_i(j)` to each
-//! trustee j, encrypted. The secret key of the vote is the sum of all `f_i(0)`, which no trustee knows. The share of trustee j is the sum
+//! Each trustee i chooses a secret polynomial `f_i` with t coefficients. It publishes the
+//! coefficients times G, and sends `f_i(j)` to each trustee j, encrypted. The secret key of the
+//! vote is the sum of all `f_i(0)`, which no trustee knows. The share of trustee j is the sum
 //! of all `f_i(j)`. Any t shares determine the key.
 //!
-//! A trustee derives all its secrets from one seed and the scope of the vote, so it has to keep only the seed.
+//! A trustee derives all its secrets from one seed and the scope of the vote, so it has to keep
+//! only the seed.
 
 use std::str::FromStr;
 
@@ -48,11 +51,13 @@ pub struct Dealing {
     /// The coefficients of the trustee's polynomial times G, the constant one first.
     #[serde(with = "proof::field_text")]
     pub coefficients: Vec<[Fr; 2]>,
-    /// For each trustee j: the value of the polynomial at j, plus a number that only both trustees know.
+    /// For each trustee j: the value of the polynomial at j, plus a number that only both trustees
+    /// know.
     #[serde(with = "proof::field_text")]
     pub encrypted_shares: Vec<Fr>,
-    /// Challenge and response of a Schnorr signature of the other fields, with the trustee's encryption key. Without it, the organiser
-    /// could name honest trustees, and publish its own polynomials in their place.
+    /// Challenge and response of a Schnorr signature of the other fields, with the trustee's
+    /// encryption key. Without it, the organiser could name honest trustees, and publish its
+    /// own polynomials in their place.
     #[serde(with = "proof::field_text")]
     pub signature: [Fr; 2],
 }
@@ -74,8 +79,8 @@ pub enum TrusteeError {
 }
 
 impl Committee {
-    /// Returns the values from which a secret is derived. They include the whole committee, because after a fork of the chain, the same
-    /// scope could have other trustees.
+    /// Returns the values from which a secret is derived. They include the whole committee, because
+    /// after a fork of the chain, the same scope could have other trustees.
     fn context<const N: usize>(&self, indexes: [u8; N]) -> Vec<Fr> {
         let small = [self.threshold].into_iter().chain(indexes).map(Fr::from);
         small
@@ -121,7 +126,8 @@ impl TrusteeKey {
             .ok_or(TrusteeError::NotTrustee)
     }
 
-    /// Returns the values to publish, and the inputs of the proof that the trustee knows the first coefficient.
+    /// Returns the values to publish, and the inputs of the proof that the trustee knows the first
+    /// coefficient.
     ///
     /// # Errors
     ///
@@ -154,7 +160,8 @@ impl TrusteeKey {
             encrypted_shares,
             signature: [Fr::ZERO; 2],
         };
-        // The dealing depends only on the seed and the committee, so this nonce never signs two different messages.
+        // The dealing depends only on the seed and the committee, so this nonce never signs two
+        // different messages.
         let nonce = derive_scalar(&self.0, "vote signature", &committee.context([own]));
         let challenge = dealing.challenge(committee, own, G * nonce);
         dealing.signature = [challenge, nonce + challenge * self.decryption_key()].map(from_scalar);
@@ -165,8 +172,8 @@ impl TrusteeKey {
         ))
     }
 
-    /// Decrypts and checks the share in each trustee's dealing, and returns their sum: this trustee's share of the vote's key. A trustee
-    /// must confirm only after this has succeeded.
+    /// Decrypts and checks the share in each trustee's dealing, and returns their sum: this
+    /// trustee's share of the vote's key. A trustee must confirm only after this has succeeded.
     ///
     /// # Errors
     ///
@@ -196,8 +203,9 @@ impl TrusteeKey {
         Ok(sum)
     }
 
-    /// Returns the one-time pad for a share. `route` has the numbers of its sender and its receiver, and `other` is the one that is not
-    /// this trustee. Both compute the pad by a Diffie-Hellman exchange.
+    /// Returns the one-time pad for a share. `route` has the numbers of its sender and its
+    /// receiver, and `other` is the one that is not this trustee. Both compute the pad by a
+    /// Diffie-Hellman exchange.
     fn pad(
         &self,
         committee: &Committee,
@@ -224,7 +232,8 @@ impl FromStr for TrusteeKey {
 }
 
 impl Dealing {
-    /// Returns the value of the polynomial at `number`, times G. Returns `None` if a coefficient is not a multiple of G.
+    /// Returns the value of the polynomial at `number`, times G. Returns `None` if a coefficient is
+    /// not a multiple of G.
     #[must_use]
     pub fn value_at(&self, number: u8) -> Option<ProjectivePoint> {
         let mut terms = self.coefficients.iter().rev();
@@ -259,7 +268,8 @@ impl Dealing {
         derive_scalar(&[0; 32], "vote dealing", &values.concat())
     }
 
-    /// Returns the public inputs of the proof with which the trustee `number` joined. Returns `None` if a coefficient is invalid.
+    /// Returns the public inputs of the proof with which the trustee `number` joined. Returns
+    /// `None` if a coefficient is invalid.
     #[must_use]
     pub fn payload(&self, scope: Fr, number: u8) -> Option<Payload> {
         let (context, first) = (Step::Join.context(scope, number), self.value_at(0)?.into());
@@ -272,8 +282,8 @@ impl Dealing {
     }
 }
 
-/// Returns `x * A`, where x is the secret key of the vote. Takes a pair from each of t different trustees: its number j, and `x_j * A`,
-/// where `x_j` is its share of x.
+/// Returns `x * A`, where x is the secret key of the vote. Takes a pair from each of t different
+/// trustees: its number j, and `x_j * A`, where `x_j` is its share of x.
 pub fn interpolate(shares: &[(u8, Point)]) -> ProjectivePoint {
     let terms = shares.iter().map(|(own, point)| {
         let others = shares.iter().filter(|(other, _)| other != own);

@@ -1,4 +1,5 @@
-//! The list of applications. Their commands, `demo`, `list` and the commands for built-in statements all come from this list.
+//! The list of applications. Their commands, `demo`, `list` and the commands for built-in
+//! statements all come from this list.
 
 use std::sync::OnceLock;
 
@@ -11,7 +12,8 @@ use crate::error::CliError;
 use crate::output::{self, Output};
 use crate::statements::{BuiltIn, Proves};
 
-/// An application and its statements. Its demo has the name of the first statement, or of the command if there is no statement.
+/// An application and its statements. Its demo has the name of the first statement, or of the
+/// command if there is no statement.
 pub struct Entry(
     pub &'static dyn Application,
     pub &'static [&'static dyn BuiltIn],
@@ -39,8 +41,8 @@ pub(crate) const APPLICATIONS: &[Entry] = &[
     Entry(&light_client::cli::App, &[]),
 ];
 
-/// The applications that were passed to [`main_with`](crate::main_with). The list is global because clap builds commands without a
-/// context.
+/// The applications that were passed to [`main_with`](crate::main_with). The list is global because
+/// clap builds commands without a context.
 pub(crate) static OWN: OnceLock<&[Entry]> = OnceLock::new();
 
 /// Returns the applications of this program.

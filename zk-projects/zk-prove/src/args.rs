@@ -40,16 +40,19 @@ pub(crate) struct Arguments {
 pub(crate) enum Command {
     /// List the statements that can be proved, with their public inputs and sizes
     List,
-    /// Print a random valid input as JSON. Use it as a template or for tests; never deposit money with its secrets
+    /// Print a random valid input as JSON. Use it as a template or for tests; never deposit money
+    /// with its secrets
     #[command(alias = "sample")]
     ExampleInput {
         /// Name of the statement, as in `zk-prove list`
         app: String,
     },
-    /// Create proving and verification keys. Without --zkey they are insecure and for development only
+    /// Create proving and verification keys. Without --zkey they are insecure and for development
+    /// only
     ///
-    /// The person who creates a key alone can forge proofs with it. For a secure key, several people contribute with `zk-prove ptau` and
-    /// `zk-prove zkey`; `zk-prove export r1cs` writes the circuit that they need. --zkey then verifies and imports the result.
+    /// The person who creates a key alone can forge proofs with it. For a secure key, several
+    /// people contribute with `zk-prove ptau` and `zk-prove zkey`; `zk-prove export r1cs`
+    /// writes the circuit that they need. --zkey then verifies and imports the result.
     #[command(after_help = keys::SETUP_EXAMPLES)]
     Setup(keys::Setup),
     /// Create a proof of a built-in statement, and verify it before it is written
@@ -63,7 +66,8 @@ pub(crate) enum Command {
     Export(Export),
     /// Search a circuit for underconstrained signals, which let a prover cheat
     Audit(crate::commands::audit::Audit),
-    /// Show the content of a file: .r1cs, .wtns, .zkey, .ptau, proof, public inputs or verification key
+    /// Show the content of a file: .r1cs, .wtns, .zkey, .ptau, proof, public inputs or verification
+    /// key
     Inspect {
         /// File to read
         file: PathBuf,
@@ -89,7 +93,8 @@ pub(crate) enum Command {
     Halo2(crate::outside::Forwarded),
     /// Prove any number of changes of a tree in one proof, with Nova; a separate program
     Fold(crate::outside::Forwarded),
-    /// Prove the result of a Rust program with RISC Zero, which needs no trusted setup; a separate program
+    /// Prove the result of a Rust program with RISC Zero, which needs no trusted setup; a separate
+    /// program
     Zkvm(crate::outside::Forwarded),
     /// Measure all proof systems that are built, and write a page that compares them
     #[command(after_help = crate::compare::EXAMPLES)]
@@ -99,7 +104,8 @@ pub(crate) enum Command {
         /// Name of one application, as in `zk-prove list`. Default: all
         app: Option<String>,
     },
-    /// Create a Rust project for a statement of your own: circuit, tests with attacks, contract and commands
+    /// Create a Rust project for a statement of your own: circuit, tests with attacks, contract and
+    /// commands
     #[command(after_help = crate::commands::new::EXAMPLES)]
     New(crate::commands::new::Arguments),
     #[command(flatten)]
@@ -121,7 +127,8 @@ pub(crate) enum Export {
         /// Interface of the contract
         #[arg(long, value_enum, default_value_t)]
         abi: Abi,
-        /// Statement whose public inputs name the contract's arguments. Default names: input0, input1, ...
+        /// Statement whose public inputs name the contract's arguments. Default names: input0,
+        /// input1, ...
         #[arg(long, value_name = "NAME", alias = "app")]
         statement: Option<String>,
         /// Mark the key as insecure in the contract. Keys that `setup` created are always marked

@@ -1,4 +1,5 @@
-//! Reads the files of circom and snarkjs. If a file is of another kind than the command needs, the error says what to do.
+//! Reads the files of circom and snarkjs. If a file is of another kind than the command needs, the
+//! error says what to do.
 
 use std::collections::BTreeMap;
 use std::error::Error;
@@ -100,7 +101,8 @@ fn parse<'a, T, E: Error + Send + Sync + 'static>(
     read: impl FnOnce(&'a [u8]) -> Result<T, E>,
 ) -> Result<T, CliError> {
     read(bytes).map_err(|error| match Kind::of(bytes) {
-        // A damaged proof or verification key can look like any other JSON object. Then the parser's error is more exact.
+        // A damaged proof or verification key can look like any other JSON object. Then the
+        // parser's error is more exact.
         Some(Kind::Input) if matches!(expected, Kind::Proof | Kind::VerifyingKey) => {
             CliError::file(path)(error)
         }
@@ -123,7 +125,8 @@ pub(crate) fn read_labelled_r1cs(path: &Path) -> Result<(R1cs, r1cs::Labels), Cl
     parse(path, &paths::map(path)?, Kind::Constraints, r1cs::read)
 }
 
-/// Reads the witness program `NAME_js/NAME.wasm`, and the names of its inputs from `NAME.sym` if this file exists.
+/// Reads the witness program `NAME_js/NAME.wasm`, and the names of its inputs from `NAME.sym` if
+/// this file exists.
 pub(crate) fn read_calculator(path: &Path) -> Result<Calculator, CliError> {
     let read = |bytes| Calculator::new(bytes, Limits::default());
     let bytes = paths::read(path)?;
@@ -164,8 +167,8 @@ pub(crate) fn read_key(path: &Path) -> Result<ProvingKey, CliError> {
     parse_key(path, &paths::map(path)?)
 }
 
-/// Returns the file with the verification key if `path` is a key directory, and otherwise `path`. Refuses a directory whose key differs
-/// from its manifest.
+/// Returns the file with the verification key if `path` is a key directory, and otherwise `path`.
+/// Refuses a directory whose key differs from its manifest.
 pub(crate) fn key_file(path: &Path) -> Result<PathBuf, CliError> {
     if !path.is_dir() {
         return Ok(path.to_owned());
@@ -175,7 +178,8 @@ pub(crate) fn key_file(path: &Path) -> Result<PathBuf, CliError> {
     Ok(keys.verification_key_path())
 }
 
-/// Reads a verification key from a JSON file, a `.zkey` file or a key directory. Also returns the proving key if the file contains it.
+/// Reads a verification key from a JSON file, a `.zkey` file or a key directory. Also returns the
+/// proving key if the file contains it.
 pub(crate) fn read_verifying_key(
     path: &Path,
 ) -> Result<(VerifyingKey, Option<ProvingKey>), CliError> {

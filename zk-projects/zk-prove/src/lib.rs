@@ -1,14 +1,18 @@
-//! `zk-prove`: proves and verifies statements from a shell, creates keys, and runs the applications against a local EVM.
+//! `zk-prove`: proves and verifies statements from a shell, creates keys, and runs the applications
+//! against a local EVM.
 //!
 //! # What it guarantees
 //!
-//! A proof is verified before it is written, with a key that was checked. Keys and files of a ceremony are never overwritten. A file gets
-//! its name only when it is complete. Files with secrets can be read only by their owner (mode 0600), and such a file that other users can
-//! read is refused. The `groth16` commands and `audit` do not check the permissions of the files that they read.
+//! A proof is verified before it is written, with a key that was checked. Keys and files of a
+//! ceremony are never overwritten. A file gets its name only when it is complete. Files with
+//! secrets can be read only by their owner (mode 0600), and such a file that other users can
+//! read is refused. The `groth16` commands and `audit` do not check the permissions of the files
+//! that they read.
 //!
 //! # Limits
 //!
-//! `setup` creates insecure keys for development, and marks them as such. `ptau` and `zkey` create secure ones.
+//! `setup` creates insecure keys for development, and marks them as such. `ptau` and `zkey` create
+//! secure ones.
 //!
 //! # How it works
 //!
@@ -48,8 +52,8 @@ const TOOK_EFFECT: u8 = 3;
 
 const PASTED_SECRET: &str = "an argument or a variable ZK_PROVE_* contains a secret, but must be the name of its file. Other users and your shell's history may have seen the secret";
 
-/// Runs the program with `applications` instead of the built-in ones, and returns its exit code. Only the first call in a process chooses
-/// the applications.
+/// Runs the program with `applications` instead of the built-in ones, and returns its exit code.
+/// Only the first call in a process chooses the applications.
 pub fn main_with(applications: &'static [Entry]) -> ExitCode {
     applications::OWN.get_or_init(|| applications);
     main()
@@ -69,7 +73,8 @@ pub fn main() -> ExitCode {
         Ok(Outcome::Done) => ExitCode::SUCCESS,
         Ok(Outcome::Rejected) => ExitCode::FAILURE,
         Err(error) => {
-            // `eprintln!` would panic on a full disk, and the exit code would no longer say whether a transaction took effect.
+            // `eprintln!` would panic on a full disk, and the exit code would no longer say whether
+            // a transaction took effect.
             let _ = writeln!(io::stderr(), "zk-prove: {error}");
             match error.is_misuse() {
                 true => ExitCode::from(MISUSE),
@@ -80,7 +85,8 @@ pub fn main() -> ExitCode {
     }
 }
 
-/// Returns whether `text` contains a note, a seed, a member's secret or a key file's content. Addresses of wallets look alike, but are public.
+/// Returns whether `text` contains a note, a seed, a member's secret or a key file's content.
+/// Addresses of wallets look alike, but are public.
 fn contains_secret(text: &str) -> bool {
     text.split("keyproof-").skip(1).any(|rest| {
         let has_digits = |part: &str| part.bytes().take_while(u8::is_ascii_hexdigit).count() >= 64;

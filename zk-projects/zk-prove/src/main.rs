@@ -1,4 +1,5 @@
-//! The program `zk-prove`. All code is in the library, so that a test can build the program with other features.
+//! The program `zk-prove`. All code is in the library, so that a test can build the program with
+//! other features.
 
 use std::process::ExitCode;
 

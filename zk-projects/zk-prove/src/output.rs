@@ -42,8 +42,8 @@ impl Output {
     }
 }
 
-/// Prints `text` with a line break at the end, and returns [`Outcome::Done`]. Ignores a closed pipe, so that the exit code still shows the
-/// result of the command.
+/// Prints `text` with a line break at the end, and returns [`Outcome::Done`]. Ignores a closed
+/// pipe, so that the exit code still shows the result of the command.
 pub(crate) fn text(text: &str) -> Result<Outcome, CliError> {
     let end = if text.ends_with('\n') { "" } else { "\n" };
     let mut out = io::stdout().lock();

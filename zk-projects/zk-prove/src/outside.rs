@@ -1,4 +1,5 @@
-//! The proof systems that are separate programs, so that `zk-prove` does not depend on their libraries.
+//! The proof systems that are separate programs, so that `zk-prove` does not depend on their
+//! libraries.
 
 use std::ffi::OsString;
 use std::os::unix::process::CommandExt;

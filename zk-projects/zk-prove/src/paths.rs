@@ -1,4 +1,5 @@
-//! Reading and writing whole files. To write a file with secrets, use the crate [`secrets`] instead.
+//! Reading and writing whole files. To write a file with secrets, use the crate [`secrets`]
+//! instead.
 
 use std::fs::{self, File, OpenOptions};
 use std::io::{self, Read, Write};
@@ -28,9 +29,9 @@ pub(crate) fn map(path: &Path) -> Result<Mmap, CliError> {
             io::ErrorKind::IsADirectory.into(),
         ));
     }
-    // SAFETY: this program never writes to the mapping, and readers copy the bytes that they check. If another process changes the file
-    // meanwhile, numbers can be wrong, which the checks on the copies detect. If another process truncates the file, this process is
-    // killed.
+    // SAFETY: this program never writes to the mapping, and readers copy the bytes that they check.
+    // If another process changes the file meanwhile, numbers can be wrong, which the checks on
+    // the copies detect. If another process truncates the file, this process is killed.
     unsafe { Mmap::map(&file) }.map_err(CliError::io("map", path))
 }
 
@@ -47,7 +48,8 @@ pub(crate) fn create_dir(path: &Path) -> Result<(), CliError> {
     fs::create_dir_all(path).map_err(CliError::io("create", path))
 }
 
-/// Writes a file atomically: after a crash, the file has either the old or the complete new content.
+/// Writes a file atomically: after a crash, the file has either the old or the complete new
+/// content.
 pub(crate) fn write(path: &Path, bytes: &[u8]) -> Result<(), CliError> {
     write_with(path, |file| {
         file.write_all(bytes).map_err(CliError::io("write", path))

@@ -9,7 +9,8 @@ use ptau::ceremony::Progress;
 pub(crate) struct Bar(ProgressBar);
 
 impl Bar {
-    /// Creates a bar on standard error, if that is a terminal. It shows the elapsed time until the first report.
+    /// Creates a bar on standard error, if that is a terminal. It shows the elapsed time until the
+    /// first report.
     pub(crate) fn new() -> Self {
         Self::spinner("working")
     }

@@ -61,7 +61,8 @@ fn done(directory: &Path, command: &str) -> String {
     String::from_utf8(output.stdout).unwrap()
 }
 
-/// Runs a command that must end with `code`, and returns its standard error, followed by its standard output.
+/// Runs a command that must end with `code`, and returns its standard error, followed by its
+/// standard output.
 fn ends_with(code: i32, directory: &Path, command: &str) -> String {
     let output = zk_prove(directory, command);
     let said = [output.stderr, output.stdout].concat();
@@ -182,7 +183,8 @@ fn ceremony_with_both_phases_creates_a_usable_key() {
     assert!(done(at, "export solidity 2.zkey").contains("contract Verifier"));
     let call = done(at, "export calldata proof/proof.json proof/public.json");
     assert!(call.starts_with("0x"), "{call}");
-    // The first key has no contribution, so anyone could forge proofs with it. `prove` must refuse it.
+    // The first key has no contribution, so anyone could forge proofs with it. `prove` must refuse
+    // it.
     ends_with(1, at, "groth16 prove 0.zkey witness.wtns --out proof");
     // `zkey verify` must refuse a key that was made for other powers of tau.
     done(at, "ptau new 4 other.ptau");
@@ -208,7 +210,8 @@ fn deposit_is_withdrawn_only_once() {
 
 /// Runs a command that must fail, because the program cannot save the chain.
 fn fails_to_save(directory: &Path, command: &str) {
-    // The program writes the chain to a new file with this name, and then renames the file. A directory with the same name makes this fail.
+    // The program writes the chain to a new file with this name, and then renames the file. A
+    // directory with the same name makes this fail.
     let obstacle = directory.join("zk-devnet/chain.json.new");
     fs::create_dir(&obstacle).unwrap();
     ends_with(1, directory, command);

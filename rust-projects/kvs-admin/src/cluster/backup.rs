@@ -1,5 +1,6 @@
-//! Backups of a replicated store. A backup file consists of one line of JSON that describes the backup, and a snapshot of the state. The
-//! snapshot has checksums, so a damaged or incomplete backup is detected.
+//! Backups of a replicated store. A backup file consists of one line of JSON that describes the
+//! backup, and a snapshot of the state. The snapshot has checksums, so a damaged or incomplete
+//! backup is detected.
 //!
 //! ```text
 //!   {"keyproof-backup":2,"name":"keyproof","cluster":"03d2...","term":4,"index":1200,"format":2}
@@ -65,7 +66,8 @@ pub(crate) async fn backup(operator: &Operator, file: &Path) -> Result<Kept, Fai
     Ok(kept(file, bytes, &head, ""))
 }
 
-/// Creates and locks the file `partial`. Replaces the file of an interrupted backup, but not that of a running one.
+/// Creates and locks the file `partial`. Replaces the file of an interrupted backup, but not that
+/// of a running one.
 fn create_locked(partial: &Path) -> Result<File, Failure> {
     let lock = |file: File| match file.try_lock() {
         Err(TryLockError::WouldBlock) => Err(Failure::BackupRuns(partial.to_owned())),
@@ -90,7 +92,8 @@ fn kept(to: &Path, bytes: u64, head: &Head, then: &str) -> Kept {
     }
 }
 
-/// Writes the backup to `file`, whose path is `partial`. Returns the first line, and the number of bytes after it.
+/// Writes the backup to `file`, whose path is `partial`. Returns the first line, and the number of
+/// bytes after it.
 async fn write(
     operator: &Operator,
     mut file: &File,
@@ -159,7 +162,8 @@ pub(crate) fn verify(file: &Path) -> Result<Kept, Failure> {
     Ok(kept(file, bytes, &head, "; no damage found"))
 }
 
-/// Opens a backup. Returns its first line, the number of bytes after it, and a reader for these bytes.
+/// Opens a backup. Returns its first line, the number of bytes after it, and a reader for these
+/// bytes.
 fn open(file: &Path) -> Result<(Head, u64, impl Read), Failure> {
     let opened = File::open(file).map_err(Failure::io("read", file))?;
     let all = opened.metadata().map_err(Failure::io("read", file))?.len();

@@ -1,7 +1,8 @@
 //! `kvs-admin cluster`: status, members, leader and backups of a replicated store.
 //!
-//! Commands with `--addr` connect to a running node, and to the leader if only the leader can do the work. `restore` and `unsafe-recover` work on the
-//! data directory of a node that is not running.
+//! Commands with `--addr` connect to a running node, and to the leader if only the leader can do
+//! the work. `restore` and `unsafe-recover` work on the data directory of a node that is not
+//! running.
 
 pub(crate) mod backup;
 pub(crate) mod report;
@@ -71,7 +72,8 @@ pub(crate) struct Target {
     /// File with the cluster's token: the file TOKEN in any node's data directory, or a copy
     #[arg(long)]
     token_file: Option<PathBuf>,
-    /// Send the token itself, as nodes of release 0.1 require. Any program that listens on a node's address learns the token
+    /// Send the token itself, as nodes of release 0.1 require. Any program that listens on a
+    /// node's address learns the token
     #[arg(long)]
     allow_old_nodes: bool,
     #[command(flatten)]
@@ -126,7 +128,8 @@ pub(crate) enum Verb {
     /// Let the nodes sign values for light clients
     #[command(after_help = ATTEST_EXAMPLES)]
     Attest {
-        /// Sign the values of the keys in database 0 that begin with this text; replaces the previous prefix
+        /// Sign the values of the keys in database 0 that begin with this text; replaces the
+        /// previous prefix
         #[arg(long, required_unless_present = "off")]
         prefix: Option<String>,
         /// Sign nothing any more
@@ -178,8 +181,8 @@ impl Target {
             .allow_old_nodes(self.allow_old_nodes))
     }
 
-    /// Like [`Self::operator`], but refuses a node of another cluster if the token file is in a data directory. Several clusters of one user
-    /// may have the same token.
+    /// Like [`Self::operator`], but refuses a node of another cluster if the token file is in a
+    /// data directory. Several clusters of one user may have the same token.
     async fn checked_operator(&self) -> Result<Operator, Failure> {
         let operator = self.operator()?;
         if let Some(dir) = self.token_file.as_deref().and_then(Path::parent)
@@ -270,8 +273,8 @@ async fn order(target: &Target, order: Order, done: String, json: bool) -> Resul
     print(&report::Done { done }, json)
 }
 
-/// Returns the state of the cluster as the leader reports it, and the status of each member. Without a leader, the node that was asked
-/// reports the state of the cluster.
+/// Returns the state of the cluster as the leader reports it, and the status of each member.
+/// Without a leader, the node that was asked reports the state of the cluster.
 async fn status(mut asked: Operator) -> Result<report::Status, Failure> {
     let mut view = asked.status().await?;
     let leader = view
@@ -296,8 +299,8 @@ async fn status(mut asked: Operator) -> Result<report::Status, Failure> {
     Ok(report::Status::new(&view, asked.addr(), members))
 }
 
-/// Returns the status of the member `node` of the cluster that `view` describes. Returns `None` if the member does not answer, or if another
-/// node has taken over its address.
+/// Returns the status of the member `node` of the cluster that `view` describes. Returns `None` if
+/// the member does not answer, or if another node has taken over its address.
 async fn status_of(
     operator: &Operator,
     node: u64,

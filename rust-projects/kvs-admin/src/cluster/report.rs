@@ -63,7 +63,8 @@ impl fmt::Display for RecoveryReport {
 #[derive(Debug, Serialize)]
 pub(crate) struct Member {
     node: u64,
-    /// Role of the member: leader, follower, candidate, precandidate or learner; `None` if the member did not answer.
+    /// Role of the member: leader, follower, candidate, precandidate or learner; `None` if the
+    /// member did not answer.
     role: Option<String>,
     votes: bool,
     reachable: bool,
@@ -71,7 +72,8 @@ pub(crate) struct Member {
     client_addr: String,
     version: String,
     applied: Option<u64>,
-    /// Number of the leader's log entries that the member has not acknowledged; `None` without a leader.
+    /// Number of the leader's log entries that the member has not acknowledged; `None` without a
+    /// leader.
     behind: Option<u64>,
     silent_ms: Option<u64>,
 }

@@ -1,7 +1,9 @@
-//! `kvs-admin copy`: copies the keys of Redis clients between data directories, running servers and TiKV clusters.
+//! `kvs-admin copy`: copies the keys of Redis clients between data directories, running servers and
+//! TiKV clusters.
 //!
-//! The keys are copied in sorted order. Each batch is written together with a key that records the progress, so an interrupted copy can
-//! continue. At the end, the command reads both sides again and compares them.
+//! The keys are copied in sorted order. Each batch is written together with a key that records the
+//! progress, so an interrupted copy can continue. At the end, the command reads both sides again
+//! and compares them.
 
 mod place;
 mod sled;
@@ -29,7 +31,8 @@ const BATCH_KEYS: usize = 1024;
 const BATCH_BYTES: usize = 512 << 10;
 /// Number of keys in a range for which the comparison reports a checksum.
 const RANGE_KEYS: u64 = 100_000;
-/// Maximum difference between the clocks of source and target. A key may be missing on one side if it expires within this time.
+/// Maximum difference between the clocks of source and target. A key may be missing on one side if
+/// it expires within this time.
 const CLOCK_TOLERANCE: Duration = Duration::from_secs(5);
 
 const HELP: &str = "\
@@ -151,7 +154,8 @@ fn unfinished_target(to: &Place, earlier: &Progress) -> Failure {
     ))
 }
 
-/// Fails if the clocks differ, because keys would expire at the wrong time or at once. `target` is `None` for a new directory.
+/// Fails if the clocks differ, because keys would expire at the wrong time or at once. `target` is
+/// `None` for a new directory.
 fn check_clocks(source: &mut Opened, target: Option<&mut Opened>) -> Result<(), Failure> {
     // The source is asked twice, so that a slow reply does not look like a difference.
     let before = source.now_ms()?;
@@ -228,7 +232,8 @@ pub(crate) fn copy(options: &Options) -> Result<Report, Failure> {
     })?;
     compare(&mut source, &mut target, &mut report)?;
     target.execute(&[vec!["DEL".into(), PROGRESS_KEY.into()]])?;
-    // The copy is complete. If the source is not released now, it releases the old data after an hour.
+    // The copy is complete. If the source is not released now, it releases the old data after an
+    // hour.
     let _ = source.close();
     target.close()?;
     Ok(report)

@@ -162,7 +162,8 @@ impl Opened {
         Ok(())
     }
 
-    /// Makes a cluster show its content at `at`, or its current content, from now on. Returns the timestamp; `None` for other places.
+    /// Makes a cluster show its content at `at`, or its current content, from now on. Returns the
+    /// timestamp; `None` for other places.
     pub(super) fn freeze(&mut self, at: Option<u64>) -> Result<Option<u64>, Failure> {
         let Self::Cluster(engine, _, frozen) = self else {
             return at.map_or(Ok(None), |_| {
@@ -226,7 +227,8 @@ impl Opened {
         }
     }
 
-    /// Executes `requests` as one transaction, beginning in database 0. Fails if one of them gets an error reply.
+    /// Executes `requests` as one transaction, beginning in database 0. Fails if one of them gets
+    /// an error reply.
     pub(super) fn execute(&mut self, requests: &[Vec<Bytes>]) -> Result<Vec<Reply>, Failure> {
         let (now, engine, local): (_, &dyn Engine, _) = match self {
             Self::Server(server) => return server.transaction(requests),
@@ -497,7 +499,8 @@ impl Server {
             let mut read = || {
                 if keys.is_empty() {
                     (cursor, keys) = self.page(current, cursor.clone(), after.as_ref())?;
-                    // SCAN begins again if the key of its cursor was deleted, so skip the keys that were already returned.
+                    // SCAN begins again if the key of its cursor was deleted, so skip the keys that
+                    // were already returned.
                     after = keys
                         .iter()
                         .flatten()

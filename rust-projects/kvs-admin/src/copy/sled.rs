@@ -1,7 +1,8 @@
 //! Reads a data directory of the engine `sled`, which `kvs-server` refuses.
 //!
-//! If a read fails while sled opens its files, it erases data without an error. So sled gets only a temporary copy of the files. The
-//! comparison uses a second copy, and therefore notices data that only one of them has lost.
+//! If a read fails while sled opens its files, it erases data without an error. So sled gets only a
+//! temporary copy of the files. The comparison uses a second copy, and therefore notices data that
+//! only one of them has lost.
 
 use std::fs;
 use std::path::{Path, PathBuf};

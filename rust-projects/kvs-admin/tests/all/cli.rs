@@ -64,8 +64,8 @@ impl Data {
     }
 }
 
-/// Creates a data directory with three strings, one of which is binary, and a fourth string that has expired. No process uses the
-/// directory.
+/// Creates a data directory with three strings, one of which is binary, and a fourth string that
+/// has expired. No process uses the directory.
 fn data() -> Data {
     let root = tempfile::tempdir().unwrap();
     let path = root.path().to_owned();

@@ -1,4 +1,5 @@
-//! Tests of `kvs-admin copy` between directories, the Redis port of a node, and namespaces of its TiKV keys.
+//! Tests of `kvs-admin copy` between directories, the Redis port of a node, and namespaces of its
+//! TiKV keys.
 
 use std::net::SocketAddr;
 use std::process::{Command, Output, Stdio};
@@ -26,7 +27,8 @@ fn report(output: &Output) -> serde_json::Value {
     serde_json::from_str(&stdout(output)).unwrap_or_else(|_| panic!("{}", stderr(output)))
 }
 
-/// Starts a node in this process. Returns its runtime, and its addresses for Redis and TiKV clients.
+/// Starts a node in this process. Returns its runtime, and its addresses for Redis and TiKV
+/// clients.
 fn start_node(dir: &str) -> (tokio::runtime::Runtime, [SocketAddr; 2]) {
     let [addr, peer_addr] = free_addrs(1)[0];
     let arguments = format!("node --id=1 --addr={addr} --peer-addr={peer_addr} --data-dir={dir}");
@@ -95,7 +97,8 @@ fn copy_visits_all_kinds_of_places_and_resumes() {
     test_support::call(&mut client, &["SELECT", "3"]);
     test_support::call(&mut client, &["SET", "other", ""]);
 
-    // Kill the copy after its first batch. If it is already complete by then, the next one must refuse the target.
+    // Kill the copy after its first batch. If it is already complete by then, the next one must
+    // refuse the target.
     let engine = TikvEngine::connect(&tikv.parse().unwrap()).unwrap();
     let mut killed = copy(&redis, &tikv).stdout(Stdio::null()).spawn().unwrap();
     until("a batch is written", || engine.get(b"rk0").unwrap());

@@ -91,8 +91,9 @@ If the key does not exist, `Key not found` goes to standard error, and the exit 
     },
     /// Import pairs from a file of JSON lines
     ///
-    /// Each line is {"db": N, "key": "...", "value": "...", "expires_at_ms": N}, where db and expires_at_ms are optional. Bytes that are not UTF-8
-    /// are written as key_base64 and value_base64. The whole file is checked before anything is stored.
+    /// Each line is {"db": N, "key": "...", "value": "...", "expires_at_ms": N}, where db and
+    /// expires_at_ms are optional. Bytes that are not UTF-8 are written as key_base64 and
+    /// value_base64. The whole file is checked before anything is stored.
     #[command(after_help = "Examples:
   kvs-client import pairs.jsonl
   kvs-client export - --addr 10.0.0.1:4000 | kvs-client import -")]

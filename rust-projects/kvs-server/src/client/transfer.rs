@@ -1,7 +1,7 @@
 //! Import and export of key-value pairs.
 //!
-//! Both work in groups: all requests of a group are written before its replies are read. So a round trip, or a sync of the server's disk, is needed
-//! only once per group.
+//! Both work in groups: all requests of a group are written before its replies are read. So a round
+//! trip, or a sync of the server's disk, is needed only once per group.
 
 use std::fmt::Display;
 use std::fs::File;
@@ -17,10 +17,12 @@ use resp::Reply;
 
 use super::{Cursor, Failure, Server, checked, print, unexpected};
 
-/// Maximum number of pairs that an import sends before it reads the replies. It reads them earlier if it has sent [`GROUP_BYTES`].
+/// Maximum number of pairs that an import sends before it reads the replies. It reads them earlier
+/// if it has sent [`GROUP_BYTES`].
 const GROUP_PAIRS: usize = 1000;
 const GROUP_BYTES: usize = 1 << 20;
-/// Maximum size of the requests that an export writes before it reads replies, in bytes. The requests must fit into the socket's buffers.
+/// Maximum size of the requests that an export writes before it reads replies, in bytes. The
+/// requests must fit into the socket's buffers.
 const FETCH_REQUEST_BYTES: usize = 32 << 10;
 /// Maximum length of a line in an import, in bytes. The largest key and value in base64 need less.
 const MAX_LINE_BYTES: u64 = 1 << 30;
@@ -134,7 +136,8 @@ struct Import<'a> {
     stored: u64,
     /// The database that the connection has selected.
     database: Database,
-    /// Numbers of the lines that were sent to the server, but whose replies have not been read yet.
+    /// Numbers of the lines that were sent to the server, but whose replies have not been read
+    /// yet.
     group: Vec<u64>,
     group_bytes: usize,
 }
@@ -159,7 +162,8 @@ impl<'a> Import<'a> {
             match Pair::from_json(line) {
                 Ok(pair) => self.send(&pair, lines.number)?,
                 Err(error) => {
-                    // First read the replies to the requests that were already sent, so that the error can say how many pairs are stored.
+                    // First read the replies to the requests that were already sent, so that the
+                    // error can say how many pairs are stored.
                     self.finish_group()?;
                     return Err(line_error(self.path, lines.number, &error, self.stored));
                 }
@@ -180,7 +184,8 @@ impl<'a> Import<'a> {
 
     fn send(&mut self, pair: &Pair, line: u64) -> Result<(), Failure> {
         if pair.database != self.database {
-            // Wait for the reply, so that the pair is not stored in the wrong database if the server refuses SELECT.
+            // Wait for the reply, so that the pair is not stored in the wrong database if the
+            // server refuses SELECT.
             self.finish_group()?;
             let reply = select(self.server, pair.database).map_err(|error| self.cut(&error))?;
             checked(reply).map_err(|error| line_error(self.path, line, &error, self.stored))?;
@@ -257,7 +262,8 @@ pub(super) fn export(
         )));
     }
     let write_error = |error: io::Error| file_error("write", path, &error);
-    // Write to a temporary file first: an existing file stays until the new one is complete and on disk.
+    // Write to a temporary file first: an existing file stays until the new one is complete and on
+    // disk.
     let mut name = path.as_os_str().to_owned();
     name.push(".partial");
     let partial = Path::new(&name);
@@ -309,7 +315,8 @@ fn export_to(
     out.flush().map_err(Failure::Output)
 }
 
-/// Returns the number of keys, from the start of `keys`, whose requests together take at most [`FETCH_REQUEST_BYTES`].
+/// Returns the number of keys, from the start of `keys`, whose requests together take at most
+/// [`FETCH_REQUEST_BYTES`].
 fn fetch_group(keys: &[Bytes]) -> usize {
     const OVERHEAD_BYTES: usize = 100;
     let mut bytes = 0;
@@ -323,8 +330,8 @@ fn fetch_group(keys: &[Bytes]) -> usize {
     fit.max(1)
 }
 
-/// Passes the pairs of `keys` to `take` and returns their number. Skips keys that no longer exist. The value and the expiry of a pair are read
-/// together.
+/// Passes the pairs of `keys` to `take` and returns their number. Skips keys that no longer exist.
+/// The value and the expiry of a pair are read together.
 pub(super) fn fetch(
     server: &mut Server,
     database: Database,
@@ -353,7 +360,8 @@ pub(super) fn fetch(
     Ok(taken)
 }
 
-/// Reads the replies to the four requests that were sent for `key`. Returns `None` if the key no longer exists.
+/// Reads the replies to the four requests that were sent for `key`. Returns `None` if the key no
+/// longer exists.
 fn receive_pair(
     server: &mut Server,
     database: Database,
@@ -389,7 +397,8 @@ fn receive_pair(
     }
 }
 
-/// Creates a progress bar over the bytes of a file, or a byte counter. Shows nothing if standard error is not a terminal.
+/// Creates a progress bar over the bytes of a file, or a byte counter. Shows nothing if standard
+/// error is not a terminal.
 fn progress(len: Option<u64>) -> ProgressBar {
     if !io::stderr().is_terminal() {
         return ProgressBar::hidden();

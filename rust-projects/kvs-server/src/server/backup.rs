@@ -113,7 +113,8 @@ fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-/// Returns the time at which the last file of the existing backup was written, in seconds since 1970.
+/// Returns the time at which the last file of the existing backup was written, in seconds since
+/// 1970.
 fn saved_at_s(data_dir: &Path) -> Option<u64> {
     let file = data_dir.join(DIR_NAME).join("KEYPROOF").metadata().ok()?;
     Some(

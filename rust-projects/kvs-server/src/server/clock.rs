@@ -1,4 +1,5 @@
-//! The time of the server: follows permanent jumps of the wall clock, and is saved for the next start. See [`commands::clock`].
+//! The time of the server: follows permanent jumps of the wall clock, and is saved for the next
+//! start. See [`commands::clock`].
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, Ordering};
@@ -41,7 +42,8 @@ pub(crate) struct ClockUpdater {
 }
 
 impl ClockUpdater {
-    /// Starts a clock that continues the time that was saved in `engine`. If the wall clock was set back, first removes the keys that had expired.
+    /// Starts a clock that continues the time that was saved in `engine`. If the wall clock was set
+    /// back, first removes the keys that had expired.
     pub(crate) fn resume(engine: Arc<dyn Durability>) -> commands::Result<Self> {
         let saved = StoreTime::load(engine.latest())?;
         if saved.skew_ms(wall_clock_ms()) < 0
@@ -62,8 +64,8 @@ impl ClockUpdater {
         })
     }
 
-    /// Sets the Unix time to the wall clock if they have differed for some seconds. The caller must first remove all expired keys, because they would
-    /// exist again if the time goes back.
+    /// Sets the Unix time to the wall clock if they have differed for some seconds. The caller must
+    /// first remove all expired keys, because they would exist again if the time goes back.
     pub(crate) fn follow_wall_clock(&mut self) {
         let skew_ms = self.clock.skew_ms();
         if self.jump.persists(self.clock.started.elapsed(), skew_ms) {
@@ -77,9 +79,11 @@ impl ClockUpdater {
         }
     }
 
-    /// Saves the time for the next start: regularly while keys have TTLs, and at once if the wall clock has jumped or an expired key is still stored.
+    /// Saves the time for the next start: regularly while keys have TTLs, and at once if the wall
+    /// clock has jumped or an expired key is still stored.
     pub(crate) fn save(&mut self) {
-        // Only log an error: the next call tries again, and clients get their own errors if they write to a full or failed disk.
+        // Only log an error: the next call tries again, and clients get their own errors if they
+        // write to a full or failed disk.
         if let Err(error) = self.try_save() {
             tracing::debug!(%error, "cannot save the time");
         }
@@ -89,8 +93,9 @@ impl ClockUpdater {
         let (now, wall_ms) = (self.clock.now(), wall_clock_ms());
         let next = keyspace::next_expiry(self.engine.latest(), now)?;
         let has_expired = next.is_some_and(|next| now.has_passed(next));
-        // Save the wall clock as the Unix time, even if its jump is not permanent yet, because the next start compares the two. But if an expired key
-        // is still stored, do not save an earlier time than now: the key must stay expired.
+        // Save the wall clock as the Unix time, even if its jump is not permanent yet, because the
+        // next start compares the two. But if an expired key is still stored, do not save
+        // an earlier time than now: the key must stay expired.
         let now = now.with_unix_ms(match has_expired {
             true => wall_ms.max(now.unix_ms()),
             false => wall_ms,

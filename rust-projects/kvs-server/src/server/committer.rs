@@ -1,13 +1,16 @@
 //! Makes changes durable, and notifies the connections that wait for this.
 //!
-//! Under [`SyncPolicy::Always`], a separate thread commits. While it waits for the disk, connections continue to execute commands, and the next
-//! commit covers all of them (group commit). Under the other policies, a commit only passes bytes to the operating system. This is cheaper than
-//! waking a thread, so the connection does it itself.
+//! Under [`SyncPolicy::Always`], a separate thread commits. While it waits for the disk,
+//! connections continue to execute commands, and the next commit covers all of them (group commit).
+//! Under the other policies, a commit only passes bytes to the operating system. This is cheaper
+//! than waking a thread, so the connection does it itself.
 //!
-//! Waking a task from a thread outside the runtime costs a system call. So the thread wakes a single task, [`Committer::relay`], which wakes the
-//! connections of this commit from within the runtime.
+//! Waking a task from a thread outside the runtime costs a system call. So the thread wakes a
+//! single task, [`Committer::relay`], which wakes the connections of this commit from within the
+//! runtime.
 //!
-//! A failed commit is final. Connections that wait for it get [`OutcomeUnknown`], and there is no retry.
+//! A failed commit is final. Connections that wait for it get [`OutcomeUnknown`], and there is no
+//! retry.
 
 use std::future::poll_fn;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -20,14 +23,16 @@ use resp_server::prometheus::Durations;
 use storage::{Durability, Seq, SyncPolicy};
 use tokio::sync::Notify;
 
-/// Error: a commit failed, so its replies must not be sent. After a restart, its changes may or may not exist.
+/// Error: a commit failed, so its replies must not be sent. After a restart, its changes may or may
+/// not exist.
 #[derive(Debug, Clone, thiserror::Error)]
 #[error("UNKNOWN outcome: after a restart of the server, the change may exist or not ({cause})")]
 pub(crate) struct OutcomeUnknown {
     cause: String,
 }
 
-/// State shared by the connections and the committing thread. Connections request commits and wait for them.
+/// State shared by the connections and the committing thread. Connections request commits and wait
+/// for them.
 pub(crate) struct Committer {
     engine: Arc<dyn Durability>,
     /// Notifies [`Committer::relay`] of the end of a commit.
@@ -46,8 +51,8 @@ pub(crate) struct Committer {
 }
 
 impl Committer {
-    /// Creates a committer for `engine`, and starts its thread under [`SyncPolicy::Always`]. The caller must pass the returned thread handle to
-    /// [`Committer::stop`].
+    /// Creates a committer for `engine`, and starts its thread under [`SyncPolicy::Always`]. The
+    /// caller must pass the returned thread handle to [`Committer::stop`].
     ///
     /// # Errors
     /// The operating system can't start a thread.
@@ -68,7 +73,8 @@ impl Committer {
         if committer.engine.sync_policy() != SyncPolicy::Always {
             return Ok((Arc::new(committer), None));
         }
-        // The thread and the committer need each other, so the thread receives the committer over a channel.
+        // The thread and the committer need each other, so the thread receives the committer over a
+        // channel.
         let (sender, receiver) = std::sync::mpsc::channel::<Arc<Self>>();
         let handle = thread::Builder::new()
             .name("committer".to_owned())
@@ -108,8 +114,8 @@ impl Committer {
         self.waiting.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Waits until all changes up to `position` are as durable as the sync policy promises. Other connections execute their pending requests
-    /// first, so that one commit covers all of them.
+    /// Waits until all changes up to `position` are as durable as the sync policy promises. Other
+    /// connections execute their pending requests first, so that one commit covers all of them.
     ///
     /// # Errors
     /// [`OutcomeUnknown`] if the commit failed.
@@ -140,8 +146,8 @@ impl Committer {
         .await
     }
 
-    /// Requests the commits that connections wait for, and wakes the connections after each commit. This task must run until the runtime ends:
-    /// otherwise connections wait forever.
+    /// Requests the commits that connections wait for, and wakes the connections after each commit.
+    /// This task must run until the runtime ends: otherwise connections wait forever.
     pub(crate) async fn relay(self: Arc<Self>) {
         let request = async {
             loop {

@@ -31,7 +31,8 @@ Exit codes: 0 stopped as asked, 1 failed, 2 wrong command line.";
 #[derive(Debug, Parser)]
 #[command(name = "kvs-server", version, after_help = EXAMPLES)]
 pub struct Args {
-    /// Address to listen on; port 0 picks a free port. An address that other machines can reach needs a password
+    /// Address to listen on; port 0 picks a free port. An address that other machines can reach
+    /// needs a password
     #[arg(long, value_name = "HOST:PORT", default_value = DEFAULT_ADDR, value_parser = command_line::address)]
     pub addr: SocketAddr,
 
@@ -43,12 +44,14 @@ pub struct Args {
     #[arg(long, value_name = "DIR")]
     pub data_dir: Option<PathBuf>,
 
-    /// Keep the data in a cluster of TiKV or kvs-node instead of a directory; several servers can share it
+    /// Keep the data in a cluster of TiKV or kvs-node instead of a directory; several servers can
+    /// share it
     #[arg(long, value_name = "tikv://HOST:PORT/NAMESPACE",
         conflicts_with_all = ["engine", "data_dir", "sync", "sync_interval_ms", "max_memory", "metrics_addr"])]
     pub store: Option<storage_tikv::Address>,
 
-    /// Let the cluster of --store remove versions that were replaced ten minutes ago. Affects all its applications; do not use it with TiDB
+    /// Let the cluster of --store remove versions that were replaced ten minutes ago. Affects all
+    /// its applications; do not use it with TiDB
     #[arg(long, requires = "store")]
     pub store_gc: bool,
 
@@ -84,7 +87,8 @@ pub struct Args {
     #[arg(long, value_name = "SECONDS", default_value_t = 0)]
     pub idle_timeout_s: u64,
 
-    /// Address for metrics and health checks over HTTP: /metrics for Prometheus, /healthz, /livez [default: no metrics]
+    /// Address for metrics and health checks over HTTP: /metrics for Prometheus, /healthz, /livez
+    /// [default: no metrics]
     #[arg(long, value_name = "HOST:PORT", value_parser = command_line::address)]
     pub metrics_addr: Option<SocketAddr>,
 
@@ -149,7 +153,8 @@ pub struct Config {
     pub idle_timeout: Option<Duration>,
 }
 
-/// The clock and the limits of a server with `--store` in a test. Such a server leaves expired keys in the cluster.
+/// The clock and the limits of a server with `--store` in a test. Such a server leaves expired keys
+/// in the cluster.
 #[derive(Debug, Clone, Copy)]
 pub struct StoreTest {
     /// Converts a timestamp of the cluster to the time in milliseconds since 1970.
@@ -176,7 +181,8 @@ pub enum ConfigError {
         "--metrics-addr {0} can be reached from other machines, and metrics have no password: use a loopback address, or add --metrics-public"
     )]
     MetricsNotLoopback(SocketAddr),
-    /// No data directory was given, and the current directory contains data: earlier versions stored it there by default.
+    /// No data directory was given, and the current directory contains data: earlier versions
+    /// stored it there by default.
     #[error(
         "this directory contains data of kvs-server: pass `--data-dir .` to serve it, or `--data-dir {DEFAULT_DATA_DIR}` to start an empty store"
     )]
@@ -244,7 +250,8 @@ impl Config {
             idle_timeout: self.idle_timeout,
             password: self.password.clone(),
             limits: resp::Limits {
-                // The limit also applies to names of commands, keys and options, so it must not be too small for them.
+                // The limit also applies to names of commands, keys and options, so it must not be
+                // too small for them.
                 max_arg_bytes: self.max_value_bytes.max(64 << 10),
                 max_request_bytes: self.max_message_bytes(),
                 ..resp::Limits::default()
@@ -253,8 +260,9 @@ impl Config {
         }
     }
 
-    /// Returns the maximum size of a request or a reply in bytes: half of the memory budget, because the server needs a copy of each
-    /// message. One more MiB is added, so that a value of this size fits together with its key.
+    /// Returns the maximum size of a request or a reply in bytes: half of the memory budget,
+    /// because the server needs a copy of each message. One more MiB is added, so that a value
+    /// of this size fits together with its key.
     pub(crate) fn max_message_bytes(&self) -> usize {
         self.clients.client_memory_bytes() / 2 + (1 << 20)
     }
@@ -273,7 +281,8 @@ fn default_data_dir(current: &Path) -> Result<PathBuf, ConfigError> {
     }
 }
 
-/// Returns half the number of processors. The other half is for the committer, compaction and, often, the client.
+/// Returns half the number of processors. The other half is for the committer, compaction and,
+/// often, the client.
 fn default_threads() -> usize {
     let processors = thread::available_parallelism().map_or(1, usize::from);
     (processors / 2).max(1)

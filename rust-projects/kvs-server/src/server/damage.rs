@@ -1,16 +1,19 @@
 //! Removal and replacement of keys whose records are damaged.
 //!
-//! A key is read before it is removed. Without this module, one damaged record would stop all expiry, eviction and scans, and DEL could not remove it.
-//! A node of a cluster must not use it: the replicas would differ. A node repairs its data instead.
+//! A key is read before it is removed. Without this module, one damaged record would stop all
+//! expiry, eviction and scans, and DEL could not remove it. A node of a cluster must not use it:
+//! the replicas would differ. A node repairs its data instead.
 
 use bytes::Bytes;
 use commands::{Database, keyspace};
 use storage::{Direction, Entries, KeyRange, Keys, Reader, Result, Usage};
 
-/// A reader that shows a damaged key as an empty value without an expiry. Its values must never be sent to a client.
+/// A reader that shows a damaged key as an empty value without an expiry. Its values must never be
+/// sent to a client.
 pub(super) struct DamagedAsEmpty<'a>(pub(super) &'a dyn Reader);
 
-/// Returns whether the request only removes, lists or overwrites keys, and does not depend on their values.
+/// Returns whether the request only removes, lists or overwrites keys, and does not depend on their
+/// values.
 pub(super) fn ignores_values(args: &[Bytes]) -> bool {
     let is_any = |word: &Bytes, names: &[&str]| {
         let mut names = names.iter();
@@ -28,7 +31,8 @@ pub(super) fn ignores_values(args: &[Bytes]) -> bool {
 
 impl Reader for DamagedAsEmpty<'_> {
     fn get(&self, key: &[u8]) -> Result<Option<Bytes>> {
-        // Read again after an error. If an intact large value counted as empty, its parts would never be removed.
+        // Read again after an error. If an intact large value counted as empty, its parts would
+        // never be removed.
         match self.0.get(key).or_else(|_| self.0.get(key)) {
             Err(error) if error.is_damage() && Database::of_value_key(key).is_some() => {
                 Ok(Some(keyspace::encode(b"", None)))

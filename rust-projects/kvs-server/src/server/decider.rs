@@ -1,8 +1,10 @@
 //! Executes commands in order; each one sees the changes of all earlier ones.
 //!
-//! A burst consists of the requests of one connection that have already arrived. One lock is held during the whole burst. A command's changes are
-//! submitted to the engine before another command reads (see `pending`), so each command reads only the engine. This module never waits for the disk:
-//! the caller holds the replies back until the position returned by [`Pipeline::finish`] is acknowledged.
+//! A burst consists of the requests of one connection that have already arrived. One lock is held
+//! during the whole burst. A command's changes are submitted to the engine before another command
+//! reads (see `pending`), so each command reads only the engine. This module never waits for the
+//! disk: the caller holds the replies back until the position returned by [`Pipeline::finish`] is
+//! acknowledged.
 
 use std::cell::RefCell;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -26,7 +28,8 @@ use super::config::Config;
 use super::damage::{DamagedAsEmpty, ignores_values};
 use super::pending::{Pending, View};
 
-/// Number of evicted keys after which other clients get their turn. Later requests continue the eviction, and cannot add data until it ends.
+/// Number of evicted keys after which other clients get their turn. Later requests continue the
+/// eviction, and cannot add data until it ends.
 const MAX_EVICTED_AT_ONCE: u64 = 100_000;
 
 /// Executes the commands of all connections, one after another.
@@ -47,11 +50,13 @@ struct State {
     local: LocalState,
     /// True if the last eviction has failed.
     eviction_fails: bool,
-    /// Number of keys with a TTL that were written, and that [`Pipeline::expire_for_writes`] has not handled yet.
+    /// Number of keys with a TTL that were written, and that [`Pipeline::expire_for_writes`] has
+    /// not handled yet.
     ttl_writes: usize,
     /// Changes of the current command; reused to save allocations.
     batch: Batch,
-    /// Changes of earlier commands that are not submitted to the engine yet, and the replies that wait for their submission.
+    /// Changes of earlier commands that are not submitted to the engine yet, and the replies that
+    /// wait for their submission.
     pending: RefCell<Pending>,
     time: ClockUpdater,
 }
@@ -101,7 +106,8 @@ impl Executor {
         })
     }
 
-    /// Starts to execute the requests of a connection that have arrived together: locks the state, and reads the clock once for all of them.
+    /// Starts to execute the requests of a connection that have arrived together: locks the state,
+    /// and reads the clock once for all of them.
     pub(crate) fn burst(&self) -> Pipeline<'_> {
         let mut state = self.lock();
         state.pending.get_mut().clear();
@@ -143,12 +149,14 @@ pub(crate) enum AfterReply {
     Close,
 }
 
-/// The execution of requests that have arrived together. It locks the state until it ends, and uses the same time for all requests.
+/// The execution of requests that have arrived together. It locks the state until it ends, and uses
+/// the same time for all requests.
 pub(crate) struct Pipeline<'a> {
     decider: &'a Executor,
     now: StoreTime,
     state: MutexGuard<'a, State>,
-    /// True after a failed commit. The engine then refuses writes, and reads must not return changes that were never acknowledged.
+    /// True after a failed commit. The engine then refuses writes, and reads must not return
+    /// changes that were never acknowledged.
     has_failed: bool,
     /// True if the requests have waited for too long. Only the cheap ones are then executed.
     pub(crate) is_late: bool,
@@ -156,7 +164,8 @@ pub(crate) struct Pipeline<'a> {
 }
 
 impl Pipeline<'_> {
-    /// Returns the number of bytes that the requests so far have read from the engine. Each record counts as its size plus 256 bytes.
+    /// Returns the number of bytes that the requests so far have read from the engine. Each record
+    /// counts as its size plus 256 bytes.
     pub(crate) fn read_bytes(&self) -> usize {
         self.read_bytes.load(Ordering::Relaxed)
     }
@@ -166,7 +175,8 @@ impl Pipeline<'_> {
         keyspace::prefetch(self.decider.engine.latest(), session.database(), keys);
     }
 
-    /// Executes one request. Its reply is appended to `replies` now or by a later call, at the latest by [`Pipeline::finish`].
+    /// Executes one request. Its reply is appended to `replies` now or by a later call, at the
+    /// latest by [`Pipeline::finish`].
     pub(crate) fn decide(
         &mut self,
         session: &mut Session,
@@ -219,7 +229,8 @@ impl Pipeline<'_> {
         state.scripts.end_request();
         let pending = state.pending.get_mut();
         if session.reply_protocol() != protocol {
-            // HELLO and CLIENT REPLY affect later replies only, so finish the earlier replies first.
+            // HELLO and CLIENT REPLY affect later replies only, so finish the earlier replies
+            // first.
             pending.submit(engine, self.has_failed);
         }
         if pending.is_submitted() {
@@ -246,7 +257,8 @@ impl Pipeline<'_> {
         then
     }
 
-    /// Removes keys if the data exceeds the memory limit. Returns true if commands that add data must be refused.
+    /// Removes keys if the data exceeds the memory limit. Returns true if commands that add data
+    /// must be refused.
     fn make_room(&mut self, host: &dyn ServerInfo) -> bool {
         let result = self.evict(host);
         let has_warned = std::mem::replace(&mut self.state.eviction_fails, result.is_err());
@@ -293,7 +305,8 @@ impl Pipeline<'_> {
         &mut self.state.time
     }
 
-    /// Removes up to `limit` expired entries. Returns whether there may be more expired entries, and the number of removed keys.
+    /// Removes up to `limit` expired entries. Returns whether there may be more expired entries,
+    /// and the number of removed keys.
     pub(crate) fn expire(&mut self, limit: usize) -> commands::Result<(bool, usize)> {
         let state = &mut *self.state;
         state.batch.clear();
@@ -318,7 +331,8 @@ impl Pipeline<'_> {
         Ok((swept.has_more, swept.keys))
     }
 
-    /// Removes up to two expired keys for each key with a TTL that was written. The background task alone gets too little time if many clients write.
+    /// Removes up to two expired keys for each key with a TTL that was written. The background task
+    /// alone gets too little time if many clients write.
     fn expire_for_writes(&mut self) {
         if self.state.ttl_writes < EXPIRE_SLICE {
             return;
@@ -332,8 +346,8 @@ impl Pipeline<'_> {
         }
     }
 
-    /// Submits the pending changes and appends the missing replies. Returns a position: the replies must not be sent before all changes up to it are
-    /// as durable as the sync policy promises.
+    /// Submits the pending changes and appends the missing replies. Returns a position: the replies
+    /// must not be sent before all changes up to it are as durable as the sync policy promises.
     pub(crate) fn finish(mut self, protocol: Option<Protocol>, replies: &mut Vec<u8>) -> Seq {
         let pending = self.state.pending.get_mut();
         pending.submit(&*self.decider.engine, self.has_failed);

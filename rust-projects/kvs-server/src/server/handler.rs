@@ -15,11 +15,14 @@ use super::decider::AfterReply;
 
 /// Maximum number of requests in a burst, which is executed under one lock.
 const BURST_REQUESTS: usize = 1024;
-/// Size of the collected replies, in bytes, at which the server sends them before it executes more requests.
+/// Size of the collected replies, in bytes, at which the server sends them before it executes more
+/// requests.
 const BURST_REPLY_BYTES: usize = 1 << 20;
-/// Number of bytes read from the engine after which a burst ends, so that other connections do not wait long.
+/// Number of bytes read from the engine after which a burst ends, so that other connections do not
+/// wait long.
 const BURST_READ_BYTES: usize = 64 << 20;
-/// Time after which a burst ends. Scripts, patterns and gaps in large values take time although they read little.
+/// Time after which a burst ends. Scripts, patterns and gaps in large values take time although
+/// they read little.
 const BURST_TIME: Duration = Duration::from_millis(50);
 
 /// The part of a connection that executes the client's requests.
@@ -37,7 +40,8 @@ struct ClientState {
 struct Executed {
     requests: usize,
     duration: Duration,
-    /// The replies are sent once all changes up to this position are as durable as the sync policy promises.
+    /// The replies are sent once all changes up to this position are as durable as the sync policy
+    /// promises.
     position: Seq,
     next: Next,
 }
@@ -55,8 +59,9 @@ impl ClientHandler {
 }
 
 impl ClientState {
-    /// Executes `request` and the requests that have arrived after it, and appends their replies. Gives `request` back if the memory budget
-    /// is exceeded. `arrived` is the [`coarse_time`] from which `request` has waited.
+    /// Executes `request` and the requests that have arrived after it, and appends their replies.
+    /// Gives `request` back if the memory budget is exceeded. `arrived` is the [`coarse_time`]
+    /// from which `request` has waited.
     fn execute(
         &mut self,
         shared: &Shared,
@@ -66,7 +71,8 @@ impl ClientState {
         replies: &mut Vec<u8>,
     ) -> Result<Executed, Request> {
         let mut burst = shared.decider.burst();
-        // Check this under the lock, so that several threads cannot each add a large reply to a full budget.
+        // Check this under the lock, so that several threads cannot each add a large reply to a
+        // full budget.
         if self.client.is_budget_exceeded() {
             return Err(request);
         }
@@ -157,7 +163,8 @@ impl Handler for ClientHandler {
             queue.admit_others(turn, executed.duration).await;
         } else {
             drop(turn);
-            // With this pause, a client with many pipelined connections is woken once for many replies.
+            // With this pause, a client with many pipelined connections is woken once for many
+            // replies.
             if executed.requests > 1 && committer.has_acknowledged(executed.position) {
                 tokio::task::yield_now().await;
             }

@@ -78,7 +78,8 @@ impl ServerInfo for ServerHost {
         info.set("Stats", "evicted_keys", self.evicted_keys.get());
         info.set("Replication", "connected_slaves", 0);
         self.persistence(&mut info);
-        // The other engines must read all data to count it, so they count only if the client names the section in INFO.
+        // The other engines must read all data to count it, so they count only if the client names
+        // the section in INFO.
         let is_counted = match self.engine.kind() {
             EngineKind::Kvs => info.wants("Keyspace") || info.wants("Memory"),
             _ => sections.iter().any(|name| name == "keyspace"),

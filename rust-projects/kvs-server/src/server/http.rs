@@ -1,6 +1,8 @@
-//! The pages of `--metrics-addr`: `/metrics`, `/healthz` and `/livez`. Each connection gets one response.
+//! The pages of `--metrics-addr`: `/metrics`, `/healthz` and `/livez`. Each connection gets one
+//! response.
 //!
-//! The pages need no password, so they contain no keys, values or addresses. They do not wait for the lock under which commands are executed.
+//! The pages need no password, so they contain no keys, values or addresses. They do not wait for
+//! the lock under which commands are executed.
 
 use std::collections::VecDeque;
 use std::io;
@@ -27,7 +29,8 @@ const TIMEOUT: Duration = Duration::from_secs(10);
 /// Pause after a failed `accept`, so that a lack of file descriptors does not become a busy loop.
 const ACCEPT_RETRY_DELAY: Duration = Duration::from_millis(100);
 
-/// Serves the pages until the runtime ends. `is_loopback` is true if `listener` has a loopback address.
+/// Serves the pages until the runtime ends. `is_loopback` is true if `listener` has a loopback
+/// address.
 pub(super) async fn serve(listener: TcpListener, is_loopback: bool, shared: Arc<Shared>) {
     let mut tasks = VecDeque::<(IpAddr, JoinHandle<_>)>::new();
     loop {

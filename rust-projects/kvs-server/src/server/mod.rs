@@ -1,7 +1,8 @@
 //! The server: accepts connections, serves clients, and syncs all data to the disk when it stops.
 //!
-//! [`resp_server`] serves the connections, `decider` executes the requests one after another, and `committer` makes them durable in groups. After
-//! SIGTERM or Ctrl-C, each connection finishes its current requests. Then the engine commits, syncs and closes.
+//! [`resp_server`] serves the connections, `decider` executes the requests one after another, and
+//! `committer` makes them durable in groups. After SIGTERM or Ctrl-C, each connection finishes its
+//! current requests. Then the engine commits, syncs and closes.
 
 mod backup;
 mod clock;
@@ -36,7 +37,8 @@ use decider::Executor;
 use handler::ClientHandler;
 use host::ServerHost;
 
-/// Maximum time for which the server waits for background tasks to end, after all connections are closed.
+/// Maximum time for which the server waits for background tasks to end, after all connections are
+/// closed.
 const TASKS_TIMEOUT: Duration = Duration::from_secs(5);
 /// Number of connections that the operating system queues until they are accepted.
 const BACKLOG: u32 = 1024;
@@ -117,8 +119,8 @@ pub fn run(config: Config) -> Result<(), ServerError> {
     storage::file::RealFs.wait_until_unlocked(&config.data_dir, || {
         tracing::info!("waiting for another process to release the data directory");
     });
-    // Bind first, so that an address that is already in use is reported before the data directory is changed. Clients are accepted once the data is
-    // open.
+    // Bind first, so that an address that is already in use is reported before the data directory
+    // is changed. Clients are accepted once the data is open.
     let socket = bind(config.addr, "--addr")?;
     let metrics = config.metrics_addr.map(|addr| bind(addr, "--metrics-addr"));
     let metrics = metrics.transpose()?;
@@ -229,7 +231,8 @@ fn bind(addr: SocketAddr, option: &'static str) -> Result<TcpSocket, ServerError
     })
 }
 
-/// Accepts connections from now on. Returns the listener and its address, which contains the port chosen by the system.
+/// Accepts connections from now on. Returns the listener and its address, which contains the port
+/// chosen by the system.
 fn listen(
     socket: TcpSocket,
     addr: SocketAddr,
@@ -276,7 +279,8 @@ fn share(
     }))
 }
 
-/// Removes some expired keys, and updates the clock. Returns whether there may be more expired keys, and the number of removed keys.
+/// Removes some expired keys, and updates the clock. Returns whether there may be more expired
+/// keys, and the number of removed keys.
 fn expire_slice(shared: &Shared) -> commands::Result<(bool, usize)> {
     let mut burst = shared.decider.burst();
     let swept = burst.expire(EXPIRE_SLICE);
@@ -287,7 +291,8 @@ fn expire_slice(shared: &Shared) -> commands::Result<(bool, usize)> {
     swept
 }
 
-/// Removes expired keys in small steps. On a busy server, takes twice as much time as the other tasks, up to [`EXPIRE_TURN`] at once.
+/// Removes expired keys in small steps. On a busy server, takes twice as much time as the other
+/// tasks, up to [`EXPIRE_TURN`] at once.
 async fn expire(shared: Arc<Shared>) {
     let mut ticks = time::interval(EXPIRE_PERIOD);
     ticks.set_missed_tick_behavior(time::MissedTickBehavior::Delay);

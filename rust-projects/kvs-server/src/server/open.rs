@@ -20,7 +20,8 @@ pub(crate) struct OpenEngine {
     pub(crate) stats: Box<dyn Fn() -> Vec<(&'static str, String)> + Send + Sync>,
 }
 
-/// Opens `engine` in `dir`. Without `engine`, opens the engine of the existing data, or kvs for a new directory.
+/// Opens `engine` in `dir`. Without `engine`, opens the engine of the existing data, or kvs for a
+/// new directory.
 pub(crate) fn open(
     engine: Option<EngineKind>,
     dir: &Path,
@@ -101,7 +102,8 @@ fn report(recovery: &Recovery) {
     }
 }
 
-/// Returns the statistics of `engine`. The record in which the server saves its time does not count as a key.
+/// Returns the statistics of `engine`. The record in which the server saves its time does not count
+/// as a key.
 fn data_stats(engine: &LogEngine) -> kvs::Stats {
     let mut stats = engine.stats();
     let has_time = engine.latest().contains(CLOCK_KEY).unwrap_or(false);

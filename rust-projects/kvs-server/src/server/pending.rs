@@ -1,7 +1,9 @@
-//! The writes of a burst (requests that arrived together) that are executed but not yet submitted to the engine.
+//! The writes of a burst (requests that arrived together) that are executed but not yet submitted
+//! to the engine.
 //!
-//! A command that does not read, such as a plain SET, need not wait until earlier changes are in the engine. Its changes are added to the pending
-//! changes, and one batch with one frame in the log contains all of them. A command that reads uses [`View`], which submits the pending changes
+//! A command that does not read, such as a plain SET, need not wait until earlier changes are in
+//! the engine. Its changes are added to the pending changes, and one batch with one frame in the
+//! log contains all of them. A command that reads uses [`View`], which submits the pending changes
 //! first. So each command sees all earlier changes.
 //!
 //! ```text
@@ -9,8 +11,9 @@
 //!   `-- pending --'     reads: submit    `-- pending --'  submit
 //! ```
 //!
-//! The replies to these commands wait until the engine has accepted the changes. If the engine refuses a batch, none of it is applied. Each command's
-//! changes are then submitted alone, and the commands that are refused get an error as their reply.
+//! The replies to these commands wait until the engine has accepted the changes. If the engine
+//! refuses a batch, none of it is applied. Each command's changes are then submitted alone, and the
+//! commands that are refused get an error as their reply.
 
 use std::cell::RefCell;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -21,12 +24,14 @@ use commands::{Connections, ServerInfo};
 use resp::{Protocol, Reply};
 use storage::{Batch, Direction, Durability, Entries, Error, KeyRange, Keys, Reader, Result};
 
-/// Number of pending changes at which they are submitted. Larger batches are not cheaper per command.
+/// Number of pending changes at which they are submitted. Larger batches are not cheaper per
+/// command.
 const MAX_OPS: usize = 128;
 /// Size of the pending changes and replies at which they are submitted, in bytes.
 const MAX_BYTES: usize = 64 << 10;
 
-/// Changes of executed commands that are not submitted to the engine yet, and the replies that wait for their submission.
+/// Changes of executed commands that are not submitted to the engine yet, and the replies that wait
+/// for their submission.
 #[derive(Debug, Default)]
 pub(crate) struct Pending {
     /// The changes of all waiting commands, in order.
@@ -63,8 +68,10 @@ impl Pending {
         self.batch.len() >= MAX_OPS || self.bytes >= MAX_BYTES
     }
 
-    /// Submits all pending changes to the engine. If the engine refuses a change, its command gets an error as the reply. `has_failed` is true if an
-    /// earlier commit failed: then a refused change certainly had no effect, and the error reply does not say that its outcome is unknown.
+    /// Submits all pending changes to the engine. If the engine refuses a change, its command gets
+    /// an error as the reply. `has_failed` is true if an earlier commit failed: then a refused
+    /// change certainly had no effect, and the error reply does not say that its outcome is
+    /// unknown.
     #[inline]
     pub(crate) fn submit(&mut self, engine: &dyn Durability, has_failed: bool) {
         if self.batch.is_empty() {
@@ -77,9 +84,10 @@ impl Pending {
         self.batch.clear();
     }
 
-    /// Submits the changes of each command alone, after the whole batch failed with `error`. So a change that the engine refuses does not affect
-    /// other commands. But if `error` means that the engine itself has failed, each of these commands gets an error as the reply. `has_failed` is
-    /// true if an earlier commit failed.
+    /// Submits the changes of each command alone, after the whole batch failed with `error`. So a
+    /// change that the engine refuses does not affect other commands. But if `error` means that
+    /// the engine itself has failed, each of these commands gets an error as the reply.
+    /// `has_failed` is true if an earlier commit failed.
     #[cold]
     fn submit_singly(&mut self, engine: &dyn Durability, has_failed: bool, error: &Error) {
         let mut start = 0;
@@ -99,7 +107,8 @@ impl Pending {
         }
     }
 
-    /// Appends all replies to `output`, or discards them if `protocol` is `None`. Call it only after all changes were submitted.
+    /// Appends all replies to `output`, or discards them if `protocol` is `None`. Call it only
+    /// after all changes were submitted.
     #[inline]
     pub(crate) fn encode(&mut self, protocol: Option<Protocol>, output: &mut Vec<u8>) {
         debug_assert!(self.is_submitted());
@@ -134,7 +143,8 @@ const RECORD_BYTES: usize = 256;
 /// Adds a record that was read to the number of bytes read.
 fn count(read_bytes: &AtomicUsize, value: Option<&Bytes>) {
     let bytes = RECORD_BYTES + value.map_or(0, Bytes::len);
-    // Only the thread that holds the executor's lock changes the counter, so the slower `fetch_add` is not needed.
+    // Only the thread that holds the executor's lock changes the counter, so the slower `fetch_add`
+    // is not needed.
     read_bytes.store(
         read_bytes.load(Ordering::Relaxed) + bytes,
         Ordering::Relaxed,
@@ -204,8 +214,8 @@ impl ServerInfo for View<'_> {
         self.host.connections()
     }
 
-    // Also refuse writes that would change nothing. DEL would confirm that a key is absent, but a write with an unknown outcome may create it at
-    // the restart.
+    // Also refuse writes that would change nothing. DEL would confirm that a key is absent, but a
+    // write with an unknown outcome may create it at the restart.
     fn write_refusal(&self) -> Option<Reply> {
         let cause = self.has_failed.then(|| self.engine.poisoned())??;
         Some(refusal(&Error::Poisoned { cause }, true))
@@ -251,13 +261,14 @@ fn leaves_engine_as_it_was(error: &Error) -> bool {
     )
 }
 
-/// Returns the reply to a write that failed with `error`. `has_failed` is true if a commit had already failed before: then the write certainly had no
-/// effect.
+/// Returns the reply to a write that failed with `error`. `has_failed` is true if a commit had
+/// already failed before: then the write certainly had no effect.
 fn refusal(error: &Error, has_failed: bool) -> Reply {
     let code = match error {
         Error::DiskFull { .. } => "ERR disk full: ",
         Error::Poisoned { .. } if has_failed => "ERR ",
-        // The engine failed during this write. It is unknown until a restart whether the write exists.
+        // The engine failed during this write. It is unknown until a restart whether the write
+        // exists.
         Error::Poisoned { .. } | Error::Backend { .. } => "UNKNOWN outcome: ",
         _ => "ERR ",
     };

@@ -208,7 +208,8 @@ fn commands_executed_during_a_sync_share_the_next_sync() {
     for (n, stream) in (1..=CLIENTS).zip(&mut streams) {
         receive(stream, &format!(":{n}\r\n"));
     }
-    // The first write has its own sync. The other writes were executed during that sync and share the next one.
+    // The first write has its own sync. The other writes were executed during that sync and share
+    // the next one.
     let syncs = server.engine.stats().syncs - before;
     assert!((1..=2).contains(&syncs), "{syncs} syncs");
 }
@@ -260,7 +261,8 @@ fn after_a_failed_sync_writes_are_refused_and_reads_work() {
     }
 }
 
-/// Sets `key:0`, `key:1` and so on to `value` until the disk is full. Returns the number of stored keys, and the reply to the next SET.
+/// Sets `key:0`, `key:1` and so on to `value` until the disk is full. Returns the number of stored
+/// keys, and the reply to the next SET.
 fn fill_disk(server: &TestServer, client: &mut Client<TcpStream>, value: &str) -> (i64, String) {
     server
         .disk

@@ -274,7 +274,8 @@ fn ten_thousand_idle_connections_take_little_memory() {
         .map(|_| TcpStream::connect(server.addr).unwrap())
         .collect();
     // Each connection sends one command first, so that it has used buffers, which it must release.
-    // They send one after another: requests that wait together need memory too, which the allocator keeps.
+    // They send one after another: requests that wait together need memory too, which the allocator
+    // keeps.
     let request = format!("*2\r\n$4\r\nECHO\r\n$10000\r\n{}\r\n", "x".repeat(10_000));
     let mut reply = [0; 10_010];
     for stream in &mut idle {

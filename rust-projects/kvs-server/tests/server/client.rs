@@ -219,8 +219,8 @@ fn pairs_larger_than_socket_buffers_can_be_exported() {
     const PAIRS: usize = 300;
     let (server, _dir) = Server::in_memory(&[]);
     let mut db = server.connect();
-    // The requests and replies for one page of keys are much larger than the sockets' buffers, so client and server must each read before they have
-    // written everything.
+    // The requests and replies for one page of keys are much larger than the sockets' buffers, so
+    // client and server must each read before they have written everything.
     let key = |n: usize| format!("{n:03}{}", "k".repeat(60_000));
     for n in 0..PAIRS {
         let () = db.set(key(n), "v".repeat(100_000)).unwrap();

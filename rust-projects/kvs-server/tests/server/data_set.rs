@@ -1,6 +1,7 @@
 //! Imports a data set, serves it, and repeatedly kills the server under load.
 //!
-//! The short run is part of the test suite. The long run takes any file that `kvs-client import` accepts:
+//! The short run is part of the test suite. The long run takes any file that `kvs-client import`
+//! accepts:
 //!
 //! ```console
 //! $ KEYPROOF_KILLS=100 KEYPROOF_PAIRS=pairs.jsonl cargo test --release -p kvs-server --test server data_set -- --nocapture
@@ -26,7 +27,8 @@ struct Round {
     writes: u64,
 }
 
-/// Overwrites the keys of one writer, starting at index `from`, until the connection fails. Each value contains the number `round`.
+/// Overwrites the keys of one writer, starting at index `from`, until the connection fails. Each
+/// value contains the number `round`.
 fn write_until_killed(addr: SocketAddr, keys: &[String], from: usize, round: u64) -> Round {
     let mut done = Round {
         acknowledged: HashMap::new(),

@@ -44,7 +44,8 @@ fn concurrent_increments_are_exact_and_share_syncs() {
     assert_eq!(after, total);
 }
 
-/// Lets each writer count up its own key until the server is killed. Returns the last acknowledged number of each writer.
+/// Lets each writer count up its own key until the server is killed. Returns the last acknowledged
+/// number of each writer.
 fn count_up_until_killed(server: Server, writers: usize, run_for: Duration) -> Vec<u64> {
     let addr = server.addr;
     let counting: Vec<_> = (0..writers)

@@ -25,19 +25,22 @@ impl Server {
         Self::try_start(dir, flags).unwrap_or_else(|log| panic!("the server did not start: {log}"))
     }
 
-    /// Starts a server on `dir`. Returns the server's standard error as an error if it exits instead of listening.
+    /// Starts a server on `dir`. Returns the server's standard error as an error if it exits
+    /// instead of listening.
     pub(crate) fn try_start(dir: &Path, flags: &[&str]) -> Result<Self, String> {
         let mut command = Command::new(SERVER);
         command.arg("--data-dir").arg(dir).args(flags);
         Self::run(command)
     }
 
-    /// Runs a server with this command, on a free port. Returns the server's standard error as an error if it exits instead of listening.
+    /// Runs a server with this command, on a free port. Returns the server's standard error as an
+    /// error if it exits instead of listening.
     pub(crate) fn run(command: Command) -> Result<Self, String> {
         Self::run_watched(command, |_| {})
     }
 
-    /// Does the same as [`Server::run`], and repeatedly passes the server's log to `watch` while the server starts.
+    /// Does the same as [`Server::run`], and repeatedly passes the server's log to `watch` while
+    /// the server starts.
     pub(crate) fn run_watched(
         mut command: Command,
         mut watch: impl FnMut(&str),
@@ -60,7 +63,8 @@ impl Server {
         Ok(Self { process, addr, log })
     }
 
-    /// Starts a server with the in-memory engine, for tests that need no disk. Also returns the server's temporary directory.
+    /// Starts a server with the in-memory engine, for tests that need no disk. Also returns the
+    /// server's temporary directory.
     pub(crate) fn in_memory(flags: &[&str]) -> (Self, tempfile::TempDir) {
         let dir = tempfile::tempdir().unwrap();
         let server = Self::start(dir.path(), &[&["--engine", "memory"], flags].concat());
@@ -119,7 +123,8 @@ impl Drop for Server {
     }
 }
 
-/// Returns the address from the log line that says that the server listens. Ignores an incomplete line.
+/// Returns the address from the log line that says that the server listens. Ignores an incomplete
+/// line.
 fn listening_addr(log: &str) -> Option<SocketAddr> {
     let (line, _) = log.split_once(" listening ")?.1.split_once('\n')?;
     let (_, addr) = line.split_once("addr=")?;

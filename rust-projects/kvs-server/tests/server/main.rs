@@ -1,4 +1,5 @@
-//! Tests the programs `kvs-server` and `kvs-client` from outside: by sockets, signals and exit codes.
+//! Tests the programs `kvs-server` and `kvs-client` from outside: by sockets, signals and exit
+//! codes.
 
 #![allow(clippy::unwrap_used)] // clippy exempts test functions only, not their helpers
 

@@ -1,4 +1,5 @@
-//! Tests with existing Redis programs and libraries. A test prints a notice and is skipped if its program is not installed.
+//! Tests with existing Redis programs and libraries. A test prints a notice and is skipped if its
+//! program is not installed.
 
 use std::process::{Command, Output};
 

@@ -1,5 +1,5 @@
-//! Runs the commands of README.md and docs/tour.md in blocks marked `console tour`, and compares their output. Also checks that the tests named in
-//! docs/security.md exist.
+//! Runs the commands of README.md and docs/tour.md in blocks marked `console tour`, and compares
+//! their output. Also checks that the tests named in docs/security.md exist.
 //!
 //! The tests use the programs of this build, an empty directory and a free port.
 
@@ -89,7 +89,8 @@ fn run(steps: impl IntoIterator<Item = (&'static str, String)>) {
                 continue;
             }
             ["kvs-admin", ..] if !programs().join("kvs-admin").exists() => {
-                // `kvs-admin` belongs to another package: `cargo test --workspace` builds it, `-p kvs-server` does not.
+                // `kvs-admin` belongs to another package: `cargo test --workspace` builds it, `-p
+                // kvs-server` does not.
                 skip(&format!("kvs-admin is not built: {command}"));
                 continue;
             }

@@ -1,5 +1,6 @@
-//! Access control: reads the options and files that protect a node, and checks them before the node listens.
-//! A client that reaches an unprotected address can read and write everything, so such an address must be a loopback address.
+//! Access control: reads the options and files that protect a node, and checks them before the node
+//! listens. A client that reaches an unprotected address can read and write everything, so such an
+//! address must be a loopback address.
 
 use std::net::SocketAddr;
 use std::path::PathBuf;
@@ -15,16 +16,20 @@ use super::tls::{
 /// Password and certificate files that protect a node. Without them it listens on loopback only.
 #[derive(Debug, Clone, Default, clap::Args)]
 pub struct Access {
-    /// File with the password for Redis clients in its first line; must be accessible to its owner only
+    /// File with the password for Redis clients in its first line; must be accessible to its owner
+    /// only
     #[arg(long, value_name = "FILE")]
     pub password_file: Option<PathBuf>,
-    /// Serve TiKV clients although Redis clients must authenticate and there is no --tls-ca. Every program on this machine can then use the TiKV keys
+    /// Serve TiKV clients although Redis clients must authenticate and there is no --tls-ca. Every
+    /// program on this machine can then use the TiKV keys
     #[arg(long)]
     pub tikv_without_password: bool,
-    /// File with the token that --token-file replaces; needed while other nodes still use that token
+    /// File with the token that --token-file replaces; needed while other nodes still use that
+    /// token
     #[arg(long, value_name = "FILE", requires = "token_file")]
     pub previous_token_file: Option<PathBuf>,
-    /// Let --join send the token itself, as nodes of release 0.1 require. The program that listens on the address learns the token
+    /// Let --join send the token itself, as nodes of release 0.1 require. The program that listens
+    /// on the address learns the token
     #[arg(long, requires = "join")]
     pub allow_old_nodes: bool,
     /// Certificates for connections with other nodes and operators.
@@ -38,7 +43,8 @@ pub struct Access {
 /// An error in the options that control access. The text names the option to change.
 #[derive(Debug, thiserror::Error)]
 pub enum AccessError {
-    /// The client address is open to other machines, but there is neither a password nor a CA for client certificates.
+    /// The client address is open to other machines, but there is neither a password nor a CA for
+    /// client certificates.
     #[error(
         "--addr {0} can be reached from other machines: set a password with --password-file FILE, require client certificates with --client-tls-ca, or listen on 127.0.0.1"
     )]
@@ -48,7 +54,8 @@ pub enum AccessError {
         "--peer-addr {0} can be reached from other machines: give --tls-cert, --tls-key and --tls-ca, or listen on 127.0.0.1"
     )]
     OpenToPeers(SocketAddr),
-    /// The address for other nodes is unspecified, such as 0.0.0.0, so other nodes cannot connect to it.
+    /// The address for other nodes is unspecified, such as 0.0.0.0, so other nodes cannot connect
+    /// to it.
     #[error(
         "--peer-addr {0} is not an address to which other nodes can connect: pass the address of this machine"
     )]
@@ -56,7 +63,8 @@ pub enum AccessError {
     /// An address of `--peer` or `--join` is invalid, or needs certificates.
     #[error("--peer or --join: {0}")]
     Address(#[from] AddressError),
-    /// A file with certificates or a private key cannot be used, such as that of --tls-cert or --client-tls-cert.
+    /// A file with certificates or a private key cannot be used, such as that of --tls-cert or
+    /// --client-tls-cert.
     #[error(transparent)]
     Tls(#[from] TlsError),
     /// The password file cannot be used.
@@ -73,15 +81,17 @@ pub(crate) struct Guard {
     pub(crate) client_tls: Option<TlsAcceptor>,
     /// Certificates for connections with other nodes and operators.
     pub(crate) credentials: Credentials,
-    /// True if TiKV clients are refused, because they would bypass the authentication of Redis clients.
+    /// True if TiKV clients are refused, because they would bypass the authentication of Redis
+    /// clients.
     pub(crate) blocks_tikv: bool,
-    /// For each certificate of this node: the command-line option that names it, and its expiry time in seconds since 1970.
+    /// For each certificate of this node: the command-line option that names it, and its expiry
+    /// time in seconds since 1970.
     pub(crate) certificate_expiries: Vec<(&'static str, u64)>,
 }
 
 impl Access {
-    /// Reads the password and the certificates from their files, and checks whether the node may listen on `addr` for clients and on
-    /// `peer_addr` for nodes.
+    /// Reads the password and the certificates from their files, and checks whether the node may
+    /// listen on `addr` for clients and on `peer_addr` for nodes.
     ///
     /// # Errors
     /// [`AccessError`].

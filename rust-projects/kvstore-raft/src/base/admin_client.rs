@@ -1,4 +1,5 @@
-//! Client of the admin service: finds the leader, and returns errors that tell the operator what to change.
+//! Client of the admin service: finds the leader, and returns errors that tell the operator what to
+//! change.
 
 use std::time::Duration;
 
@@ -17,11 +18,13 @@ use crate::base::token::Token;
 pub(crate) const TOKEN: &str = "token";
 /// gRPC metadata key under which a node that is not the leader returns the leader's address.
 pub(crate) const LEADER: &str = "leader";
-/// Maximum number of attempts to send an operator's command. An attempt fails while the leader changes or is being elected.
+/// Maximum number of attempts to send an operator's command. An attempt fails while the leader
+/// changes or is being elected.
 const MAX_ATTEMPTS: usize = 20;
 /// Pause before a request that failed temporarily is sent again.
 const PAUSE: Duration = Duration::from_millis(250);
-/// Timeout of a request. It is longer than the time after which a node gives up an operator's command.
+/// Timeout of a request. It is longer than the time after which a node gives up an operator's
+/// command.
 const TIMEOUT: Duration = Duration::from_secs(15);
 
 /// An error of an operator's request.
@@ -96,8 +99,9 @@ impl Operator {
         }
     }
 
-    /// Allows requests to nodes of release 0.1, for this client and its clones. Such nodes need the token itself instead of a proof, so any
-    /// program that listens on a node's address can then learn the token.
+    /// Allows requests to nodes of release 0.1, for this client and its clones. Such nodes need the
+    /// token itself instead of a proof, so any program that listens on a node's address can
+    /// then learn the token.
     #[must_use]
     pub fn allow_old_nodes(self, is_allowed: bool) -> Self {
         self.authenticator.allow_old_nodes(is_allowed);
@@ -182,8 +186,8 @@ impl Operator {
             .map_err(|status| self.error(&status))
     }
 
-    /// Sends an operator's command to the leader. Follows the redirect of a node that does not lead, and tries again if an attempt changed
-    /// nothing.
+    /// Sends an operator's command to the leader. Follows the redirect of a node that does not
+    /// lead, and tries again if an attempt changed nothing.
     ///
     /// # Errors
     /// [`AdminError`].
@@ -213,7 +217,8 @@ impl Operator {
         Err(last)
     }
 
-    /// Requests a backup that contains every write acknowledged before the request. Returns the header and the data stream of the backup.
+    /// Requests a backup that contains every write acknowledged before the request. Returns the
+    /// header and the data stream of the backup.
     ///
     /// # Errors
     /// [`AdminError`].

@@ -1,5 +1,6 @@
-//! TLS for nodes without certificates. It encrypts a connection, but does not tell which program is at the other end. Use it only together
-//! with the proofs of [`authentication`](super::authentication).
+//! TLS for nodes without certificates. It encrypts a connection, but does not tell which program is
+//! at the other end. Use it only together with the proofs of
+//! [`authentication`](super::authentication).
 
 use std::sync::{Arc, LazyLock};
 
@@ -13,7 +14,8 @@ use tokio_rustls::{TlsAcceptor, TlsConnector};
 
 use super::tls::{MEMBER_PROTOCOL, acceptor, client_builder, member_connector, server_builder};
 
-/// The server side. TLS requires a key and a certificate, so it uses a random key and one byte in place of the certificate.
+/// The server side. TLS requires a key and a certificate, so it uses a random key and one byte in
+/// place of the certificate.
 pub(super) static ACCEPTOR: LazyLock<TlsAcceptor> = LazyLock::new(|| {
     let key = Ed25519KeyPair::generate_pkcs8(&SystemRandom::new())
         .expect("the operating system gives random numbers");

@@ -1,4 +1,5 @@
-//! Connections on which both sides prove that they know the cluster's token. Nodes and operators use them.
+//! Connections on which both sides prove that they know the cluster's token. Nodes and operators
+//! use them.
 //!
 //! # How it works
 //!
@@ -11,18 +12,21 @@
 //!     <-- HTTP/2 -->
 //! ```
 //!
-//! The session secret is the channel binding of RFC 9266. Nodes without certificates use TLS too, but do not check certificates.
-//! The client also offers a hash of the token as an application protocol. The server then performs the handshake before those of strangers.
+//! The session secret is the channel binding of RFC 9266. Nodes without certificates use TLS too,
+//! but do not check certificates. The client also offers a hash of the token as an application
+//! protocol. The server then performs the handshake before those of strangers.
 //!
 //! # What it guarantees
 //!
-//! The token is never sent. A proof is valid only in its own TLS session, so a program in the middle cannot replay or forward it. TLS
-//! protects all later messages. A program that has taken over the port of a node receives no messages.
+//! The token is never sent. A proof is valid only in its own TLS session, so a program in the
+//! middle cannot replay or forward it. TLS protects all later messages. A program that has taken
+//! over the port of a node receives no messages.
 //!
 //! # Limits
 //!
-//! A program on a node's port or in the network can test guesses of the token against that hash, so the token must be long and random. A delay
-//! after a wrong token would not help. Nodes of release 0.1 know no proofs: see [`Authenticator::allow_old_nodes`].
+//! A program on a node's port or in the network can test guesses of the token against that hash, so
+//! the token must be long and random. A delay after a wrong token would not help. Nodes of release
+//! 0.1 know no proofs: see [`Authenticator::allow_old_nodes`].
 
 use std::error::Error;
 use std::io;
@@ -53,7 +57,8 @@ const SERVER: &[u8] = b"server";
 const BUFFER_BYTES: usize = 64 << 10;
 /// Time without received data after which a client sends an HTTP/2 ping.
 pub(crate) const PING_INTERVAL: Duration = Duration::from_secs(2);
-/// Time after which a client closes a connection whose ping has no answer. After a network failure, TCP alone can pause for two more minutes.
+/// Time after which a client closes a connection whose ping has no answer. After a network failure,
+/// TCP alone can pause for two more minutes.
 pub(crate) const PING_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// A byte stream with or without TLS.
@@ -91,11 +96,13 @@ impl From<ProofError> for io::Error {
     }
 }
 
-/// The certificates and tokens with which a node or an operator opens and accepts connections. Clones share their state.
+/// The certificates and tokens with which a node or an operator opens and accepts connections.
+/// Clones share their state.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Authenticator {
     pub(crate) credentials: Credentials,
-    /// The current and the previous token. They are equal unless the operator is changing the token.
+    /// The current and the previous token. They are equal unless the operator is changing the
+    /// token.
     tokens: Arc<OnceLock<[Token; 2]>>,
     allows_old_nodes: watch::Sender<bool>,
 }
@@ -125,8 +132,8 @@ impl Authenticator {
         self.tokens.get().is_some_and(|own| own.iter().all(differs))
     }
 
-    /// Allows or forbids connections without proofs, which nodes of release 0.1 need. Forbidding them closes all such connections that this
-    /// side has opened.
+    /// Allows or forbids connections without proofs, which nodes of release 0.1 need. Forbidding
+    /// them closes all such connections that this side has opened.
     pub(crate) fn allow_old_nodes(&self, is_allowed: bool) {
         self.allows_old_nodes.send_replace(is_allowed);
     }
@@ -142,7 +149,8 @@ impl Authenticator {
         let _ = changes.wait_for(|is_allowed| !is_allowed).await;
     }
 
-    /// Returns a connection that passes its bytes through `stream` until connections without proofs are forbidden.
+    /// Returns a connection that passes its bytes through `stream` until connections without proofs
+    /// are forbidden.
     fn without_proofs(&self, mut stream: impl Stream + 'static) -> Box<dyn Stream> {
         let ((near, mut far), this) = (tokio::io::duplex(BUFFER_BYTES), self.clone());
         tokio::spawn(async move {
@@ -155,8 +163,8 @@ impl Authenticator {
         Box::new(near)
     }
 
-    /// Returns a channel to the node at `address`, which connects when it is used. If there is no token yet, the channel exchanges no
-    /// proofs. Must be called within a runtime.
+    /// Returns a channel to the node at `address`, which connects when it is used. If there is no
+    /// token yet, the channel exchanges no proofs. Must be called within a runtime.
     ///
     /// # Errors
     /// [`AddressError`].
@@ -171,7 +179,8 @@ impl Authenticator {
             let target = Arc::clone(&target);
             async move {
                 let (this, host, tokens) = &*target;
-                // The resolver has its own timeouts. If the first name server is down, each lookup takes several seconds.
+                // The resolver has its own timeouts. If the first name server is down, each lookup
+                // takes several seconds.
                 let name = host.to_str().into_owned();
                 let addrs = super::on_new_thread(move || (name, port).to_socket_addrs());
                 let addrs: Vec<_> = addrs.await??.collect();
@@ -243,8 +252,9 @@ impl Authenticator {
             .chunks(PROOF_BYTES)
             .find_map(|proof| session.find_token(tokens, CLIENT, proof));
         let reply = token.map_or(vec![0; PROOF_BYTES], |token| session.proof(token, SERVER));
-        // Ignore a failed write, so that a wrong token is reported even if the client has disconnected. If the token is right, the next write reports
-        // the broken connection.
+        // Ignore a failed write, so that a wrong token is reported even if the client has
+        // disconnected. If the token is right, the next write reports the broken
+        // connection.
         let _ = send(stream, &reply).await;
         Ok(token.is_some())
     }
@@ -314,7 +324,8 @@ impl Session {
     }
 }
 
-/// Returns the bytes with which a client asks to be served before strangers. They are sent unencrypted, so they grant no access.
+/// Returns the bytes with which a client asks to be served before strangers. They are sent
+/// unencrypted, so they grant no access.
 fn priority_tag(token: &Token) -> Vec<u8> {
     hmac::sign(&key(token), b"priority").as_ref()[..8].to_vec()
 }

@@ -19,32 +19,38 @@ pub struct Config {
     /// Number of this node. Never reuse the number of a removed node
     #[arg(long, value_parser = clap::value_parser!(u64).range(1..))]
     pub id: NodeId,
-    /// Name of the cluster; the node refuses to talk to other clusters [default: the name in the data directory, else keyproof]
+    /// Name of the cluster; the node refuses to talk to other clusters [default: the name in the
+    /// data directory, else keyproof]
     #[arg(long, value_name = "NAME", value_parser = cluster_name)]
     pub cluster: Option<String>,
     /// Data directory, created if missing
     #[arg(long, value_name = "DIR")]
     pub data_dir: PathBuf,
-    /// Address for Redis clients. An address that other machines can reach needs --password-file or --client-tls-ca
+    /// Address for Redis clients. An address that other machines can reach needs --password-file
+    /// or --client-tls-ca
     #[arg(long, value_name = "HOST:PORT", default_value = "127.0.0.1:4000", value_parser = address)]
     pub addr: SocketAddr,
-    /// Address of this node that Sentinel and Cluster clients get, for example behind NAT [default: --addr, with the host of --peer-addr in place of 0.0.0.0]
+    /// Address of this node that Sentinel and Cluster clients get, for example behind NAT
+    /// [default: --addr, with the host of --peer-addr in place of 0.0.0.0]
     #[arg(long, value_name = "HOST:PORT", value_parser = advertised)]
     pub advertise_addr: Option<String>,
-    /// Address for other nodes and TiKV clients. An address that other machines can reach needs --tls-cert, --tls-key and --tls-ca
+    /// Address for other nodes and TiKV clients. An address that other machines can reach needs
+    /// --tls-cert, --tls-key and --tls-ca
     #[arg(long, value_name = "HOST:PORT", default_value = "127.0.0.1:2379", value_parser = address)]
     pub peer_addr: SocketAddr,
-    /// Another initial member; repeat for each one. This address takes precedence over the one that the member announces
+    /// Another initial member; repeat for each one. This address takes precedence over the one
+    /// that the member announces
     #[arg(long = "peer", value_name = "ID=HOST:PORT", value_delimiter = ',', value_parser = peer)]
     pub peers: Vec<(NodeId, String)>,
-    /// Election timeout in milliseconds, randomised up to twice this value. Must be the same on all nodes, and longer than a round trip plus
-    /// a disk write
+    /// Election timeout in milliseconds, randomised up to twice this value. Must be the same on
+    /// all nodes, and longer than a round trip plus a disk write
     #[arg(long = "election-timeout-ms", value_name = "MS", default_value = "500",
         value_parser = clap::value_parser!(u64).range(10..=60_000).map(Duration::from_millis))]
     pub election_timeout: Duration,
-    /// Size of a file of the log or the store, in MiB. The log is compacted when it reaches this size
-    // Compaction keeps a quarter of this size in the log, for peers that are slightly behind. While a peer receives a snapshot, compaction
-    // keeps up to four times this size.
+    /// Size of a file of the log or the store, in MiB. The log is compacted when it reaches this
+    /// size
+    // Compaction keeps a quarter of this size in the log, for peers that are slightly behind. While
+    // a peer receives a snapshot, compaction keeps up to four times this size.
     #[arg(long = "segment-mib", value_name = "MIB", default_value = "64",
         value_parser = clap::value_parser!(u64).range(1..=1024).map(|mib| mib << 20))]
     pub segment_bytes: u64,
@@ -59,14 +65,16 @@ pub struct Config {
         requires = "token_file"
     )]
     pub join: Option<String>,
-    /// Address for metrics and health checks over HTTP: /metrics for Prometheus, /healthz, /livez [default: no metrics]
+    /// Address for metrics and health checks over HTTP: /metrics for Prometheus, /healthz, /livez
+    /// [default: no metrics]
     #[arg(long, value_name = "HOST:PORT", value_parser = address)]
     pub metrics_addr: Option<SocketAddr>,
     /// Allow a --metrics-addr that other machines can reach; metrics have no password
     #[arg(long, requires = "metrics_addr", alias = "metrics-for-anybody")]
     pub metrics_public: bool,
-    /// File with the cluster's token in its first line: at least 32 random characters. Needed to join a cluster, and to create one with certificates
-    /// [default: TOKEN in the data directory; for a new cluster, ~/.keyproof-token]
+    /// File with the cluster's token in its first line: at least 32 random characters. Needed to
+    /// join a cluster, and to create one with certificates [default: TOKEN in the data
+    /// directory; for a new cluster, ~/.keyproof-token]
     #[arg(long, value_name = "FILE")]
     pub token_file: Option<PathBuf>,
     /// Options for TiKV clients.
@@ -122,7 +130,8 @@ pub fn cluster_name(name: &str) -> Result<String, String> {
     }
 }
 
-/// The options that must be the same on all nodes, as `NAME=VALUE` separated by spaces. Nodes send this text to each other.
+/// The options that must be the same on all nodes, as `NAME=VALUE` separated by spaces. Nodes send
+/// this text to each other.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct CommonSettings(pub(crate) String);
 
@@ -157,7 +166,8 @@ impl CommonSettings {
         Self(settings.join(" "))
     }
 
-    /// Returns the name, this node's value and the other node's value of each option that differs. Ignores options that only one node knows.
+    /// Returns the name, this node's value and the other node's value of each option that differs.
+    /// Ignores options that only one node knows.
     pub(crate) fn differences<'a>(&'a self, other: &'a str) -> impl Iterator<Item = [&'a str; 3]> {
         let options = |text: &'a str| text.split(' ').filter_map(|option| option.split_once('='));
         options(&self.0).filter_map(move |(name, here)| {
@@ -170,7 +180,8 @@ impl CommonSettings {
 /// The options of a node that concern only TiKV clients.
 #[derive(Clone, Debug, Default, clap::Args)]
 pub struct TikvOptions {
-    /// For tests of TiKV clients: a key at which the node shows a boundary between two regions; repeat for more. Write a byte such as zero as %00
+    /// For tests of TiKV clients: a key at which the node shows a boundary between two regions;
+    /// repeat for more. Write a byte such as zero as %00
     #[arg(long, value_name = "KEY", value_parser = |text: &str| unescape(text).map(|_| text.to_owned()))]
     pub split_at: Vec<String>,
     /// Time after which the regions of --split-at split or merge, in milliseconds [default: never]
@@ -191,7 +202,8 @@ impl TikvOptions {
         )
     }
 
-    /// Returns the boundaries of `--split-at`, for clients without a keyspace and for both kinds of keys in the keyspace.
+    /// Returns the boundaries of `--split-at`, for clients without a keyspace and for both kinds of
+    /// keys in the keyspace.
     pub(crate) fn splits(&self) -> Splits {
         let keys = self.split_at.iter().flat_map(|text| unescape(text));
         let in_keyspaces = keys.flat_map(|key| {
@@ -206,7 +218,8 @@ impl TikvOptions {
 pub(crate) struct Splits {
     /// The keys in memory-comparable form, sorted.
     pub(crate) keys: Vec<Bytes>,
-    /// Time after which the node chooses other boundaries among `keys`, in milliseconds. With `None`, each key is always a boundary.
+    /// Time after which the node chooses other boundaries among `keys`, in milliseconds. With
+    /// `None`, each key is always a boundary.
     pub(crate) interval_ms: Option<u64>,
 }
 

@@ -1,12 +1,13 @@
 //! The connections of an HTTP listener, and the limits on their number and their memory.
 //!
-//! A new connection is *pending* until it has sent the headers of a request. Then it is *admitted*. Clients can be admitted to half of the
-//! listener's connections, and a further quarter is reserved for the members of the cluster. Pending connections use all that is left. The
-//! listener closes a pending connection after [`PENDING_TIMEOUT`], or earlier to make room for a new one. So a member can always connect,
-//! however many connections other programs keep open.
+//! A new connection is *pending* until it has sent the headers of a request. Then it is *admitted*.
+//! Clients can be admitted to half of the listener's connections, and a further quarter is reserved
+//! for the members of the cluster. Pending connections use all that is left. The listener closes a
+//! pending connection after [`PENDING_TIMEOUT`], or earlier to make room for a new one. So a member
+//! can always connect, however many connections other programs keep open.
 //!
-//! Admitted clients may use three quarters of the memory for buffers. If all of it is used, the listener closes pending connections. The
-//! buffers of members are not counted.
+//! Admitted clients may use three quarters of the memory for buffers. If all of it is used, the
+//! listener closes pending connections. The buffers of members are not counted.
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
@@ -26,12 +27,14 @@ use tokio::time::{self, Instant, Sleep};
 
 use crate::base::handshake::LogRateLimiter;
 
-/// Maximum time for which a connection may stay pending, that is, without sending the headers of a request.
+/// Maximum time for which a connection may stay pending, that is, without sending the headers of a
+/// request.
 const PENDING_TIMEOUT: Duration = Duration::from_secs(10);
-/// Timeout of a connection that receives nothing. The connection is closed after one to two times this duration. gRPC clients answer pings,
-/// so their connections stay open.
+/// Timeout of a connection that receives nothing. The connection is closed after one to two times
+/// this duration. gRPC clients answer pings, so their connections stay open.
 const SILENCE_TIMEOUT: Duration = Duration::from_secs(120);
-/// Size of each socket buffer of a connection that can only request HTTP pages such as `/metrics`. Linux doubles the value.
+/// Size of each socket buffer of a connection that can only request HTTP pages such as `/metrics`.
+/// Linux doubles the value.
 const SMALL_BUFFER_BYTES: usize = 32 << 10;
 /// Maximum length of the first TLS message of a member.
 const PEEK_BYTES: usize = 1024;
@@ -44,19 +47,22 @@ tokio::task_local! {
     static CURRENT: Arc<Connection>;
 }
 
-/// Returns true if the current task executes a request of a client, and the client's connection is closed.
+/// Returns true if the current task executes a request of a client, and the client's connection is
+/// closed.
 pub(crate) fn client_has_gone() -> bool {
     let is_closed = CURRENT.try_with(|connection| connection.is_closed.load(Ordering::Relaxed));
     is_closed.unwrap_or(false)
 }
 
-/// Waits until few enough long reads of the current task's connection run or wait, so that they do not fill the queue of all connections.
+/// Waits until few enough long reads of the current task's connection run or wait, so that they do
+/// not fill the queue of all connections.
 pub(crate) async fn long_read_of_connection() -> Option<OwnedSemaphorePermit> {
     let places = CURRENT.try_with(|connection| Arc::clone(&connection.long_reads));
     places.ok()?.acquire_owned().await.ok()
 }
 
-/// Locks a mutex, even after a panic of another thread: no code that can panic holds a lock of this module.
+/// Locks a mutex, even after a panic of another thread: no code that can panic holds a lock of this
+/// module.
 fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
@@ -81,10 +87,12 @@ struct Open {
 }
 
 impl Open {
-    /// Finds the IP address with the most pending connections, and closes the oldest of them. So a flood from one machine closes only its own connections.
+    /// Finds the IP address with the most pending connections, and closes the oldest of them. So a
+    /// flood from one machine closes only its own connections.
     ///
-    /// Closes only a connection in the older half. So a new connection has time for its handshake, even if a flood comes from the same address.
-    /// Repeats this for a 64th of the connections, because a search for each new connection would be slower than a flood.
+    /// Closes only a connection in the older half. So a new connection has time for its handshake,
+    /// even if a flood comes from the same address. Repeats this for a 64th of the connections,
+    /// because a search for each new connection would be slower than a flood.
     ///
     /// Considers only connections for which `may_close` is true. Returns false if there is none.
     fn make_room(&mut self, may_close: fn(&Connection) -> bool) -> bool {
@@ -163,8 +171,8 @@ impl Table {
         }
     }
 
-    /// Closes connections that use more memory than `asking`, the largest first, until the rest uses at most `max_bytes`. Returns false if
-    /// that is not enough.
+    /// Closes connections that use more memory than `asking`, the largest first, until the rest
+    /// uses at most `max_bytes`. Returns false if that is not enough.
     fn free_memory(&self, asking: &Connection, max_bytes: usize) -> bool {
         if self.lines.lets_through("memory") {
             tracing::warn!(from = %asking.from, "TiKV and HTTP clients use too much memory, so requests are refused: check these clients, or raise --max-client-memory-mib");
@@ -179,7 +187,8 @@ impl Table {
             .collect();
         users.sort_unstable_by_key(|&(bytes, _)| bytes);
         let mut used: usize = users.iter().map(|(bytes, _)| bytes).sum();
-        // Use the number in the list. A later one may be lower, and `asking` would then close itself.
+        // Use the number in the list. A later one may be lower, and `asking` would then close
+        // itself.
         let own = users
             .iter()
             .find(|(_, connection)| std::ptr::eq(Arc::as_ptr(connection), asking))
@@ -236,8 +245,8 @@ impl Connection {
             .expect("the listener adds the connection to each request")
     }
 
-    /// Reserves `bytes` more for the buffers of this connection, until it is closed. If all connections then have too much, closes pending
-    /// ones, possibly this one.
+    /// Reserves `bytes` more for the buffers of this connection, until it is closed. If all
+    /// connections then have too much, closes pending ones, possibly this one.
     pub(super) fn reserve_buffers(&self, bytes: usize) {
         let table = &self.table;
         let mut open = lock(&table.open);
@@ -299,7 +308,8 @@ impl Connection {
         }
     }
 
-    /// Keeps the buffers of the socket small. Otherwise the operating system keeps megabytes for a client that reads no replies.
+    /// Keeps the buffers of the socket small. Otherwise the operating system keeps megabytes for a
+    /// client that reads no replies.
     pub(super) fn limit_buffers(&self) {
         if let Some((stream, _)) = &*lock(&self.stream) {
             // If this fails, the connection still works.
@@ -308,8 +318,8 @@ impl Connection {
         }
     }
 
-    /// Registers the stream with the current runtime, so that its events need not pass through another thread. Closes the connection if this
-    /// fails.
+    /// Registers the stream with the current runtime, so that its events need not pass through
+    /// another thread. Closes the connection if this fails.
     pub(super) fn move_to_current_runtime(&self) {
         let mut stream = lock(&self.stream);
         *stream = stream.take().and_then(|(stream, task)| {
@@ -318,8 +328,9 @@ impl Connection {
         });
     }
 
-    /// Runs a client's request. Drops it and returns `None` if the connection is closed when the request could continue. The HTTP/2 server
-    /// would first run the request's next step, and thousands of these steps can take minutes.
+    /// Runs a client's request. Drops it and returns `None` if the connection is closed when the
+    /// request could continue. The HTTP/2 server would first run the request's next step, and
+    /// thousands of these steps can take minutes.
     pub(super) async fn while_open<T>(
         self: &Arc<Self>,
         request: impl Future<Output = T>,
@@ -332,7 +343,8 @@ impl Connection {
         CURRENT.scope(Arc::clone(self), steps).await
     }
 
-    /// Returns true if either side has closed the connection. Does not rely on the connection's task, which may wait behind the requests.
+    /// Returns true if either side has closed the connection. Does not rely on the connection's
+    /// task, which may wait behind the requests.
     fn has_ended(&self) -> bool {
         lock(&self.stream).as_ref().is_none_or(|(stream, _)| {
             let ready = pin!(stream.ready(Interest::READABLE))
@@ -379,7 +391,8 @@ impl Reservation {
         }
     }
 
-    /// Raises the reservation to at least `bytes`. If all connections then use more than `max_bytes`, closes larger connections.
+    /// Raises the reservation to at least `bytes`. If all connections then use more than
+    /// `max_bytes`, closes larger connections.
     ///
     /// # Errors
     /// There is not enough memory, and no other connection uses more than this one.
@@ -417,14 +430,15 @@ impl Drop for Reservation {
 /// The byte stream of a [`Connection`]. Dropping it closes the connection.
 pub(super) struct Socket {
     pub(super) connection: Arc<Connection>,
-    /// Timer of [`SILENCE_TIMEOUT`]. When the time is over, the connection is closed if it has received nothing; otherwise the timer starts
-    /// again.
+    /// Timer of [`SILENCE_TIMEOUT`]. When the time is over, the connection is closed if it has
+    /// received nothing; otherwise the timer starts again.
     silence: Pin<Box<Sleep>>,
     has_received: bool,
 }
 
 impl Socket {
-    /// Waits for the first bytes, and returns them without consuming them; `None` if the connection ends first.
+    /// Waits for the first bytes, and returns them without consuming them; `None` if the connection
+    /// ends first.
     pub(super) async fn peek(&self) -> Option<Vec<u8>> {
         let mut first = vec![0; PEEK_BYTES];
         let bytes = std::future::poll_fn(|context| {
@@ -534,7 +548,8 @@ pub(crate) mod tests {
         sockets
     }
 
-    /// Runs `request` for a client. The client disconnects when the request calls the function that it receives.
+    /// Runs `request` for a client. The client disconnects when the request calls the function that
+    /// it receives.
     pub(crate) async fn as_client<T>(request: impl AsyncFnOnce(&dyn Fn()) -> T) -> Option<T> {
         let (socket, _client) = pair().await;
         let connection = &socket.connection;
@@ -618,7 +633,8 @@ pub(crate) mod tests {
     #[tokio::test]
     async fn buffers_of_clients_are_limited_and_do_not_displace_members() {
         let table = Table::new(100, 40);
-        // The first member has not proved anything yet. The second is a node of release 0.1, which begins as a client.
+        // The first member has not proved anything yet. The second is a node of release 0.1, which
+        // begins as a client.
         let members = connect(&table, 1, 2).await;
         members[1].connection.reserve_buffers(10);
         members[1].connection.admit_member();

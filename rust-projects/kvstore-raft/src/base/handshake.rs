@@ -22,11 +22,13 @@ const LINE_PAUSE: Duration = Duration::from_secs(10);
 /// Maximum number of different log lines per [`LINE_PAUSE`].
 const MAX_LINES: usize = 16;
 
-/// Performs the TLS handshake as the server, on `runtime`. A signature can take milliseconds, so handshakes wait in the queue `turns`. Those
-/// of strangers must not use the runtime of the node, where they would slow down the task that accepts the connections of members.
+/// Performs the TLS handshake as the server, on `runtime`. A signature can take milliseconds, so
+/// handshakes wait in the queue `turns`. Those of strangers must not use the runtime of the node,
+/// where they would slow down the task that accepts the connections of members.
 ///
 /// # Errors
-/// The client has no valid certificate, does not speak TLS, or takes longer than [`HANDSHAKE_TIMEOUT`].
+/// The client has no valid certificate, does not speak TLS, or takes longer than
+/// [`HANDSHAKE_TIMEOUT`].
 pub(crate) async fn handshake<S: AsyncRead + AsyncWrite + Unpin + Send + 'static>(
     acceptor: TlsAcceptor,
     stream: S,
@@ -45,8 +47,8 @@ pub(crate) async fn handshake<S: AsyncRead + AsyncWrite + Unpin + Send + 'static
     Ok(stream)
 }
 
-/// Runs `work` on `runtime`. Dropping the returned future drops `work` at once, even if `runtime` is busy. Otherwise the sockets of closed
-/// connections could use up the file descriptors.
+/// Runs `work` on `runtime`. Dropping the returned future drops `work` at once, even if `runtime`
+/// is busy. Otherwise the sockets of closed connections could use up the file descriptors.
 async fn run_on<T: Send + 'static>(
     runtime: &Handle,
     work: impl Future<Output = io::Result<T>> + Send + 'static,
@@ -66,7 +68,8 @@ async fn run_on<T: Send + 'static>(
     task.join_next().await.expect("the set has a task")?
 }
 
-/// Logs why the TLS handshake with the node or client at `from` failed, unless `lines` shows that the same line was logged recently.
+/// Logs why the TLS handshake with the node or client at `from` failed, unless `lines` shows that
+/// the same line was logged recently.
 pub(crate) fn refused(from: SocketAddr, error: &io::Error, lines: &LogRateLimiter) {
     let why = match error.get_ref().and_then(|inner| inner.downcast_ref()) {
         Some(rustls::Error::InvalidMessage(_) | rustls::Error::NoCertificatesPresented) => {
@@ -96,15 +99,17 @@ pub(crate) fn distrust(status: &Status) -> Option<String> {
     None
 }
 
-/// Returns whether the connection ended before the server replied. The server may have exited, or may not trust the client's certificate:
-/// in TLS 1.3 a client completes the handshake before the server has checked the client's certificate, and the server's alert can get lost.
+/// Returns whether the connection ended before the server replied. The server may have exited, or
+/// may not trust the client's certificate: in TLS 1.3 a client completes the handshake before the
+/// server has checked the client's certificate, and the server's alert can get lost.
 pub(crate) fn is_cut(status: &Status) -> bool {
     // A status without a source was sent by the server.
     status.source().is_some() && status.code() != Code::Unavailable
 }
 
-/// Returns the TLS error that made a request fail, if there is one. Otherwise, if the client showed a certificate and the connection was
-/// cut, returns the message that the server may have rejected the certificate.
+/// Returns the TLS error that made a request fail, if there is one. Otherwise, if the client showed
+/// a certificate and the connection was cut, returns the message that the server may have rejected
+/// the certificate.
 pub(crate) fn likely_tls_error(status: &Status, shows_certificate: bool) -> Option<String> {
     let may_be = || {
         (shows_certificate && is_cut(status))
@@ -136,7 +141,8 @@ pub(crate) struct LogRateLimiter(Mutex<BTreeMap<String, Instant>>);
 impl LogRateLimiter {
     /// Returns whether `line` may be logged now, given the lines that were logged recently.
     pub(crate) fn lets_through(&self, line: &str) -> bool {
-        // The map is consistent at any time, even if another thread has panicked while it held the lock.
+        // The map is consistent at any time, even if another thread has panicked while it held the
+        // lock.
         let mut recent = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         recent.retain(|_, at| at.elapsed() < LINE_PAUSE);
         let is_due = !recent.contains_key(line) && recent.len() < MAX_LINES;

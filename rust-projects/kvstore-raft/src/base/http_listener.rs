@@ -1,8 +1,9 @@
-//! The server of the peer port and the metrics port. It decides which connections and requests reach the services.
+//! The server of the peer port and the metrics port. It decides which connections and requests
+//! reach the services.
 //!
-//! A connection that has proved that it knows the token may send any request. All other requests are checked before their body is read
-//! ([`Gate::refusal`]), and their memory is limited. They run on a separate runtime, so that they cannot delay the
-//! messages between nodes.
+//! A connection that has proved that it knows the token may send any request. All other requests
+//! are checked before their body is read ([`Gate::refusal`]), and their memory is limited. They run
+//! on a separate runtime, so that they cannot delay the messages between nodes.
 
 use std::convert::Infallible;
 use std::future::ready;
@@ -40,18 +41,22 @@ const PING_INTERVAL: Duration = Duration::from_secs(30);
 const ACCEPT_RETRY_DELAY: Duration = Duration::from_millis(100);
 /// First byte of a TLS connection.
 const TLS_HANDSHAKE: u8 = 22;
-/// Maximum size of the TLS records with the proofs of the token. They are read outside the queue for handshakes.
+/// Maximum size of the TLS records with the proofs of the token. They are read outside the queue
+/// for handshakes.
 const MAX_PROOF_BYTES: usize = 256;
 /// Maximum size of the headers of an HTTP/1 request.
 const MAX_HEADER_BYTES: usize = 16 << 10;
-/// Maximum size of the headers of an HTTP/2 request. It is lower, because a connection can have many requests.
+/// Maximum size of the headers of an HTTP/2 request. It is lower, because a connection can have
+/// many requests.
 const MAX_HTTP2_HEADER_BYTES: u32 = 4 << 10;
-/// Smallest window of a client's connection: the number of received bytes that no service has read yet.
+/// Smallest window of a client's connection: the number of received bytes that no service has read
+/// yet.
 const MIN_WINDOW_BYTES: u32 = 128 << 10;
-/// Window for each simultaneous request. The HTTP/2 server counts a short frame as 256 bytes, and closes the connection if the unread ones
-/// exceed half of the window.
+/// Window for each simultaneous request. The HTTP/2 server counts a short frame as 256 bytes, and
+/// closes the connection if the unread ones exceed half of the window.
 const WINDOW_BYTES_PER_STREAM: u32 = 512;
-/// Maximum number of simultaneous requests of a member or a TiKV client. The client's library holds back further requests.
+/// Maximum number of simultaneous requests of a member or a TiKV client. The client's library holds
+/// back further requests.
 const MAX_STREAMS: u32 = 1024;
 /// Maximum number of simultaneous requests on any other connection.
 const MAX_STRANGER_STREAMS: u32 = 4;
@@ -59,12 +64,14 @@ const MAX_STRANGER_STREAMS: u32 = 4;
 const CONNECTION_BYTES: usize = 100 << 10;
 /// Memory that the HTTP/2 server keeps for a refused request until the client reads the reply.
 const STREAM_BYTES: usize = 1536;
-/// Number of simultaneous requests that a TiKV client may have even if all shared requests are in use.
+/// Number of simultaneous requests that a TiKV client may have even if all shared requests are in
+/// use.
 const MIN_STREAMS: u32 = 16;
 
 type Answer = Pin<Box<dyn Future<Output = Response> + Send>>;
 
-/// The queues for TLS handshakes. Members have their own, so that a flood of handshakes cannot keep them out.
+/// The queues for TLS handshakes. Members have their own, so that a flood of handshakes cannot keep
+/// them out.
 #[derive(Clone, Default)]
 struct Queues {
     members: Turns,
@@ -93,7 +100,8 @@ pub(crate) struct Gate {
 }
 
 impl Gate {
-    /// Serves connections until the future is dropped. The extensions of each request contain its [`Connection`].
+    /// Serves connections until the future is dropped. The extensions of each request contain its
+    /// [`Connection`].
     pub(crate) async fn serve(self, listener: TcpListener) {
         let table = Table::new(self.max_connections, self.max_buffer_bytes);
         let shared_streams = Arc::new(shared_streams(self.max_buffer_bytes));
@@ -164,7 +172,8 @@ impl Gate {
             .timer(TokioTimer::new())
             .keep_alive_interval(PING_INTERVAL)
             .max_concurrent_streams(streams)
-            // Clients cancel many requests while this node is paused. By default, the server closes the connection after 20 of them.
+            // Clients cancel many requests while this node is paused. By default, the server closes
+            // the connection after 20 of them.
             .max_pending_accept_reset_streams(streams as usize)
             .max_header_list_size(MAX_HTTP2_HEADER_BYTES)
             .initial_connection_window_size(window);
@@ -177,7 +186,8 @@ impl Gate {
         }
     }
 
-    /// Performs the TLS handshake and exchanges the proofs, if the connection needs them. Returns `None` if it is refused.
+    /// Performs the TLS handshake and exchanges the proofs, if the connection needs them. Returns
+    /// `None` if it is refused.
     async fn handshake(
         &self,
         socket: Socket,
@@ -214,7 +224,8 @@ impl Gate {
         Some(Box::new(stream))
     }
 
-    /// Refuses or counts a request at once, so that no request waits for its task without being counted. The future computes the response.
+    /// Refuses or counts a request at once, so that no request waits for its task without being
+    /// counted. The future computes the response.
     fn answer(&self, mut request: Request, connection: &Arc<Connection>) -> Answer {
         request.extensions_mut().insert(Arc::clone(connection));
         let routes = self.routes.clone();
@@ -241,18 +252,21 @@ impl Gate {
         })
     }
 
-    /// Returns the refusal of a request whose connection has not proved that it knows the token; `None` if the request is allowed.
+    /// Returns the refusal of a request whose connection has not proved that it knows the token;
+    /// `None` if the request is allowed.
     fn refusal(&self, request: &Request, from: SocketAddr) -> Option<Response> {
         let header = |name: &str| request.headers().get(name).map(HeaderValue::as_bytes);
         let is_unprotected = is_local(from.ip()) && !self.authenticator.credentials.are_there();
         if resp_server::is_from_web_page(header, is_unprotected) {
             return Some(match request.version() {
-                // An HTTP/2 client could leave thousands of bodies unread, and the memory budget does not count refusals.
+                // An HTTP/2 client could leave thousands of bodies unread, and the memory budget
+                // does not count refusals.
                 Version::HTTP_2 => StatusCode::FORBIDDEN.into_response(),
                 _ => (StatusCode::FORBIDDEN, resp_server::WEB_PAGE_REFUSAL).into_response(),
             });
         }
-        // The path of a gRPC method is `/package.Service/Method`. The path of a page contains no dot.
+        // The path of a gRPC method is `/package.Service/Method`. The path of a page contains no
+        // dot.
         let path = request.uri().path();
         if !path.contains('.') {
             return None;
@@ -274,7 +288,8 @@ impl Gate {
         Some(Status::unauthenticated(why).into_http())
     }
 
-    /// Returns why a method for nodes or operators cannot be called without a proof. `sent` is the token as release 0.1 sends it.
+    /// Returns why a method for nodes or operators cannot be called without a proof. `sent` is the
+    /// token as release 0.1 sends it.
     fn token_error(&self, path: &str, sent: Option<&[u8]>) -> Option<String> {
         let is_old_cluster = self.authenticator.allows_old_nodes();
         match (path, sent) {
@@ -309,14 +324,15 @@ impl Gate {
     }
 }
 
-/// Returns the simultaneous requests that the connections of all TiKV clients share. They take a quarter of the memory for buffers.
+/// Returns the simultaneous requests that the connections of all TiKV clients share. They take a
+/// quarter of the memory for buffers.
 fn shared_streams(max_buffer_bytes: usize) -> Semaphore {
     let streams = max_buffer_bytes / 4 / (STREAM_BYTES + WINDOW_BYTES_PER_STREAM as usize);
     Semaphore::new(streams.min(u32::MAX as usize))
 }
 
-/// Takes an eighth of the free streams for a new connection. Returns the connection's limit, and a value that gives the streams back when it is
-/// dropped.
+/// Takes an eighth of the free streams for a new connection. Returns the connection's limit, and a
+/// value that gives the streams back when it is dropped.
 fn take_streams(shared: &Semaphore) -> (u32, Option<SemaphorePermit<'_>>) {
     let wanted = MAX_STREAMS.min(shared.available_permits() as u32 / 8);
     match shared.try_acquire_many(wanted) {
@@ -326,7 +342,8 @@ fn take_streams(shared: &Semaphore) -> (u32, Option<SemaphorePermit<'_>>) {
 }
 
 async fn accept(listener: &TcpListener) -> (TcpStream, SocketAddr) {
-    // Let the earlier connections read their requests, before a burst of new connections replaces them.
+    // Let the earlier connections read their requests, before a burst of new connections replaces
+    // them.
     tokio::task::yield_now().await;
     loop {
         match listener.accept().await {
@@ -375,7 +392,8 @@ mod tests {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let client = TcpStream::connect(listener.local_addr().unwrap()).await;
         tokio::spawn(gate(routes, Handle::current()).serve(listener));
-        // The preface and empty settings. Then, for each request, the headers `POST http /` and a byte of the body.
+        // The preface and empty settings. Then, for each request, the headers `POST http /` and a
+        // byte of the body.
         let mut bytes = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n\0\0\0\x04\0\0\0\0\0".to_vec();
         for stream in 0..MAX_STREAMS {
             let id = (2 * stream + 1).to_be_bytes();

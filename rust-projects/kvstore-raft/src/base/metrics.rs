@@ -128,12 +128,13 @@ pub(crate) struct Metrics {
     pub(crate) log_appends: Counter,
     pub(crate) log_entries: Counter,
     pub(crate) log_sync: Durations,
-    /// Time from the moment when the node's thread takes a client's write until the write is applied on this node.
+    /// Time from the moment when the node's thread takes a client's write until the write is
+    /// applied on this node.
     pub(crate) commit: Durations,
     requests: [Requests; KINDS.len()],
     tikv_requests: OnceLock<Vec<(&'static str, Requests)>>,
-    /// Number of client requests that this node refused because too many client requests were waiting. Requests that were accepted first
-    /// and refused later are not included.
+    /// Number of client requests that this node refused because too many client requests were
+    /// waiting. Requests that were accepted first and refused later are not included.
     pub(crate) no_room: Counter,
     pub(crate) snapshots_delivered: Counter,
     pub(crate) snapshots_failed: Counter,
@@ -144,7 +145,8 @@ pub(crate) struct Metrics {
     pub(crate) write_conflicts: Counter,
     pub(crate) locks_met: Counter,
     pub(crate) deadlocks: Counter,
-    /// Number of connections and requests that were refused because the token was wrong or missing.
+    /// Number of connections and requests that were refused because the token was wrong or
+    /// missing.
     pub(crate) token_failures: Counter,
     /// Number of requests that wait for a lock.
     pub(crate) lock_waiters: Arc<AtomicUsize>,
@@ -165,7 +167,8 @@ impl Metrics {
         self.tikv_requests.get_or_init(|| new().collect());
     }
 
-    /// Returns the name and the metrics of each method of the TiKV service, in the order in which [`Self::add_tikv`] received the names.
+    /// Returns the name and the metrics of each method of the TiKV service, in the order in which
+    /// [`Self::add_tikv`] received the names.
     pub(crate) fn tikv(&self) -> &[(&'static str, Requests)] {
         self.tikv_requests.get().map_or(&[], Vec::as_slice)
     }

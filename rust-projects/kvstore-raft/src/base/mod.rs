@@ -28,14 +28,17 @@ pub(crate) fn now_ms() -> u64 {
     u64::try_from(since.unwrap_or_default().as_millis()).unwrap_or(u64::MAX)
 }
 
-/// Runs `work` on a new thread. If the operating system cannot start one, runs it on the current thread.
+/// Runs `work` on a new thread. If the operating system cannot start one, runs it on the current
+/// thread.
 pub(crate) fn run_in_background(work: impl FnOnce() + Send + 'static) {
     run_on(thread::Builder::new(), work);
 }
 
-/// Starts `work` on a new thread, within the current runtime. The future returns its result, or an error if the thread cannot start or panics.
+/// Starts `work` on a new thread, within the current runtime. The future returns its result, or an
+/// error if the thread cannot start or panics.
 ///
-/// Use this instead of tokio's `spawn_blocking`: if that cannot start a thread, it waits for one of its other threads, possibly forever.
+/// Use this instead of tokio's `spawn_blocking`: if that cannot start a thread, it waits for one of
+/// its other threads, possibly forever.
 pub(crate) fn on_new_thread<T: Send + 'static, F: FnOnce() -> T + Send + 'static>(
     work: F,
 ) -> impl Future<Output = io::Result<T>> + use<T, F> {
@@ -61,7 +64,8 @@ fn result_on<T: Send + 'static, F: FnOnce() -> T + Send + 'static>(
 }
 
 fn run_on<F: FnOnce() + Send + 'static>(thread: thread::Builder, work: F) {
-    // `spawn` drops its argument if it fails, so the thread gets the work only after it has started.
+    // `spawn` drops its argument if it fails, so the thread gets the work only after it has
+    // started.
     let (sender, receiver) = mpsc::channel::<F>();
     drop(thread.spawn(move || receiver.recv().map(|work| work())));
     if let Err(mpsc::SendError(work)) = sender.send(work) {
@@ -69,7 +73,8 @@ fn run_on<F: FnOnce() + Send + 'static>(thread: thread::Builder, work: F) {
     }
 }
 
-/// Runs work that may take long. If this is a thread of a runtime, its other tasks continue meanwhile.
+/// Runs work that may take long. If this is a thread of a runtime, its other tasks continue
+/// meanwhile.
 pub(crate) fn run_blocking<T>(work: impl FnOnce() -> T) -> T {
     match Handle::try_current().map(|runtime| runtime.runtime_flavor()) {
         Ok(RuntimeFlavor::MultiThread) => tokio::task::block_in_place(work),

@@ -144,15 +144,16 @@ pub(crate) fn decode(message: pb::Message) -> Result<PeerMessage> {
     })
 }
 
-/// Checks the text fields of a member before they are stored in the replicated state, because they later appear in
-/// logs, files and replies to clients.
+/// Checks the text fields of a member before they are stored in the replicated state, because they
+/// later appear in logs, files and replies to clients.
 ///
 /// # Errors
 /// [`Incomplete`]: an address or the version is invalid.
 pub(crate) fn checked_member(member: Member) -> Result<Member> {
     let is_word =
         |text: &str| text.len() <= 260 && text.bytes().all(|byte| byte.is_ascii_graphic());
-    // Only a node itself announces its client address and version. They are empty if an operator adds the node.
+    // Only a node itself announces its client address and version. They are empty if an operator
+    // adds the node.
     if !is_word(&member.peer_addr) || super::tls::split_address(&member.peer_addr).is_err() {
         Err(Incomplete("peer address"))
     } else if !is_word(&member.client_addr) {
@@ -169,7 +170,8 @@ pub(crate) fn number(number: u128) -> Bytes {
     Bytes::copy_from_slice(&number.to_be_bytes())
 }
 
-/// Decodes a 128-bit random number, such as the id of a data directory. Returns 0 if `bytes` is empty.
+/// Decodes a 128-bit random number, such as the id of a data directory. Returns 0 if `bytes` is
+/// empty.
 ///
 /// # Errors
 /// [`Incomplete`]: the length is wrong.
@@ -392,7 +394,8 @@ fn decode_entry(entry: pb::Entry) -> Result<Entry> {
         id: required(entry.id)?,
         payload: match entry.payload.ok_or(Incomplete("payload"))? {
             pb::entry::Payload::Noop(_) => Payload::Noop,
-            // A slice would keep the whole receive buffer in memory for as long as the entry is in the log.
+            // A slice would keep the whole receive buffer in memory for as long as the entry is in
+            // the log.
             pb::entry::Payload::Command(command) if command.len() < 64 << 10 => {
                 Payload::Command(Bytes::copy_from_slice(&command))
             }

@@ -1,4 +1,5 @@
-//! Counts the memory of a client's request and of its reply, from the first received byte until the last byte is sent.
+//! Counts the memory of a client's request and of its reply, from the first received byte until the
+//! last byte is sent.
 
 use std::pin::Pin;
 use std::sync::Arc;
@@ -25,8 +26,8 @@ const PREFIX_BYTES: usize = 5;
 
 type NextFrame = Option<Result<Frame<Bytes>, axum::Error>>;
 
-/// Passes a request to `routes`. All connections together may use `max_bytes`. Requests get only three quarters of it, so that there is
-/// room for their replies.
+/// Passes a request to `routes`. All connections together may use `max_bytes`. Requests get only
+/// three quarters of it, so that there is room for their replies.
 ///
 /// The request is counted at once, not when the returned future is first polled.
 ///
@@ -99,7 +100,8 @@ pub(crate) fn unimplemented(method: &str) -> Status {
     ))
 }
 
-/// Executes the requests of a `BatchCommands` stream as if the client had sent each of them separately, with the same limits.
+/// Executes the requests of a `BatchCommands` stream as if the client had sent each of them
+/// separately, with the same limits.
 #[derive(Clone)]
 pub(crate) struct Dispatcher {
     routes: axum::Router,
@@ -108,15 +110,16 @@ pub(crate) struct Dispatcher {
 }
 
 impl Dispatcher {
-    /// Counts `bytes` as memory of requests until the result is dropped. Returns `None` if there is no room for them.
+    /// Counts `bytes` as memory of requests until the result is dropped. Returns `None` if there is
+    /// no room for them.
     pub(crate) fn reserve(&self, bytes: usize) -> Option<impl Send + use<>> {
         let reservation = Reservation::new(&self.connection);
         reservation.raise(bytes, self.max_bytes / 4 * 3).ok()?;
         Some(reservation)
     }
 
-    /// Calls the gRPC method `path` with an encoded message, and returns the encoded reply. The message is counted at once, and the reply
-    /// until it is dropped.
+    /// Calls the gRPC method `path` with an encoded message, and returns the encoded reply. The
+    /// message is counted at once, and the reply until it is dropped.
     pub(crate) fn call(
         &self,
         path: &'static str,
@@ -165,14 +168,16 @@ enum Method {
 }
 
 impl Method {
-    /// Returns true if the client may wait for the headers of the reply before it sends the first message.
+    /// Returns true if the client may wait for the headers of the reply before it sends the first
+    /// message.
     fn is_stream(self) -> bool {
         matches!(self, Self::Timestamps | Self::Regions | Self::Batch)
     }
 }
 
-/// The body of a request. It passes on only complete messages, after it has reserved the memory to decode them. A stream of messages keeps
-/// the reservation of its largest message, because tonic keeps its buffer.
+/// The body of a request. It passes on only complete messages, after it has reserved the memory to
+/// decode them. A stream of messages keeps the reservation of its largest message, because tonic
+/// keeps its buffer.
 struct RequestBody {
     body: Body,
     method: Method,
@@ -218,13 +223,14 @@ impl HttpBody for RequestBody {
     }
 }
 
-/// Estimates the memory that decoding adds to a message. An empty element of a list takes two bytes in the message, but up to a kilobyte
-/// after decoding.
+/// Estimates the memory that decoding adds to a message. An empty element of a list takes two bytes
+/// in the message, but up to a kilobyte after decoding.
 fn decoded_bytes(message: &[u8], method: Method) -> usize {
     let of_field = |(number, content): (usize, &[u8])| match (number, method) {
         // The requests in a batch are decoded and counted later, one by one.
         (1, Method::Batch) => ITEM_BYTES,
-        // Field 1 of a request is its context, which contains lists of numbers. The other fields are lists of numbers themselves.
+        // Field 1 of a request is its context, which contains lists of numbers. The other fields
+        // are lists of numbers themselves.
         (1, _)
         | (2, Method::Batch)
         | (3, Method::Regions)
@@ -241,7 +247,8 @@ fn decoded_bytes(message: &[u8], method: Method) -> usize {
     fields(message).map(of_field).sum()
 }
 
-/// Returns the number and the content of each field of a protobuf message, up to the first invalid field. Varints have no content.
+/// Returns the number and the content of each field of a protobuf message, up to the first invalid
+/// field. Varints have no content.
 pub(crate) fn fields(mut message: &[u8]) -> impl Iterator<Item = (usize, &[u8])> {
     std::iter::from_fn(move || {
         message.first()?;
@@ -318,7 +325,8 @@ mod tests {
 
     const MAX_BYTES: usize = 1 << 20;
 
-    /// Sends `content` as a message of `length` bytes to a service that returns it. Returns the reply; `None` if it is refused.
+    /// Sends `content` as a message of `length` bytes to a service that returns it. Returns the
+    /// reply; `None` if it is refused.
     async fn echo(connection: &Arc<Connection>, length: u32, content: &[u8]) -> Option<Body> {
         let routes = axum::Router::new().fallback(async |body: Bytes| body);
         let body = [&[0], &length.to_be_bytes()[..], content].concat();

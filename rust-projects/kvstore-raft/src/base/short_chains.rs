@@ -1,7 +1,7 @@
 //! Refuses long certificate chains before they are verified.
 //!
-//! A verifier tries all orders of the intermediate certificates, and no timeout can interrupt it. Without a limit on their number, anyone
-//! could keep a thread busy for minutes with one handshake.
+//! A verifier tries all orders of the intermediate certificates, and no timeout can interrupt it.
+//! Without a limit on their number, anyone could keep a thread busy for minutes with one handshake.
 
 use std::sync::Arc;
 
@@ -10,7 +10,8 @@ use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
 use rustls::server::danger::{ClientCertVerified, ClientCertVerifier};
 use rustls::{DigitallySignedStruct, DistinguishedName, Error, SignatureScheme};
 
-/// Maximum number of certificates in a chain, including the first one. They allow at most 16 paths to the CA.
+/// Maximum number of certificates in a chain, including the first one. They allow at most 16 paths
+/// to the CA.
 const MAX_CERTIFICATES: usize = 4;
 
 /// A verifier that passes only short chains to the verifier `V`.

@@ -1,14 +1,17 @@
-//! TLS between nodes, and between operators and nodes. Both sides show a certificate and accept only certificates of the cluster's CA.
+//! TLS between nodes, and between operators and nodes. Both sides show a certificate and accept
+//! only certificates of the cluster's CA.
 //!
 //! # What it guarantees
 //!
-//! A node with a certificate communicates only with machines that have one too. The connecting side also checks that the certificate names
-//! the host or IP address that it connects to. Without certificates, a node connects to loopback addresses only.
+//! A node with a certificate communicates only with machines that have one too. The connecting side
+//! also checks that the certificate names the host or IP address that it connects to. Without
+//! certificates, a node connects to loopback addresses only.
 //!
 //! # Limits
 //!
-//! A node accepts every certificate that the CA has issued, so the CA must be used for this cluster only. Revocation is not supported.
-//! Files are read once, at start: to change them, restart one node after the other.
+//! A node accepts every certificate that the CA has issued, so the CA must be used for this cluster
+//! only. Revocation is not supported. Files are read once, at start: to change them, restart one
+//! node after the other.
 
 use std::error::Error;
 use std::fmt;
@@ -34,20 +37,23 @@ use tonic::transport::{ClientTlsConfig, Endpoint, Identity};
 use super::anonymous_tls;
 use super::short_chains::{self, ShortChains};
 
-/// Application protocol (ALPN) of connections on which both sides prove that they know the cluster's token.
+/// Application protocol (ALPN) of connections on which both sides prove that they know the
+/// cluster's token.
 pub(super) const MEMBER_PROTOCOL: &[u8] = b"keyproof-member";
 pub(super) const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Files for connections between nodes, in PEM format.
 #[derive(Debug, Clone, Default, clap::Args)]
 pub struct TlsFiles {
-    /// Certificate chain to show to other nodes and operators, in PEM; needs --tls-key and --tls-ca
+    /// Certificate chain to show to other nodes and operators, in PEM; needs --tls-key and
+    /// --tls-ca
     #[arg(long, value_name = "FILE")]
     pub tls_cert: Option<PathBuf>,
     /// Private key of --tls-cert in PEM; must be accessible to its owner only
     #[arg(long, value_name = "FILE")]
     pub tls_key: Option<PathBuf>,
-    /// CA certificates in PEM; nodes and operators must show a certificate of this CA, which only this cluster may use
+    /// CA certificates in PEM; nodes and operators must show a certificate of this CA, which only
+    /// this cluster may use
     #[arg(long, value_name = "FILE")]
     pub tls_ca: Option<PathBuf>,
 }
@@ -55,7 +61,8 @@ pub struct TlsFiles {
 /// Files for connections of Redis' clients, in PEM format.
 #[derive(Debug, Clone, Default, clap::Args)]
 pub struct ClientTlsFiles {
-    /// Certificate chain to show to clients, in PEM; clients must then use TLS; needs --client-tls-key
+    /// Certificate chain to show to clients, in PEM; clients must then use TLS; needs
+    /// --client-tls-key
     #[arg(long, value_name = "FILE")]
     pub client_tls_cert: Option<PathBuf>,
     /// Private key of --client-tls-cert in PEM; must be accessible to its owner only
@@ -84,8 +91,8 @@ pub enum AddressError {
     Unguarded(String),
 }
 
-/// Certificate and key of this node or operator, and the CA that it trusts. Without certificates, only connections to loopback
-/// addresses are possible.
+/// Certificate and key of this node or operator, and the CA that it trusts. Without certificates,
+/// only connections to loopback addresses are possible.
 #[derive(Clone, Default)]
 pub struct Credentials(Option<Arc<Mutual>>);
 
@@ -129,7 +136,8 @@ impl Mutual {
         let (chain, cert_pem) = certificates("--tls-cert", cert)?;
         let (private, key_pem) = private_key("--tls-key", key)?;
         let verifier = verifier("--tls-ca", ca)?;
-        // Check the certificate now: otherwise only the logs of the other nodes would say that it is invalid.
+        // Check the certificate now: otherwise only the logs of the other nodes would say that it
+        // is invalid.
         short_chains::check_length(&chain[1..])
             .map_err(|why| TlsError(format!("--tls-cert: {why}")))?;
         let held = verifier.verify_client_cert(&chain[0], &chain[1..], UnixTime::now());
@@ -162,7 +170,8 @@ impl Mutual {
 }
 
 impl Credentials {
-    /// Returns whether this node or operator has certificates. Connections to other machines need them.
+    /// Returns whether this node or operator has certificates. Connections to other machines need
+    /// them.
     pub(crate) fn are_there(&self) -> bool {
         self.0.is_some()
     }
@@ -173,7 +182,8 @@ impl Credentials {
         format!("{scheme}://{address}")
     }
 
-    /// Returns the endpoint for a node's address, `host:port`. Its connections carry no proof of the token.
+    /// Returns the endpoint for a node's address, `host:port`. Its connections carry no proof of
+    /// the token.
     ///
     /// # Errors
     /// [`AddressError`].
@@ -194,7 +204,8 @@ impl Credentials {
         }
     }
 
-    /// Returns true if this node has a certificate that does not contain the IP address of `addr`, the address to which other nodes connect.
+    /// Returns true if this node has a certificate that does not contain the IP address of `addr`,
+    /// the address to which other nodes connect.
     pub(crate) fn name_missing(&self, addr: SocketAddr) -> bool {
         let Some(mutual) = &self.0 else {
             return false;
@@ -250,10 +261,12 @@ impl ClientTlsFiles {
     }
 }
 
-/// Returns the earliest expiry time of the certificates in a file, in seconds since 1970; `None` if the file cannot be parsed.
+/// Returns the earliest expiry time of the certificates in a file, in seconds since 1970; `None` if
+/// the file cannot be parsed.
 pub(super) fn expiry_s(option: &str, path: &Path) -> Option<u64> {
     let (chain, _) = certificates(option, path).ok()?;
-    // rustls reveals this time only in an error. It checks the time before the issuer, so any CA will do.
+    // rustls reveals this time only in an error. It checks the time before the issuer, so any CA
+    // will do.
     let verifier = verifier(option, path).ok()?;
     let never = UnixTime::since_unix_epoch(Duration::MAX);
     let expiry = |certificate| match verifier.verify_client_cert(certificate, &[], never) {
@@ -288,7 +301,8 @@ pub(super) fn server_builder() -> ConfigBuilder<ServerConfig, WantsVerifier> {
         .expect("the provider has suites for TLS 1.3")
 }
 
-/// Returns an acceptor that resumes no sessions. A resumed session would skip the check of the client's certificate, which may have expired.
+/// Returns an acceptor that resumes no sessions. A resumed session would skip the check of the
+/// client's certificate, which may have expired.
 pub(super) fn acceptor(mut config: ServerConfig) -> TlsAcceptor {
     config.session_storage = Arc::new(rustls::server::NoServerSessionStorage {});
     config.send_tls13_tickets = 0;
@@ -318,8 +332,8 @@ fn incomplete(options: &str) -> TlsError {
     TlsError(format!("{options} must be used together: pass all or none"))
 }
 
-/// Returns the error for a file that does not have the expected content, such as a private key. `option` is the command-line option that
-/// names the file.
+/// Returns the error for a file that does not have the expected content, such as a private key.
+/// `option` is the command-line option that names the file.
 fn unexpected(option: &str, path: &Path, wanted: &str, error: &dyn Error) -> TlsError {
     let path = path.display();
     TlsError(format!(
@@ -355,7 +369,8 @@ fn private_key(option: &str, path: &Path) -> Result<(PrivateKeyDer<'static>, Pem
     Ok((key, pem))
 }
 
-/// Returns a verifier that accepts certificates of the CA in the file `path`. Errors name the command-line option `option`.
+/// Returns a verifier that accepts certificates of the CA in the file `path`. Errors name the
+/// command-line option `option`.
 fn verifier(option: &str, path: &Path) -> Result<Arc<dyn ClientCertVerifier>, TlsError> {
     WebPkiClientVerifier::builder_with_provider(Arc::new(roots(option, path)?), provider())
         .build()

@@ -7,7 +7,8 @@ use std::path::{Path, PathBuf};
 
 use secrets::{Secret, SecretError};
 
-/// Minimum length of a new token. A program on a node's port can test guesses without asking the node, so only a long random token is safe.
+/// Minimum length of a new token. A program on a node's port can test guesses without asking the
+/// node, so only a long random token is safe.
 pub(crate) const MIN_TOKEN_CHARS: usize = 32;
 /// A shell command that creates a token.
 pub(crate) const CREATE_TOKEN: &str = "(umask 077; openssl rand -hex 24 > token)";
@@ -75,7 +76,8 @@ pub(crate) fn random() -> io::Result<u128> {
     Ok(u128::from_be_bytes(bytes).max(1))
 }
 
-/// Writes a file that only its owner can read. After a crash, the file has either the old or the new content.
+/// Writes a file that only its owner can read. After a crash, the file has either the old or the
+/// new content.
 ///
 /// # Errors
 /// I/O errors.

@@ -8,7 +8,8 @@ use kvstore_raft::{Config, Dev, runtime};
 use tracing_subscriber::filter::{ParseError, Targets};
 use tracing_subscriber::prelude::*;
 
-/// One thread allocates a request, and another thread frees it. The allocator of glibc is slow at this.
+/// One thread allocates a request, and another thread frees it. The allocator of glibc is slow at
+/// this.
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
@@ -53,8 +54,9 @@ enum Verb {
     Dev(Dev),
     /// Run one node
     ///
-    /// A new cluster starts once all its initial members run, each with --peer for every other initial member. Use --join to add a node to
-    /// an existing cluster, then `kvs-admin cluster promote` to give it a vote. At later starts a node needs only --id, --data-dir and its
+    /// A new cluster starts once all its initial members run, each with --peer for every other
+    /// initial member. Use --join to add a node to an existing cluster, then `kvs-admin cluster
+    /// promote` to give it a vote. At later starts a node needs only --id, --data-dir and its
     /// addresses.
     #[command(after_help = RUN_HELP)]
     Run(Box<RunArguments>),
@@ -67,7 +69,8 @@ struct RunArguments {
     /// Log format
     #[arg(long, value_enum, value_name = "FORMAT", default_value_t = LogFormat::Text)]
     log_format: LogFormat,
-    /// Exit at once when the standard input is closed; `kvs-node dev` starts its nodes with this option
+    /// Exit at once when the standard input is closed; `kvs-node dev` starts its nodes with this
+    /// option
     #[arg(long, hide = true)]
     exit_with_stdin: bool,
 }
@@ -116,7 +119,8 @@ pub(crate) fn main() -> ExitCode {
 }
 
 fn log_to_stderr(filter: &str, format: LogFormat) -> Result<(), ParseError> {
-    // These libraries log invalid input without a limit, so anyone could fill the disk. `filter` can turn them on by name.
+    // These libraries log invalid input without a limit, so anyone could fill the disk. `filter`
+    // can turn them on by name.
     let filter = format!("rustls=off,h2=off,hyper=off,tonic=off,{filter}");
     let filtered = tracing_subscriber::registry().with(filter.parse::<Targets>()?);
     let log = command_line::LogWriter::new(io::stderr());

@@ -1,13 +1,16 @@
-//! Creation of a cluster: its initial members, the founders, find each other before any of them votes.
+//! Creation of a cluster: its initial members, the founders, find each other before any of them
+//! votes.
 //!
-//! All founders have the same token, so no other program can act as one of them. Each founder has drawn a random number, its
-//! incarnation, and sends it to the other founders. The cluster's id is the XOR of all incarnations, so all founders compute it without a leader.
+//! All founders have the same token, so no other program can act as one of them. Each founder has
+//! drawn a random number, its incarnation, and sends it to the other founders. The cluster's id is
+//! the XOR of all incarnations, so all founders compute it without a leader.
 //!
 //! # What it guarantees
 //!
-//! A node with an empty directory votes only after *every* other founder has accepted its incarnation. A founder that has lost its
-//! directory has a new incarnation, so the other founders refuse it with a clear error. Otherwise it could help to elect a leader that
-//! lacks acknowledged entries.
+//! A node with an empty directory votes only after *every* other founder has accepted its
+//! incarnation. A founder that has lost its directory has a new incarnation, so the other founders
+//! refuse it with a clear error. Otherwise it could help to elect a leader that lacks acknowledged
+//! entries.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -29,7 +32,8 @@ const TIMEOUT: Duration = Duration::from_secs(2);
 /// Number of failed attempts between two lines in the log.
 const TRIES_A_REPORT: u32 = 100;
 
-/// The settings with which an initial member creates a cluster together with the other initial members.
+/// The settings with which an initial member creates a cluster together with the other initial
+/// members.
 pub(crate) struct Bootstrap {
     /// This node's identity, before the node belongs to a cluster.
     pub(crate) identity: Identity,
@@ -50,7 +54,8 @@ impl Bootstrap {
         introduction(&self.identity, to, self.founders())
     }
 
-    /// Exchanges random numbers with all other initial members. Returns this node's identity, which now contains the cluster's id.
+    /// Exchanges random numbers with all other initial members. Returns this node's identity, which
+    /// now contains the cluster's id.
     ///
     /// # Errors
     /// [`BootstrapError::Refused`]: another initial member does not accept this node.
@@ -149,8 +154,8 @@ fn is_final(status: &Status) -> bool {
     )
 }
 
-/// Answers the request of another node that wants to create a cluster together with this node. `founders` are the initial members that
-/// this node expects.
+/// Answers the request of another node that wants to create a cluster together with this node.
+/// `founders` are the initial members that this node expects.
 ///
 /// # Errors
 /// The reason why this node does not accept the other node as an initial member.

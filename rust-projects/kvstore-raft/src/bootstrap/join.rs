@@ -1,4 +1,5 @@
-//! Makes a node a member of a cluster: the node creates a new cluster, joins an existing one, or belongs to one already.
+//! Makes a node a member of a cluster: the node creates a new cluster, joins an existing one, or
+//! belongs to one already.
 
 use std::io::ErrorKind;
 use std::path::Path;
@@ -31,8 +32,8 @@ const USER_TOKEN_FILE: &str = ".keyproof-token";
 /// Name of the file in the data directory that records [`BootstrapError::Conflict`].
 const CONFLICT_FILE: &str = "CONFLICT";
 
-/// Creates a new cluster with the other initial members, joins an existing one, or finds the cluster in the data directory. Stores the identity and
-/// returns it with the cluster's token.
+/// Creates a new cluster with the other initial members, joins an existing one, or finds the
+/// cluster in the data directory. Stores the identity and returns it with the cluster's token.
 ///
 /// # Errors
 /// The cluster refuses the node; the token is missing or cannot be used; I/O errors.
@@ -71,7 +72,8 @@ pub(crate) async fn bootstrap_or_join(
                 token,
             )
         }
-        // This is more likely a member that has lost its directory. As a new cluster, it would serve an empty store on its old address.
+        // This is more likely a member that has lost its directory. As a new cluster, it would
+        // serve an empty store on its old address.
         (true, None) if config.peers.is_empty() && config.id != 1 => {
             let (dir, id) = (config.data_dir.clone(), config.id);
             return Err(BootstrapError::NoData { dir, id });
@@ -104,8 +106,8 @@ pub(crate) async fn bootstrap_or_join(
     Ok((identity, token))
 }
 
-/// Records in the data directory `dir` that another cluster expects this node, so that an automatic restart fails too. Returns the error
-/// that stops the node.
+/// Records in the data directory `dir` that another cluster expects this node, so that an automatic
+/// restart fails too. Returns the error that stops the node.
 pub(crate) fn record_conflict(dir: &Path) -> BootstrapError {
     let file = dir.join(CONFLICT_FILE);
     // Renaming the empty file LOCK needs no free space. The next start creates that file again.
@@ -116,7 +118,8 @@ pub(crate) fn record_conflict(dir: &Path) -> BootstrapError {
     BootstrapError::Conflict(file)
 }
 
-/// Checks that the stored token is the current or the previous token of the options. A missing or damaged file may be replaced.
+/// Checks that the stored token is the current or the previous token of the options. A missing or
+/// damaged file may be replaced.
 fn check_stored_token(dir: &Path, authenticator: &Authenticator) -> Result<(), BootstrapError> {
     let file = token_file(dir);
     match Token::read(&file) {
@@ -130,18 +133,21 @@ fn check_stored_token(dir: &Path, authenticator: &Authenticator) -> Result<(), B
     }
 }
 
-/// Chooses, sets and returns the token of a new cluster whose initial members have no `--token-file`.
+/// Chooses, sets and returns the token of a new cluster whose initial members have no
+/// `--token-file`.
 fn set_default_token(
     config: &Config,
     authenticator: &Authenticator,
 ) -> Result<Token, BootstrapError> {
-    // With certificates, the nodes may run on several machines, which have no common home directory.
+    // With certificates, the nodes may run on several machines, which have no common home
+    // directory.
     if authenticator.credentials.are_there() {
         return Err(BootstrapError::NewTokenNeeded);
     }
     let home = std::env::home_dir();
     let (token, previous) = if config.peers.is_empty() {
-        // Accept the user's token too, so that a cluster in which this node has lost its directory can report the conflict.
+        // Accept the user's token too, so that a cluster in which this node has lost its directory
+        // can report the conflict.
         let of_user = home.and_then(|home| Token::read(&home.join(USER_TOKEN_FILE)).ok());
         (new_token()?, of_user)
     } else {
@@ -152,7 +158,8 @@ fn set_default_token(
     Ok(token)
 }
 
-/// Returns the token that all nodes of a user share by default. Creates it in the user's directory `home` if it is missing.
+/// Returns the token that all nodes of a user share by default. Creates it in the user's directory
+/// `home` if it is missing.
 fn user_token(home: &Path) -> Result<Token, BootstrapError> {
     let path = home.join(USER_TOKEN_FILE);
     if !path.exists() {
@@ -160,15 +167,17 @@ fn user_token(home: &Path) -> Result<Token, BootstrapError> {
         let text = format!("{}\n", new_token()?.as_str());
         secrets::write_new(&temporary, text.as_bytes())
             .map_err(|_| BootstrapError::NewTokenNeeded)?;
-        // A link never replaces a file. So if several nodes start together, all read the token of the first one.
+        // A link never replaces a file. So if several nodes start together, all read the token of
+        // the first one.
         let _ = std::fs::hard_link(&temporary, &path);
         let _ = std::fs::remove_file(&temporary);
     }
     Ok(Token::read(&path)?)
 }
 
-/// Checks that `--join` names the cluster to which the data directory already belongs. If the node at that address does not answer, only
-/// the token is compared: a member must be able to restart with its first command line while other nodes are down.
+/// Checks that `--join` names the cluster to which the data directory already belongs. If the node
+/// at that address does not answer, only the token is compared: a member must be able to restart
+/// with its first command line while other nodes are down.
 async fn check_join_option(
     config: &Config,
     identity: &Identity,

@@ -1,4 +1,5 @@
-//! How a node becomes a member: the initial members of a new cluster find each other, and other nodes join the cluster later.
+//! How a node becomes a member: the initial members of a new cluster find each other, and other
+//! nodes join the cluster later.
 
 pub(crate) mod initial_members;
 pub(crate) mod join;
@@ -19,7 +20,8 @@ pub enum BootstrapError {
         "--join needs --token-file: pass the file TOKEN from a member's data directory, or a copy of that file"
     )]
     TokenNeeded,
-    /// An initial member of a new cluster has no `--token-file`, and cannot use the token in the user's home directory.
+    /// An initial member of a new cluster has no `--token-file`, and cannot use the token in the
+    /// user's home directory.
     #[error(
         "the new cluster needs a token: create one with `{CREATE_TOKEN}`, and start all initial members with `--token-file token`. If the cluster exists already, check --data-dir"
     )]
@@ -34,8 +36,8 @@ pub enum BootstrapError {
         "the token in --token-file differs from the one in {}: omit --token-file. To change the token, pass a copy of that file as --previous-token-file", .0.display()
     )]
     OtherToken(std::path::PathBuf),
-    /// This node has created a cluster of one node, but another cluster with the same token has a member with its number and address. Contains the
-    /// file that records this.
+    /// This node has created a cluster of one node, but another cluster with the same token has a
+    /// member with its number and address. Contains the file that records this.
     #[error(
         "node 1 started without data and created a new cluster, but an existing cluster expects its node 1 at this address: check --data-dir, and that its disk is mounted. To keep the new cluster, choose another --peer-addr and delete {}", .0.display()
     )]

@@ -1,4 +1,5 @@
-//! The storage engines of the state machine in a data directory: one is in use, others receive snapshots.
+//! The storage engines of the state machine in a data directory: one is in use, others receive
+//! snapshots.
 //!
 //! ```text
 //!   state          the first engine, in use while there is no file STATE
@@ -6,7 +7,8 @@
 //!   STATE          one line: the name of the engine in use. To switch, the file is replaced in one durable step
 //! ```
 //!
-//! The directory of an engine that is no longer in use is emptied in the background, or at the next start.
+//! The directory of an engine that is no longer in use is emptied in the background, or at the next
+//! start.
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
@@ -16,10 +18,11 @@ use replica::{Space, Staging, StateEngine};
 use storage::file::{FileSystem, RealFs};
 use storage::kvs::{LogEngine, Options, Purpose, Reserve, is_engine_file};
 
-/// Number of bytes of the reserve that a write to the log must leave free, so that a deletion can follow it. Writes of at most this size
-/// may use these bytes.
+/// Number of bytes of the reserve that a write to the log must leave free, so that a deletion can
+/// follow it. Writes of at most this size may use these bytes.
 const LAST_RESERVE_BYTES: u64 = 256 << 10;
-/// If the disk has no free inodes, deletions leave this many bytes of the current files for the log entries that reads wait for.
+/// If the disk has no free inodes, deletions leave this many bytes of the current files for the log
+/// entries that reads wait for.
 const KEPT_FILE_BYTES: u64 = 128 << 10;
 
 /// The engines of a data directory.
@@ -39,7 +42,8 @@ struct Inner {
 struct Places {
     /// Number of the engine in use, and the engine itself or the damage that prevents opening it.
     live: (u32, storage::Result<LogEngine>),
-    /// Numbers of the engines whose directories may contain files: the engine in use, and those that are being filled or emptied.
+    /// Numbers of the engines whose directories may contain files: the engine in use, and those
+    /// that are being filled or emptied.
     taken: BTreeSet<u32>,
 }
 
@@ -71,8 +75,8 @@ fn in_use(files: &dyn FileSystem, dir: &Path) -> Result<u32, StateError> {
     if has_engine(named)? {
         return Ok(named);
     }
-    // A switch of engines writes the file STATE before it empties the old engine. So if only other engines exist, STATE is lost or damaged, and
-    // they must not be deleted as leftovers.
+    // A switch of engines writes the file STATE before it empties the old engine. So if only other
+    // engines exist, STATE is lost or damaged, and they must not be deleted as leftovers.
     let mut number = 0;
     while number == 0 || files.exists(&dir.join(name(number)))? {
         if has_engine(number)? {
@@ -100,7 +104,8 @@ fn read_pointer(files: &dyn FileSystem, dir: &Path) -> Result<u32, StateError> {
     number.ok_or(StateError::NoName(path))
 }
 
-/// Deletes the engine's files in a directory, durably: an engine created there later finds no old files, even after a crash.
+/// Deletes the engine's files in a directory, durably: an engine created there later finds no old
+/// files, even after a crash.
 fn empty(files: &dyn FileSystem, dir: &Path) -> storage::Result<()> {
     if !files.exists(dir)? {
         return Ok(());
@@ -114,7 +119,8 @@ fn empty(files: &dyn FileSystem, dir: &Path) -> storage::Result<()> {
 }
 
 impl StateDirs {
-    /// Opens the engine in use, or creates one. Deletes the files of other engines that a crash left behind. All engines get `options`.
+    /// Opens the engine in use, or creates one. Deletes the files of other engines that a crash
+    /// left behind. All engines get `options`.
     ///
     /// # Errors
     /// [`StateError`].
@@ -123,8 +129,8 @@ impl StateDirs {
         let reserve = Reserve::open(&files, dir, options.reserve_bytes);
         options.shared_reserve = Some(Arc::clone(&reserve));
         let number = in_use(&*files, dir)?;
-        // An earlier process may have ended before it synced the directory. Make the entry of `STATE` durable before the files of other
-        // engines are deleted.
+        // An earlier process may have ended before it synced the directory. Make the entry of
+        // `STATE` durable before the files of other engines are deleted.
         files.sync_dir(dir)?;
         let engine = match LogEngine::open(&dir.join(name(number)), options.clone()) {
             Err(damage) if damage.is_damage() => Err(damage),
@@ -180,7 +186,8 @@ impl StateDirs {
             Err(storage::Error::DiskFull { .. }) => 0,
             _ => options.files.space(dir).available,
         };
-        // The reserve cannot pay for a new file. A deletion that needs one would block all reads, so deletions must fit into the current files.
+        // The reserve cannot pay for a new file. A deletion that needs one would block all reads,
+        // so deletions must fit into the current files.
         let max_deleted_bytes = match available == 0 && RealFs.lacks_inodes(dir) {
             true => unused_bytes
                 .min(log.unused_bytes)
@@ -198,7 +205,8 @@ impl StateDirs {
         }
     }
 
-    /// Runs `write`, which writes to the log, and lets it use the reserve. Returns false if the disk is too full even with the reserve.
+    /// Runs `write`, which writes to the log, and lets it use the reserve. Returns false if the
+    /// disk is too full even with the reserve.
     pub(crate) fn write_log<T>(
         &self,
         mut write: impl FnMut() -> raft_log::Result<T>,
@@ -210,8 +218,8 @@ impl StateDirs {
         Ok(written.ok().transpose()?.is_some())
     }
 
-    /// Like [`StateDirs::write_log`], for `bytes` bytes of entries. Does not use the reserve if it is too small for them: another program
-    /// could take the freed space.
+    /// Like [`StateDirs::write_log`], for `bytes` bytes of entries. Does not use the reserve if it
+    /// is too small for them: another program could take the freed space.
     pub(crate) fn append_log<T>(
         &self,
         bytes: u64,
@@ -269,7 +277,8 @@ impl Inner {
         self.places().taken.remove(&number);
     }
 
-    /// Closes an engine that is not in use, and empties its directory. This is slow, so it usually runs on another thread.
+    /// Closes an engine that is not in use, and empties its directory. This is slow, so it usually
+    /// runs on another thread.
     fn put_away(self: Arc<Self>, number: u32, engine: Option<LogEngine>) {
         let is_background = self.options.background;
         let work = move || {
@@ -293,7 +302,8 @@ struct StagedEngine {
     inner: Arc<Inner>,
     number: u32,
     shared: Arc<dyn StateEngine>,
-    /// The engine that receives the snapshot; `None` after the switch, when it is the engine in use.
+    /// The engine that receives the snapshot; `None` after the switch, when it is the engine in
+    /// use.
     engine: Option<LogEngine>,
 }
 
@@ -306,7 +316,8 @@ impl Staging for StagedEngine {
         let engine = self.engine.take();
         let inner = Arc::clone(&self.inner);
         let text = format!("{}\n", name(self.number));
-        // If the file `STATE` cannot be written, a restart may open the old or the new engine, so both are kept.
+        // If the file `STATE` cannot be written, a restart may open the old or the new engine, so
+        // both are kept.
         let (files, path) = (&inner.options.files, pointer(&inner.dir));
         inner.reserve.retry(Purpose::Essential, || {
             files.write_durably(&path, text.as_bytes())
@@ -357,8 +368,8 @@ mod tests {
         engine.sync().map(drop)
     }
 
-    /// Returns the value that all keys in `reader` have, or `None` if there are no keys. Panics if the values differ, because then the data
-    /// of two engines was mixed.
+    /// Returns the value that all keys in `reader` have, or `None` if there are no keys. Panics if
+    /// the values differ, because then the data of two engines was mixed.
     fn found(reader: &dyn Reader) -> Option<String> {
         let pairs = reader.scan(&KeyRange::all(), Direction::Forward);
         let mut values: Vec<_> = pairs.map(|pair| pair.unwrap().1).collect();
@@ -433,7 +444,8 @@ mod tests {
         assert_eq!(states.0.places().taken, [0].into());
     }
 
-    /// Replaces the engine twice. Returns an error if the simulated power failure happens before the second replacement is complete.
+    /// Replaces the engine twice. Returns an error if the simulated power failure happens before
+    /// the second replacement is complete.
     fn two_switches(files: &FaultFs) -> Result<(), StateError> {
         let states = open(files)?;
         for text in ["new", "newer"] {
@@ -462,9 +474,11 @@ mod tests {
             for mode in modes {
                 let files = start.fork();
                 files.crash_at(files.operations() + operation);
-                // Ignore the result: the simulated power failure may have interrupted the replacements.
+                // Ignore the result: the simulated power failure may have interrupted the
+                // replacements.
                 let _ = two_switches(&files);
-                // Also test a case in which first only the process ends, and the power fails after the next start.
+                // Also test a case in which first only the process ends, and the power fails after
+                // the next start.
                 let killed = files.fork();
                 drop(open(&killed).unwrap());
                 for files in [files.crash(mode), killed.crash(mode)] {

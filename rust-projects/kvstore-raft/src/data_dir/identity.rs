@@ -33,19 +33,21 @@ pub(crate) struct Identity {
     pub(crate) name: String,
     pub(crate) node: NodeId,
     pub(crate) incarnation: u128,
-    /// For each initial member of the cluster, including this node, the random id of its data directory; empty if this node joined an
-    /// existing cluster.
+    /// For each initial member of the cluster, including this node, the random id of its data
+    /// directory; empty if this node joined an existing cluster.
     pub(crate) founders: BTreeMap<NodeId, u128>,
-    /// True if the cluster may still have members of release 0.1, which cannot prove that they know the token.
+    /// True if the cluster may still have members of release 0.1, which cannot prove that they
+    /// know the token.
     pub(crate) allows_old_nodes: bool,
     /// Peer addresses of the other members when this node became a member.
     pub(crate) places: BTreeMap<NodeId, String>,
-    /// The cluster's id; `None` until this node and the other initial members have created the cluster, or until an existing cluster has
-    /// accepted this node.
+    /// The cluster's id; `None` until this node and the other initial members have created the
+    /// cluster, or until an existing cluster has accepted this node.
     pub(crate) cluster: Option<u128>,
 }
 
-/// The lock of a data directory, and the files and directories that the node has created during this startup.
+/// The lock of a data directory, and the files and directories that the node has created during
+/// this startup.
 pub(crate) struct Claim {
     _lock: Box<dyn Send>,
     /// The created paths. A path comes before its parent directory.
@@ -90,7 +92,8 @@ impl Identity {
                 return Err(DataDirError::ServerData(dir.clone()));
             }
             storage::file::refuse_partial_copy(&RealFs, dir)?;
-            // The identity is written before the log is created. So if there is a log, the identity was lost.
+            // The identity is written before the log is created. So if there is a log, the identity
+            // was lost.
             if RealFs.exists(&log_dir(dir))? {
                 return Err(DataDirError::NoIdentity(dir.clone()));
             }
@@ -208,7 +211,8 @@ impl Identity {
         (identity.node != 0 && identity.incarnation != 0).then_some(identity)
     }
 
-    /// Returns the cluster's id in hexadecimal, as nodes send it in messages. Returns an empty string if the node does not belong to a cluster yet.
+    /// Returns the cluster's id in hexadecimal, as nodes send it in messages. Returns an empty
+    /// string if the node does not belong to a cluster yet.
     pub(crate) fn cluster_text(&self) -> String {
         self.cluster
             .map_or(String::new(), |cluster| format!("{cluster:032x}"))

@@ -15,7 +15,8 @@ use super::engines::{StateDirs, StateError};
 use super::identity::Identity;
 use crate::base::token::{Token, random, write_private};
 
-/// Id of this node's Raft group in the log. The format of the log allows several Raft groups, but a node uses only one.
+/// Id of this node's Raft group in the log. The format of the log allows several Raft groups, but a
+/// node uses only one.
 pub(crate) const GROUP: raft_log::GroupId = 1;
 
 /// Returns the path of the token file in a data directory.
@@ -24,7 +25,8 @@ pub fn token_file(dir: &Path) -> PathBuf {
     dir.join("TOKEN")
 }
 
-/// Returns the id of the cluster to which the data directory `dir` belongs, or `None` if it has no readable id.
+/// Returns the id of the cluster to which the data directory `dir` belongs, or `None` if it has no
+/// readable id.
 #[must_use]
 pub fn cluster_id(dir: &Path) -> Option<[u8; 16]> {
     Some(Identity::read(dir).ok()??.cluster?.to_be_bytes())
@@ -53,7 +55,8 @@ pub(crate) fn keep_token(dir: &Path, token: &Token) -> Result<(), DataDirError> 
     write_private(&path, &text).map_err(|source| DataDirError::Write { path, source })
 }
 
-/// Opens the state machine's engines. Only the log is synced for each write: after a crash, the node applies the entries of the log again.
+/// Opens the state machine's engines. Only the log is synced for each write: after a crash, the
+/// node applies the entries of the log again.
 pub(crate) fn open_states(
     files: Arc<dyn FileSystem>,
     dir: &Path,
@@ -106,7 +109,8 @@ pub(crate) fn open(
         log.append(&[(GROUP, write)])?;
         log.sync()?;
     }
-    // Remove the segments that were kept for a follower before the restart. Later, this would block the node's thread.
+    // Remove the segments that were kept for a follower before the restart. Later, this would block
+    // the node's thread.
     match log.reclaim() {
         Ok(_) | Err(raft_log::Error::DiskFull { .. }) => Ok((replica, log)),
         Err(error) => Err(error.into()),
@@ -149,7 +153,8 @@ pub(crate) fn compacted_index(dir: &Path, segment_bytes: u64) -> Result<raft::In
 
 fn recovered(identity: &Identity, mut found: raft_log::Recovered) -> Recovered {
     let group = found.groups.remove(&GROUP);
-    // The list of initial members is empty if this node joined the cluster later. The members are then in the log.
+    // The list of initial members is empty if this node joined the cluster later. The members are
+    // then in the log.
     let founders = Configuration::of_voters(identity.founders.keys().copied());
     let Some(group) = group else {
         return Recovered {
@@ -170,8 +175,8 @@ fn recovered(identity: &Identity, mut found: raft_log::Recovered) -> Recovered {
     }
 }
 
-/// Increments the stored number of starts of this node, durably, and returns it. The number distinguishes the requests of this run from
-/// those of earlier runs.
+/// Increments the stored number of starts of this node, durably, and returns it. The number
+/// distinguishes the requests of this run from those of earlier runs.
 fn next_boot(data_dir: &Path) -> Result<u64, DataDirError> {
     let path = data_dir.join("BOOT");
     let before = match RealFs.exists(&path)? {

@@ -1,4 +1,5 @@
-//! Operations on the data directory of a stopped node: restoring a backup, and recovery without a majority.
+//! Operations on the data directory of a stopped node: restoring a backup, and recovery without a
+//! majority.
 
 use std::io::Read;
 use std::path::Path;
@@ -19,12 +20,14 @@ const SEGMENT_BYTES: u64 = 1 << 20;
 /// Number of bytes of a backup that are read at once.
 const PIECE_BYTES: usize = 1 << 20;
 
-/// Restores a backup into `dir`, which must be empty or not exist. Creates a new cluster `name` whose only member is node `node`. The data
-/// is written to a temporary directory, and is moved to `dir` once it is complete. The first line of the backup must already have been
+/// Restores a backup into `dir`, which must be empty or not exist. Creates a new cluster `name`
+/// whose only member is node `node`. The data is written to a temporary directory, and is moved to
+/// `dir` once it is complete. The first line of the backup must already have been
 /// read from `backup`.
 ///
 /// # Errors
-/// `dir` is not empty; `backup` cannot be read, is incomplete or of another version; errors of the engine and the log.
+/// `dir` is not empty; `backup` cannot be read, is incomplete or of another version; errors of the
+/// engine and the log.
 pub fn restore(
     dir: &Path,
     node: NodeId,
@@ -85,15 +88,18 @@ pub struct RecoveryReport {
     pub node: NodeId,
     /// The members of the lost cluster.
     pub members: Vec<NodeId>,
-    /// Index of the last entry in this node's log. Later entries are lost, even if they were acknowledged.
+    /// Index of the last entry in this node's log. Later entries are lost, even if they were
+    /// acknowledged.
     pub last: Index,
 }
 
-/// Makes a stopped node the only voter of a new cluster, with everything that its log contains. Use this function only if a majority of the
-/// nodes is lost permanently. The cluster gets a new id, so that it refuses nodes of the old cluster that come back.
+/// Makes a stopped node the only voter of a new cluster, with everything that its log contains. Use
+/// this function only if a majority of the nodes is lost permanently. The cluster gets a new id, so
+/// that it refuses nodes of the old cluster that come back.
 ///
 /// # Errors
-/// [`DataDirError::NoNode`]; [`DataDirError::NotMember`]; the log is damaged; errors of the engine and the log.
+/// [`DataDirError::NoNode`]; [`DataDirError::NotMember`]; the log is damaged; errors of the engine
+/// and the log.
 pub fn recover(dir: &Path) -> Result<RecoveryReport, DataDirError> {
     let identity = Identity::read(dir)?.filter(|identity| identity.cluster.is_some());
     let identity = identity.ok_or_else(|| DataDirError::NoNode(dir.to_owned()))?;
@@ -134,8 +140,9 @@ pub fn recover(dir: &Path) -> Result<RecoveryReport, DataDirError> {
         cluster: Some(random().map_err(DataDirError::Random)?),
         ..identity
     };
-    // Write the identity before the log. In the other order, a crash in between would leave a node that still accepts messages of the old
-    // cluster. If the process ends after this line, the recovery can be repeated.
+    // Write the identity before the log. In the other order, a crash in between would leave a node
+    // that still accepts messages of the old cluster. If the process ends after this line, the
+    // recovery can be repeated.
     identity.write(dir)?;
     log.append(&[(GROUP, write)])?;
     log.close()?;
@@ -188,7 +195,8 @@ mod tests {
         identity.founders = [(1, identity.incarnation), (2, 5), (3, 6)].into();
         identity.cluster = Some(7);
         identity.write(dir.path()).unwrap();
-        // This directory has the name of the temporary file, so `recover` cannot write the new identity.
+        // This directory has the name of the temporary file, so `recover` cannot write the new
+        // identity.
         let obstacle = dir.path().join("NODE.tmp");
         fs::create_dir(&obstacle).unwrap();
         recover(dir.path()).unwrap_err();

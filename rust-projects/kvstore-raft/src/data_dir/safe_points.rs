@@ -1,4 +1,5 @@
-//! Reads the safe points of transactions from the replicated state. Garbage collection may remove old versions below a safe point.
+//! Reads the safe points of transactions from the replicated state. Garbage collection may remove
+//! old versions below a safe point.
 
 use percolator::SafePoints;
 use replica::SAFE_POINTS_KEY;

@@ -1,4 +1,5 @@
-//! The state of the cluster as the node's services see it: this node's identity, the token, the members and the leader.
+//! The state of the cluster as the node's services see it: this node's identity, the token, the
+//! members and the leader.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Weak};
@@ -27,7 +28,8 @@ pub(crate) struct ClusterState {
     pub(crate) settings: CommonSettings,
     pub(crate) registry: Arc<Registry>,
     pub(crate) signer: Arc<Signer>,
-    /// The `--peer-addr` that each node has sent with its latest stream of messages. It is valid while the stream is open.
+    /// The `--peer-addr` that each node has sent with its latest stream of messages. It is valid
+    /// while the stream is open.
     pub(crate) stream_addresses: BTreeMap<NodeId, Weak<str>>,
     pub(crate) standing: Leadership,
     /// The leader that [`Shared::hide_leader`] has removed from `standing`.
@@ -35,13 +37,14 @@ pub(crate) struct ClusterState {
     /// The ids of the initial members that this node expects, including this node.
     pub(crate) founders: BTreeSet<NodeId>,
     pub(crate) splits: Splits,
-    /// True if a node of another cluster has proved the token and sent a message to this node's id, while this cluster had no other member.
+    /// True if a node of another cluster has proved the token and sent a message to this node's
+    /// id, while this cluster had no other member.
     pub(crate) is_expected_elsewhere: bool,
 }
 
 impl ClusterState {
-    /// Returns the known addresses of the members. The address from an open stream overrides the one in `registry`, because `registry` is
-    /// outdated while this node lacks log entries.
+    /// Returns the known addresses of the members. The address from an open stream overrides the
+    /// one in `registry`, because `registry` is outdated while this node lacks log entries.
     pub(crate) fn addresses(&self, registry: &Registry) -> BTreeMap<NodeId, String> {
         let stored = registry
             .members()
@@ -56,7 +59,8 @@ impl ClusterState {
     }
 }
 
-/// The current term, the leader of this term, and the parts of the replicated state that the services need.
+/// The current term, the leader of this term, and the parts of the replicated state that the
+/// services need.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Leadership {
     /// The cluster version.
@@ -69,7 +73,8 @@ pub(crate) struct Leadership {
     pub(crate) clock: Option<TikvClock>,
 }
 
-/// The clock for timestamps and for the TTLs of TiKV's clients. Jumps of the wall clock do not affect it.
+/// The clock for timestamps and for the TTLs of TiKV's clients. Jumps of the wall clock do not
+/// affect it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct TikvClock {
     pub(crate) steady: SteadyClock,
@@ -87,7 +92,8 @@ impl TikvClock {
         steady_ms.saturating_sub(self.ahead_at_upgrade_ms)
     }
 
-    /// Returns the Unix time minus `physical_ms`, the time in a new timestamp. The oracle can be ahead of this clock after an election.
+    /// Returns the Unix time minus `physical_ms`, the time in a new timestamp. The oracle can be
+    /// ahead of this clock after an election.
     pub(crate) fn unix_offset_ms(self, physical_ms: u64) -> i64 {
         self.offset_ms
             .saturating_add_unsigned(self.ahead_at_upgrade_ms)
@@ -131,7 +137,8 @@ impl Shared {
         let _ = self.0.subscribe().wait_for(is_so).await;
     }
 
-    /// Records that a node of another cluster has proved the token and sent a message to this node's id.
+    /// Records that a node of another cluster has proved the token and sent a message to this
+    /// node's id.
     pub(crate) fn report_other_cluster(&self) {
         self.0.send_if_modified(|view| {
             let is_alone = view.registry.members().count() <= 1;
@@ -144,7 +151,8 @@ impl Shared {
             .send_modify(|view| (view.standing, view.hidden_leader) = (standing, None));
     }
 
-    /// Shows no leader to the services, or shows the last one again. [`Shared::stand`] replaces a hidden leader.
+    /// Shows no leader to the services, or shows the last one again. [`Shared::stand`] replaces a
+    /// hidden leader.
     pub(super) fn hide_leader(&self, is_hidden: bool) {
         self.0.send_modify(|view| match is_hidden {
             true => view.hidden_leader = view.standing.leader.take(),

@@ -52,7 +52,8 @@ impl Observer {
         }
     }
 
-    /// Logs and counts what has changed in the replica since the last call. Must be called after each step of the replica.
+    /// Logs and counts what has changed in the replica since the last call. Must be called after
+    /// each step of the replica.
     pub(crate) fn look(&mut self, core: &Core) {
         let now = Seen::of(core);
         if now == self.seen {
@@ -98,7 +99,8 @@ impl Observer {
         );
     }
 
-    /// Counts a snapshot transfer to a peer that has ended. `delivered` is true if the transfer succeeded.
+    /// Counts a snapshot transfer to a peer that has ended. `delivered` is true if the transfer
+    /// succeeded.
     pub(crate) fn snapshot_sent(&self, delivered: bool) {
         let counter = match delivered {
             true => &self.metrics.snapshots_delivered,
@@ -210,7 +212,8 @@ mod tests {
         };
         watched.step(heartbeat(2, 1));
         assert_eq!(watched.counts(), [0, 0, 1]);
-        // After an election timeout, the node no longer knows its leader. Then the same leader sends a heartbeat.
+        // After an election timeout, the node no longer knows its leader. Then the same leader
+        // sends a heartbeat.
         watched.now += std::time::Duration::from_secs(1);
         watched.step(Input::Tick);
         assert_eq!(watched.core.leader(), None);

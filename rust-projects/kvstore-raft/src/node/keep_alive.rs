@@ -1,7 +1,8 @@
 //! Keep-alives between the leader and its followers.
 //!
-//! Raft's heartbeats can wait behind large entries on the network, and behind slow commands on the node's thread. Keep-alives have their own
-//! connection and their own task, so they arrive on time. They only postpone timeouts: see [`raft::Liveness`].
+//! Raft's heartbeats can wait behind large entries on the network, and behind slow commands on the
+//! node's thread. Keep-alives have their own connection and their own task, so they arrive on time.
+//! They only postpone timeouts: see [`raft::Liveness`].
 
 use std::collections::BTreeMap;
 use std::sync::{Mutex, PoisonError};

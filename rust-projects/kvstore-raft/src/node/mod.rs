@@ -1,4 +1,5 @@
-//! The running node: a thread that owns the replica and its log, and the connections to other nodes.
+//! The running node: a thread that owns the replica and its log, and the connections to other
+//! nodes.
 
 pub(crate) mod cluster_state;
 mod events;

@@ -1,7 +1,9 @@
-//! Messages between nodes over gRPC. Each node sends its messages to a peer in one stream, which is opened again when it breaks.
+//! Messages between nodes over gRPC. Each node sends its messages to a peer in one stream, which is
+//! opened again when it breaks.
 //!
-//! Raft tolerates lost messages, so the node stores nothing for an unreachable peer: it drops messages that do not fit into the peer's
-//! queue, and those that waited when a stream broke. A snapshot has a connection of its own (`snapshots`), and takes effect only when it has
+//! Raft tolerates lost messages, so the node stores nothing for an unreachable peer: it drops
+//! messages that do not fit into the peer's queue, and those that waited when a stream broke. A
+//! snapshot has a connection of its own (`snapshots`), and takes effect only when it has
 //! arrived completely.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -38,26 +40,30 @@ use crate::node::request_queue::{Limit, NodeHandle, NodeRequest, Permit, Quota};
 
 /// Maximum number of messages that wait for a peer, including forwarded requests.
 const QUEUE: usize = 4096 + FORWARDS.count;
-/// Maximum number and size of client requests that wait to be forwarded to a peer. The rest of the queue is reserved for Raft.
+/// Maximum number and size of client requests that wait to be forwarded to a peer. The rest of the
+/// queue is reserved for Raft.
 const FORWARDS: Limit = Limit {
     count: replica::WINDOW as usize,
     bytes: 64 << 20,
 };
-/// Maximum number and size of the reports of used keys that wait for a peer. On a slow network, more of them would delay Raft's messages.
+/// Maximum number and size of the reports of used keys that wait for a peer. On a slow network,
+/// more of them would delay Raft's messages.
 const REPORTS: Limit = Limit {
     count: 1,
     bytes: 1 << 20,
 };
 /// Maximum number of messages that wait to be sent in one stream.
 const STREAM_QUEUE: usize = 64;
-/// Maximum size of a message. An entry of the log must fit into a message, so requests are limited to 16 MiB and changes of TiKV's clients
-/// to three quarters of this size.
+/// Maximum size of a message. An entry of the log must fit into a message, so requests are limited
+/// to 16 MiB and changes of TiKV's clients to three quarters of this size.
 pub(crate) const MAX_MESSAGE_BYTES: usize = 64 << 20;
 /// Pause between two attempts to reach a peer.
 const PAUSE: Duration = Duration::from_millis(100);
-/// gRPC metadata key in the refusal of a message. It means that the sender of the message was removed from the cluster.
+/// gRPC metadata key in the refusal of a message. It means that the sender of the message was
+/// removed from the cluster.
 const REMOVED: &str = "removed";
-/// gRPC metadata key of the [`crate::base::config::CommonSettings`] of a node that opens a stream of messages.
+/// gRPC metadata key of the [`crate::base::config::CommonSettings`] of a node that opens a stream
+/// of messages.
 const SETTINGS: &str = "settings";
 /// gRPC metadata key of the `--peer-addr` of a node that opens a stream of messages.
 const ADDRESS: &str = "peer-addr";
@@ -73,14 +79,15 @@ pub(crate) struct Peers {
     links: BTreeMap<NodeId, Link>,
     /// The task of the latest snapshot transfer to each peer. Dropping it cancels the transfer.
     transfers: BTreeMap<NodeId, JoinSet<()>>,
-    /// Peers whose address was set with `--peer`. This address is used instead of the one that the peer announces, for example to connect
-    /// through a proxy.
+    /// Peers whose address was set with `--peer`. This address is used instead of the one that the
+    /// peer announces, for example to connect through a proxy.
     given: BTreeSet<NodeId>,
     shared: Shared,
     election_timeout: Duration,
 }
 
-/// A message for a peer. A forwarded request or a report of used keys also holds a part of its quota until the connection takes it.
+/// A message for a peer. A forwarded request or a report of used keys also holds a part of its
+/// quota until the connection takes it.
 type Queued = (pb::Message, Option<Permit>);
 
 struct Link {
@@ -88,13 +95,14 @@ struct Link {
     queue: mpsc::Sender<Queued>,
     forwards: Quota,
     reports: Quota,
-    /// A separate connection: while the peer writes a snapshot to its disk, the unread chunks block the connection.
+    /// A separate connection: while the peer writes a snapshot to its disk, the unread chunks
+    /// block the connection.
     snapshots: Channel,
 }
 
 impl Peers {
-    /// Starts connecting to the peers at the addresses in this node's identity and in `given`. The addresses in `given` never change. Must be
-    /// called within a runtime.
+    /// Starts connecting to the peers at the addresses in this node's identity and in `given`. The
+    /// addresses in `given` never change. Must be called within a runtime.
     ///
     /// # Errors
     /// An address is invalid.
@@ -163,8 +171,8 @@ impl Peers {
         Ok(())
     }
 
-    /// Connects to new members and to members with a new address, and drops the connections to removed members. `registry` is the list of
-    /// the cluster's members.
+    /// Connects to new members and to members with a new address, and drops the connections to
+    /// removed members. `registry` is the list of the cluster's members.
     pub(crate) fn learn(&mut self, registry: &Registry) {
         self.links.retain(|&peer, _| !registry.is_removed(peer));
         self.transfers.retain(|&peer, _| !registry.is_removed(peer));
@@ -184,8 +192,8 @@ impl Peers {
         }
     }
 
-    /// Sends a message, or drops it if the peer's queue is full. If the dropped message is the forwarded request of a client, returns the
-    /// refusal that a busy peer would send.
+    /// Sends a message, or drops it if the peer's queue is full. If the dropped message is the
+    /// forwarded request of a client, returns the refusal that a busy peer would send.
     pub(crate) fn send(&self, to: NodeId, message: PeerMessage) -> Option<PeerMessage> {
         let link = self.links.get(&to)?;
         let busy = busy(&message);
@@ -211,7 +219,8 @@ impl Peers {
 
     /// Sends a snapshot to a peer, and reports to the node's thread whether it was delivered.
     ///
-    /// Cancels the previous transfer to this peer without a report. Raft would take that report for the result of the new transfer.
+    /// Cancels the previous transfer to this peer without a report. Raft would take that report for
+    /// the result of the new transfer.
     pub(crate) fn send_snapshot(
         &mut self,
         to: NodeId,
@@ -248,7 +257,8 @@ impl Peers {
     }
 }
 
-/// Returns the refusal that a busy peer would send if `message` is a forwarded request, and `None` for other messages.
+/// Returns the refusal that a busy peer would send if `message` is a forwarded request, and `None`
+/// for other messages.
 fn busy(message: &PeerMessage) -> Option<PeerMessage> {
     let PeerMessage::Forward {
         origin, attempt, ..
@@ -318,8 +328,8 @@ async fn keep_sending(
     }
 }
 
-/// The gRPC service that receives the messages of other nodes. It refuses messages of other clusters and messages that are not for this
-/// node.
+/// The gRPC service that receives the messages of other nodes. It refuses messages of other
+/// clusters and messages that are not for this node.
 pub(crate) struct Service {
     pub(crate) shared: Shared,
     pub(crate) inbox: NodeHandle,
@@ -384,7 +394,8 @@ impl Service {
         connection: &Connection,
     ) -> Result<(NodeId, PeerMessage), Status> {
         let view = self.shared.look();
-        // The listener has checked this when the stream began, but the cluster may have been upgraded since.
+        // The listener has checked this when the stream began, but the cluster may have been
+        // upgraded since.
         if !connection.knows_token() && !view.authenticator.allows_old_nodes() {
             return Err(unproven());
         }
@@ -433,7 +444,8 @@ impl Service {
     }
 }
 
-/// The node that sends a stream of messages. Dropping this value tells the node's thread that the stream has ended.
+/// The node that sends a stream of messages. Dropping this value tells the node's thread that the
+/// stream has ended.
 struct StreamSender<'a> {
     node: Option<NodeId>,
     /// The sender's `--peer-addr`, if it has proved that it knows the token.
@@ -676,7 +688,8 @@ mod tests {
         let (inbox, _incoming) = NodeHandle::new();
         let none = BTreeMap::new();
         let mut peers = connect(inbox, none, &given);
-        // No message leaves the queue during this test, because the test never yields to the runtime.
+        // No message leaves the queue during this test, because the test never yields to the
+        // runtime.
         let room = |count, bytes| Quota::new(Limit { count, bytes });
         let refusal = |attempt| {
             Some(PeerMessage::NotProposed {

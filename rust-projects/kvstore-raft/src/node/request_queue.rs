@@ -1,7 +1,8 @@
 //! The queues of requests for a node's thread, and the limits on them.
 //!
-//! Clients and peers have separate quotas, so a flood of client requests cannot hold up Raft's messages. A client's request that exceeds
-//! the quota is refused at once and not executed. An accepted request uses the quota until it is answered. A peer's message that exceeds
+//! Clients and peers have separate quotas, so a flood of client requests cannot hold up Raft's
+//! messages. A client's request that exceeds the quota is refused at once and not executed. An
+//! accepted request uses the quota until it is answered. A peer's message that exceeds
 //! the quota waits, and delays the later messages of its stream.
 //!
 //! ```text
@@ -36,7 +37,8 @@ const CLIENTS: Limit = Limit {
     count: 16_384,
     bytes: 256 << 20,
 };
-/// Limits on the large changes of TiKV clients, which are a part of [`CLIENTS`]. They leave room for other requests, there and in the log.
+/// Limits on the large changes of TiKV clients, which are a part of [`CLIENTS`]. They leave room
+/// for other requests, there and in the log.
 const LARGE_CHANGES: Limit = Limit {
     count: 4096,
     bytes: 32 << 20,
@@ -48,8 +50,9 @@ const SMALL_CHANGES: Limit = Limit {
 };
 /// Size in bytes from which a change is large.
 const LARGE_CHANGE_BYTES: usize = 4 << 10;
-/// Limit on the unanswered questions of one kind. A question stays in its queue when its client disconnects, so the number of connections does not
-/// limit them. Further questions wait outside the queue.
+/// Limit on the unanswered questions of one kind. A question stays in its queue when its client
+/// disconnects, so the number of connections does not limit them. Further questions wait outside
+/// the queue.
 const QUESTIONS: Limit = Limit {
     count: 16_384,
     bytes: 0,
@@ -61,14 +64,16 @@ const PEERS: Limit = Limit {
 };
 /// Approximate memory of an argument in addition to its bytes.
 pub(crate) const ARGUMENT_OVERHEAD_BYTES: usize = 64;
-/// If both queues contain requests, the node's thread takes one in this many requests from the clients' queue.
+/// If both queues contain requests, the node's thread takes one in this many requests from the
+/// clients' queue.
 const CLIENTS_TURN: u32 = 8;
 
 /// A maximum number of requests, and of their total bytes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Limit {
     pub(crate) count: usize,
-    /// Maximum total size, below 4 GiB. A larger request is accepted only if no other request uses the quota.
+    /// Maximum total size, below 4 GiB. A larger request is accepted only if no other request uses
+    /// the quota.
     pub(crate) bytes: usize,
 }
 
@@ -187,7 +192,8 @@ pub(crate) enum NodeRequest {
 }
 
 impl NodeRequest {
-    /// Tells the client that the request was not executed. The sender of a question sees its channel close.
+    /// Tells the client that the request was not executed. The sender of a question sees its
+    /// channel close.
     fn refuse(self) {
         if let Self::Execute(.., asker) | Self::Lead(asker) | Self::Decided(_, asker) = self {
             asker.tell(Answer::NoLeader);
@@ -206,12 +212,14 @@ pub(crate) struct Report {
     pub(crate) leader_silent: Duration,
     /// The members of the cluster, according to the log.
     pub(crate) configuration: Configuration,
-    /// For each member, the index up to which its log matches the leader's log, and the time since its last message. Only the leader has these
-    /// values.
+    /// For each member, the index up to which its log matches the leader's log, and the time since
+    /// its last message. Only the leader has these values.
     pub(crate) progress: BTreeMap<NodeId, (Index, Duration)>,
-    /// The members that Redis clients should avoid: learners, and voters that do not answer this node.
+    /// The members that Redis clients should avoid: learners, and voters that do not answer this
+    /// node.
     pub(crate) silent_members: Vec<NodeId>,
-    /// Timestamp below which garbage collection may remove old versions; `None` if it cannot be read.
+    /// Timestamp below which garbage collection may remove old versions; `None` if it cannot be
+    /// read.
     pub(crate) safe_point: Option<Timestamp>,
 }
 
@@ -242,7 +250,8 @@ pub struct Status {
     pub applied: Index,
     /// Hash of all applied changes. Nodes with the same `applied` have the same hash.
     pub hash: u64,
-    /// Milliseconds by which the node's wall clock is ahead of the cluster's time; `None` if the node does not know this time.
+    /// Milliseconds by which the node's wall clock is ahead of the cluster's time; `None` if the
+    /// node does not know this time.
     pub clock_skew_ms: Option<i64>,
 }
 
@@ -271,7 +280,8 @@ impl ResponseSender {
         (sender, answered)
     }
 
-    /// Refuses the request as busy if it was queued at least `max_wait` ago. Otherwise returns the sender.
+    /// Refuses the request as busy if it was queued at least `max_wait` ago. Otherwise returns the
+    /// sender.
     pub(crate) fn refuse_after(self, max_wait: Duration) -> Option<Self> {
         if coarse_time().saturating_sub(self.queued) < max_wait {
             return Some(self);
@@ -288,7 +298,8 @@ impl ResponseSender {
     pub(crate) fn tell(self, answer: Answer) {
         // Return the quota first, so that the client can use it for its next request.
         drop(self.place);
-        // Count the replies at once: the node may compute replies for many clients before their connections take them.
+        // Count the replies at once: the node may compute replies for many clients before their
+        // connections take them.
         if let (Some(client), Answer::Replies(replies)) = (&self.client, &answer) {
             let bytes = replies.iter().map(Reply::memory_bytes).sum();
             client.set_memory(Memory::Replies, bytes);
@@ -298,7 +309,8 @@ impl ResponseSender {
     }
 }
 
-/// A request for the node's thread. A peer's message or a question also holds a part of its quota until the node's thread takes it.
+/// A request for the node's thread. A peer's message or a question also holds a part of its quota
+/// until the node's thread takes it.
 type Item = (NodeRequest, Option<Permit>);
 
 #[derive(Default)]
@@ -340,7 +352,8 @@ struct Waiting {
 
 impl Waiting {
     fn queues(&self) -> MutexGuard<'_, Queues> {
-        // No code that holds the lock can panic halfway through a change, so the queues are consistent.
+        // No code that holds the lock can panic halfway through a change, so the queues are
+        // consistent.
         self.queues.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
@@ -354,8 +367,9 @@ impl RequestReceiver {
         self.0.queues().take()
     }
 
-    /// Drops the queued requests that do not have to be kept until a repair ends. Otherwise they would pile up, and a received snapshot
-    /// would keep the disk space that the repair needs. Requests of Redis clients stay, because they have a quota.
+    /// Drops the queued requests that do not have to be kept until a repair ends. Otherwise they
+    /// would pile up, and a received snapshot would keep the disk space that the repair needs.
+    /// Requests of Redis clients stay, because they have a quota.
     pub(super) fn drop_during_repair(&self) {
         let must_wait = |(request, _): &Item| {
             matches!(
@@ -368,7 +382,8 @@ impl RequestReceiver {
         queues.others.retain(must_wait);
     }
 
-    /// Returns whether the node was asked to stop. Stays true if a replica takes the stop request from the queue and then fails.
+    /// Returns whether the node was asked to stop. Stays true if a replica takes the stop request
+    /// from the queue and then fails.
     pub(super) fn is_stop_requested(&self) -> bool {
         self.0.queues().is_stop_requested
     }
@@ -413,7 +428,8 @@ pub(crate) struct NodeHandle {
     peers: Quota,
     /// The quota for questions about leadership.
     leads: Quota,
-    /// The quota for other questions. It is separate, so that TiKV clients cannot hold up operators.
+    /// The quota for other questions. It is separate, so that TiKV clients cannot hold up
+    /// operators.
     questions: Quota,
     metrics: Arc<Metrics>,
 }
@@ -425,14 +441,16 @@ impl NodeHandle {
         Self::within(usize::MAX)
     }
 
-    /// Creates the queues for clients with a memory budget of `budget_bytes`, and returns both ends. The quota depends on the budget, because a
-    /// request stays in the queue when the node closes its connection to free memory.
+    /// Creates the queues for clients with a memory budget of `budget_bytes`, and returns both
+    /// ends. The quota depends on the budget, because a request stays in the queue when the
+    /// node closes its connection to free memory.
     pub(crate) fn within(budget_bytes: usize) -> (Self, RequestReceiver) {
         let bytes = CLIENTS.bytes.min(budget_bytes / 2);
         Self::with_limits(Limit { bytes, ..CLIENTS }, PEERS)
     }
 
-    /// Creates the queues with these limits on the requests of clients and on the messages of peers, and returns both ends.
+    /// Creates the queues with these limits on the requests of clients and on the messages of
+    /// peers, and returns both ends.
     pub(crate) fn with_limits(clients: Limit, peers: Limit) -> (Self, RequestReceiver) {
         let waiting = Arc::<Waiting>::default();
         let inbox = Self {
@@ -507,8 +525,9 @@ impl NodeHandle {
         }
     }
 
-    /// Returns a receiver that is notified whenever the node's thread gets stuck. The listeners then close the connections of their clients,
-    /// because nothing else can end a request that the thread has already taken.
+    /// Returns a receiver that is notified whenever the node's thread gets stuck. The listeners
+    /// then close the connections of their clients, because nothing else can end a request that
+    /// the thread has already taken.
     pub(crate) fn stalls(&self) -> watch::Receiver<()> {
         self.waiting.stalls.subscribe()
     }
@@ -524,7 +543,8 @@ impl NodeHandle {
         is_queued
     }
 
-    /// Adds a request to its queue, but does not wake the node's thread. Returns false if the node has stopped.
+    /// Adds a request to its queue, but does not wake the node's thread. Returns false if the node
+    /// has stopped.
     fn enqueue(&self, input: NodeRequest, place: Option<Permit>) -> bool {
         let is_clients = matches!(
             input,
@@ -556,7 +576,8 @@ impl NodeHandle {
         }
     }
 
-    /// Adds a peer's message with a size of `bytes` to the queue, after waiting for the quota. Returns false if the node has stopped.
+    /// Adds a peer's message with a size of `bytes` to the queue, after waiting for the quota.
+    /// Returns false if the node has stopped.
     pub(crate) async fn peer(&self, from: NodeId, message: PeerMessage, bytes: usize) -> bool {
         let place = self.peers.enter(bytes).await;
         self.put(NodeRequest::Peer(from, message), Some(place))
@@ -567,7 +588,8 @@ impl NodeHandle {
         self.ask_for(None, request, kind).await
     }
 
-    /// Executes a request, and returns the response. The replies count towards the memory of `client`.
+    /// Executes a request, and returns the response. The replies count towards the memory of
+    /// `client`.
     pub(crate) async fn ask_for(
         &self,
         client: Option<Arc<Client>>,
@@ -590,9 +612,11 @@ impl NodeHandle {
         answer
     }
 
-    /// Takes a part of the clients' quota for a change with a size of `bytes`. Waits until enough is left.
+    /// Takes a part of the clients' quota for a change with a size of `bytes`. Waits until enough
+    /// is left.
     pub(crate) async fn room(&self, bytes: usize) -> [Permit; 2] {
-        // Wait for the smaller quota first. While a change waits for the clients' quota, all Redis requests are refused.
+        // Wait for the smaller quota first. While a change waits for the clients' quota, all Redis
+        // requests are refused.
         let changes = match bytes >= LARGE_CHANGE_BYTES {
             true => &self.large_changes,
             false => &self.small_changes,
@@ -606,7 +630,8 @@ impl NodeHandle {
         self.answer(Some(place), NodeRequest::Lead).await
     }
 
-    /// Sends an empty read, which the metrics do not count. It has replies once this node has applied all acknowledged writes.
+    /// Sends an empty read, which the metrics do not count. It has replies once this node has
+    /// applied all acknowledged writes.
     pub(crate) async fn catch_up(&self) -> Answer {
         let read = |asker| NodeRequest::Execute(Consistency::Read, Vec::new(), asker);
         self.answer(Some(self.questions.enter(0).await), read).await
@@ -624,8 +649,9 @@ impl NodeHandle {
         self.answer(None, order).await
     }
 
-    /// Sends a request and returns its answer. The request holds `place`, its part of the quota, until it is answered. Returns
-    /// [`Answer::Unknown`] if the node takes the request, and stops before it answers.
+    /// Sends a request and returns its answer. The request holds `place`, its part of the quota,
+    /// until it is answered. Returns [`Answer::Unknown`] if the node takes the request, and
+    /// stops before it answers.
     async fn answer(
         &self,
         place: Option<Permit>,
@@ -639,7 +665,8 @@ impl NodeHandle {
             client: None,
         };
         self.enqueue(input(asker), None);
-        // Let the other connections add their requests first, so that the node's thread wakes once for all of them.
+        // Let the other connections add their requests first, so that the node's thread wakes once
+        // for all of them.
         let wake = WakeOnDrop(self);
         tokio::task::yield_now().await;
         drop(wake);
@@ -665,7 +692,8 @@ impl NodeHandle {
         self.question(NodeRequest::Report).await
     }
 
-    /// Returns the message of the claim that the log entry `index` has created, if the node knows it.
+    /// Returns the message of the claim that the log entry `index` has created, if the node knows
+    /// it.
     pub(crate) async fn claim_message(&self, index: Index) -> Option<attestation::Hash> {
         self.question(|answer| NodeRequest::Claim(index, answer))
             .await?

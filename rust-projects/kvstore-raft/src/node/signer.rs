@@ -1,5 +1,5 @@
-//! The node's key for light clients, and the task that keeps the node's part of the committee up to date. The module `attest` of the crate
-//! `replica` explains the protocol.
+//! The node's key for light clients, and the task that keeps the node's part of the committee up to
+//! date. The module `attest` of the crate `replica` explains the protocol.
 
 use std::io;
 use std::path::{Path, PathBuf};
@@ -40,8 +40,8 @@ impl Signer {
         }
     }
 
-    /// Runs `work` with the key on another thread, one call at a time, so that a flood of requests does not delay heartbeats. `registered` is
-    /// this node's address in the replicated state.
+    /// Runs `work` with the key on another thread, one call at a time, so that a flood of requests
+    /// does not delay heartbeats. `registered` is this node's address in the replicated state.
     async fn with_key<T: Send + 'static>(
         &self,
         registered: Option<Address>,
@@ -56,7 +56,8 @@ impl Signer {
     }
 }
 
-/// Reads the key. Creates one only if the node has never registered a key, because contracts may depend on the registered one.
+/// Reads the key. Creates one only if the node has never registered a key, because contracts may
+/// depend on the registered one.
 fn load(path: &Path, registered: Option<Address>) -> io::Result<SigningKey> {
     if registered.is_none() && !path.try_exists()? {
         write_private(path, &format!("{:032x}{:032x}\n", random()?, random()?))?;
@@ -123,7 +124,8 @@ async fn next_request(
     })
 }
 
-/// While attestation is on: checks and registers this node's key, and signs each handover. Never completes.
+/// While attestation is on: checks and registers this node's key, and signs each handover. Never
+/// completes.
 pub(crate) async fn serve_committee(shared: Shared, inbox: NodeHandle) {
     let (node, mut is_key_checked) = (shared.look().identity.node, false);
     let current = || Arc::clone(&shared.look().standing.attestation);

@@ -1,7 +1,8 @@
 //! Detection of a leader whose disk is much slower than the disks of its followers.
 //!
-//! Each request waits for the leader's thread, and this thread waits for the disk. Keep-alives prevent an election in the meantime. So the
-//! leader must transfer its leadership, or one slow disk would delay all clients.
+//! Each request waits for the leader's thread, and this thread waits for the disk. Keep-alives
+//! prevent an election in the meantime. So the leader must transfer its leadership, or one slow
+//! disk would delay all clients.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
@@ -15,7 +16,8 @@ const FAST: Duration = Duration::from_millis(250);
 /// An operation is slow if it takes this long, plus one second for each [`BYTES_PER_SECOND`].
 const SLOW: Duration = Duration::from_secs(1);
 const BYTES_PER_SECOND: u64 = 10 << 20;
-/// A disk is slow after this number of slow operations, if each followed the previous one within [`PERIOD`].
+/// A disk is slow after this number of slow operations, if each followed the previous one within
+/// [`PERIOD`].
 const SLOW_OPERATIONS: u32 = 3;
 const PERIOD: Duration = Duration::from_secs(10);
 /// Time for which a peer's report of a fast disk is valid.
@@ -26,7 +28,8 @@ const REPORT_LIFETIME: Duration = Duration::from_secs(2);
 pub(crate) struct DiskSpeeds {
     state: Mutex<State>,
     alarm: AtomicBool,
-    /// The numbers of running file operations, in two groups. New operations join the group `is_second`, so the other group only shrinks.
+    /// The numbers of running file operations, in two groups. New operations join the group
+    /// `is_second`, so the other group only shrinks.
     running: [AtomicUsize; 2],
     is_second: AtomicBool,
 }
@@ -57,7 +60,8 @@ impl DiskSpeeds {
         result
     }
 
-    /// Returns true if an operation is still running that began before this function last returned false.
+    /// Returns true if an operation is still running that began before this function last returned
+    /// false.
     pub(super) fn has_old_operation(&self) -> bool {
         let older = !self.is_second.load(Ordering::Relaxed);
         let is_running = self.running[usize::from(older)].load(Ordering::Relaxed) > 0;
@@ -73,7 +77,8 @@ impl DiskSpeeds {
         self.alarm.store(true, Ordering::Relaxed);
     }
 
-    /// Records an operation that read or wrote `bytes` bytes: a write to the log, or a file operation of the state machine.
+    /// Records an operation that read or wrote `bytes` bytes: a write to the log, or a file
+    /// operation of the state machine.
     pub(super) fn record(&self, bytes: u64, began: Instant, ended: Instant) {
         if ended - began < FAST {
             return;
@@ -110,7 +115,8 @@ impl DiskSpeeds {
         };
     }
 
-    /// Returns the voters with fast disks if they are a majority. Otherwise returns none, because another leader would wait for a slow disk too.
+    /// Returns the voters with fast disks if they are a majority. Otherwise returns none, because
+    /// another leader would wait for a slow disk too.
     pub(super) fn fast_majority(&self, members: &Configuration, now: Instant) -> Vec<NodeId> {
         let state = self.state();
         let is_fast = |node| {

@@ -1,5 +1,6 @@
-//! Transfer of snapshots. The sender reads from its engine as fast as the peer receives, and the receiver writes to an engine beside the
-//! one in use. Neither keeps more than a few chunks in memory.
+//! Transfer of snapshots. The sender reads from its engine as fast as the peer receives, and the
+//! receiver writes to an engine beside the one in use. Neither keeps more than a few chunks in
+//! memory.
 
 use std::error::Error;
 use std::sync::Arc;
@@ -22,8 +23,8 @@ use crate::data_dir::engines::StateDirs;
 const QUEUE: usize = 2;
 /// Time without a chunk after which the receiver aborts a transfer.
 const STALLED: Duration = Duration::from_secs(30);
-/// Time for which the sender waits for the receiver's disk. It is long, because every transfer would fail if one sync took longer.
-/// HTTP/2 pings detect a dead receiver much earlier.
+/// Time for which the sender waits for the receiver's disk. It is long, because every transfer
+/// would fail if one sync took longer. HTTP/2 pings detect a dead receiver much earlier.
 const DISK_TIMEOUT: Duration = Duration::from_secs(600);
 /// Time within which a peer must begin to send a requested snapshot.
 const FETCH_TIMEOUT: Duration = Duration::from_secs(5);
@@ -61,7 +62,8 @@ pub(crate) async fn send(
     }
 }
 
-/// Passes the chunks to the stream. Completes only if the transfer has failed or stalled, and returns the error.
+/// Passes the chunks to the stream. Completes only if the transfer has failed or stalled, and
+/// returns the error.
 async fn feed(stream: mpsc::Sender<pb::Chunk>, message: pb::Message, snapshot: Snapshot) -> Status {
     let mut message = Some(message);
     let mut pieces = pieces(snapshot);
@@ -87,7 +89,8 @@ async fn feed(stream: mpsc::Sender<pb::Chunk>, message: pb::Message, snapshot: S
     Status::deadline_exceeded("the peer did not confirm the snapshot in time")
 }
 
-/// Receives a snapshot and writes it to an engine beside the one in use. `first` is the data of the first chunk, which has already arrived.
+/// Receives a snapshot and writes it to an engine beside the one in use. `first` is the data of the
+/// first chunk, which has already arrived.
 pub(crate) async fn receive(
     states: StateDirs,
     snapshot: SnapshotMeta,
@@ -151,7 +154,8 @@ async fn on_disk<T: Send + 'static>(
     })
 }
 
-/// Returns whether a transfer failed because this node's disk is full. The code of `status` does not tell this, because it can come from the peer.
+/// Returns whether a transfer failed because this node's disk is full. The code of `status` does
+/// not tell this, because it can come from the peer.
 pub(super) fn is_disk_full(status: &Status) -> bool {
     let cause = status.source().and_then(|cause| cause.downcast_ref());
     matches!(cause, Some(storage::Error::DiskFull { .. }))

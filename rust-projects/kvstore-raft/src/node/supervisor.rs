@@ -1,11 +1,15 @@
-//! Starts the node's thread, restarts it if its log has no space, and repairs a damaged state with the help of a peer.
+//! Starts the node's thread, restarts it if its log has no space, and repairs a damaged state with
+//! the help of a peer.
 //!
-//! A repair stops the replica, replaces the whole state by a snapshot of a peer, and starts the replica again. For Raft, this is the same as a
-//! restart: the log and the vote stay. Copying only the damaged value would be wrong, because the peer may already have a newer one.
+//! A repair stops the replica, replaces the whole state by a snapshot of a peer, and starts the
+//! replica again. For Raft, this is the same as a restart: the log and the vote stay. Copying only
+//! the damaged value would be wrong, because the peer may already have a newer one.
 //!
-//! If the snapshot does not fit beside the old state, the node deletes the old state, but only after the other nodes have committed an entry
-//! without it. So a majority always has all acknowledged writes, even if several nodes need a repair. A node without its state cannot vote, lead
-//! or answer: [`replica::Replica::open`] refuses a state that lacks entries which were deleted from the log.
+//! If the snapshot does not fit beside the old state, the node deletes the old state, but only
+//! after the other nodes have committed an entry without it. So a majority always has all
+//! acknowledged writes, even if several nodes need a repair. A node without its state cannot vote,
+//! lead or answer: [`replica::Replica::open`] refuses a state that lacks entries which were deleted
+//! from the log.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -31,7 +35,8 @@ use crate::data_dir::open::{compacted_index, open};
 
 /// Time for which a node repeats its request for a snapshot. The peers may still be starting.
 const REPAIR_TIMEOUT: Duration = Duration::from_secs(10);
-/// Minimum number of requests to each peer before a node exits for lack of a state. Requests that time out can use up [`REPAIR_TIMEOUT`].
+/// Minimum number of requests to each peer before a node exits for lack of a state. Requests that
+/// time out can use up [`REPAIR_TIMEOUT`].
 const MIN_REPAIR_ROUNDS: u32 = 4;
 /// Time within which the other nodes must commit an entry before this node deletes its state.
 const MAJORITY_TIMEOUT: Duration = Duration::from_secs(5);
@@ -60,7 +65,8 @@ impl Supervisor {
         tasks.spawn(watch_thread(shared, self.inbox.clone(), timeout));
     }
 
-    /// Runs the node until it is stopped or fails. Must be called on a blocking thread of the runtime.
+    /// Runs the node until it is stopped or fails. Must be called on a blocking thread of the
+    /// runtime.
     pub(crate) fn run(self) -> Result<Stop, NodeError> {
         let mut ever_applied = 0;
         loop {
@@ -129,8 +135,9 @@ impl Supervisor {
 
     /// Replaces the state by a snapshot of a peer. Returns false if no peer has sent one.
     ///
-    /// If the disk has no space for both the snapshot and the old state, and `is_usable` is false, tries to delete the old state. Once the
-    /// old state is deleted, the repair has no time limit.
+    /// If the disk has no space for both the snapshot and the old state, and `is_usable` is false,
+    /// tries to delete the old state. Once the old state is deleted, the repair has no time
+    /// limit.
     fn repair(&self, is_usable: bool) -> Result<bool, NodeError> {
         let request = pb::FetchRequest {
             min_index: compacted_index(&self.config.data_dir, self.config.segment_bytes)?,
@@ -144,7 +151,8 @@ impl Supervisor {
         }
         let (began, mut is_deleted) = (Instant::now(), false);
         let mut rounds_left = if is_usable { 0 } else { MIN_REPAIR_ROUNDS };
-        // Check the time only between rounds, so that slow peers cannot keep this node from asking the others.
+        // Check the time only between rounds, so that slow peers cannot keep this node from asking
+        // the others.
         while is_deleted || rounds_left > 0 || began.elapsed() < REPAIR_TIMEOUT {
             rounds_left = rounds_left.saturating_sub(1);
             let peers = self.peers();
@@ -177,7 +185,8 @@ impl Supervisor {
                     reason = status.message(),
                     "did not get a copy of the state"
                 );
-                // A peer that is down refuses at once, so without a pause this loop would flood the log.
+                // A peer that is down refuses at once, so without a pause this loop would flood the
+                // log.
                 std::thread::sleep(PAUSE);
                 if snapshots::is_disk_full(&status) && !is_usable && !is_deleted {
                     is_deleted = self.delete_state(client)?;
@@ -190,7 +199,8 @@ impl Supervisor {
         Ok(false)
     }
 
-    /// Deletes the state if `peer` confirms that the cluster works without this node. Returns whether the state was deleted.
+    /// Deletes the state if `peer` confirms that the cluster works without this node. Returns
+    /// whether the state was deleted.
     fn delete_state(&self, mut peer: PeerClient<Channel>) -> Result<bool, NodeError> {
         let mut request = tonic::Request::new(pb::CheckMajorityRequest {
             cluster: self.shared.look().cluster.clone(),
@@ -238,7 +248,8 @@ async fn unless_stopped<T>(incoming: &RequestReceiver, work: impl Future<Output 
     None
 }
 
-/// Tells the node's thread about damage that background work, a script or a TiKV request has found. Never completes.
+/// Tells the node's thread about damage that background work, a script or a TiKV request has found.
+/// Never completes.
 async fn report_damage(states: StateDirs, inbox: NodeHandle) {
     let mut backoff = Backoff::default();
     loop {
@@ -250,8 +261,8 @@ async fn report_damage(states: StateDirs, inbox: NodeHandle) {
     }
 }
 
-/// The time between two repairs. It doubles with each repair, because a repair interrupts the node and may fail again. It shrinks while
-/// there is no damage.
+/// The time between two repairs. It doubles with each repair, because a repair interrupts the node
+/// and may fail again. It shrinks while there is no damage.
 #[derive(Default)]
 struct Backoff(Duration);
 

@@ -1,4 +1,5 @@
-//! The thread that owns a replica. It passes events to the replica, and carries out the actions that the replica returns.
+//! The thread that owns a replica. It passes events to the replica, and carries out the actions
+//! that the replica returns.
 //!
 //! ```text
 //!   clients, peers --> inbox --> step, step, step ... --> messages that may be sent at once
@@ -6,7 +7,8 @@
 //!                                     '--> log: append all, one sync --> step(Persisted) --> messages that waited, answers
 //! ```
 //!
-//! Events that arrive during a sync are processed after it, and the next sync covers all of them. This is group commit without a timer.
+//! Events that arrive during a sync are processed after it, and the next sync covers all of them.
+//! This is group commit without a timer.
 
 use std::collections::HashMap;
 use std::ops::RangeInclusive;
@@ -37,15 +39,20 @@ use crate::data_dir::safe_points;
 
 /// Maximum number of requests that are processed between two syncs of the log.
 const MAX_BATCH: usize = 4096;
-/// Maximum time for processing requests between two syncs of the log, so that slow reads do not delay heartbeats.
+/// Maximum time for processing requests between two syncs of the log, so that slow reads do not
+/// delay heartbeats.
 const MAX_BATCH_TIME: Duration = Duration::from_millis(50);
-/// Maximum time that the thread waits for a request, and usual time between two measurements of the disk space.
+/// Maximum time that the thread waits for a request, and usual time between two measurements of the
+/// disk space.
 const MAX_WAIT: Duration = Duration::from_millis(100);
-/// Time in the queue after which a stale read is refused. Its client may have gone, and slow reads must not delay later requests for long.
+/// Time in the queue after which a stale read is refused. Its client may have gone, and slow reads
+/// must not delay later requests for long.
 const MAX_STALE_READ_WAIT: Duration = Duration::from_secs(5);
-/// Time for which writes to the log wait for disk space, which a purge may free. Then the replica restarts without them.
+/// Time for which writes to the log wait for disk space, which a purge may free. Then the replica
+/// restarts without them.
 const MAX_UNWRITTEN_TIME: Duration = Duration::from_secs(2);
-/// Time for which expensive reads pause each time that the node finds the clients' memory budget exceeded.
+/// Time for which expensive reads pause each time that the node finds the clients' memory budget
+/// exceeded.
 const MEMORY_PAUSE: Duration = Duration::from_millis(10);
 /// The node warns if its disk has room for less than this number of bytes.
 const LITTLE_ROOM: u64 = 1 << 20;
@@ -68,7 +75,8 @@ pub enum NodeError {
     /// The state is outdated, and the disk has no space for the leader's snapshot beside it.
     #[error("the disk has no space for the leader's snapshot in addition to the old state")]
     NoSpaceForSnapshot,
-    /// The disk has no space for writes to the log. They are not durable, so the node has not acknowledged them.
+    /// The disk has no space for writes to the log. They are not durable, so the node has not
+    /// acknowledged them.
     #[error("the disk has no space for new entries of the Raft log")]
     NoSpaceForLog,
     /// The log or the state machine cannot be opened.
@@ -83,7 +91,8 @@ pub enum NodeError {
 }
 
 impl NodeError {
-    /// Returns whether the state is damaged, missing or outdated. A copy from another node repairs this.
+    /// Returns whether the state is damaged, missing or outdated. A copy from another node repairs
+    /// this.
     pub(super) fn needs_new_state(&self) -> bool {
         let error =
             match self {
@@ -114,7 +123,8 @@ pub(crate) struct Node {
     replica: Replica,
     log: RaftLog,
     states: StateDirs,
-    /// The writes that the log has not accepted yet. While the disk is full, they wait here, and a purge waits in `purge`.
+    /// The writes that the log has not accepted yet. While the disk is full, they wait here, and a
+    /// purge waits in `purge`.
     unwritten: Vec<(raft_log::GroupId, raft::Write)>,
     unwritten_since: Option<Instant>,
     purge: Option<(raft::LogId, raft::Configuration)>,
@@ -139,13 +149,16 @@ pub(crate) struct Node {
     stop: Option<Stop>,
     /// The last entry that was applied before a repair. The repaired state may be older.
     applied_before_repair: Index,
-    /// A connection of a Redis client, through which the node sees whether the replies exceed the memory budget.
+    /// A connection of a Redis client, through which the node sees whether the replies exceed the
+    /// memory budget.
     budget: Option<Arc<resp_server::Client>>,
-    /// The last result of [`Node::data_status`], with its time and the last applied entry at that time.
+    /// The last result of [`Node::data_status`], with its time and the last applied entry at that
+    /// time.
     data_status: Option<(Instant, Index, DataStatus)>,
 }
 
-/// Starts the thread that executes scripts, so that they do not delay heartbeats and reads. It ends when the returned sender is dropped.
+/// Starts the thread that executes scripts, so that they do not delay heartbeats and reads. It ends
+/// when the returned sender is dropped.
 fn spawn_script_thread(inbox: NodeHandle) -> Result<mpsc::Sender<Job>, NodeError> {
     let (sender, jobs) = mpsc::channel::<Job>();
     std::thread::Builder::new()
@@ -204,8 +217,8 @@ impl Node {
         Ok(node)
     }
 
-    /// Runs the node on the current thread until it is stopped or fails. `ever_applied` is the last entry that this process has applied;
-    /// the function updates it.
+    /// Runs the node on the current thread until it is stopped or fails. `ever_applied` is the last
+    /// entry that this process has applied; the function updates it.
     pub(super) fn run(mut self, ever_applied: &mut Index) -> Result<Stop, NodeError> {
         self.applied_before_repair = *ever_applied;
         let ended = self.serve();
@@ -232,7 +245,8 @@ impl Node {
             });
             let first = self.incoming.next(wait);
             let is_due = first.is_none() || wait.is_zero();
-            // First take the messages that have arrived: a late tick could otherwise end the leadership although the followers have answered.
+            // First take the messages that have arrived: a late tick could otherwise end the
+            // leadership although the followers have answered.
             self.take(first)?;
             if is_due {
                 self.step(Event::Tick)?;
@@ -347,7 +361,8 @@ impl Node {
         Ok(())
     }
 
-    /// Answers a stale read, at once unless it is expensive. If clients may have seen a newer state before a repair, asks the leader as for other reads.
+    /// Answers a stale read, at once unless it is expensive. If clients may have seen a newer state
+    /// before a repair, asks the leader as for other reads.
     fn read_stale(&mut self, request: Request, answer: ResponseSender) -> Result<(), NodeError> {
         let Some(answer) = answer.refuse_after(MAX_STALE_READ_WAIT) else {
             return Ok(());
@@ -398,13 +413,15 @@ impl Node {
         }
     }
 
-    /// Passes an event to the replica. Then checks the speed of the disk, before the next event can propose further entries.
+    /// Passes an event to the replica. Then checks the speed of the disk, before the next event can
+    /// propose further entries.
     fn step(&mut self, event: Event) -> Result<(), NodeError> {
         self.step_replica(event)?;
         self.transfer_if_disk_is_slow()
     }
 
-    /// Passes an event to the replica. Sends the replica's messages and answers at once, and keeps the writes for [`Node::carry_out`].
+    /// Passes an event to the replica. Sends the replica's messages and answers at once, and keeps
+    /// the writes for [`Node::carry_out`].
     fn step_replica(&mut self, event: Event) -> Result<(), NodeError> {
         let now = self.now();
         for (peer, (arrived, hint)) in self.inbox.keep_alives().take() {
@@ -427,7 +444,8 @@ impl Node {
         for (to, message) in actions.messages.drain(..) {
             turned_away.extend(self.send(to, message).map(|why| (to, why)));
         }
-        // Publish the current leader before the answers are sent. So a client that has received an answer never sees an older leader.
+        // Publish the current leader before the answers are sent. So a client that has received an
+        // answer never sees an older leader.
         self.tell_standing();
         for (client, answer) in actions.answers.drain(..) {
             if let Some(waiting) = self.clients.remove(&client) {
@@ -484,7 +502,8 @@ impl Node {
             }),
         };
         if self.standing != standing {
-            // A follower ignores the snapshot of a former leader, and cannot receive another one in the meantime.
+            // A follower ignores the snapshot of a former leader, and cannot receive another one in
+            // the meantime.
             if !self.replica.is_leader() {
                 self.peers.cancel_snapshots();
             }
@@ -493,9 +512,10 @@ impl Node {
         }
     }
 
-    /// Appends all entries that the replica has returned since the last call of this function, and syncs the log once. The sync can lead to new
-    /// entries. They wait for the next call, because clients must be served in between: a single node commits each entry with the sync, and
-    /// at once proposes the next one while keys expire.
+    /// Appends all entries that the replica has returned since the last call of this function, and
+    /// syncs the log once. The sync can lead to new entries. They wait for the next call,
+    /// because clients must be served in between: a single node commits each entry with the sync,
+    /// and at once proposes the next one while keys expire.
     fn carry_out(&mut self) -> Result<(), NodeError> {
         if self.log.keep_purged(GROUP, self.replica.first_kept()) {
             self.states.write_log(|| self.log.reclaim())?;
@@ -512,7 +532,8 @@ impl Node {
             }
         }
         self.append(writes)?;
-        // A purge concerns only durable entries, so it can overtake the unwritten ones and make room for them.
+        // A purge concerns only durable entries, so it can overtake the unwritten ones and make
+        // room for them.
         if let Some((last, configuration)) = &self.purge {
             let purge = || {
                 self.log.purge(&[(GROUP, *last, configuration.clone())])?;
@@ -550,12 +571,14 @@ impl Node {
         metrics.log_sync.observe(began.elapsed());
         let speeds = self.inbox.disk_speeds();
         speeds.record(bytes, append_began, Instant::now());
-        // Begin the transfer first. Entries that are proposed after this sync would need another one, and the transfer would time out.
+        // Begin the transfer first. Entries that are proposed after this sync would need another
+        // one, and the transfer would time out.
         self.transfer_if_disk_is_slow()?;
         self.step(Event::Persisted(number))
     }
 
-    /// Transfers the leadership if this node leads, its disk is slow, and a majority has fast disks.
+    /// Transfers the leadership if this node leads, its disk is slow, and a majority has fast
+    /// disks.
     fn transfer_if_disk_is_slow(&mut self) -> Result<(), NodeError> {
         let (core, speeds) = (self.replica.core(), self.inbox.disk_speeds());
         if !speeds.take_alarm() {
@@ -570,13 +593,14 @@ impl Node {
             to,
             "transferring the leadership, because the disk of this node is slow: check the disk"
         );
-        // No client waits for the answer. If the transfer fails, the next slow operation starts another one.
+        // No client waits for the answer. If the transfer fails, the next slow operation starts
+        // another one.
         self.last_client += 1;
         self.step_replica(Event::Order(self.last_client, Order::Transfer(Some(to))))
     }
 
-    /// Sends a message to a peer. If the message is a forwarded request and cannot be sent, returns the refusal that a busy peer would
-    /// send.
+    /// Sends a message to a peer. If the message is a forwarded request and cannot be sent, returns
+    /// the refusal that a busy peer would send.
     fn send(&mut self, to: NodeId, message: PeerMessage) -> Option<PeerMessage> {
         if let PeerMessage::Raft(envelope) = &message
             && let Message::InstallSnapshot { snapshot, .. } = &envelope.message
@@ -600,7 +624,8 @@ impl Node {
         });
     }
 
-    /// Reads log entries from the start of the range `indexes` for a peer, on another thread. Reads at most one segment.
+    /// Reads log entries from the start of the range `indexes` for a peer, on another thread. Reads
+    /// at most one segment.
     fn load(&self, to: NodeId, indexes: RangeInclusive<Index>) {
         let reader = self.log.reader(GROUP, indexes);
         let inbox = self.inbox.clone();
@@ -651,7 +676,8 @@ impl Node {
         let _ = answer.send(self.replica.machine().claim_message(index));
     }
 
-    /// Returns the figures for INFO. Computing them can take milliseconds, so a flood of requests shares one result until the data changes.
+    /// Returns the figures for INFO. Computing them can take milliseconds, so a flood of requests
+    /// shares one result until the data changes.
     fn data_status(&mut self) -> DataStatus {
         let machine = self.replica.machine();
         let applied = machine.applied().index;
@@ -696,7 +722,8 @@ impl Node {
         }
     }
 
-    /// Syncs the engine and closes the log. Clients that still wait see their channel close, which means that the outcome is unknown.
+    /// Syncs the engine and closes the log. Clients that still wait see their channel close, which
+    /// means that the outcome is unknown.
     fn close(self) -> Result<(), NodeError> {
         self.replica.machine().engine().sync()?;
         self.log.close()?;

@@ -1,4 +1,5 @@
-//! Measures the file operations of the state machine, on all threads, and keeps a disk that hangs from blocking async tasks.
+//! Measures the file operations of the state machine, on all threads, and keeps a disk that hangs
+//! from blocking async tasks.
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -9,8 +10,8 @@ use storage::file::{DirLock, DiskSpace, File, FileSystem, RealFs};
 use super::slow_disk::DiskSpeeds;
 use crate::base::run_blocking;
 
-/// A file system or a file that reports the duration of its operations. Syncs are not reported: they run in the background, and write an
-/// unknown amount of data.
+/// A file system or a file that reports the duration of its operations. Syncs are not reported:
+/// they run in the background, and write an unknown amount of data.
 #[derive(Debug)]
 pub(super) struct Timed<T> {
     pub(super) inner: T,

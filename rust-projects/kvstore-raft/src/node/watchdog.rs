@@ -1,9 +1,11 @@
-//! Sends clients to other nodes while the node's thread is stuck, for example in a system call on a disk that hangs.
+//! Sends clients to other nodes while the node's thread is stuck, for example in a system call on a
+//! disk that hangs.
 //!
-//! The other nodes elect a new leader by themselves. But the services of this node would keep naming the old one, and clients without a
-//! timeout would wait for ever.
+//! The other nodes elect a new leader by themselves. But the services of this node would keep
+//! naming the old one, and clients without a timeout would wait for ever.
 //!
-//! If a file operation hangs on another thread, such as that of the scripts, the node transfers its leadership as for a slow disk.
+//! If a file operation hangs on another thread, such as that of the scripts, the node transfers its
+//! leadership as for a slow disk.
 
 use std::time::{Duration, Instant};
 
@@ -32,7 +34,8 @@ pub(super) async fn watch_thread(shared: Shared, inbox: NodeHandle, election_tim
         let previous = std::mem::replace(&mut turn, inbox.turn());
         // The clients of a single node have no other node to go to.
         let has_peers = shared.look().registry.members().count() > 1;
-        // Add up the checks instead of reading the clock, so that a pause of the whole process does not count.
+        // Add up the checks instead of reading the clock, so that a pause of the whole process does
+        // not count.
         pause = match turn == previous && has_peers && inbox.is_taken_from() {
             true => pause + CHECK_INTERVAL,
             false => Duration::ZERO,

@@ -33,7 +33,8 @@ impl AdminService {
         AdminServer::new(self)
     }
 
-    /// Returns an error until this node belongs to a cluster. The listener has already checked the token of each request.
+    /// Returns an error until this node belongs to a cluster. The listener has already checked the
+    /// token of each request.
     fn check_membership(&self) -> Result<(), Status> {
         match self.shared.look().identity.cluster {
             Some(_) => Ok(()),
@@ -111,7 +112,8 @@ impl AdminService {
         }
     }
 
-    /// Returns the error for an answer that contains no result. If another node leads, the error contains the leader's address.
+    /// Returns the error for an answer that contains no result. If another node leads, the error
+    /// contains the leader's address.
     fn refusal(&self, answer: &Answer) -> Status {
         match answer {
             Answer::Refused(Refused::NotLeader(leader)) => self.not_leader(*leader),
@@ -222,7 +224,8 @@ impl Admin for AdminService {
         _: Request<pb::BackupRequest>,
     ) -> Result<Response<Self::BackupStream>, Status> {
         self.check_membership()?;
-        // Once an empty read is answered, this node has applied all writes that were acknowledged before the read.
+        // Once an empty read is answered, this node has applied all writes that were acknowledged
+        // before the read.
         match self.inbox.ask(Vec::new(), Consistency::Read).await {
             Answer::Replies(_) => {}
             other => return Err(self.refusal(&other)),

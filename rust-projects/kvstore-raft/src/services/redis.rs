@@ -1,8 +1,9 @@
 //! Redis commands over the replicated store. Every node accepts every command.
 //!
-//! Pipelined requests are executed in groups: consecutive writes become one entry of the Raft log, and consecutive reads need
-//! one confirmation of the leader. A read waits for the writes before it, so a client sees its own writes, in order. After
-//! READONLY this node answers reads from its own state, without asking the leader.
+//! Pipelined requests are executed in groups: consecutive writes become one entry of the Raft log,
+//! and consecutive reads need one confirmation of the leader. A read waits for the writes before
+//! it, so a client sees its own writes, in order. After READONLY this node answers reads from its
+//! own state, without asking the leader.
 
 mod attest;
 mod failover;
@@ -42,14 +43,15 @@ const MAX_PLANNED_BYTES: usize = 4 << 20;
 const MAX_UNSENT_BYTES: usize = 1 << 20;
 /// Time after which the replies are sent before more requests are executed.
 const MAX_UNSENT_TIME: Duration = Duration::from_millis(50);
-/// Maximum number of late requests that are planned together. Thousands of connections may wait behind them.
+/// Maximum number of late requests that are planned together. Thousands of connections may wait
+/// behind them.
 const MAX_LATE_REQUESTS: usize = 64;
 /// Number of steps for which an idle connection keeps memory.
 const IDLE_STEPS: usize = 16;
 /// Maximum size of a request in bytes.
 const MAX_REQUEST_BYTES: usize = 16 << 20;
-/// Maximum memory of a transaction. The whole transaction is one log entry, which every node receives in one message and executes without
-/// interruption.
+/// Maximum memory of a transaction. The whole transaction is one log entry, which every node
+/// receives in one message and executes without interruption.
 const MAX_TRANSACTION_BYTES: usize = 32 << 20;
 /// Maximum number of WATCH commands before one transaction.
 const MAX_WATCHES: usize = 4096;
@@ -111,8 +113,8 @@ pub(crate) async fn serve(
     }
 }
 
-/// Executes the requests of one client in two stages: `plan` turns requests into steps, and `handle` executes the steps. Between two steps,
-/// replies can be sent.
+/// Executes the requests of one client in two stages: `plan` turns requests into steps, and
+/// `handle` executes the steps. Between two steps, replies can be sent.
 struct ClientHandler {
     session: Session,
     client: Arc<Client>,
@@ -126,7 +128,8 @@ struct ClientHandler {
     postponed: Option<resp::Request>,
     /// The database in which all of `steps` start.
     database: Database,
-    /// The ids of the client's watches. `None` if a WATCH has failed, so that the next transaction must be aborted.
+    /// The ids of the client's watches. `None` if a WATCH has failed, so that the next transaction
+    /// must be aborted.
     watches: Option<Vec<raft::Index>>,
     /// The action after the last step: keep the connection open, or close it.
     next: Next,
@@ -142,7 +145,8 @@ enum Step {
     Attest(Vec<Bytes>),
     /// The reply to a command that ends all watches.
     Unwatch(Reply),
-    /// A script. It is not part of a group, because the commands of a group share their limits and fail together.
+    /// A script. It is not part of a group, because the commands of a group share their limits and
+    /// fail together.
     Script(Vec<Bytes>),
     /// A transaction. Its replies are one array.
     Transaction(Request, Consistency),
@@ -207,7 +211,8 @@ impl Handler for ClientHandler {
             if !self.steps.is_empty()
                 && (replies.len() >= MAX_UNSENT_BYTES || coarse_time() >= deadline)
             {
-                // The connection may receive more requests before the next call, so they must be planned after the last step.
+                // The connection may receive more requests before the next call, so they must be
+                // planned after the last step.
                 if self.next == Next::Read {
                     self.next = Next::Again;
                 }
@@ -273,11 +278,12 @@ impl ClientHandler {
         self.inbox.ask_for(client, commands, kind).await
     }
 
-    /// Turns requests into steps until no requests are left, or until their total size reaches [`MAX_PLANNED_BYTES`]. Returns what to do
-    /// with the connection afterwards.
+    /// Turns requests into steps until no requests are left, or until their total size reaches
+    /// [`MAX_PLANNED_BYTES`]. Returns what to do with the connection afterwards.
     ///
-    /// Commands such as CLIENT LIST run on this thread, which also carries heartbeats. So planning ends at each tick of the clock, and the
-    /// connections then take turns: see [`resp_server::overload`].
+    /// Commands such as CLIENT LIST run on this thread, which also carries heartbeats. So planning
+    /// ends at each tick of the clock, and the connections then take turns: see
+    /// [`resp_server::overload`].
     async fn plan(&mut self, requests: &mut Requests) -> Next {
         let queue = Arc::clone(&self.queue);
         let (mut bytes, mut count, mut began, mut turn) = (0, 0, Duration::ZERO, None);
@@ -289,7 +295,8 @@ impl ClientHandler {
                 return Next::Again;
             }
             if let Err(reply) = self.prepare(&request.args).await {
-                // Many clients do not wait for the reply to SELECT. Their next commands must not run in the old database.
+                // Many clients do not wait for the reply to SELECT. Their next commands must not
+                // run in the old database.
                 let last = (self.session.reply_protocol(), Step::Reply(reply));
                 self.steps.push_back(last);
                 return Next::Close;
@@ -329,7 +336,8 @@ impl ClientHandler {
         Next::Read
     }
 
-    /// Returns the step for a request, or `None` if the request was added to a group. Also returns whether the connection closes after it.
+    /// Returns the step for a request, or `None` if the request was added to a group. Also returns
+    /// whether the connection closes after it.
     fn admit(&mut self, args: Vec<Bytes>) -> (Option<Step>, bool) {
         let admitted = self.session.admit(&args, &self.host, MAX_TRANSACTION_BYTES);
         self.client.record_command(&self.session, &args);
@@ -358,7 +366,8 @@ impl ClientHandler {
         (Some(step), false)
     }
 
-    /// Gets the facts that the session needs for a request from the node's thread. Returns an error reply if a SELECT cannot be answered.
+    /// Gets the facts that the session needs for a request from the node's thread. Returns an error
+    /// reply if a SELECT cannot be answered.
     async fn prepare(&mut self, args: &[Bytes]) -> Result<(), Reply> {
         // A client without the password must not cause work for the node's thread.
         match args.first().filter(|_| self.is_allowed()) {
@@ -385,8 +394,9 @@ impl ClientHandler {
         self.session.is_authenticated() || !self.host.requires_password()
     }
 
-    /// Finds out whether the cluster has more than one database. If this node's state is at version 0.1, it may be outdated, so the leader is asked too.
-    /// Returns an error reply if the SELECT in `args` needs the leader's answer, but there is none.
+    /// Finds out whether the cluster has more than one database. If this node's state is at version
+    /// 0.1, it may be outdated, so the leader is asked too. Returns an error reply if the
+    /// SELECT in `args` needs the leader's answer, but there is none.
     async fn learn_version(&mut self, args: &[Bytes]) -> Result<(), Reply> {
         let own = self.shared.look().standing.version;
         self.host.version = self.host.version.max(own);
@@ -427,7 +437,8 @@ impl ClientHandler {
         answer
     }
 
-    /// Adds a command to the last group of commands, or begins a new group. `writes` is true if the command may write.
+    /// Adds a command to the last group of commands, or begins a new group. `writes` is true if the
+    /// command may write.
     fn add(&mut self, request: Vec<Bytes>, writes: bool) {
         let (kind, protocol) = (self.kind(writes), self.session.reply_protocol());
         let group = match self.steps.back_mut() {
@@ -452,7 +463,8 @@ impl ClientHandler {
         group.commands.push(request);
     }
 
-    /// Returns `Write` if `writes` is true. Otherwise returns `Read`, or `StaleRead` after READONLY.
+    /// Returns `Write` if `writes` is true. Otherwise returns `Read`, or `StaleRead` after
+    /// READONLY.
     fn kind(&self, writes: bool) -> Consistency {
         match (writes, self.session.reads_stale()) {
             (true, _) => Consistency::Write,
@@ -488,7 +500,8 @@ impl ClientHandler {
         }
     }
 
-    /// Returns the reply to EXEC. A queued UNWATCH has no effect, so this node answers it and does not send it to other nodes.
+    /// Returns the reply to EXEC. A queued UNWATCH has no effect, so this node answers it and does
+    /// not send it to other nodes.
     async fn exec(&mut self, mut commands: Request, kind: Consistency) -> Reply {
         let is_unwatch = |args: &Vec<Bytes>| matches!(&args[..], [name] if name.eq_ignore_ascii_case(b"UNWATCH"));
         let own_replies: Vec<_> = commands
@@ -540,8 +553,8 @@ impl ClientHandler {
         }
     }
 
-    /// Executes a group and appends its replies. If the replies to reads are too large for one answer, returns the reads that were not
-    /// answered.
+    /// Executes a group and appends its replies. If the replies to reads are too large for one
+    /// answer, returns the reads that were not answered.
     async fn execute(
         &self,
         group: Group,
@@ -550,7 +563,8 @@ impl ClientHandler {
     ) -> Option<Group> {
         let Group { commands, kind, .. } = group;
         let count = commands.len();
-        // Keep a copy of the reads. If their replies are too large for one answer, the remaining reads are executed again.
+        // Keep a copy of the reads. If their replies are too large for one answer, the remaining
+        // reads are executed again.
         let reads = match kind {
             Consistency::Write => Request::new(),
             Consistency::Read | Consistency::StaleRead => commands.clone(),
@@ -581,12 +595,14 @@ impl Group {
     }
 }
 
-/// Returns true for the commands that the connection answers itself, although their replies depend on earlier reads and writes.
+/// Returns true for the commands that the connection answers itself, although their replies depend
+/// on earlier reads and writes.
 fn shows_earlier_commands(args: &[Bytes]) -> bool {
     matches!(args, [name, ..] if name.eq_ignore_ascii_case(b"INFO") || name.eq_ignore_ascii_case(b"SLOWLOG"))
 }
 
-/// Returns true for the commands for which [`ClientHandler::prepare`] may wait for the node's thread.
+/// Returns true for the commands for which [`ClientHandler::prepare`] may wait for the node's
+/// thread.
 fn needs_node(args: &[Bytes]) -> bool {
     args.first().is_some_and(|name| {
         let is = |command: &[u8]| name.eq_ignore_ascii_case(command);
@@ -782,7 +798,8 @@ mod tests {
             _ => panic!("expected a client's request"),
         };
         client.write_all(b"GET a\nMULTI\n").await.unwrap();
-        // The socket cannot take this reply at once, so the server receives the next request while MULTI waits.
+        // The socket cannot take this reply at once, so the server receives the next request while
+        // MULTI waits.
         answer(Reply::bulk(vec![b'x'; 32 << 20]));
         client.write_all(b"QUIT\n").await.unwrap();
         let deadline = std::time::Instant::now() + PATIENCE;
@@ -809,7 +826,8 @@ mod tests {
         assert!(matches!(next(), Some(NodeRequest::Status(_))));
     }
 
-    /// The test's runtime has one thread, so no connection runs while the clients send their requests.
+    /// The test's runtime has one thread, so no connection runs while the clients send their
+    /// requests.
     #[tokio::test]
     async fn connections_with_long_pipelines_take_turns_with_other_tasks() {
         let (inbox, _incoming) = NodeHandle::new();

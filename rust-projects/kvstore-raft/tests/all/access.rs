@@ -1,4 +1,5 @@
-//! Protection of a node's ports: passwords, the token, web pages, and addresses that other machines can reach.
+//! Protection of a node's ports: passwords, the token, web pages, and addresses that other machines
+//! can reach.
 
 use std::fs;
 use std::io::{Read, Write};
@@ -61,7 +62,8 @@ fn every_node_requires_the_password() {
         }
         assert!(is_error(&call(&mut client, &["GET", "a"]), "NOAUTH"));
         assert_eq!(call(&mut client, &["AUTH", PASSWORD]), Reply::OK);
-        // Two of the nodes forward the request to the leader, which does not ask them for a password.
+        // Two of the nodes forward the request to the leader, which does not ask them for a
+        // password.
         until("a leader executes the write", || {
             let reply = call(&mut client, &["SET", "a", &id.to_string()]);
             (reply == Reply::OK).then_some(())

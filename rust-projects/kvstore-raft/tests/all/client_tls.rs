@@ -17,8 +17,8 @@ use crate::support::place;
 
 type Tls = Client<StreamOwned<ClientConnection, TcpStream>>;
 
-/// Starts a node that requires TLS from clients. If `asks` is true, the clients must also show a certificate. `others` are additional
-/// options of the node.
+/// Starts a node that requires TLS from clients. If `asks` is true, the clients must also show a
+/// certificate. `others` are additional options of the node.
 fn node(place: &Place, authority: &Authority, asks: bool, others: &[String]) -> Process {
     let files = authority.issue(place.path(), "node");
     let mut options = others.to_vec();
@@ -30,7 +30,8 @@ fn node(place: &Place, authority: &Authority, asks: bool, others: &[String]) -> 
     place.found_with(1, &options)
 }
 
-/// Connects as a client that trusts the CA in `files`. If `shows` is true, the client shows the certificate in `files`.
+/// Connects as a client that trusts the CA in `files`. If `shows` is true, the client shows the
+/// certificate in `files`.
 fn connect(port: u16, files: &Files, shows: bool) -> Tls {
     Client::new(open(port, &client_config(files, shows)))
 }
@@ -145,7 +146,8 @@ fn invalid_handshakes_do_not_fill_the_log() {
     assert!(log.lines().count() < 100, "{log}");
 }
 
-/// A resumed session would skip the check of the client's certificate, which may have expired since the first connection.
+/// A resumed session would skip the check of the client's certificate, which may have expired since
+/// the first connection.
 #[test]
 fn tls_sessions_are_not_resumed() {
     let place = place(1, 1);

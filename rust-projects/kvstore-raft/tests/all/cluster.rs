@@ -1,4 +1,5 @@
-//! A cluster of three nodes: every node serves every client, and no write is lost when the leader dies.
+//! A cluster of three nodes: every node serves every client, and no write is lost when the leader
+//! dies.
 
 use std::net::{TcpListener, TcpStream};
 
@@ -116,7 +117,8 @@ fn node_with_a_wrong_clock_reports_it() {
     assert!(info_number(place.port(3), "clock_skew_ms") > 3_000_000);
 }
 
-/// Starts a cluster, stores the key `photo`, stops node 2 and changes one byte of the value on its disk.
+/// Starts a cluster, stores the key `photo`, stops node 2 and changes one byte of the value on its
+/// disk.
 fn cluster_with_damaged_value(removes_hints: bool) -> (Place, Vec<Process>) {
     let place = place(3, 3);
     let mut nodes: Vec<_> = (1..=3).map(|id| place.start(id)).collect();

@@ -1,5 +1,5 @@
-//! Operators' tasks: adding, promoting, removing and stopping nodes, transferring leadership, and the errors for nodes and operators
-//! without access.
+//! Operators' tasks: adding, promoting, removing and stopping nodes, transferring leadership, and
+//! the errors for nodes and operators without access.
 
 mod upgrade;
 
@@ -46,7 +46,8 @@ impl Admin {
         self.runtime.block_on(operator.status()).ok()
     }
 
-    /// Sends an operator's command to a node. Repeats the command until it is carried out, or until it is refused with a permanent error.
+    /// Sends an operator's command to a node. Repeats the command until it is carried out, or until
+    /// it is refused with a permanent error.
     fn order(&self, place: &Place, id: usize, order: &Order) -> Result<(), AdminError> {
         until(&format!("{order:?} is carried out or refused"), || {
             let mut operator = self.operator(place.peer_addr(id));
@@ -106,7 +107,8 @@ fn dead_node_is_replaced_without_losing_writes() {
     admin.order(&place, 4, &Order::Remove(dead as u64)).unwrap();
     assert_all_there(&place, 4);
 
-    // The removed node learns that it is not a member, although the others no longer send it messages.
+    // The removed node learns that it is not a member, although the others no longer send it
+    // messages.
     let mut removed = place.start(dead);
     assert_eq!(removed.wait().unwrap().code(), Some(NO_MEMBER));
 
@@ -257,7 +259,8 @@ fn initial_member_that_lost_its_data_directory_is_refused() {
     let mut nobody = place.start(2);
     assert_eq!(nobody.wait().unwrap().code(), Some(FATAL));
     fs::remove_dir_all(place.data_dir(2)).unwrap();
-    // A node that lost its directory cannot join either, because its number belongs to the lost data.
+    // A node that lost its directory cannot join either, because its number belongs to the lost
+    // data.
     let mut wiped = place.join(2, 1, &place.token_file(1), &[]);
     assert_eq!(wiped.wait().unwrap().code(), Some(NO_MEMBER));
     assert_all_there(&place, 3);

@@ -1,4 +1,5 @@
-//! The tour of three nodes in README.md. One shell runs its commands, and the test compares their output.
+//! The tour of three nodes in README.md. One shell runs its commands, and the test compares their
+//! output.
 //!
 //! The tour uses the programs of this build, an empty directory and free ports.
 
@@ -72,7 +73,8 @@ fn readme_tour_prints_the_documented_output() {
                 "kvs-node dev",
                 &format!("kvs-node dev --port {port} --peer-port {peer_port}"),
             )
-            // At a terminal, redis-cli formats its output. `--no-raw` has the same effect without a terminal.
+            // At a terminal, redis-cli formats its output. `--no-raw` has the same effect without a
+            // terminal.
             .replace("redis-cli", "redis-cli --no-raw");
         for offset in 0..3 {
             command = command.replace(&format!("{}", 4000 + offset), &format!("{}", port + offset));

@@ -1,4 +1,5 @@
-//! A leader whose system calls are slow transfers its leadership, and one whose calls hang sends its clients away. strace delays the calls.
+//! A leader whose system calls are slow transfers its leadership, and one whose calls hang sends
+//! its clients away. strace delays the calls.
 
 use std::process::Command;
 use std::time::Duration;
@@ -35,7 +36,8 @@ fn delay(node: &Process, system_call: &str, by: Duration) -> Process {
     Process::start(strace).unwrap()
 }
 
-/// Delays a system call of the leader `by` a time, and sends `command` with a key and one more argument until another node leads.
+/// Delays a system call of the leader `by` a time, and sends `command` with a key and one more
+/// argument until another node leads.
 fn check_transfer(system_call: &str, by: Duration, command: &[&str]) {
     if !can_trace() {
         return;
@@ -149,7 +151,8 @@ async fn read_that_hangs_does_not_delay_other_tikv_requests() {
     };
 
     let _strace = delay(&node, "pread64", 10 * DEADLINE);
-    // Reads succeed until strace has attached. Each value is read only once, so that no cache hides the disk.
+    // Reads succeed until strace has attached. Each value is read only once, so that no cache hides
+    // the disk.
     for number in 0.. {
         let stored = tikv.raw_put(put(number)).await.unwrap().into_inner();
         assert_eq!(stored.region_error, None);

@@ -1,4 +1,5 @@
-//! Snapshots for a node that was stopped for a long time, so that the other nodes have already removed the log entries that it needs.
+//! Snapshots for a node that was stopped for a long time, so that the other nodes have already
+//! removed the log entries that it needs.
 
 use std::fs;
 use std::path::Path;
@@ -10,7 +11,8 @@ use test_support::{Place, Process, SmallDisk, call, connect, leader, memory_byte
 use crate::support::place;
 
 const VALUE_BYTES: usize = 32 << 10;
-/// Number of values that the test writes. Together they take 6 MiB, six times the maximum size of the log.
+/// Number of values that the test writes. Together they take 6 MiB, six times the maximum size of
+/// the log.
 const VALUES: usize = 200;
 /// Size of the values in the test that measures memory.
 const LARGE_VALUE_BYTES: usize = 1 << 20;
@@ -43,8 +45,8 @@ fn is_used(dir: &Path) -> bool {
     fs::read_dir(dir).is_ok_and(|mut files| files.next().is_some())
 }
 
-/// Returns whether a node is receiving a snapshot that it has not installed yet. `before` is the content of the file `STATE` when the node
-/// started.
+/// Returns whether a node is receiving a snapshot that it has not installed yet. `before` is the
+/// content of the file `STATE` when the node started.
 fn is_receiving(dir: &Path, before: &Option<Vec<u8>>) -> bool {
     let others = ["state", "state-1", "state-2"].map(|name| dir.join(name));
     let used = others.iter().filter(|dir| is_used(dir)).count();
@@ -175,7 +177,8 @@ fn write_that_does_not_fit_into_the_log_blocks_no_others() {
         let place = place(count, count);
         let mut disks = Vec::new();
         let mut nodes: Vec<_> = (1..=count).map(|id| start(&place, id)).collect();
-        // The nodes measure only the disk of their state. Move each log to another disk, so that the leader accepts a write that its log refuses.
+        // The nodes measure only the disk of their state. Move each log to another disk, so that
+        // the leader accepts a write that its log refuses.
         for (id, node) in (1..).zip(&mut nodes) {
             place.ask(id, &["DBSIZE"]);
             node.terminate().unwrap();

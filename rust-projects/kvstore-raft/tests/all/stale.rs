@@ -1,4 +1,5 @@
-//! READONLY: a node without a majority still answers reads from its own state, for clients that asked for this.
+//! READONLY: a node without a majority still answers reads from its own state, for clients that
+//! asked for this.
 
 use resp::Reply;
 use test_support::{call, connect, leader, until};

@@ -218,7 +218,8 @@ fn monitoring_shows_elections_and_the_loss_of_the_majority() {
     }
     watched.kill(elected);
     let last = watched.alive()[0];
-    // Until the node gives up on the dead leader, it is unhealthy for another reason: its reads get no answer.
+    // Until the node gives up on the dead leader, it is unhealthy for another reason: its reads get
+    // no answer.
     until("the last node reports that it has no leader", || {
         (watched.get(last, "/healthz") == (503, "no leader is known\n".to_owned())).then_some(())
     });

@@ -1,5 +1,5 @@
-//! Sets `KEYPROOF_VERSION`, the text of `--version`. Only release builds include the commit: otherwise every commit would recompile the
-//! programs.
+//! Sets `KEYPROOF_VERSION`, the text of `--version`. Only release builds include the commit:
+//! otherwise every commit would recompile the programs.
 
 use std::env;
 use std::process::Command;

@@ -1,4 +1,5 @@
-//! Generates Rust code from `proto/*.proto`. The compiler is written in Rust, so `protoc` need not be installed.
+//! Generates Rust code from `proto/*.proto`. The compiler is written in Rust, so `protoc` need not
+//! be installed.
 
 fn main() -> Result<(), Box<dyn std::error::Error>> {
     println!("cargo:rerun-if-changed=proto");

@@ -8,9 +8,11 @@ fn main() {
     let flags = format!("{flags} -Isrc -DLUA_USER_H=<lua_changes.h>");
     // SAFETY: this program has only one thread.
     unsafe { env::set_var("CFLAGS", flags) };
-    // A debug build of Lua has an assertion that aborts the process if `pcall` returns about 20 values or more.
+    // A debug build of Lua has an assertion that aborts the process if `pcall` returns about 20
+    // values or more.
     let lua = lua_src::Build::new().debug(false).build(lua_src::Lua51);
     println!("cargo:rustc-link-search=native={}", lua.lib_dir().display());
-    // The linker reads this crate before `mlua`, so it does not know yet which functions are needed.
+    // The linker reads this crate before `mlua`, so it does not know yet which functions are
+    // needed.
     println!("cargo:rustc-link-lib=static:+whole-archive=lua5.1");
 }

@@ -17,7 +17,8 @@ pub enum Outcome {
     Committed(Timestamp),
     /// The transaction is not committed and never will be.
     Aborted(ClientError),
-    /// Unknown: the reply to the commit was lost. Read the written keys to find out whether the transaction is committed.
+    /// Unknown: the reply to the commit was lost. Read the written keys to find out whether the
+    /// transaction is committed.
     Undetermined,
 }
 
@@ -69,13 +70,15 @@ impl<S: Store> Transaction<'_, S> {
         outcome
     }
 
-    /// Returns the mutations to prewrite. The primary comes first, so that no secondary is locked before the primary.
+    /// Returns the mutations to prewrite. The primary comes first, so that no secondary is locked
+    /// before the primary.
     fn mutations(&self) -> Vec<Mutation> {
         let written = self.writes.iter().map(|(key, value)| {
             let intent = value.clone().map_or(Intent::Delete, Intent::Put);
             (key, intent)
         });
-        // Also prewrite the keys that were locked but not written: they must not change before the commit.
+        // Also prewrite the keys that were locked but not written: they must not change before the
+        // commit.
         let only_held = self
             .held
             .keys()
@@ -95,12 +98,14 @@ impl<S: Store> Transaction<'_, S> {
         mutations
     }
 
-    /// Prewrites all keys and returns the minimum commit timestamp. Without a second phase, this is the final commit timestamp.
+    /// Prewrites all keys and returns the minimum commit timestamp. Without a second phase, this is
+    /// the final commit timestamp.
     fn prewrite_all(&self, mutations: &[Mutation], mode: &Mode) -> Result<Timestamp, ClientError> {
         let mut commit_ts = match mode {
             Mode::TwoPhases => self.start_ts().next(),
-            // Take a new timestamp, which is above all earlier commits. Otherwise this transaction could get a lower commit timestamp than one that
-            // clients have already seen.
+            // Take a new timestamp, which is above all earlier commits. Otherwise this transaction
+            // could get a lower commit timestamp than one that clients have already
+            // seen.
             Mode::Async { .. } | Mode::OnePhase { .. } => self.client.timestamp()?.next(),
         };
         let min_commit_ts = commit_ts;
@@ -126,7 +131,8 @@ impl<S: Store> Transaction<'_, S> {
 }
 
 impl<S: Store> Client<S> {
-    /// Sends a prewrite. Resolves conflicting locks of expired transactions, and waits for conflicting locks of live transactions.
+    /// Sends a prewrite. Resolves conflicting locks of expired transactions, and waits for
+    /// conflicting locks of live transactions.
     fn prewrite(&self, request: &Prewrite) -> Result<Prewritten, ClientError> {
         let mut backoff = self.backoff();
         loop {
@@ -141,13 +147,15 @@ impl<S: Store> Client<S> {
         }
     }
 
-    /// Commits the primary key, which commits the transaction. The outcome is unknown until a reply arrives, because an unanswered request
-    /// may still be executed. Retries are safe: the store recognises a repeated commit.
+    /// Commits the primary key, which commits the transaction. The outcome is unknown until a reply
+    /// arrives, because an unanswered request may still be executed. Retries are safe: the
+    /// store recognises a repeated commit.
     fn commit_primary(&self, primary: &Bytes, start_ts: Timestamp) -> Outcome {
         let mut backoff = self.backoff();
         let mut was_lost = false;
         loop {
-            // Take the timestamp after the prewrites, so that every reader with a higher timestamp meets the locks.
+            // Take the timestamp after the prewrites, so that every reader with a higher timestamp
+            // meets the locks.
             let commit_ts = match self.timestamp() {
                 Ok(commit_ts) => commit_ts,
                 Err(_) if was_lost => return Outcome::Undetermined,
@@ -161,8 +169,9 @@ impl<S: Store> Client<S> {
             };
             let error = match self.store.ask(&request) {
                 Ok(commit_ts) => return Outcome::Committed(commit_ts),
-                // The lock's minimum commit timestamp was raised for a reader. So the lock still exists, and the store will also refuse delayed
-                // copies of this request. Retry with a new commit timestamp.
+                // The lock's minimum commit timestamp was raised for a reader. So the lock still
+                // exists, and the store will also refuse delayed copies of this
+                // request. Retry with a new commit timestamp.
                 Err(AskError::Decision(Error::Refused(
                     refusal @ Refusal::CommitTsExpired { .. },
                 ))) => Error::from(refusal).into(),
@@ -183,8 +192,9 @@ impl<S: Store> Client<S> {
         }
     }
 
-    /// Finds the outcome of an asynchronous or one-phase commit by checking all keys. This is needed after a prewrite failed or got no
-    /// reply, because a delayed copy of the prewrite can still commit the transaction.
+    /// Finds the outcome of an asynchronous or one-phase commit by checking all keys. This is
+    /// needed after a prewrite failed or got no reply, because a delayed copy of the prewrite
+    /// can still commit the transaction.
     fn conclude_own(&self, keys: &[Bytes], start_ts: Timestamp, error: ClientError) -> Outcome {
         match self.conclude(keys, start_ts) {
             Ok(Conclusion::Committed(commit_ts)) => Outcome::Committed(commit_ts),
@@ -193,8 +203,8 @@ impl<S: Store> Client<S> {
         }
     }
 
-    /// Commits the secondary keys. Errors are ignored: the transaction is already committed, and a client that meets a remaining lock commits its
-    /// key.
+    /// Commits the secondary keys. Errors are ignored: the transaction is already committed, and a
+    /// client that meets a remaining lock commits its key.
     fn commit_keys(&self, keys: &[Bytes], start_ts: Timestamp, commit_ts: Timestamp) {
         for keys in keys.chunks(self.config.keys_per_request.max(1)) {
             let _ = self.send_with_retries(&Commit {
@@ -206,8 +216,8 @@ impl<S: Store> Client<S> {
         }
     }
 
-    /// Rolls back the prewritten keys, so that other clients need not wait for their locks. The transaction is not committed even if the rollback
-    /// fails.
+    /// Rolls back the prewritten keys, so that other clients need not wait for their locks. The
+    /// transaction is not committed even if the rollback fails.
     fn give_up(&self, keys: &[Bytes], start_ts: Timestamp) {
         for keys in keys.chunks(self.config.keys_per_request.max(1)) {
             let _ = self.send_with_retries(&Rollback {

@@ -12,7 +12,8 @@ use crate::{
 enum Settled {
     /// The lock is removed.
     Gone,
-    /// The lock stays, but its transaction will commit above the caller's start timestamp, so the caller may ignore it.
+    /// The lock stays, but its transaction will commit above the caller's start timestamp, so the
+    /// caller may ignore it.
     MayPass,
     /// The lock's transaction is alive: wait.
     Wait,
@@ -28,8 +29,9 @@ pub(super) enum Conclusion {
 }
 
 impl<S: Store> Client<S> {
-    /// Resolves `locks`, and backs off if one of them still blocks the caller. Returns the transactions whose locks the caller may ignore.
-    /// Readers pass their own `start_ts`. Writers can't ignore locks, and pass [`Timestamp::ZERO`].
+    /// Resolves `locks`, and backs off if one of them still blocks the caller. Returns the
+    /// transactions whose locks the caller may ignore. Readers pass their own `start_ts`.
+    /// Writers can't ignore locks, and pass [`Timestamp::ZERO`].
     pub(super) fn pass(
         &self,
         locks: &[LockInfo],
@@ -51,8 +53,9 @@ impl<S: Store> Client<S> {
         }
     }
 
-    /// Asks the lock's primary for the state of its transaction and resolves the lock if the transaction has ended (Percolator paper, section 2.2).
-    /// `start_ts` is the caller's start timestamp, or [`Timestamp::ZERO`] if the caller is a writer.
+    /// Asks the lock's primary for the state of its transaction and resolves the lock if the
+    /// transaction has ended (Percolator paper, section 2.2). `start_ts` is the caller's start
+    /// timestamp, or [`Timestamp::ZERO`] if the caller is a writer.
     fn settle(&self, lock: &LockInfo, start_ts: Timestamp) -> Result<Settled, ClientError> {
         let now = self.timestamp()?;
         let question = CheckStatus {
@@ -70,7 +73,8 @@ impl<S: Store> Client<S> {
             Ok(TxnStatus::Alive { pushed: true, .. }) if start_ts > Timestamp::ZERO => {
                 return Ok(Settled::MayPass);
             }
-            // The primary is not locked and the transaction has not committed, so this pessimistic lock can be removed.
+            // The primary is not locked and the transaction has not committed, so this pessimistic
+            // lock can be removed.
             Ok(TxnStatus::PessimisticLockDropped | TxnStatus::Unknown) => {
                 self.send_with_retries(&Release {
                     keys: vec![lock.key.clone()],
@@ -118,12 +122,13 @@ impl<S: Store> Client<S> {
             Conclusion::RolledBack => resolve(None)?,
             Conclusion::TwoPhases => question.force_two_phases = true,
         }
-        // Ask again, because a client that has changed to two phases may have committed the primary at another timestamp in the meantime.
+        // Ask again, because a client that has changed to two phases may have committed the primary
+        // at another timestamp in the meantime.
         self.send_with_retries(&question)
     }
 
-    /// Decides the outcome of an asynchronous commit from the state of `keys`. If one of them is not prewritten, the check rolls the transaction
-    /// back.
+    /// Decides the outcome of an asynchronous commit from the state of `keys`. If one of them is
+    /// not prewritten, the check rolls the transaction back.
     pub(super) fn conclude(
         &self,
         keys: &[Bytes],

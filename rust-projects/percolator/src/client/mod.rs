@@ -2,19 +2,22 @@
 //!
 //! # What it is
 //!
-//! [`Client::begin`] returns a [`Transaction`]. It reads the data as of its start and buffers its writes until [`Transaction::commit`] (Percolator
-//! paper, section 2.2, Figure 6). The client reaches the data through a [`Store`]: [`crate::Local`] within this process, or a test store that loses
-//! messages.
+//! [`Client::begin`] returns a [`Transaction`]. It reads the data as of its start and buffers its
+//! writes until [`Transaction::commit`] (Percolator paper, section 2.2, Figure 6). The client
+//! reaches the data through a [`Store`]: [`crate::Local`] within this process, or a test store that
+//! loses messages.
 //!
 //! # What it guarantees
 //!
-//! [`Outcome::Committed`] and [`Outcome::Aborted`] are certain. If no reply to the commit of the primary arrives, the outcome is
-//! [`Outcome::Undetermined`]; the client does not guess (bug class P3 in `docs/security.md`).
+//! [`Outcome::Committed`] and [`Outcome::Aborted`] are certain. If no reply to the commit of the
+//! primary arrives, the outcome is [`Outcome::Undetermined`]; the client does not guess (bug class
+//! P3 in `docs/security.md`).
 //!
 //! # Limits
 //!
-//! It does not retry a transaction, because the writes depend on what the transaction read (bug class P4). It sends no heartbeats: a transaction must
-//! commit within [`Config::lock_ttl_ms`] of its start, or other clients may roll it back.
+//! It does not retry a transaction, because the writes depend on what the transaction read (bug
+//! class P4). It sends no heartbeats: a transaction must commit within [`Config::lock_ttl_ms`] of
+//! its start, or other clients may roll it back.
 //!
 //! # How it works
 //!
@@ -81,7 +84,8 @@ pub trait Store {
     /// Returns a timestamp above all timestamps issued before this call.
     ///
     /// # Errors
-    /// [`AskError::Lost`] if no reply comes; [`AskError::Oracle`] if the oracle can't issue a timestamp.
+    /// [`AskError::Lost`] if no reply comes; [`AskError::Oracle`] if the oracle can't issue a
+    /// timestamp.
     fn timestamp(&self) -> Result<Timestamp, AskError>;
 
     /// Waits for `ms` milliseconds.
@@ -162,7 +166,8 @@ impl ClientError {
 pub struct Config {
     /// Lifetime of the transaction's locks, counted from its start, in milliseconds.
     pub lock_ttl_ms: u64,
-    /// Maximum number of times that a request is repeated, because no reply came or because a key was locked.
+    /// Maximum number of times that a request is repeated, because no reply came or because a key
+    /// was locked.
     pub retries: u32,
     /// Length of the first wait, in milliseconds. Each further wait takes twice as long.
     pub first_pause_ms: u64,
@@ -175,17 +180,21 @@ pub struct Config {
 /// The commit protocol of a transaction.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum CommitBy {
-    /// Two-phase commit as in the Percolator paper, section 2.2: the transaction is committed once its primary key is committed.
+    /// Two-phase commit as in the Percolator paper, section 2.2: the transaction is committed once
+    /// its primary key is committed.
     #[default]
     TwoPhases,
-    /// Asynchronous commit: the transaction is committed once all keys are prewritten, so the client need not wait for a second phase.
+    /// Asynchronous commit: the transaction is committed once all keys are prewritten, so the
+    /// client need not wait for a second phase.
     Prewrites,
-    /// One-phase commit: a single request commits all keys. If the keys do not fit into one request, the client uses two phases.
+    /// One-phase commit: a single request commits all keys. If the keys do not fit into one
+    /// request, the client uses two phases.
     OnePhase,
 }
 
 impl Default for Config {
-    /// Returns a configuration that waits up to 6.3 s for a lock, about twice the lifetime of a lock.
+    /// Returns a configuration that waits up to 6.3 s for a lock, about twice the lifetime of a
+    /// lock.
     fn default() -> Self {
         Self {
             lock_ttl_ms: 3000,
@@ -218,12 +227,14 @@ impl<S: Store> Client<S> {
         Ok(Transaction::new(self, self.timestamp()?))
     }
 
-    /// Returns a snapshot at `at`, a timestamp from the oracle that is not below the garbage collection safe point.
+    /// Returns a snapshot at `at`, a timestamp from the oracle that is not below the garbage
+    /// collection safe point.
     pub fn snapshot(&self, at: Timestamp) -> Snapshot<'_, S> {
         Snapshot(Transaction::new(self, at))
     }
 
-    /// Returns a timestamp. Retries if no reply comes. A timestamp whose reply was lost stays unused, which does no harm.
+    /// Returns a timestamp. Retries if no reply comes. A timestamp whose reply was lost stays
+    /// unused, which does no harm.
     fn timestamp(&self) -> Result<Timestamp, ClientError> {
         self.retry(S::timestamp)
     }

@@ -8,17 +8,20 @@ use storage::{Direction, KeyRange};
 use super::{AskError, Client, ClientError, Store};
 use crate::{Acquire, ConflictReason, Error, Get, ReadAt, Refusal, Release, Scan, Timestamp};
 
-/// A transaction. It reads the data as of its start, and other clients see its writes only after the commit. A dropped transaction writes nothing,
-/// but its pessimistic locks stay until they expire.
+/// A transaction. It reads the data as of its start, and other clients see its writes only after
+/// the commit. A dropped transaction writes nothing, but its pessimistic locks stay until they
+/// expire.
 pub struct Transaction<'a, S> {
     pub(super) client: &'a Client<S>,
     /// The timestamp of the transaction's reads, and the locks that these reads may ignore.
     at: ReadAt,
     /// Buffered writes; `None` deletes the key.
     pub(super) writes: BTreeMap<Bytes, Option<Bytes>>,
-    /// The keys on which the transaction holds a pessimistic lock, each with the lock's for-update timestamp.
+    /// The keys on which the transaction holds a pessimistic lock, each with the lock's for-update
+    /// timestamp.
     pub(super) held: BTreeMap<Bytes, Timestamp>,
-    /// The first key that the transaction locked. All locks of the transaction name this key as the primary. `None` before the first lock.
+    /// The first key that the transaction locked. All locks of the transaction name this key as
+    /// the primary. `None` before the first lock.
     pub(super) primary: Option<Bytes>,
 }
 
@@ -39,7 +42,8 @@ impl<'a, S: Store> Transaction<'a, S> {
         self.at.ts
     }
 
-    /// Returns the value of `key`: the transaction's own write if there is one, otherwise the value as of its start.
+    /// Returns the value of `key`: the transaction's own write if there is one, otherwise the value
+    /// as of its start.
     ///
     /// # Errors
     /// [`ClientError`]. The transaction remains usable.
@@ -75,9 +79,10 @@ impl<'a, S: Store> Transaction<'a, S> {
         self.writes.insert(key.into(), None);
     }
 
-    /// Locks `key` until the transaction ends and returns the latest committed value, which may be newer than the value that [`Transaction::get`]
-    /// returns. Waits while another transaction holds the key. A deadlock ends when the locks of one transaction expire and the other one rolls it
-    /// back, or when one gives up.
+    /// Locks `key` until the transaction ends and returns the latest committed value, which may be
+    /// newer than the value that [`Transaction::get`] returns. Waits while another transaction
+    /// holds the key. A deadlock ends when the locks of one transaction expire and the other one
+    /// rolls it back, or when one gives up.
     ///
     /// # Errors
     /// [`ClientError`]. The transaction remains usable; [`Transaction::rollback`] ends it.
@@ -107,8 +112,8 @@ impl<'a, S: Store> Transaction<'a, S> {
                 Err(AskError::Decision(Error::Refused(Refusal::Locked(locks)))) => {
                     client.pass(&locks, Timestamp::ZERO, &mut backoff)?;
                 }
-                // Another transaction committed the key after the client took `for_update_ts`. Retry with a newer timestamp, which covers that
-                // commit.
+                // Another transaction committed the key after the client took `for_update_ts`.
+                // Retry with a newer timestamp, which covers that commit.
                 Err(AskError::Decision(Error::Refused(Refusal::WriteConflict {
                     reason: ConflictReason::Pessimistic,
                     ..
@@ -134,7 +139,8 @@ impl<'a, S: Store> Transaction<'a, S> {
         })
     }
 
-    /// Returns the first `limit` pairs of `range` in the given direction, including the transaction's own writes.
+    /// Returns the first `limit` pairs of `range` in the given direction, including the
+    /// transaction's own writes.
     ///
     /// # Errors
     /// [`ClientError`]. The transaction remains usable.
@@ -150,7 +156,8 @@ impl<'a, S: Store> Transaction<'a, S> {
             .filter(|(key, _)| range.contains(key))
             .map(|(key, value)| (key.clone(), value.clone()))
             .collect::<Vec<_>>();
-        // Each of the transaction's own writes can hide one stored pair, so read one additional pair for each of them.
+        // Each of the transaction's own writes can hide one stored pair, so read one additional
+        // pair for each of them.
         let stored = self.scan_store(range, direction, limit.saturating_add(own.len()))?;
         let mut pairs: BTreeMap<_, _> = stored
             .into_iter()

@@ -1,5 +1,5 @@
-//! Hermitage's tests of transaction isolation (Martin Kleppmann, 2014) for the anomalies of weak isolation levels. The anomalies PMP, P4, G-single,
-//! G2-item and G2 are tested in `lab.rs`.
+//! Hermitage's tests of transaction isolation (Martin Kleppmann, 2014) for the anomalies of weak
+//! isolation levels. The anomalies PMP, P4, G-single, G2-item and G2 are tested in `lab.rs`.
 
 use percolator::client::Outcome;
 use storage::{Direction, KeyRange};
@@ -73,7 +73,8 @@ fn g1c_concurrent_transactions_do_not_see_each_other() {
     assert!(two.commit().is_committed());
 }
 
-/// OTV, observed transaction vanishes: a transaction that sees one write of another transaction sees all of its writes.
+/// OTV, observed transaction vanishes: a transaction that sees one write of another transaction
+/// sees all of its writes.
 #[test]
 fn otv_an_observed_transaction_does_not_vanish() {
     let world = World::with_two_accounts();

@@ -1,5 +1,6 @@
-//! The scenarios of the course's Percolator lab. Most of them are from Hermitage (Martin Kleppmann, 2014: "Hermitage: Testing transaction isolation
-//! levels") and use its names for the anomalies. The other tests of Hermitage are in `hermitage.rs`.
+//! The scenarios of the course's Percolator lab. Most of them are from Hermitage (Martin Kleppmann,
+//! 2014: "Hermitage: Testing transaction isolation levels") and use its names for the anomalies.
+//! The other tests of Hermitage are in `hermitage.rs`.
 
 use std::cell::Cell;
 use std::rc::Rc;
@@ -34,7 +35,8 @@ fn timestamps_rise_across_a_network_failure() {
     assert!(world.now_ms() >= recovers_at_ms);
 }
 
-/// PMP, predicate-many-preceders: a search by a condition does not see commits after the transaction's start.
+/// PMP, predicate-many-preceders: a search by a condition does not see commits after the
+/// transaction's start.
 #[test]
 fn scan_does_not_see_commits_after_the_transaction_began() {
     let world = World::with_two_accounts();
@@ -50,7 +52,8 @@ fn scan_does_not_see_commits_after_the_transaction_began() {
     assert!(one.commit().is_committed());
 }
 
-/// PMP with a write: a transaction is refused if it deletes keys that another transaction has changed since its start.
+/// PMP with a write: a transaction is refused if it deletes keys that another transaction has
+/// changed since its start.
 #[test]
 fn delete_of_a_key_changed_since_the_start_is_refused() {
     let world = World::with_two_accounts();
@@ -102,7 +105,8 @@ fn reads_see_all_writes_of_another_transaction_or_none() {
     assert!(one.commit().is_committed());
 }
 
-/// G-single, read skew: all searches of a transaction read the same snapshot, also with different conditions.
+/// G-single, read skew: all searches of a transaction read the same snapshot, also with different
+/// conditions.
 #[test]
 fn all_scans_of_a_transaction_read_the_same_snapshot() {
     let world = World::with_two_accounts();
@@ -137,8 +141,9 @@ fn delete_based_on_an_outdated_value_is_refused() {
     assert_eq!(world.committed("2").unwrap(), "18");
 }
 
-/// G2-item, write skew: each transaction writes the key that the other one only read. Snapshot isolation allows this. An application that must
-/// prevent write skew also writes the keys that it reads.
+/// G2-item, write skew: each transaction writes the key that the other one only read. Snapshot
+/// isolation allows this. An application that must prevent write skew also writes the keys that it
+/// reads.
 #[test]
 fn write_skew_is_allowed() {
     let world = World::with_two_accounts();
@@ -156,7 +161,8 @@ fn write_skew_is_allowed() {
     assert_eq!(divisible(&mut client.begin().unwrap(), 1), ["1=11", "2=21"]);
 }
 
-/// G2, write skew with conditions: each transaction adds a key that the other one's search would have found. Snapshot isolation allows this.
+/// G2, write skew with conditions: each transaction adds a key that the other one's search would
+/// have found. Snapshot isolation allows this.
 #[test]
 fn write_skew_based_on_scans_is_allowed() {
     let world = World::with_two_accounts();
@@ -306,7 +312,8 @@ fn a_lock_blocks_writers_only_until_it_expires() {
     assert_eq!(world.now_ms(), before_ms, "the lock had already expired");
 }
 
-/// Prewrites keys and does not commit them, like a client that stops between the two phases. Returns the start timestamp.
+/// Prewrites keys and does not commit them, like a client that stops between the two phases.
+/// Returns the start timestamp.
 fn prewritten(world: &World, keys: &[&'static str], ttl_ms: u64) -> Timestamp {
     let start_ts = world.timestamp().unwrap();
     let mutation = |key: &&'static str| Mutation::new(*key, Intent::Put("alive".into()));
@@ -408,7 +415,8 @@ fn commit_is_retried_if_a_reader_has_bypassed_its_lock() {
     let client = world.client();
     let mut writer = client.begin().unwrap();
     writer.set("1", "11");
-    // A reader with a later timestamp ignores the lock, after the writer has taken its commit timestamp and before the commit arrives.
+    // A reader with a later timestamp ignores the lock, after the writer has taken its commit
+    // timestamp and before the commit arrives.
     let seen = Rc::new(Cell::new(false));
     let (inner, was_seen) = (Rc::clone(&world), Rc::clone(&seen));
     world.network(move |message| {

@@ -93,7 +93,8 @@ fn a_snapshot_shows_the_commits_up_to_its_timestamp() {
     }
 }
 
-/// A store in which a slow client commits its primary key just before another client checks the secondaries.
+/// A store in which a slow client commits its primary key just before another client checks the
+/// secondaries.
 struct CommitsLate<S>(S, Commit);
 
 impl<S: Store> Store for CommitsLate<S> {

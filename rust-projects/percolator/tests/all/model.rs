@@ -1,4 +1,5 @@
-//! Random requests, in any order and repeated, against a model that keeps a plain list of what each transaction did.
+//! Random requests, in any order and repeated, against a model that keeps a plain list of what each
+//! transaction did.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -13,10 +14,12 @@ use proptest::prelude::*;
 use storage::{Batch, Direction, Engine, KeyRange, MemoryEngine, Reader};
 
 const KEYS: [&str; 4] = ["a", "aaaaaaaa", "aaaaaaaaa", "b"];
-/// Number of transactions. They start at odd timestamps and commit at even ones, so that no start equals a commit.
+/// Number of transactions. They start at odd timestamps and commit at even ones, so that no start
+/// equals a commit.
 const TRANSACTIONS: u64 = 8;
 
-/// Returns the index in [`KEYS`] of a transaction's primary, which need not be one of the keys that the transaction writes.
+/// Returns the index in [`KEYS`] of a transaction's primary, which need not be one of the keys that
+/// the transaction writes.
 fn primary(txn: u64) -> usize {
     (txn as usize / 2) % KEYS.len()
 }
@@ -112,7 +115,8 @@ impl Model {
     fn prewrite(&mut self, txn: u64, keys: &[(usize, Option<u8>)]) -> bool {
         let mut wanted = Vec::new();
         let ends = keys.iter().map(|(key, _)| self.0[*key].ends.get(&txn));
-        // A transaction that is already committed accepts repeated prewrites despite later conflicts.
+        // A transaction that is already committed accepts repeated prewrites despite later
+        // conflicts.
         let is_committed = ends.flatten().any(|end| matches!(end, End::Committed(..)));
         for &(key, value) in keys {
             let state = &self.0[key];
@@ -226,8 +230,9 @@ fn prewrite_request(txn: u64, keys: &[(usize, Option<u8>)]) -> Prewrite {
     }
 }
 
-/// Compares the reply to a status request with the model, and returns the changes of the request. `expired` is true if the request arrives after the
-/// lock's lifetime. `force` is true if the request rolls back a transaction that the store does not know.
+/// Compares the reply to a status request with the model, and returns the changes of the request.
+/// `expired` is true if the request arrives after the lock's lifetime. `force` is true if the
+/// request rolls back a transaction that the store does not know.
 fn ask_status(
     columns: MvccReader<'_>,
     model: &mut Model,
@@ -277,7 +282,8 @@ fn ask(engine: &MemoryEngine, model: &mut Model, request: &Request) {
                 keys: self::keys(keys),
                 start_ts: Timestamp(*txn),
                 commit_ts: Timestamp(*at),
-                // An empty range, as on a store that does not hold the primary: the store then accepts commits in any order.
+                // An empty range, as on a store that does not hold the primary: the store then
+                // accepts commits in any order.
                 held: KeyRange::half_open("", ""),
             };
             (model.commit(*txn, *at, keys), changes(engine, &commit))

@@ -30,7 +30,8 @@ fn a_locked_key_does_not_change_before_the_commit() {
     assert_eq!(one.lock("1").unwrap().unwrap(), "10");
     one.set("2", "21");
     assert!(one.commit().is_committed());
-    // `one` read key 1 and wrote key 2, and `other` does the reverse. The lock on key 1 prevents this write skew.
+    // `one` read key 1 and wrote key 2, and `other` does the reverse. The lock on key 1 prevents
+    // this write skew.
     assert_eq!(read(&mut other, "2"), "20");
     other.set("1", "11");
     assert_conflict(&other.commit());
@@ -51,7 +52,8 @@ fn pessimistic_locks_block_writers_but_not_readers() {
     writer.set("1", "11");
     assert!(writer.commit().is_committed());
     assert_eq!(world.now_ms() - before_ms, 100 + 200);
-    // The writer also rolled back the lock on key 2, the primary of `holder`. So the writes of `holder` to both keys are refused.
+    // The writer also rolled back the lock on key 2, the primary of `holder`. So the writes of
+    // `holder` to both keys are refused.
     holder.set("1", "12");
     holder.set("2", "22");
     let outcome = holder.commit();

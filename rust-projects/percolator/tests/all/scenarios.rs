@@ -1,6 +1,8 @@
-//! Runs every scenario in `tests/scenarios` and compares the output; `tests/all/support/script.rs` lists the commands.
+//! Runs every scenario in `tests/scenarios` and compares the output; `tests/all/support/script.rs`
+//! lists the commands.
 //!
-//! `BLESS=1 cargo test -p percolator --test all scenarios` writes the expected output anew; review the difference.
+//! `BLESS=1 cargo test -p percolator --test all scenarios` writes the expected output anew; review
+//! the difference.
 
 use crate::support;
 

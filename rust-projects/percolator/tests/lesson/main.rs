@@ -1,6 +1,7 @@
 //! Checks that this crate passes the stages of the course's Percolator lab.
 //!
-//! The stages start this test program again, with the argument `--node`. Then it is an oracle, a store or a client.
+//! The stages start this test program again, with the argument `--node`. Then it is an oracle, a
+//! store or a client.
 
 #![allow(clippy::unwrap_used, reason = "every function here is part of a test")]
 

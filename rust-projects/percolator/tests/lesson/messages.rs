@@ -174,7 +174,8 @@ pub(crate) fn decode_reply<R: Request>(message: &Value) -> Result<R::Reply, AskE
     Ok(*reply.downcast().unwrap())
 }
 
-/// Returns a refusal of the right kind. The client reads only the locks in a refusal, and treats all other kinds alike.
+/// Returns a refusal of the right kind. The client reads only the locks in a refusal, and treats
+/// all other kinds alike.
 fn decode_refusal(kind: &str, lock: &Value) -> Refusal {
     let (start_ts, key) = (Timestamp::ZERO, Bytes::new());
     match kind {

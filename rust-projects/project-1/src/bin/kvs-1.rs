@@ -1,4 +1,5 @@
-//! `kvs-1`: the command line of milestone 1. Each run starts with an empty store, so `get` never finds anything.
+//! `kvs-1`: the command line of milestone 1. Each run starts with an empty store, so `get` never
+//! finds anything.
 
 use std::process::ExitCode;
 

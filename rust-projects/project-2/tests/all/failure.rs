@@ -1,5 +1,5 @@
-//! The course based its errors on the `failure` crate, which is no longer maintained. Code that uses `failure` still works, because `failure::Error`
-//! accepts any standard error.
+//! The course based its errors on the `failure` crate, which is no longer maintained. Code that
+//! uses `failure` still works, because `failure::Error` accepts any standard error.
 
 use project_2::{KvStore, KvsError};
 

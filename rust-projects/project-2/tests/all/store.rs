@@ -129,7 +129,8 @@ fn overwriting_keys_makes_the_directory_shrink_again() {
     all_right(&KvStore::open_with(directory.path(), options).unwrap());
 }
 
-/// Returns the size of all files in `directory`, in bytes. Ignores files that compaction removes in the meantime.
+/// Returns the size of all files in `directory`, in bytes. Ignores files that compaction removes in
+/// the meantime.
 fn size_bytes(directory: &Path) -> u64 {
     directory
         .read_dir()

@@ -1,4 +1,5 @@
-//! Tests of the server program and the client program together: options, output, exit codes, and the data after a kill.
+//! Tests of the server program and the client program together: options, output, exit codes, and
+//! the data after a kill.
 
 use std::path::Path;
 use std::process::{Command, Output};

@@ -35,7 +35,8 @@ fn error(reply: Reply) -> String {
     }
 }
 
-/// Sends `bytes`, closes the sending side, and returns everything that the server sends until it closes the connection.
+/// Sends `bytes`, closes the sending side, and returns everything that the server sends until it
+/// closes the connection.
 fn exchange(addr: SocketAddr, bytes: &[u8]) -> String {
     let mut stream = TcpStream::connect(addr).unwrap();
     stream.set_read_timeout(Some(PATIENCE)).unwrap();

@@ -36,7 +36,8 @@ struct Arguments {
     /// Thread pool that serves the connections
     #[arg(long, default_value = "shared-queue")]
     pool: PoolName,
-    /// Number of threads in the pool. Each open connection uses one thread; the naive pool has no limit
+    /// Number of threads in the pool. Each open connection uses one thread; the naive pool has no
+    /// limit
     #[arg(long, default_value = "16")]
     threads: NonZeroU32,
 }

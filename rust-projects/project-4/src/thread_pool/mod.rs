@@ -8,12 +8,14 @@
 //!
 //! # What it guarantees
 //!
-//! Every accepted job runs once. A job that panics neither ends the process nor reduces the number of threads. Dropping a pool waits until all its
-//! jobs are done. `tests/all/thread_pools.rs` checks this for all three pools.
+//! Every accepted job runs once. A job that panics neither ends the process nor reduces the number
+//! of threads. Dropping a pool waits until all its jobs are done. `tests/all/thread_pools.rs`
+//! checks this for all three pools.
 //!
 //! # Limits
 //!
-//! The queues have no limit, so the caller must limit the number of jobs. A job must not drop its own pool, because it would wait for itself.
+//! The queues have no limit, so the caller must limit the number of jobs. A job must not drop its
+//! own pool, because it would wait for itself.
 
 mod naive;
 mod outstanding;
@@ -43,7 +45,8 @@ pub trait ThreadPool: Sized + Send + 'static {
     /// Creates a pool of `threads` threads.
     ///
     /// # Errors
-    /// [`PoolError::NoThreads`] if `threads` is 0; another [`PoolError`] if the threads can't be started.
+    /// [`PoolError::NoThreads`] if `threads` is 0; another [`PoolError`] if the threads can't be
+    /// started.
     fn new(threads: u32) -> Result<Self, PoolError>;
 
     /// Runs `job` on a thread of the pool. Returns at once, even if no thread is free.

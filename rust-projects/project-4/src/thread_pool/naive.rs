@@ -25,7 +25,8 @@ impl ThreadPool for NaiveThreadPool {
         F: FnOnce() + Send + 'static,
     {
         let ticket = self.outstanding.ticket();
-        // If the thread can't be started, its closure is dropped. Keep the job in a shared slot, so that it is not lost in this case.
+        // If the thread can't be started, its closure is dropped. Keep the job in a shared slot, so
+        // that it is not lost in this case.
         let slot = Arc::new(Mutex::new(Some(job)));
         let run = {
             let slot = Arc::clone(&slot);
@@ -37,7 +38,8 @@ impl ThreadPool for NaiveThreadPool {
             }
         };
         if thread::Builder::new().spawn(run).is_err() {
-            // There are too many threads: run the job on the caller's thread, which also delays the caller's next jobs.
+            // There are too many threads: run the job on the caller's thread, which also delays the
+            // caller's next jobs.
             if let Some(job) = take(&slot) {
                 let _ = std::panic::catch_unwind(std::panic::AssertUnwindSafe(job));
             }

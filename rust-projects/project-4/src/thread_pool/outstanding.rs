@@ -14,7 +14,8 @@ pub(super) struct Outstanding {
     shared: Arc<Shared>,
 }
 
-/// An unfinished job. The job counts as finished when the ticket is dropped, which also happens after a panic.
+/// An unfinished job. The job counts as finished when the ticket is dropped, which also happens
+/// after a panic.
 pub(super) struct Ticket {
     shared: Arc<Shared>,
 }

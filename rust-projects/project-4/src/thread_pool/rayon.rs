@@ -5,7 +5,8 @@ use super::{PoolError, ThreadPool};
 
 /// rayon's work-stealing pool.
 pub struct RayonThreadPool {
-    // This field must come first. It is dropped first and waits for the jobs, because rayon's pool does not wait when it is dropped.
+    // This field must come first. It is dropped first and waits for the jobs, because rayon's pool
+    // does not wait when it is dropped.
     outstanding: Outstanding,
     pool: rayon::ThreadPool,
 }
@@ -17,7 +18,8 @@ impl ThreadPool for RayonThreadPool {
         }
         let pool = rayon::ThreadPoolBuilder::new()
             .num_threads(threads as usize)
-            // Without a handler, rayon would abort the process. The panic's message is already printed.
+            // Without a handler, rayon would abort the process. The panic's message is already
+            // printed.
             .panic_handler(|_| {})
             .build()?;
         Ok(Self {

@@ -11,7 +11,8 @@ type Job = Box<dyn FnOnce() + Send + 'static>;
 
 /// Workers that take jobs from a shared queue in order.
 pub struct SharedQueueThreadPool {
-    /// The sending side of the queue. It is `None` only while the pool is dropped: the workers end when the queue is closed.
+    /// The sending side of the queue. It is `None` only while the pool is dropped: the workers end
+    /// when the queue is closed.
     jobs: Option<Sender<Job>>,
     workers: Vec<JoinHandle<()>>,
 }
@@ -22,7 +23,8 @@ impl ThreadPool for SharedQueueThreadPool {
             return Err(PoolError::NoThreads);
         }
         let (jobs, queue) = unbounded();
-        // Create the pool first: if a worker can't be started, the pool is dropped, which ends the other workers.
+        // Create the pool first: if a worker can't be started, the pool is dropped, which ends the
+        // other workers.
         let mut pool = Self {
             jobs: Some(jobs),
             workers: Vec::new(),
@@ -61,7 +63,8 @@ impl Drop for SharedQueueThreadPool {
 
 fn work(queue: &Receiver<Job>) {
     for job in queue {
-        // The pool shares no data with the job, so a panic can't leave the pool inconsistent. The panic's message is already printed.
+        // The pool shares no data with the job, so a panic can't leave the pool inconsistent. The
+        // panic's message is already printed.
         let _ = catch_unwind(AssertUnwindSafe(job));
     }
 }

@@ -1,4 +1,5 @@
-//! Runs the same tests with both engines and many threads, through the interface that the course prescribes.
+//! Runs the same tests with both engines and many threads, through the interface that the course
+//! prescribes.
 
 use std::path::Path;
 use std::sync::{Arc, Barrier};

@@ -111,7 +111,8 @@ fn ping_set_get_and_del_reply_as_in_redis<P: ThreadPool>() {
 fn several_connections_are_served_at_once<P: ThreadPool>() {
     let server = Running::start::<P>();
     let mut clients: Vec<_> = (0..4).map(|_| server.client()).collect();
-    // Use the connections in turn. This works only if the server serves all of them at the same time.
+    // Use the connections in turn. This works only if the server serves all of them at the same
+    // time.
     for round in 0..10 {
         for (number, client) in clients.iter_mut().enumerate() {
             let value = format!("{round} {number}");
@@ -151,8 +152,8 @@ fn malformed_input_gets_an_error_reply<P: ThreadPool>() {
 
 fn connections_over_the_limit_are_refused_until_one_closes<P: ThreadPool>() {
     let server = Running::start::<P>();
-    // The server accepts the connections in the order in which they are opened here. So the last one exceeds the limit, even if earlier ones still
-    // wait in the queue.
+    // The server accepts the connections in the order in which they are opened here. So the last
+    // one exceeds the limit, even if earlier ones still wait in the queue.
     let mut clients: Vec<_> = (0..=MAX_CONNECTIONS).map(|_| server.client()).collect();
     let refusal = clients.pop().unwrap().receive().unwrap();
     assert!(matches!(refusal, Reply::Error(message) if message.contains("max number of clients")));

@@ -143,7 +143,8 @@ fn a_pool_without_threads_is_refused<P: ThreadPool>() {
     assert!(matches!(P::new(0), Err(PoolError::NoThreads)));
 }
 
-/// Checks that a pool runs at most one job per thread at the same time. This does not apply to the naive pool, which starts a thread for each job.
+/// Checks that a pool runs at most one job per thread at the same time. This does not apply to the
+/// naive pool, which starts a thread for each job.
 fn never_more_jobs_at_once_than_threads<P: ThreadPool>() {
     let pool = P::new(3).unwrap();
     let running = Arc::new(AtomicUsize::new(0));

@@ -1,4 +1,5 @@
-//! Runs the commands of every scenario in `tests/scenarios`, and compares their output with the file. `tests/all/support/script.rs` lists the commands.
+//! Runs the commands of every scenario in `tests/scenarios`, and compares their output with the
+//! file. `tests/all/support/script.rs` lists the commands.
 //!
 //! `BLESS=1 cargo test -p raft scenarios` writes the new output to the files. Review the changes.
 

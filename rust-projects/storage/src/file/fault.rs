@@ -2,20 +2,22 @@
 //!
 //! # What it is
 //!
-//! [`FaultFs`] is a file system in memory. It stores separately what programs read and what survives a power loss. It
-//! counts and logs the operations that change it, and makes operations fail on request.
+//! [`FaultFs`] is a file system in memory. It stores separately what programs read and what
+//! survives a power loss. It counts and logs the operations that change it, and makes operations
+//! fail on request.
 //!
 //! # What it guarantees
 //!
-//! [`FaultFs::crash`] preserves only what [`super`] promises: bytes after [`File::sync_data`] returned, and names after
-//! [`FileSystem::sync_dir`] returned. The seed decides which parts of all other changes survive. The same operations
-//! and the same seed give the same result.
+//! [`FaultFs::crash`] preserves only what [`super`] promises: bytes after [`File::sync_data`]
+//! returned, and names after [`FileSystem::sync_dir`] returned. The seed decides which parts of all
+//! other changes survive. The same operations and the same seed give the same result.
 //!
 //! # Limits
 //!
-//! - Operations change names atomically: after a crash, a rename within a directory is complete or absent. Real file
-//!   systems journal it; POSIX does not promise it.
-//! - Truncations of a file survive in the order in which they were made. Real file systems journal them too.
+//! - Operations change names atomically: after a crash, a rename within a directory is complete or
+//!   absent. Real file systems journal it; POSIX does not promise it.
+//! - Truncations of a file survive in the order in which they were made. Real file systems journal
+//!   them too.
 //! - A hole in a file counts as used space; file names take no space.
 //! - Directories cannot be renamed or removed.
 //!
@@ -52,8 +54,8 @@ struct Shared {
     released: Condvar,
 }
 
-/// A file system in memory that fails on request and, at a power loss, forgets what was not synced. Clones are handles
-/// of the same disk; [`FaultFs::fork`] copies the disk.
+/// A file system in memory that fails on request and, at a power loss, forgets what was not synced.
+/// Clones are handles of the same disk; [`FaultFs::fork`] copies the disk.
 #[derive(Clone)]
 pub struct FaultFs(Arc<Shared>);
 
@@ -90,8 +92,9 @@ impl FaultFs {
         state.unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Returns the number of operations called so far that can change the disk. Reads are not counted, because a power
-    /// loss before a read has the same effect as one before the next change.
+    /// Returns the number of operations called so far that can change the disk. Reads are not
+    /// counted, because a power loss before a read has the same effect as one before the next
+    /// change.
     pub fn operations(&self) -> u64 {
         self.state().log.len() as u64
     }
@@ -110,8 +113,8 @@ impl FaultFs {
             .count()
     }
 
-    /// Returns whether both the content and the name of the file at `path` are synced. If there is no file, returns whether its removal is
-    /// synced.
+    /// Returns whether both the content and the name of the file at `path` are synced. If there is
+    /// no file, returns whether its removal is synced.
     pub fn is_durable(&self, path: &Path) -> bool {
         let state = self.state();
         let synced = |id| state.disk.inode(id).is_synced();
@@ -123,19 +126,20 @@ impl FaultFs {
         self.state().disk.used_bytes()
     }
 
-    /// Limits the disk to this many bytes. A write that exceeds the limit fills the disk and then fails with ENOSPC.
-    /// `None` removes the limit.
+    /// Limits the disk to this many bytes. A write that exceeds the limit fills the disk and then
+    /// fails with ENOSPC. `None` removes the limit.
     pub fn set_capacity(&self, bytes: Option<u64>) {
         self.state().capacity = bytes;
     }
 
-    /// Cuts the power at operation `number`, counted from 1: that operation and all later ones fail.
+    /// Cuts the power at operation `number`, counted from 1: that operation and all later ones
+    /// fail.
     pub fn crash_at(&self, number: u64) {
         self.crash_at_torn(number, 0);
     }
 
-    /// Cuts the power at operation `number`, like [`FaultFs::crash_at`]. If this operation is a write, its first
-    /// `bytes` bytes reach the page cache.
+    /// Cuts the power at operation `number`, like [`FaultFs::crash_at`]. If this operation is a
+    /// write, its first `bytes` bytes reach the page cache.
     pub fn crash_at_torn(&self, number: u64, bytes: usize) {
         self.state().crash_at = Some((number, bytes));
     }
@@ -145,7 +149,8 @@ impl FaultFs {
         self.state().crashed
     }
 
-    /// Makes one operation fail with `fault`: the `nth` one, counted from 1, for which `matches` returns true.
+    /// Makes one operation fail with `fault`: the `nth` one, counted from 1, for which `matches`
+    /// returns true.
     pub fn fail_nth(
         &self,
         nth: u64,
@@ -155,7 +160,8 @@ impl FaultFs {
         self.add_rule(nth, 1, fault, Box::new(matches));
     }
 
-    /// Makes all operations for which `matches` returns true fail with `fault`, except the first `nth - 1` of them.
+    /// Makes all operations for which `matches` returns true fail with `fault`, except the first
+    /// `nth - 1` of them.
     pub fn fail_from(
         &self,
         nth: u64,
@@ -185,8 +191,8 @@ impl FaultFs {
         self.state().rules.clear();
     }
 
-    /// Makes [`File::sync_data`] wait until [`FaultFs::release_syncs`], so that a test can examine the state during a
-    /// sync.
+    /// Makes [`File::sync_data`] wait until [`FaultFs::release_syncs`], so that a test can examine
+    /// the state during a sync.
     pub fn hold_syncs(&self) {
         self.state().syncs_held = true;
     }
@@ -197,13 +203,15 @@ impl FaultFs {
         self.0.released.notify_all();
     }
 
-    /// Cuts the power: every later operation on this disk fails. Returns a copy of the disk as it is after the power
-    /// loss. Can be called again with another mode, to get another possible state of the disk.
+    /// Cuts the power: every later operation on this disk fails. Returns a copy of the disk as it
+    /// is after the power loss. Can be called again with another mode, to get another possible
+    /// state of the disk.
     pub fn crash(&self, mode: CrashMode) -> Self {
         self.crash_torn(mode, Tearing::Page)
     }
 
-    /// Cuts the power, like [`FaultFs::crash`]. `tearing` is the unit in which unsynced bytes survive or are lost.
+    /// Cuts the power, like [`FaultFs::crash`]. `tearing` is the unit in which unsynced bytes
+    /// survive or are lost.
     pub fn crash_torn(&self, mode: CrashMode, tearing: Tearing) -> Self {
         let mut state = self.state();
         state.crashed = true;
@@ -211,15 +219,16 @@ impl FaultFs {
         Self::with_disk(state.disk.after_crash(mode, tearing))
     }
 
-    /// Returns a copy of the disk with its unsynced changes, but without locks, faults, limits and log. This is the
-    /// disk that the next process finds if this process is killed and the power stays on.
+    /// Returns a copy of the disk with its unsynced changes, but without locks, faults, limits and
+    /// log. This is the disk that the next process finds if this process is killed and the
+    /// power stays on.
     pub fn fork(&self) -> Self {
         Self::with_disk(self.state().disk.fork())
     }
 
-    /// Applies `change` to the bytes of a file, on the disk and in the page cache, to simulate silent corruption. The
-    /// change is not counted as an operation, and requested faults do not affect it. Afterwards, all changes of the
-    /// file count as synced.
+    /// Applies `change` to the bytes of a file, on the disk and in the page cache, to simulate
+    /// silent corruption. The change is not counted as an operation, and requested faults do
+    /// not affect it. Afterwards, all changes of the file count as synced.
     ///
     /// # Panics
     /// If there is no file at `path`.

@@ -1,8 +1,9 @@
-//! The file layer under the engines. Every disk access goes through [`FileSystem`], so that tests can use a simulated
-//! disk that fails, tears writes and loses unsynced data ([`fault::FaultFs`]).
+//! The file layer under the engines. Every disk access goes through [`FileSystem`], so that tests
+//! can use a simulated disk that fails, tears writes and loses unsynced data ([`fault::FaultFs`]).
 //!
-//! The semantics are those of POSIX, and no stronger: data is durable after [`File::sync_data`] returned `Ok`; a file's
-//! name (its creation, rename or removal) is durable after [`FileSystem::sync_dir`] on its directory returned `Ok`.
+//! The semantics are those of POSIX, and no stronger: data is durable after [`File::sync_data`]
+//! returned `Ok`; a file's name (its creation, rename or removal) is durable after
+//! [`FileSystem::sync_dir`] on its directory returned `Ok`.
 
 pub mod fault;
 mod partial_dir;
@@ -17,7 +18,8 @@ pub use real::RealFs;
 
 use crate::Result;
 
-/// An open file. Reads and writes take an offset, so that readers and the writer can share one handle without a lock.
+/// An open file. Reads and writes take an offset, so that readers and the writer can share one
+/// handle without a lock.
 pub trait File: Send + Sync + fmt::Debug {
     /// Reads exactly `buffer.len()` bytes at `offset`.
     ///
@@ -25,14 +27,14 @@ pub trait File: Send + Sync + fmt::Debug {
     /// I/O errors, including `UnexpectedEof` if the file ends before the buffer is full.
     fn read_exact_at(&self, buffer: &mut [u8], offset: u64) -> Result<()>;
 
-    /// Like [`Self::read_exact_at`], but never waits for the disk. Returns false unless the operating system has cached
-    /// all the bytes.
+    /// Like [`Self::read_exact_at`], but never waits for the disk. Returns false unless the
+    /// operating system has cached all the bytes.
     fn read_cached_at(&self, _buffer: &mut [u8], _offset: u64) -> bool {
         false
     }
 
-    /// Writes all of `data` at `offset`, extending the file as needed. After an error, any part of `data` may have been
-    /// written.
+    /// Writes all of `data` at `offset`, extending the file as needed. After an error, any part of
+    /// `data` may have been written.
     ///
     /// # Errors
     /// I/O errors; [`crate::Error::DiskFull`].
@@ -64,8 +66,9 @@ pub trait File: Send + Sync + fmt::Debug {
     /// I/O errors. After one, it is unknown which data reached the disk.
     fn sync_data(&self) -> Result<()>;
 
-    /// Reserves disk blocks for the first `len` bytes without changing the file's length, so that a full disk causes an
-    /// error now and not at a later write. Does nothing on file systems without this operation.
+    /// Reserves disk blocks for the first `len` bytes without changing the file's length, so that a
+    /// full disk causes an error now and not at a later write. Does nothing on file systems
+    /// without this operation.
     ///
     /// # Errors
     /// I/O errors; [`crate::Error::DiskFull`].
@@ -76,8 +79,8 @@ pub trait File: Send + Sync + fmt::Debug {
         0
     }
 
-    /// Asks the operating system to drop its cached copy of the file, so that reads show the content of the disk. The
-    /// system may ignore the request, and does so for unsynced bytes.
+    /// Asks the operating system to drop its cached copy of the file, so that reads show the
+    /// content of the disk. The system may ignore the request, and does so for unsynced bytes.
     fn drop_cache(&self);
 }
 
@@ -98,7 +101,8 @@ pub(crate) fn copy(source: &dyn File, target: &dyn File, len: u64) -> Result<()>
     Ok(())
 }
 
-/// The lock of a directory. It is released on drop, or by the operating system when the process dies.
+/// The lock of a directory. It is released on drop, or by the operating system when the process
+/// dies.
 pub trait DirLock: Send + Sync + fmt::Debug {}
 
 /// The size of a disk.
@@ -112,7 +116,8 @@ pub struct DiskSpace {
 
 /// A tree of directories and files.
 pub trait FileSystem: Send + Sync + fmt::Debug + 'static {
-    /// Creates an empty file for reading and writing; an existing one is truncated. Only the owner can open a new file.
+    /// Creates an empty file for reading and writing; an existing one is truncated. Only the owner
+    /// can open a new file.
     ///
     /// # Errors
     /// I/O errors; [`crate::Error::DiskFull`].
@@ -167,11 +172,12 @@ pub trait FileSystem: Send + Sync + fmt::Debug + 'static {
     /// Creates a second name for the file; the name must not exist yet.
     ///
     /// # Errors
-    /// I/O errors, for example if the file system has no hard links or the names are on different devices.
+    /// I/O errors, for example if the file system has no hard links or the names are on different
+    /// devices.
     fn hard_link(&self, from: &Path, to: &Path) -> Result<()>;
 
-    /// Returns true if the file has another name, so that removing `path` frees no space. Returns false if this is
-    /// unknown.
+    /// Returns true if the file has another name, so that removing `path` frees no space. Returns
+    /// false if this is unknown.
     fn has_other_names(&self, path: &Path) -> bool;
 
     /// Creates a directory and its missing parents. All of them survive a power loss.
@@ -215,8 +221,8 @@ pub trait FileSystem: Send + Sync + fmt::Debug + 'static {
         Ok(bytes)
     }
 
-    /// Replaces the content of `path` by `bytes`, atomically even across a crash: writes and syncs a temporary file,
-    /// renames it to `path`, and syncs the directory.
+    /// Replaces the content of `path` by `bytes`, atomically even across a crash: writes and syncs
+    /// a temporary file, renames it to `path`, and syncs the directory.
     ///
     /// # Errors
     /// I/O errors; [`crate::Error::DiskFull`].

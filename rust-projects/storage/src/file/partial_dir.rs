@@ -23,17 +23,19 @@ pub fn refuse_partial_copy(files: &dyn FileSystem, dir: &Path) -> Result<()> {
     Err(Error::io("open", dir, io::Error::other(why)))
 }
 
-/// Returns the temporary path of a file or directory. It is next to `target`, so that it can be renamed.
+/// Returns the temporary path of a file or directory. It is next to `target`, so that it can be
+/// renamed.
 pub fn partial_path(target: &Path) -> PathBuf {
     let mut name = target.file_name().unwrap_or_default().to_owned();
     name.push(".partial");
     target.with_file_name(name)
 }
 
-/// A temporary directory for the files of a target directory. Dropping it removes the temporary directory.
+/// A temporary directory for the files of a target directory. Dropping it removes the temporary
+/// directory.
 ///
-/// If the target exists, the temporary directory is inside it: the target may be a mount point, which cannot be
-/// replaced, and the parent may be on another disk or read-only.
+/// If the target exists, the temporary directory is inside it: the target may be a mount point,
+/// which cannot be replaced, and the parent may be on another disk or read-only.
 #[derive(Debug)]
 pub struct PartialDir {
     path: PathBuf,
@@ -43,10 +45,12 @@ pub struct PartialDir {
 }
 
 impl PartialDir {
-    /// Creates the temporary directory for `target`, which must be empty or not exist. Only its owner gets access.
+    /// Creates the temporary directory for `target`, which must be empty or not exist. Only its
+    /// owner gets access.
     ///
     /// # Errors
-    /// The target is not empty, is in use or belongs to another user; the temporary directory exists; I/O errors.
+    /// The target is not empty, is in use or belongs to another user; the temporary directory
+    /// exists; I/O errors.
     pub fn create(target: &Path) -> Result<Self> {
         let target =
             std::path::absolute(target).map_err(|source| Error::io("find", target, source))?;
@@ -80,8 +84,8 @@ impl PartialDir {
         &self.path
     }
 
-    /// Moves the content to the target, durably. The caller must have synced the files. The file `identity` is moved
-    /// last, so that programs refuse the target if the move is interrupted.
+    /// Moves the content to the target, durably. The caller must have synced the files. The file
+    /// `identity` is moved last, so that programs refuse the target if the move is interrupted.
     ///
     /// # Errors
     /// I/O errors.
@@ -123,8 +127,8 @@ fn names(dir: &Path) -> Result<Vec<PathBuf>> {
     Ok(names)
 }
 
-/// Keeps other users from replacing the files in `dir`. Does nothing for a mount point of root, who decides on access, or on a file
-/// system without permissions.
+/// Keeps other users from replacing the files in `dir`. Does nothing for a mount point of root, who
+/// decides on access, or on a file system without permissions.
 fn restrict_to_owner(dir: &Path) -> Result<()> {
     use io::ErrorKind::{PermissionDenied, Unsupported};
     match fs::set_permissions(dir, fs::Permissions::from_mode(0o700)) {

@@ -12,9 +12,11 @@ use std::time::{Duration, Instant};
 use super::{DirLock, DiskSpace, File, FileSystem};
 use crate::{Error, Result};
 
-/// Maximum time for which a starting server waits until the operating system has ended a killed predecessor.
+/// Maximum time for which a starting server waits until the operating system has ended a killed
+/// predecessor.
 const PREDECESSOR_WAIT: Duration = Duration::from_secs(5);
-/// Maximum time to wait for any other lock. The locks of a killed process are released one after another.
+/// Maximum time to wait for any other lock. The locks of a killed process are released one after
+/// another.
 const LOCK_WAIT: Duration = Duration::from_millis(250);
 
 /// The file system of the operating system.
@@ -22,8 +24,9 @@ const LOCK_WAIT: Duration = Duration::from_millis(250);
 pub struct RealFs;
 
 impl RealFs {
-    /// Waits until `dir` is unlocked, at most about five seconds. A killed process keeps its locks and ports until the
-    /// operating system has freed its memory. Calls `report` if the wait is longer than that of [`FileSystem::lock_dir`].
+    /// Waits until `dir` is unlocked, at most about five seconds. A killed process keeps its locks
+    /// and ports until the operating system has freed its memory. Calls `report` if the wait is
+    /// longer than that of [`FileSystem::lock_dir`].
     pub fn wait_until_unlocked(self, dir: &Path, report: impl FnOnce()) {
         let stays_locked = |patience| {
             let file = fs::File::open(dir.join("LOCK"));
@@ -38,12 +41,13 @@ impl RealFs {
         }
     }
 
-    /// Creates the data directory `dir` of a server if it is missing, and checks that no other user has prepared it.
-    /// Such a user could choose its data and its token, or replace its files with links. Root is trusted.
+    /// Creates the data directory `dir` of a server if it is missing, and checks that no other user
+    /// has prepared it. Such a user could choose its data and its token, or replace its files
+    /// with links. Root is trusted.
     ///
     /// # Errors
-    /// Another user owns the directory, the link to it, or a file in a directory that other users can write to; I/O
-    /// errors.
+    /// Another user owns the directory, the link to it, or a file in a directory that other users
+    /// can write to; I/O errors.
     pub fn create_own_dir(self, dir: &Path) -> Result<()> {
         self.create_dir_all(dir)?;
         let fail = |source| Error::io("inspect", dir, source);
@@ -139,7 +143,8 @@ impl File for RealFile {
     }
 
     fn allocate(&self, len: u64) -> Result<()> {
-        // Skip the bytes that have blocks already: some file systems demand free space for the whole range.
+        // Skip the bytes that have blocks already: some file systems demand free space for the
+        // whole range.
         let metadata = self.file.metadata().map_err(self.fail("inspect"))?;
         let has_holes = metadata.blocks() * 512 < metadata.len();
         let start = if has_holes { 0 } else { metadata.len() };
@@ -153,7 +158,8 @@ impl File for RealFile {
             start,
             len - start,
         ) {
-            // A file system without `fallocate` reserves no space: a full disk then causes an error at a later write.
+            // A file system without `fallocate` reserves no space: a full disk then causes an error
+            // at a later write.
             Ok(()) | Err(rustix::io::Errno::OPNOTSUPP) => Ok(()),
             Err(errno) => Err(Error::io("allocate", &self.path, errno.into())),
         }
@@ -170,8 +176,8 @@ impl File for RealFile {
     }
 }
 
-/// Tells btrfs to overwrite new files in `dir` in place, as `chattr +C` does. Otherwise a write into reserved space can
-/// fail on a full disk.
+/// Tells btrfs to overwrite new files in `dir` in place, as `chattr +C` does. Otherwise a write
+/// into reserved space can fail on a full disk.
 #[cfg(target_os = "linux")]
 fn disable_copy_on_write(dir: &Path) -> io::Result<()> {
     use rustix::fs::{IFlags, ioctl_getflags, ioctl_setflags};
@@ -186,7 +192,8 @@ fn lacks_inodes(disk: &rustix::fs::StatVfs) -> bool {
     disk.f_files > 0 && disk.f_favail < MIN_INODES
 }
 
-/// Returns the free bytes of a disk. A disk without free inodes counts as full, because a log soon needs a new file.
+/// Returns the free bytes of a disk. A disk without free inodes counts as full, because a log soon
+/// needs a new file.
 fn available_bytes(disk: &rustix::fs::StatVfs) -> u64 {
     match lacks_inodes(disk) {
         true => 0,
@@ -194,8 +201,8 @@ fn available_bytes(disk: &rustix::fs::StatVfs) -> u64 {
     }
 }
 
-/// Returns the owner of the files that this process creates in `dir`. NFS, SMB and the volumes of containers can give
-/// them to another user than that of the process.
+/// Returns the owner of the files that this process creates in `dir`. NFS, SMB and the volumes of
+/// containers can give them to another user than that of the process.
 fn owner_of_new_file(dir: &Path) -> io::Result<u32> {
     let name = RandomState::new().hash_one(dir);
     let path = dir.join(format!("owner-{name:x}.tmp"));
@@ -204,8 +211,8 @@ fn owner_of_new_file(dir: &Path) -> io::Result<u32> {
     Ok(metadata?.uid())
 }
 
-/// Opens a file for reading and writing. With `create`, creates the file or empties an existing one, but replaces a
-/// link or a file of another user.
+/// Opens a file for reading and writing. With `create`, creates the file or empties an existing
+/// one, but replaces a link or a file of another user.
 fn open(path: &Path, create: bool) -> Result<Arc<dyn File>> {
     let op = if create { "create" } else { "open" };
     let mut options = fs::OpenOptions::new();
@@ -224,7 +231,8 @@ fn open(path: &Path, create: bool) -> Result<Arc<dyn File>> {
             && (found.uid() == rustix::process::geteuid().as_raw()
                 || found.uid() == owner_of_new_file(dir)?)
         {
-            // Do not remove the file: its name must exist at all times, also after a crash and on a full disk.
+            // Do not remove the file: its name must exist at all times, also after a crash and on a
+            // full disk.
             options.create_new(false).truncate(true);
         } else {
             fs::remove_file(path)?;
@@ -247,7 +255,8 @@ struct RealLock {
 type TryLock = fn(&fs::File) -> std::result::Result<(), fs::TryLockError>;
 
 impl RealLock {
-    /// Locks `file`, which belongs to `dir`. Waits at most for `patience` if another process has the lock.
+    /// Locks `file`, which belongs to `dir`. Waits at most for `patience` if another process has
+    /// the lock.
     fn take(file: fs::File, dir: &Path, try_lock: TryLock, patience: Duration) -> Result<Self> {
         let began = Instant::now();
         loop {
@@ -271,7 +280,8 @@ impl DirLock for [Option<RealLock>; 2] {}
 fn lock_dir(dir: &Path, file: Option<fs::File>, try_lock: TryLock) -> Result<Box<dyn DirLock>> {
     let take = |file| RealLock::take(file, dir, try_lock, LOCK_WAIT);
     let file = file.map(take).transpose()?;
-    // Lock the directory too, because an operator may remove the file. Some network file systems cannot do this.
+    // Lock the directory too, because an operator may remove the file. Some network file systems
+    // cannot do this.
     match take(fs::File::open(dir).map_err(|source| Error::io("open", dir, source))?) {
         Err(error @ Error::Locked { .. }) => Err(error),
         directory => Ok(Box::new([file, directory.ok()])),
@@ -280,8 +290,8 @@ fn lock_dir(dir: &Path, file: Option<fs::File>, try_lock: TryLock) -> Result<Box
 
 impl Drop for RealLock {
     fn drop(&mut self) {
-        // Closing the file is not enough: if another thread is starting a child process, the child keeps the file open
-        // until it calls exec.
+        // Closing the file is not enough: if another thread is starting a child process, the child
+        // keeps the file open until it calls exec.
         let _ = self.file.unlock();
     }
 }
@@ -432,8 +442,8 @@ mod tests {
         assert!(RealFs.create_own_dir(dir.path()).is_err());
         std::thread::scope(|scope| {
             scope.spawn(|| {
-                // The new files of this thread get another owner, as with the NFS option `all_squash`.
-                // SAFETY: the call takes no pointers.
+                // The new files of this thread get another owner, as with the NFS option
+                // `all_squash`. SAFETY: the call takes no pointers.
                 unsafe { libc::setfsuid(12345) };
                 RealFs.create_own_dir(dir.path()).unwrap();
             });

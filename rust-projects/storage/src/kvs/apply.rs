@@ -1,4 +1,5 @@
-//! Applying a batch: encodes its frame, updates the index, and counts the records that it supersedes.
+//! Applying a batch: encodes its frame, updates the index, and counts the records that it
+//! supersedes.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -60,7 +61,8 @@ impl WriteInput<'_> {
         }
     }
 
-    /// Returns an upper bound for the length of the log frame that contains these changes, in bytes.
+    /// Returns an upper bound for the length of the log frame that contains these changes, in
+    /// bytes.
     pub(super) fn frame_bound(self) -> u64 {
         // Each record has a tag, two lengths of at most five bytes each, and a checksum.
         const RECORD: usize = 1 + 2 * 5 + CHECK_LEN;
@@ -81,8 +83,8 @@ impl WriteInput<'_> {
 }
 
 impl EngineInner {
-    /// Applies the changes of `work` as one batch: updates the index, and queues a frame that the committer will write
-    /// to the log. Returns the position of the batch.
+    /// Applies the changes of `work` as one batch: updates the index, and queues a frame that the
+    /// committer will write to the log. Returns the position of the batch.
     pub(super) fn apply(&self, writer: &mut Writer, work: WriteInput<'_>) -> Seq {
         let seq = self.applied() + 1;
         let mut buffer = std::mem::take(&mut writer.spare);
@@ -152,9 +154,10 @@ impl ApplyStep<'_> {
         let ops = batch.ops();
         let ranges = last_range_deletions(ops);
         for (at, op) in ops.iter().enumerate() {
-            // Do not write a change that a later range deletion of the same batch removes. So if a put and a range
-            // deletion of its key have the same sequence number, the put is always the later change, even after
-            // compaction has changed the order of the records.
+            // Do not write a change that a later range deletion of the same batch removes. So if a
+            // put and a range deletion of its key have the same sequence number, the
+            // put is always the later change, even after compaction has changed the
+            // order of the records.
             if removed_later(&ranges, at, op) {
                 continue;
             }
@@ -257,8 +260,9 @@ fn op_key(op: &Op) -> &[u8] {
     }
 }
 
-/// Returns true if a later range deletion of the batch removes the key that `op` writes, or the same range. `at` is the
-/// index of `op` in the batch. `ranges` is the result of [`last_range_deletions`].
+/// Returns true if a later range deletion of the batch removes the key that `op` writes, or the
+/// same range. `at` is the index of `op` in the batch. `ranges` is the result of
+/// [`last_range_deletions`].
 fn removed_later(ranges: &[(usize, &KeyRange)], at: usize, op: &Op) -> bool {
     let (Op::Put { key, .. } | Op::Delete { key }) = op else {
         return ranges.binary_search_by_key(&at, |&(at, _)| at).is_err();

@@ -1,28 +1,31 @@
-//! A cache of recently read blocks of segment files: reading a cached value needs no file operation.
+//! A cache of recently read blocks of segment files: reading a cached value needs no file
+//! operation.
 //!
 //! # What it is
 //!
-//! Each segment has a table with one slot for each 4 KiB of its file; the slot holds the bytes of its block once they
-//! were read. All tables share one budget, and CLOCK decides which block is evicted (Corbató, *A Paging Experiment with
-//! the Multics System*, 1968): a hand moves over the loaded blocks in a circle and takes the first one that was not
-//! used since its last visit.
+//! Each segment has a table with one slot for each 4 KiB of its file; the slot holds the bytes of
+//! its block once they were read. All tables share one budget, and CLOCK decides which block is
+//! evicted (Corbató, *A Paging Experiment with the Multics System*, 1968): a hand moves over the
+//! loaded blocks in a circle and takes the first one that was not used since its last visit.
 //!
 //! # What it guarantees
 //!
-//! - A cached value is found without a lock, a file operation or a hash lookup; its checksum is verified on every read.
-//! - Cached bytes are never out of date: a segment only grows, so written bytes do not change. If the segment ended
-//!   within a block when the block was read, a reader that needs later bytes reads the block again.
-//! - Blocks take no more memory than the budget, apart from those that readers are using at the moment. When compaction
-//!   removes a segment, its blocks are freed.
+//! - A cached value is found without a lock, a file operation or a hash lookup; its checksum is
+//!   verified on every read.
+//! - Cached bytes are never out of date: a segment only grows, so written bytes do not change. If
+//!   the segment ended within a block when the block was read, a reader that needs later bytes
+//!   reads the block again.
+//! - Blocks take no more memory than the budget, apart from those that readers are using at the
+//!   moment. When compaction removes a segment, its blocks are freed.
 //!
 //! # Limits
 //!
-//! - The tables do not count towards the budget: 8 bytes for each 4 KiB of a segment that was read through the cache,
-//!   0.2 %.
-//! - Values longer than 16 KiB are not cached, and neither are reads of whole segments: compaction, recovery,
-//!   verification.
-//! - Places on the clock that belonged to a removed segment are reused only when the hand reaches them. Until then the
-//!   cache holds fewer blocks than it could.
+//! - The tables do not count towards the budget: 8 bytes for each 4 KiB of a segment that was read
+//!   through the cache, 0.2 %.
+//! - Values longer than 16 KiB are not cached, and neither are reads of whole segments: compaction,
+//!   recovery, verification.
+//! - Places on the clock that belonged to a removed segment are reused only when the hand reaches
+//!   them. Until then the cache holds fewer blocks than it could.
 //!
 //! # How it works
 //!
@@ -47,15 +50,16 @@ use super::segment::{Segment, SegmentSet, record_value, value_matches};
 use super::shared::lock;
 use crate::Result;
 
-/// Size of a block in bytes: the unit in which the cache reads and evicts; the page size of most systems.
+/// Size of a block in bytes: the unit in which the cache reads and evicts; the page size of most
+/// systems.
 const BLOCK: usize = 4096;
 /// Longest value that is cached, in bytes, including its checksum.
 const LONGEST: usize = 4 * BLOCK;
-/// Memory that a cached block takes, in bytes: the block, the counters of its `Arc`, and its entry in the list of the
-/// CLOCK algorithm.
+/// Memory that a cached block takes, in bytes: the block, the counters of its `Arc`, and its entry
+/// in the list of the CLOCK algorithm.
 const COST: usize = size_of::<Block>() + 2 * size_of::<usize>() + size_of::<Place>();
-/// Maximum number of recently used blocks that the CLOCK algorithm skips before it evicts a block anyway. Limits the
-/// time for which other threads wait for the lock.
+/// Maximum number of recently used blocks that the CLOCK algorithm skips before it evicts a block
+/// anyway. Limits the time for which other threads wait for the lock.
 const SPARED: usize = 64;
 
 /// The content of one block of a segment's file at the time of reading.
@@ -63,7 +67,8 @@ const SPARED: usize = 64;
 struct Block {
     /// True if the block was read since the CLOCK algorithm last looked at it.
     used: AtomicBool,
-    /// Number of valid bytes: fewer than `BLOCK` if the segment ended within this block when the block was read.
+    /// Number of valid bytes: fewer than `BLOCK` if the segment ended within this block when the
+    /// block was read.
     len: u32,
     bytes: [u8; BLOCK],
 }
@@ -86,7 +91,8 @@ impl Block {
     }
 
     fn set_used(&self) {
-        // Do not store if the value is already `true`: every store evicts the cache line from the other processors.
+        // Do not store if the value is already `true`: every store evicts the cache line from the
+        // other processors.
         if !self.used.load(Ordering::Relaxed) {
             self.used.store(true, Ordering::Relaxed);
         }
@@ -116,7 +122,8 @@ impl fmt::Debug for Blocks {
     }
 }
 
-/// Loads the beginning, middle and end of the values at `spots` into the processor's cache, if their blocks are cached.
+/// Loads the beginning, middle and end of the values at `spots` into the processor's cache, if
+/// their blocks are cached.
 pub(super) fn warm<const N: usize>(segments: &SegmentSet, spots: [Option<ValueLocation>; N]) {
     let blocks = spots.map(|spot| {
         let spot = spot?;
@@ -156,7 +163,8 @@ pub(super) struct Cache {
 }
 
 impl Cache {
-    /// Creates a cache that takes at most `bytes` of memory. It stays empty if `bytes` is too little for one block.
+    /// Creates a cache that takes at most `bytes` of memory. It stays empty if `bytes` is too
+    /// little for one block.
     pub(super) fn new(bytes: usize) -> Self {
         Self {
             limit: bytes / COST,
@@ -184,13 +192,14 @@ impl Cache {
             if let Some(value) = value {
                 return Ok(value);
             }
-            // The checksum does not match: reading the file shows whether the file or the memory is damaged.
+            // The checksum does not match: reading the file shows whether the file or the memory is
+            // damaged.
         }
         segment.read_value(key, version)
     }
 
-    /// Returns the value at `spot`, if it belongs to `key`, matches its checksum, and lies in one block together with
-    /// its key.
+    /// Returns the value at `spot`, if it belongs to `key`, matches its checksum, and lies in one
+    /// block together with its key.
     ///
     /// # Errors
     /// If the block cannot be read; nothing is cached then.
@@ -215,8 +224,8 @@ impl Cache {
         Ok(value.map(Bytes::copy_from_slice))
     }
 
-    /// Reads a value that lies within one block. Returns `None` if the value is incomplete or does not match its
-    /// checksum.
+    /// Reads a value that lies within one block. Returns `None` if the value is incomplete or does
+    /// not match its checksum.
     fn in_one(
         &self,
         segment: &Segment,
@@ -231,8 +240,8 @@ impl Cache {
         Ok(intact.map(|bytes| Bytes::copy_from_slice(&bytes[..len - CHECK_LEN])))
     }
 
-    /// Reads a value that extends over several blocks. Returns `None` if the value is incomplete or does not match its
-    /// checksum.
+    /// Reads a value that extends over several blocks. Returns `None` if the value is incomplete or
+    /// does not match its checksum.
     fn in_many(
         &self,
         segment: &Segment,
@@ -253,8 +262,8 @@ impl Cache {
         Ok(value_matches(key, &bytes).then(|| Bytes::from(bytes).slice(..len - CHECK_LEN)))
     }
 
-    /// Returns block `number` of `segment`, with at least its first `wanted` bytes if the segment has them. `None` if
-    /// the segment has no such block.
+    /// Returns block `number` of `segment`, with at least its first `wanted` bytes if the segment
+    /// has them. `None` if the segment has no such block.
     fn block(
         &self,
         segment: &Segment,
@@ -275,11 +284,12 @@ impl Cache {
         Ok(Guard::from_inner(Some(block)))
     }
 
-    /// Adds `block` to the cache, and evicts another block if the cache is full. `number` is the position of the block
-    /// in the table `blocks` of its segment.
+    /// Adds `block` to the cache, and evicts another block if the cache is full. `number` is the
+    /// position of the block in the table `blocks` of its segment.
     fn keep(&self, blocks: &Arc<Blocks>, number: usize, block: &Arc<Block>) {
         let slot = &blocks.slots[number];
-        // Blocks are added and evicted only under this lock, so the clock lists each cached block exactly once.
+        // Blocks are added and evicted only under this lock, so the clock lists each cached block
+        // exactly once.
         let mut clock = lock(&self.clock);
         match slot.load().as_ref() {
             // Another reader has already stored this block.
@@ -303,7 +313,8 @@ struct Clock {
 }
 
 impl Clock {
-    /// Adds the block at `place` to the list. If the list already has `limit` blocks, first evicts one of them.
+    /// Adds the block at `place` to the list. If the list already has `limit` blocks, first evicts
+    /// one of them.
     fn admit(&mut self, place: Place, limit: usize) {
         if self.places.len() < limit {
             self.places.push(place);
@@ -320,8 +331,8 @@ impl Clock {
     }
 }
 
-/// The location of a cached block: its segment's table, and its number in this table. The segment may have been
-/// removed.
+/// The location of a cached block: its segment's table, and its number in this table. The segment
+/// may have been removed.
 #[derive(Debug)]
 struct Place {
     blocks: Weak<Blocks>,

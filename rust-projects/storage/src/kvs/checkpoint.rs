@@ -1,8 +1,8 @@
-//! Copies of a directory. In a copy of a running engine, sealed segments are hard-linked, and the active one is copied
-//! up to a durable offset.
+//! Copies of a directory. In a copy of a running engine, sealed segments are hard-linked, and the
+//! active one is copied up to a durable offset.
 //!
-//! The log of a copy ends with an extra segment that contains only a footer. Only the last segment of a log may have a
-//! torn tail, so damage in any segment with data is then reported as damage.
+//! The log of a copy ends with an extra segment that contains only a footer. Only the last segment
+//! of a log may have a torn tail, so damage in any segment with data is then reported as damage.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -18,8 +18,9 @@ use super::{IDENTITY, Options};
 use crate::file::{File, FileSystem};
 use crate::{Error, Identity, Result, log};
 
-/// Ends the log in a new copy of a directory, so that [`super::verify`] can later tell damage from a torn tail.
-/// `report` is the report on the copy, and must be sound. The copy must not share files with another directory.
+/// Ends the log in a new copy of a directory, so that [`super::verify`] can later tell damage from
+/// a torn tail. `report` is the report on the copy, and must be sound. The copy must not share
+/// files with another directory.
 ///
 /// # Errors
 /// I/O errors, after which the copy must be deleted.
@@ -97,7 +98,8 @@ impl EngineInner {
         add_last_segment(files, dir, self.options.entropy, &mut ids)?;
         // This also syncs the names of the segments.
         segment_list::write(files, dir, &ids)?;
-        // Write the identity file last: an interrupted copy has none, so the engine refuses to open the copy.
+        // Write the identity file last: an interrupted copy has none, so the engine refuses to open
+        // the copy.
         Identity::read(files, &self.dir)?
             .unwrap_or(IDENTITY)
             .record(files, dir)
@@ -108,8 +110,8 @@ impl EngineInner {
             let target = dir.join(source.file_name().unwrap_or_default());
             self.options.files.hard_link(source, &target)
         };
-        // Linking fails if the target is on another device, if the file system has no hard links, or if the file was
-        // deleted while the engine has it open.
+        // Linking fails if the target is on another device, if the file system has no hard links,
+        // or if the file was deleted while the engine has it open.
         if link(&segment.path).is_err() {
             return self.copy(segment, dir, segment.size())?.sync_data();
         }
@@ -118,7 +120,8 @@ impl EngineInner {
         Ok(())
     }
 
-    /// Copies the first `len` bytes of `segment` to a file of the same name in `dir`. Returns the file, not yet synced.
+    /// Copies the first `len` bytes of `segment` to a file of the same name in `dir`. Returns the
+    /// file, not yet synced.
     fn copy(&self, segment: &Segment, dir: &Path, len: u64) -> Result<Arc<dyn File>> {
         let path = dir.join(segment.path.file_name().unwrap_or_default());
         let target = self.options.files.create(&path)?;

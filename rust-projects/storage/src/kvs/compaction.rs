@@ -1,15 +1,17 @@
-//! Compaction: copies the live records of some sealed segments (the victims) to a new segment and removes the old
-//! files.
+//! Compaction: copies the live records of some sealed segments (the victims) to a new segment and
+//! removes the old files.
 //!
-//! 1. *Copy*: each record of a victim is looked up in the index. Records that are still needed are appended to an
-//!    output file, which is synced and only then gets its name.
-//! 2. *Publish*: each copied version gets its new location in the index, but only if the key still has exactly this
-//!    version at its old location. This happens under the writer's lock, in slices and without I/O.
-//! 3. *Remove*: the victims leave the set of segments, then their files are deleted. A reader that misses a file looks
-//!    its key up again. If the removal fails, it is tried again before the next compaction; nothing is copied a second
-//!    time. If the sync after the removal fails, the engine is poisoned.
-//! 4. *Settle*: once the removal is durable, the index no longer counts the stale records that were in the victims. A
-//!    tombstone that no longer hides a record is dropped.
+//! 1. *Copy*: each record of a victim is looked up in the index. Records that are still needed are
+//!    appended to an output file, which is synced and only then gets its name.
+//! 2. *Publish*: each copied version gets its new location in the index, but only if the key still
+//!    has exactly this version at its old location. This happens under the writer's lock, in slices
+//!    and without I/O.
+//! 3. *Remove*: the victims leave the set of segments, then their files are deleted. A reader that
+//!    misses a file looks its key up again. If the removal fails, it is tried again before the next
+//!    compaction; nothing is copied a second time. If the sync after the removal fails, the engine
+//!    is poisoned.
+//! 4. *Settle*: once the removal is durable, the index no longer counts the stale records that were
+//!    in the victims. A tombstone that no longer hides a record is dropped.
 
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -27,21 +29,23 @@ use super::segment::{self, Segment};
 use super::shared::{EngineInner, lock, put_len, tombstone_len};
 use crate::{Error, Result};
 
-/// Number of records that compaction handles at a time, for example each time it takes the writer's lock.
+/// Number of records that compaction handles at a time, for example each time it takes the writer's
+/// lock.
 const SLICE: usize = 256;
-/// Maximum total size of the segments that one compaction reads and keeps in memory, in bytes. A single segment may be
-/// larger, and small segments may be added.
+/// Maximum total size of the segments that one compaction reads and keeps in memory, in bytes. A
+/// single segment may be larger, and small segments may be added.
 const MOST_READ: u64 = 128 << 20;
-/// Minimum share of garbage in a segment, in percent. Segments with less are compacted only to free scarce disk space or
-/// memory.
+/// Minimum share of garbage in a segment, in percent. Segments with less are compacted only to free
+/// scarce disk space or memory.
 const LEAST_GARBAGE: u64 = 10;
-/// Minimum garbage in bytes for which the active segment is ended early, if the disk has enough space.
+/// Minimum garbage in bytes for which the active segment is ended early, if the disk has enough
+/// space.
 const LEAST_ACTIVE_GARBAGE: u64 = 1 << 20;
 /// A segment is small if it has less than the usual size divided by this number.
 const SMALL_DIVISOR: u64 = 64;
 
-/// A callback that limits the speed of compaction. It receives the number of bytes just read or written, and returns
-/// `false` to cancel.
+/// A callback that limits the speed of compaction. It receives the number of bytes just read or
+/// written, and returns `false` to cancel.
 pub(super) type Pace<'a> = &'a dyn Fn(u64) -> bool;
 
 /// A version of a key that compaction copies to another segment.
@@ -93,8 +97,8 @@ pub(super) struct Replaced {
 }
 
 impl EngineInner {
-    /// Compacts some segments if there is enough garbage, and returns whether it did. `pace` limits the speed and can
-    /// cancel the work.
+    /// Compacts some segments if there is enough garbage, and returns whether it did. `pace` limits
+    /// the speed and can cancel the work.
     pub(super) fn compact(&self, pace: Pace<'_>) -> Result<bool> {
         // Let a waiting checkpoint go first.
         drop(lock(&self.checkpointing));
@@ -105,12 +109,14 @@ impl EngineInner {
         if victims.is_empty() {
             return Ok(false);
         }
-        // Commit first: otherwise compaction would copy records that an unacknowledged batch has superseded.
+        // Commit first: otherwise compaction would copy records that an unacknowledged batch has
+        // superseded.
         self.commit(true)?;
         let is_full =
             |result: &Result<Option<Replaced>>| matches!(result, Err(Error::DiskFull { .. }));
         let mut compacted = self.replace(&victims, pace);
-        // The first segment has the largest share of garbage, so compacting it alone needs the least space.
+        // The first segment has the largest share of garbage, so compacting it alone needs the
+        // least space.
         let first = &victims[..1];
         if is_full(&compacted) && victims.len() > 1 {
             compacted = self.replace(first, pace);
@@ -126,8 +132,8 @@ impl EngineInner {
         outcome
     }
 
-    /// Copies the live records of `victims` to a new segment and removes `victims` from the engine's segments. Returns
-    /// `None` if `pace` cancelled the work.
+    /// Copies the live records of `victims` to a new segment and removes `victims` from the
+    /// engine's segments. Returns `None` if `pace` cancelled the work.
     fn replace(&self, victims: &[Arc<Segment>], pace: Pace<'_>) -> Result<Option<Replaced>> {
         let mut plan = Plan::default();
         let mut output = None;
@@ -142,18 +148,19 @@ impl EngineInner {
             return copied.map(|_| None);
         }
         if let Some(mut output) = output {
-            // An error does no harm here, even of a sync: the file still has its temporary name, and is not used.
+            // An error does no harm here, even of a sync: the file still has its temporary name,
+            // and is not used.
             let segment = output.finish()?;
-            // If the renaming fails, refuse all further writes, even if the disk is only full. The file may have its
-            // new name already: after a restart, its old values would bring back keys that were deleted in the
-            // meantime.
+            // If the renaming fails, refuse all further writes, even if the disk is only full. The
+            // file may have its new name already: after a restart, its old values would
+            // bring back keys that were deleted in the meantime.
             output.give_name().map_err(|error| self.poison(&error))?;
             segment.reopen_file(&*self.options.files);
             self.publish(segment, &plan);
             plan.moves = Vec::new();
         }
-        // Commit first: a record may be dropped only when the record that superseded it is durable, whatever the sync
-        // policy is.
+        // Commit first: a record may be dropped only when the record that superseded it is durable,
+        // whatever the sync policy is.
         self.commit(true)?;
         for victim in victims {
             self.segments.remove(victim.id());
@@ -183,7 +190,8 @@ impl EngineInner {
         })
     }
 
-    /// If disk space is scarce, returns the share of garbage in percent from which compacting a segment frees space.
+    /// If disk space is scarce, returns the share of garbage in percent from which compacting a
+    /// segment frees space.
     fn least_garbage_if_scarce(&self) -> Option<u64> {
         let available = self.options.files.space(&self.dir).available;
         let garbage = self.segments.sum(Segment::garbage);
@@ -194,8 +202,9 @@ impl EngineInner {
         is_scarce.then(|| 1 + added * 100 / self.segments.sum(Segment::live_bytes).max(1))
     }
 
-    /// If deleted keys take too much memory, or if stale records would do so at the next open, returns the share of
-    /// garbage in percent from which a segment is compacted. The more memory they take, the lower is the share.
+    /// If deleted keys take too much memory, or if stale records would do so at the next open,
+    /// returns the share of garbage in percent from which a segment is compacted. The more
+    /// memory they take, the lower is the share.
     fn least_garbage_for_memory(&self) -> Option<u64> {
         let memory = lock(&self.writer).key_memory;
         let least = |bytes: u64, always_allowed: u64| {
@@ -207,8 +216,9 @@ impl EngineInner {
         deleted.into_iter().chain(stale).min()
     }
 
-    /// Ends the active segment before it is full, so that compaction can free its garbage. Does so only if disk space
-    /// is scarce, or if the engine `is_idle` and this garbage is larger than all live data.
+    /// Ends the active segment before it is full, so that compaction can free its garbage. Does so
+    /// only if disk space is scarce, or if the engine `is_idle` and this garbage is larger than
+    /// all live data.
     pub(super) fn end_wasteful_segment(&self, is_idle: bool) -> Result<()> {
         let (active, _) = self.active_end();
         let garbage = active.garbage();
@@ -230,9 +240,10 @@ impl EngineInner {
         Ok(())
     }
 
-    /// Returns the segments to compact now. These are the segments without live records and, if the share of garbage in
-    /// the whole store is too high, also segments with at least [`LEAST_GARBAGE`] percent of garbage. If disk space is
-    /// scarce, or the garbage takes too much memory, less garbage is enough.
+    /// Returns the segments to compact now. These are the segments without live records and, if the
+    /// share of garbage in the whole store is too high, also segments with at least
+    /// [`LEAST_GARBAGE`] percent of garbage. If disk space is scarce, or the garbage takes too
+    /// much memory, less garbage is enough.
     pub(super) fn victims(&self) -> Vec<Arc<Segment>> {
         let active = lock(&self.writer).active.id();
         let oldest = self.snapshots.oldest();
@@ -254,7 +265,8 @@ impl EngineInner {
         let is_wasteful = |segment: &Segment| {
             segment.live_bytes() == 0 || least.is_some_and(|least| share(segment) >= least)
         };
-        // Small segments are compacted together with the others, so that their number does not grow without limit.
+        // Small segments are compacted together with the others, so that their number does not grow
+        // without limit.
         let is_small =
             |segment: &Segment| segment.size() < self.options.segment_bytes / SMALL_DIVISOR;
         let mut candidates: Vec<_> = sealed
@@ -267,7 +279,8 @@ impl EngineInner {
                     Some(position) != oldest || segment.garbage() > 2 * bytes
                 })
             })
-            // If a backup shares the file, removing the segment frees no space. Its copy would use up the reserve.
+            // If a backup shares the file, removing the segment frees no space. Its copy would use
+            // up the reserve.
             .filter(|segment| {
                 scarce.is_none()
                     || segment.live_bytes() == 0
@@ -278,7 +291,8 @@ impl EngineInner {
         if !candidates.iter().any(|segment| is_wasteful(segment)) {
             return Vec::new();
         }
-        // A segment whose copy does not fit on the disk must not keep the others from being compacted.
+        // A segment whose copy does not fit on the disk must not keep the others from being
+        // compacted.
         let available = self.options.files.space(&self.dir).available;
         let space = available.saturating_add(self.reserve.usable_bytes(Purpose::Essential));
         candidates.sort_by_cached_key(|segment| {
@@ -343,7 +357,8 @@ impl EngineInner {
         }
     }
 
-    /// Returns the ids of the range deletions whose records are in `segment`, by the offset at which each record ends.
+    /// Returns the ids of the range deletions whose records are in `segment`, by the offset at
+    /// which each record ends.
     fn ranges_in(&self, segment: u32) -> BTreeMap<u32, u32> {
         let writer = lock(&self.writer);
         let here = writer
@@ -391,9 +406,9 @@ impl EngineInner {
             .store(plan.pinned, Ordering::Relaxed);
     }
 
-    /// Removes the files of replaced segments, if there are any. If this fails, `replaced` keeps the segments for the
-    /// next attempt. All tombstones are kept as well, because after a restart they must hide the old values in these
-    /// files.
+    /// Removes the files of replaced segments, if there are any. If this fails, `replaced` keeps
+    /// the segments for the next attempt. All tombstones are kept as well, because after a
+    /// restart they must hide the old values in these files.
     fn remove_replaced(&self, replaced: &mut Option<Replaced>) -> Result<()> {
         let Some(Replaced { segments, .. }) = replaced else {
             return Ok(());
@@ -412,8 +427,8 @@ impl EngineInner {
         Ok(())
     }
 
-    /// Removes the files of segments and their hint files, durably. A failed removal allows another attempt; a
-    /// failed sync poisons the engine.
+    /// Removes the files of segments and their hint files, durably. A failed removal allows another
+    /// attempt; a failed sync poisons the engine.
     fn remove_files(&self, segments: &[Arc<Segment>]) -> Result<()> {
         let files = &*self.options.files;
         for segment in segments {
@@ -426,13 +441,15 @@ impl EngineInner {
         files.sync_dir(&self.dir).map_err(|error| match error {
             // Nothing was synced, for example because too many files are open.
             Error::Io { op: "open", .. } => error,
-            // A later sync could succeed although the removals are lost: deleted keys would come back after a crash.
+            // A later sync could succeed although the removals are lost: deleted keys would come
+            // back after a crash.
             error => self.poison(&error),
         })
     }
 
-    /// Stops counting the removed records of the keys `stale`. Drops the tombstones that no longer hide a record. No
-    /// reader needs them either, because compaction copies each value that a reader can see.
+    /// Stops counting the removed records of the keys `stale`. Drops the tombstones that no longer
+    /// hide a record. No reader needs them either, because compaction copies each value that a
+    /// reader can see.
     fn settle(&self, stale: &KeyList) {
         for ranges in stale.ranges.chunks(SLICE) {
             let keys: Vec<_> = ranges
@@ -561,7 +578,8 @@ impl CopyStep<'_, '_> {
         Ok(())
     }
 
-    /// Appends a record to the output segment. Returns the segment's id, and the offset of the value in the segment.
+    /// Appends a record to the output segment. Returns the segment's id, and the offset of the
+    /// value in the segment.
     fn push(&mut self, placed: &PlacedRecord<'_>) -> Result<(u32, u32)> {
         if self.output.is_none() {
             *self.output = Some(self.shared.begin_output(self.victims)?);

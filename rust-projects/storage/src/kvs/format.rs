@@ -2,9 +2,10 @@
 //!
 //! # What it guarantees
 //!
-//! A frame decodes only in the segment and at the offset for which it was written: its checksum covers the segment's
-//! random salt and the frame's own offset. A value that contains the bytes of a frame is therefore never mistaken for
-//! one. Decoding never panics, and never allocates more than the length of its input.
+//! A frame decodes only in the segment and at the offset for which it was written: its checksum
+//! covers the segment's random salt and the frame's own offset. A value that contains the bytes of
+//! a frame is therefore never mistaken for one. Decoding never panics, and never allocates more
+//! than the length of its input.
 
 use std::ops::Bound;
 
@@ -32,7 +33,8 @@ pub(super) const LAYOUT: Layout = Layout {
 /// The part of the engine that wrote a segment.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum SegmentKind {
-    /// The commit path, which writes the log. Only the last segment of the log may end in an unfinished write.
+    /// The commit path, which writes the log. Only the last segment of the log may end in an
+    /// unfinished write.
     Log,
     /// Compaction. The file was written completely before it got its final name.
     Compacted,
@@ -55,7 +57,8 @@ impl Header {
         self.plain().encode(&LAYOUT)
     }
 
-    /// Converts the header to [`SegmentHeader`], the common type for all formats of the module [`log`].
+    /// Converts the header to [`SegmentHeader`], the common type for all formats of the module
+    /// [`log`].
     pub(super) fn plain(&self) -> SegmentHeader {
         let kind = match self.kind {
             SegmentKind::Log => b'L',
@@ -87,7 +90,8 @@ impl Header {
 pub enum FrameKind {
     /// One batch; all its records have the frame's sequence number.
     Batch,
-    /// Records that compaction copied from other segments. Each record keeps its original sequence number.
+    /// Records that compaction copied from other segments. Each record keeps its original sequence
+    /// number.
     Moved,
     /// The end of a complete segment; has no records. All frames before it are durable.
     Footer,
@@ -100,7 +104,8 @@ pub struct Frame<'a> {
     pub kind: FrameKind,
     /// Sequence number of the batch. For moved records, the largest of their sequence numbers.
     pub seq: Seq,
-    /// Offset in this segment up to which the log was known to be durable when the frame was written.
+    /// Offset in this segment up to which the log was known to be durable when the frame was
+    /// written.
     pub durable: u64,
     /// Number of records.
     pub count: u32,
@@ -181,8 +186,8 @@ impl FrameWriter {
         self.count
     }
 
-    /// Completes the frame and returns its bytes. They are valid only at `offset` of the segment with `salt`. `durable`
-    /// is the offset up to which this segment is known to be durable.
+    /// Completes the frame and returns its bytes. They are valid only at `offset` of the segment
+    /// with `salt`. `durable` is the offset up to which this segment is known to be durable.
     pub fn finish(self, salt: u64, offset: u64, seq: Seq, durable: u64) -> Vec<u8> {
         let kind = match self.kind {
             FrameKind::Batch => b'B',
@@ -237,7 +242,8 @@ pub struct PlacedRecord<'a> {
     pub record: Record<'a>,
     /// Offset of the record in the segment, in bytes.
     pub offset: u64,
-    /// Offset of the value in the segment, in bytes. For a record without a value, the offset of the record's end.
+    /// Offset of the value in the segment, in bytes. For a record without a value, the offset of
+    /// the record's end.
     pub value_offset: u64,
     /// Length of the whole record in bytes.
     pub len: u64,
@@ -296,8 +302,8 @@ const PUT: u8 = 1;
 const DELETE: u8 = 2;
 const DELETE_RANGE: u8 = 3;
 
-/// Appends the record and returns the position in `out` at which its value starts, or at which a record without a value
-/// ends.
+/// Appends the record and returns the position in `out` at which its value starts, or at which a
+/// record without a value ends.
 fn encode_record(out: &mut Vec<u8>, kind: FrameKind, record: &Record<'_>) -> usize {
     let tag = match record.change {
         Change::Put { .. } => PUT,

@@ -1,8 +1,9 @@
-//! Hint files: the keys of a sealed segment in order, so that opening the engine does not need to read the values.
+//! Hint files: the keys of a sealed segment in order, so that opening the engine does not need to
+//! read the values.
 //!
-//! A hint file can always be created again from its segment. It is used only if its checksum is right and it covers
-//! exactly the segment's bytes; otherwise the segment is read instead. Recovery merges sorted lists of the segments'
-//! records, and uses the same encoding for them in memory.
+//! A hint file can always be created again from its segment. It is used only if its checksum is
+//! right and it covers exactly the segment's bytes; otherwise the segment is read instead. Recovery
+//! merges sorted lists of the segments' records, and uses the same encoding for them in memory.
 
 use std::path::{Path, PathBuf};
 
@@ -17,8 +18,8 @@ use crate::log::{Cursor, put_varint};
 use crate::{Error, KeyRange, Result, Seq};
 
 const MAGIC: &[u8; 8] = b"KPHINTS\x01";
-/// Length in bytes of the fields before the records: magic, segment id, salt, covered bytes, number of records, number
-/// of ranges, largest sequence number.
+/// Length in bytes of the fields before the records: magic, segment id, salt, covered bytes, number
+/// of records, number of ranges, largest sequence number.
 const HEAD_LEN: usize = 8 + 4 + 8 + 8 + 4 + 4 + 8;
 
 const PUT: u8 = 1;
@@ -98,13 +99,15 @@ impl<'a> HintBuilder<'a> {
         }
     }
 
-    /// Returns whether the keys are so long that writing them a second time costs more than the hint file saves.
+    /// Returns whether the keys are so long that writing them a second time costs more than the
+    /// hint file saves.
     fn is_bulky(&self) -> bool {
         let keys: usize = self.records.iter().map(|record| record.key.len()).sum();
         keys > self.records.len() * BULKY_KEY
     }
 
-    /// Returns the bytes of the hint file. It is valid only if the segment has exactly `covered` bytes.
+    /// Returns the bytes of the hint file. It is valid only if the segment has exactly `covered`
+    /// bytes.
     pub(super) fn finish(self, covered: u64) -> Vec<u8> {
         let mut out = Vec::with_capacity(HEAD_LEN + self.records.len() * 40);
         out.put_slice(MAGIC);
@@ -139,9 +142,9 @@ impl<'a> HintBuilder<'a> {
 
 /// Sorts the records by key, sequence number and offset.
 ///
-/// The comparison first uses the eight bytes that follow the common prefix of all keys, which are copied next to each
-/// record. They decide nearly every comparison, so the keys themselves, which are spread over the whole segment, are
-/// rarely read.
+/// The comparison first uses the eight bytes that follow the common prefix of all keys, which are
+/// copied next to each record. They decide nearly every comparison, so the keys themselves, which
+/// are spread over the whole segment, are rarely read.
 fn sorted<'a>(records: &[HintRecord<'a>]) -> impl Iterator<Item = HintRecord<'a>> {
     let first = records.first().map_or(&[][..], |record| record.key);
     let common = records.iter().fold(first.len(), |len, record| {
@@ -180,8 +183,8 @@ pub(super) struct Hint {
 }
 
 impl Hint {
-    /// Decodes the hint file `bytes`. Returns `None` if the file is damaged, or does not describe the segment with
-    /// `header` and a length of `covered` bytes.
+    /// Decodes the hint file `bytes`. Returns `None` if the file is damaged, or does not describe
+    /// the segment with `header` and a length of `covered` bytes.
     pub(super) fn decode(bytes: Vec<u8>, header: &Header, covered: u64) -> Option<Self> {
         let body = intact_body(&bytes)?;
         let u32_at = |at: usize| u32::from_le_bytes(body[at..at + 4].try_into().expect("four"));
@@ -277,24 +280,25 @@ fn intact_body(bytes: &[u8]) -> Option<&[u8]> {
     (is_hint && *check == crc32fast::hash(body).to_le_bytes()).then_some(body)
 }
 
-/// Returns the salt of segment `id` from the bytes of its hint file; `None` if the file is damaged or describes another
-/// segment.
+/// Returns the salt of segment `id` from the bytes of its hint file; `None` if the file is damaged
+/// or describes another segment.
 pub(super) fn salt_of(bytes: &[u8], id: u32) -> Option<u64> {
     let body = intact_body(bytes)?;
     let describes = body[8..12] == id.to_le_bytes();
     describes.then(|| u64::from_le_bytes(body[12..20].try_into().expect("eight bytes")))
 }
 
-/// Returns the length that the segment with `header` had when the hint file `bytes` was written, or 0 if the file is damaged
-/// or belongs to another segment. These bytes were durable, so a crash cannot explain their loss.
+/// Returns the length that the segment with `header` had when the hint file `bytes` was written, or
+/// 0 if the file is damaged or belongs to another segment. These bytes were durable, so a crash
+/// cannot explain their loss.
 pub(super) fn durable_len(bytes: &[u8], header: &Header) -> u64 {
     let covered = bytes.get(20..).and_then(<[u8]>::first_chunk);
     let covered = covered.filter(|_| salt_of(bytes, header.id) == Some(header.salt));
     covered.map_or(0, |covered| u64::from_le_bytes(*covered))
 }
 
-/// For fuzzing: adds a valid checksum to `bytes` and decodes them as a hint file. Returns the number of records and of
-/// range deletions.
+/// For fuzzing: adds a valid checksum to `bytes` and decodes them as a hint file. Returns the
+/// number of records and of range deletions.
 pub fn decode_any(mut bytes: Vec<u8>) -> Option<(usize, usize)> {
     bytes.extend_from_slice(&crc32fast::hash(&bytes).to_le_bytes());
     let id = u32::from_le_bytes(bytes.get(8..12)?.try_into().expect("four bytes"));
@@ -308,8 +312,9 @@ pub fn decode_any(mut bytes: Vec<u8>) -> Option<(usize, usize)> {
     Some((hint.records().count(), hint.ranges.len()))
 }
 
-/// Reads a sealed segment back, checks all of it, and writes its hint file if the disk-space `reserve` is still
-/// allocated. Returns whether the segment has its hint file now, or needs none because its keys are too long.
+/// Reads a sealed segment back, checks all of it, and writes its hint file if the disk-space
+/// `reserve` is still allocated. Returns whether the segment has its hint file now, or needs none
+/// because its keys are too long.
 pub(super) fn write_hint(
     files: &dyn FileSystem,
     segment: &Segment,
@@ -346,8 +351,8 @@ fn store_hint(files: &dyn FileSystem, segment: &Segment, hint: &[u8]) -> Result<
         // On a full disk, remove the incomplete file: other files need the space more.
         let _ = files.remove(&temporary);
     })?;
-    // The hint file is not synced: if its content does not reach the disk, the checksum is wrong and the file is not
-    // used.
+    // The hint file is not synced: if its content does not reach the disk, the checksum is wrong
+    // and the file is not used.
     files.rename(&temporary, &path)
 }
 

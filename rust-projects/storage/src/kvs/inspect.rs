@@ -1,4 +1,5 @@
-//! Inspection of the files of a directory, for the report of [`super::verify`] and the actions of [`super::repair`].
+//! Inspection of the files of a directory, for the report of [`super::verify`] and the actions of
+//! [`super::repair`].
 
 use std::path::{Path, PathBuf};
 
@@ -38,15 +39,16 @@ pub(super) enum Fate {
     SetAside,
 }
 
-/// Checks all files of `dir`. `will_write` is true if the caller changes the files while it holds the lock.
+/// Checks all files of `dir`. `will_write` is true if the caller changes the files while it holds
+/// the lock.
 pub(super) fn inspect(
     dir: &Path,
     files: &dyn FileSystem,
     will_write: bool,
     progress: &mut dyn FnMut(Progress),
 ) -> Result<Inspection> {
-    // Check the identity before taking the lock: locking creates a file, which must not happen in another owner's
-    // directory.
+    // Check the identity before taking the lock: locking creates a file, which must not happen in
+    // another owner's directory.
     let mut findings = Vec::new();
     let identity_is_sound = check_identity(files, dir, &mut findings)?;
     let lock = match will_write {
@@ -88,8 +90,8 @@ pub(super) fn inspect(
     Ok(inspection)
 }
 
-/// Checks the identity file. Returns `false` and adds a finding if the file is missing or damaged; fails if the
-/// directory belongs to another owner.
+/// Checks the identity file. Returns `false` and adds a finding if the file is missing or damaged;
+/// fails if the directory belongs to another owner.
 fn check_identity(files: &dyn FileSystem, dir: &Path, findings: &mut Vec<Finding>) -> Result<bool> {
     let what = match Identity::read(files, dir) {
         Ok(Some(_)) => {
@@ -213,8 +215,9 @@ impl Found {
         Finding::new(kind, &self.path, offset, bytes, what)
     }
 
-    /// Returns the id, the kind and the length of the segment, for [`tail_candidates`]. A segment with an unreadable
-    /// header counts as part of the log, so that damage in an earlier segment is not mistaken for a torn tail.
+    /// Returns the id, the kind and the length of the segment, for [`tail_candidates`]. A segment
+    /// with an unreadable header counts as part of the log, so that damage in an earlier
+    /// segment is not mistaken for a torn tail.
     fn place(&self) -> (u32, SegmentKind, u64) {
         let kind = self.header().map_or(SegmentKind::Log, |header| header.kind);
         (self.id, kind, self.len)
@@ -224,7 +227,8 @@ impl Found {
 /// Offset and length of a part of a file, in bytes.
 type Extent = (u64, u64);
 
-/// Reads a file, with zeros for the blocks that the disk fails to read. Also returns the location of those blocks.
+/// Reads a file, with zeros for the blocks that the disk fails to read. Also returns the location
+/// of those blocks.
 pub(super) fn read_readable(files: &dyn FileSystem, path: &Path) -> Result<(Vec<u8>, Vec<Extent>)> {
     const BLOCK: usize = 4096;
     let file = files.open_to_read(path)?;
@@ -244,7 +248,8 @@ pub(super) fn read_readable(files: &dyn FileSystem, path: &Path) -> Result<(Vec<
     Ok((bytes, unreadable))
 }
 
-/// Reads into `block`, or fills it with zeros if the disk fails to read it. Returns whether the read succeeded.
+/// Reads into `block`, or fills it with zeros if the disk fails to read it. Returns whether the
+/// read succeeded.
 fn read_block(file: &dyn File, block: &mut [u8], offset: u64) -> Result<bool> {
     match file.read_exact_at(block, offset) {
         Ok(()) => Ok(true),
@@ -264,8 +269,9 @@ pub(super) fn read_hint(files: &dyn FileSystem, segment: &Path) -> Result<Option
     Ok(read.map(|(bytes, _)| bytes))
 }
 
-/// Reconstructs the damaged header of segment `id`: by flipping one bit back so that the checksum matches, or with the
-/// salt from the hint file. The result is accepted only if the frames of the segment are valid with it.
+/// Reconstructs the damaged header of segment `id`: by flipping one bit back so that the checksum
+/// matches, or with the salt from the hint file. The result is accepted only if the frames of the
+/// segment are valid with it.
 fn restore_header(bytes: &[u8], id: u32, hint: Option<&[u8]>) -> Option<Header> {
     let head = bytes.first_chunk::<HEADER_LEN>();
     let mended = head.and_then(|head| {
@@ -333,8 +339,8 @@ fn inspect_segment(
     let used = hint
         .clone()
         .and_then(|hint| Hint::decode(hint, &header, found.len));
-    // A segment with a valid hint file cannot be torn: the hint file is written only after all data of the segment is
-    // durable.
+    // A segment with a valid hint file cannot be torn: the hint file is written only after all data
+    // of the segment is durable.
     let durable = hint
         .as_ref()
         .map_or(0, |hint| hint::durable_len(hint, &header));

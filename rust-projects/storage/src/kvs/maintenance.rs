@@ -1,4 +1,5 @@
-//! Background work of the engine: syncs at intervals, hint files, compaction, scrubbing, and the disk-space reserve.
+//! Background work of the engine: syncs at intervals, hint files, compaction, scrubbing, and the
+//! disk-space reserve.
 
 use std::cell::{Cell, LazyCell};
 use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
@@ -14,19 +15,22 @@ use crate::{Error, Result, SyncPolicy};
 
 /// Interval at which the maintenance thread looks for work.
 const TICK: Duration = Duration::from_millis(100);
-/// Factor by which compaction may exceed its configured rate while more than half of all bytes are garbage. Without a
-/// limit, copying one segment delayed writers by a third of a second.
+/// Factor by which compaction may exceed its configured rate while more than half of all bytes are
+/// garbage. Without a limit, copying one segment delayed writers by a third of a second.
 const HURRY: u64 = 4;
 /// Amount of garbage, in segments, up to which compaction always has a speed limit.
 const BACKLOG_SEGMENTS: u64 = 8;
-/// Memory of deleted keys, in segments, from which writes of long keys wait for compaction: at most 1 µs for each byte of these keys.
+/// Memory of deleted keys, in segments, from which writes of long keys wait for compaction: at most
+/// 1 µs for each byte of these keys.
 const DELETED_SEGMENTS: u64 = 4;
 /// Maximum time for which one write waits for compaction.
 const MAX_STALL: Duration = Duration::from_secs(3);
-/// Pause after background work has failed. Without this pause, a damaged segment would be read again and again.
+/// Pause after background work has failed. Without this pause, a damaged segment would be read
+/// again and again.
 const RETRY: Duration = Duration::from_secs(1);
 
-/// The engine is idle if less than [`IDLE_BYTES`] were written during this time, and no [`TICK`] had [`BUSY_READS`].
+/// The engine is idle if less than [`IDLE_BYTES`] were written during this time, and no [`TICK`]
+/// had [`BUSY_READS`].
 const IDLE_TIME: Duration = Duration::from_secs(2);
 const IDLE_BYTES: u64 = 64 << 10;
 const BUSY_READS: u32 = 1000;
@@ -56,7 +60,8 @@ impl Signal {
         }
     }
 
-    /// Counts a point read. Stops at [`BUSY_READS`], so that busy threads do not compete for the counter.
+    /// Counts a point read. Stops at [`BUSY_READS`], so that busy threads do not compete for the
+    /// counter.
     #[inline]
     pub(super) fn count_read(&self) {
         if self.reads.load(Ordering::Relaxed) < BUSY_READS {
@@ -69,7 +74,8 @@ impl Signal {
         self.raise(&self.behind);
     }
 
-    /// Waits until `flag` is set, but at most for `time`. Returns `false` as soon as the thread must stop.
+    /// Waits until `flag` is set, but at most for `time`. Returns `false` as soon as the thread
+    /// must stop.
     fn wait_for(&self, flag: &AtomicBool, time: Duration) -> bool {
         let is_idle = || !self.is_stopping() && !flag.load(Ordering::Acquire);
         let guard = lock(&self.mutex);
@@ -100,7 +106,8 @@ impl Background {
             threads: Vec::new(),
         };
         background.spawn("kvs-maintenance", run)?;
-        // Syncs have their own thread: on a slow disk, syncs and compaction could delay each other indefinitely.
+        // Syncs have their own thread: on a slow disk, syncs and compaction could delay each other
+        // indefinitely.
         if shared.options.sync != SyncPolicy::Always {
             background.spawn("kvs-sync", run_syncs)?;
         }
@@ -162,8 +169,8 @@ fn run(shared: &EngineInner) {
             (busy_at, busy_end) = (Instant::now(), end);
         }
         let pace = Pacer::new(shared);
-        // On a full disk or a damaged file the work is tried again later. Until it succeeds, `Stats::maintenance_error`
-        // has the reason.
+        // On a full disk or a damaged file the work is tried again later. Until it succeeds,
+        // `Stats::maintenance_error` has the reason.
         let outcome = shared.maintain(busy_at.elapsed() >= IDLE_TIME, &|bytes| pace.spend(bytes));
         if let Err(error) = &outcome {
             shared.record_damage(error);
@@ -202,21 +209,21 @@ impl<'a> Pacer<'a> {
         }
         let (rate, _) = self.rate.get();
         let now = self.began.elapsed();
-        // If compaction was slower than the rate, for example because the disk was busy, it must not run faster
-        // afterwards to make up for the lost time.
+        // If compaction was slower than the rate, for example because the disk was busy, it must
+        // not run faster afterwards to make up for the lost time.
         let due = self.due.get().max(now) + Duration::from_secs_f64(bytes as f64 / rate as f64);
         self.due.set(due);
         let ahead = due.saturating_sub(now);
-        // Without its disk-space reserve, the engine refuses new values until compaction has freed space: do not slow
-        // compaction down.
+        // Without its disk-space reserve, the engine refuses new values until compaction has freed
+        // space: do not slow compaction down.
         if ahead < Duration::from_millis(2) || !self.shared.reserve.is_held() {
             return !self.shared.signal.is_stopping();
         }
         self.shared.signal.pause(ahead)
     }
 
-    /// Returns the allowed speed in bytes per second. There is no limit if compaction is so far behind the writers that
-    /// the garbage could fill the disk.
+    /// Returns the allowed speed in bytes per second. There is no limit if compaction is so far
+    /// behind the writers that the garbage could fill the disk.
     fn current_rate(&self) -> u64 {
         let (options, segments) = (&self.shared.options, &self.shared.segments);
         let (size, garbage) = (segments.sum(Segment::size), segments.sum(Segment::garbage));
@@ -235,8 +242,9 @@ impl<'a> Pacer<'a> {
 }
 
 impl EngineInner {
-    /// Delays a write of `key_bytes` bytes of long keys while deleted keys take too much memory. Clients can create and delete long keys
-    /// faster than compaction removes them from the index. The delay is limited, because a snapshot can keep compaction from removing any.
+    /// Delays a write of `key_bytes` bytes of long keys while deleted keys take too much memory.
+    /// Clients can create and delete long keys faster than compaction removes them from the
+    /// index. The delay is limited, because a snapshot can keep compaction from removing any.
     pub(super) fn wait_for_compaction(&self, key_bytes: u64) {
         if key_bytes == 0 || !self.options.background {
             return;
@@ -258,12 +266,14 @@ impl EngineInner {
         }
     }
 
-    /// Does all background work that is due: allocates the disk-space reserve, writes the hint files of sealed
-    /// segments, and compacts until there is little garbage. `pace` limits the speed of compaction.
+    /// Does all background work that is due: allocates the disk-space reserve, writes the hint
+    /// files of sealed segments, and compacts until there is little garbage. `pace` limits the
+    /// speed of compaction.
     pub(super) fn maintain(&self, is_idle: bool, pace: super::compaction::Pace<'_>) -> Result<()> {
         let _ = self.resize_reserve();
         self.write_hints(pace)?;
-        // If the disk is too full for a new segment, compaction of the other segments must still run.
+        // If the disk is too full for a new segment, compaction of the other segments must still
+        // run.
         let ended = self.end_wasteful_segment(is_idle);
         while self.compact(pace)? {}
         self.list_segments()?;
@@ -320,7 +330,8 @@ mod tests {
             ..Options::default().with_sync(SyncPolicy::Never)
         };
         let engine = LogEngine::open(Path::new("/data"), options).unwrap();
-        // The snapshot keeps compaction from removing the keys, so the last write waits for its whole time.
+        // The snapshot keeps compaction from removing the keys, so the last write waits for its
+        // whole time.
         let keys: Vec<Vec<u8>> = (0..10).map(|number| vec![number; 50_000]).collect();
         keys.iter().for_each(|key| engine.put(key, b"").unwrap());
         let _snapshot = crate::Snapshots::snapshot(&engine).unwrap();
@@ -344,8 +355,8 @@ mod tests {
             ..Options::default().with_sync(SyncPolicy::Never)
         };
         let engine = LogEngine::open(Path::new("/data"), options).unwrap();
-        // Each attempt to write a hint file first reads the segment, so the number of reads shows the number of
-        // attempts.
+        // Each attempt to write a hint file first reads the segment, so the number of reads shows
+        // the number of attempts.
         let attempts = Arc::new(AtomicU64::new(0));
         let counter = Arc::clone(&attempts);
         disk.fail_from(1, Fault::Io, move |operation| {

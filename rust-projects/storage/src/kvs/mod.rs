@@ -1,22 +1,25 @@
-//! `kvs`, the log-structured engine: values in an append-only log, and an ordered index of all keys in memory.
+//! `kvs`, the log-structured engine: values in an append-only log, and an ordered index of all keys
+//! in memory.
 //!
 //! # What it is
 //!
-//! The design of Bitcask (Sheehy and Smith, 2010) with an ordered index, atomic batches, snapshots and group commit. A
-//! batch becomes one checksummed frame at the end of the active segment; the index maps each key to the location of its
-//! value. Compaction copies the records that are still needed out of old segments.
+//! The design of Bitcask (Sheehy and Smith, 2010) with an ordered index, atomic batches, snapshots
+//! and group commit. A batch becomes one checksummed frame at the end of the active segment; the
+//! index maps each key to the location of its value. Compaction copies the records that are still
+//! needed out of old segments.
 //!
 //! # What it guarantees
 //!
-//! Everything that the traits of this crate promise. Point reads see whole batches only, and take no lock unless they
-//! add a block to the cache, or read a batch that is not acknowledged yet. Compaction never holds the writer's lock during
-//! I/O. After a crash at any file operation, all acknowledged batches are there, and no batch is there in part.
+//! Everything that the traits of this crate promise. Point reads see whole batches only, and take
+//! no lock unless they add a block to the cache, or read a batch that is not acknowledged yet.
+//! Compaction never holds the writer's lock during I/O. After a crash at any file operation, all
+//! acknowledged batches are there, and no batch is there in part.
 //!
 //! # Limits
 //!
-//! Every key is in memory, and takes about 60 bytes in addition to the key itself (measured: `docs/benchmarks.md`). For
-//! key sets larger than memory use [`crate::FjallEngine`]. Values longer than 16 KiB are cached by the operating system
-//! only.
+//! Every key is in memory, and takes about 60 bytes in addition to the key itself (measured:
+//! `docs/benchmarks.md`). For key sets larger than memory use [`crate::FjallEngine`]. Values longer
+//! than 16 KiB are cached by the operating system only.
 //!
 //! # How it works
 //!
@@ -100,7 +103,8 @@ pub(crate) const IDENTITY: Identity = Identity {
     format: format::FORMAT,
 };
 
-/// A handle to an open log engine. Clones share the engine; dropping the last handle closes the engine cleanly.
+/// A handle to an open log engine. Clones share the engine; dropping the last handle closes the
+/// engine cleanly.
 #[derive(Debug, Clone)]
 pub struct LogEngine {
     shared: Arc<EngineInner>,
@@ -113,12 +117,12 @@ impl LogEngine {
     /// Opens the engine in `dir`, which is created if absent.
     ///
     /// # Errors
-    /// [`Error::Locked`], [`Error::WrongEngine`], [`Error::NewerFormat`]; [`Error::Corrupt`] when the files have damage
-    /// that no crash explains; I/O errors.
+    /// [`Error::Locked`], [`Error::WrongEngine`], [`Error::NewerFormat`]; [`Error::Corrupt`] when
+    /// the files have damage that no crash explains; I/O errors.
     pub fn open(dir: &Path, mut options: Options) -> Result<Self> {
         let began = Instant::now();
-        // Limit the size of segments, because offsets in a segment have 32 bits. A segment for a larger batch can
-        // exceed the limit.
+        // Limit the size of segments, because offsets in a segment have 32 bits. A segment for a
+        // larger batch can exceed the limit.
         options.segment_bytes = options.segment_bytes.min(1 << 30);
         let files = Arc::clone(&options.files);
         files.create_dir_all(dir)?;
@@ -230,7 +234,8 @@ impl LogEngine {
         self.shared.list_segments()
     }
 
-    /// Does all background work that is due, in the calling thread. For engines opened without a background thread.
+    /// Does all background work that is due, in the calling thread. For engines opened without a
+    /// background thread.
     ///
     /// # Errors
     /// I/O errors; [`Error::Corrupt`] when compaction meets a damaged segment.
@@ -238,8 +243,8 @@ impl LogEngine {
         self.shared.maintain(true, &|_| true)
     }
 
-    /// Closes the engine cleanly: makes everything durable, ends the log with a footer, and writes the hint file of the
-    /// last segment. Other handles and snapshots can still read.
+    /// Closes the engine cleanly: makes everything durable, ends the log with a footer, and writes
+    /// the hint file of the last segment. Other handles and snapshots can still read.
     ///
     /// # Errors
     /// I/O errors; acknowledged batches are safe nevertheless.
@@ -266,8 +271,8 @@ fn claim(files: &dyn FileSystem, dir: &Path) -> Result<()> {
         Ok(paths.iter().any(|path| segment_id(path).is_some()))
     };
     if is_new && has_segments()? {
-        // The engine never creates a segment before the identity file. Only an interrupted checkpoint leaves segments
-        // without an identity file.
+        // The engine never creates a segment before the identity file. Only an interrupted
+        // checkpoint leaves segments without an identity file.
         let what =
             "the file is missing, but the directory has segments: it may be an incomplete copy";
         return Err(Error::corrupt(&Identity::path(dir), 0, what));

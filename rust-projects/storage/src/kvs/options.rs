@@ -15,19 +15,21 @@ pub struct Options {
     pub sync: SyncPolicy,
     /// Size at which a segment is sealed, in bytes; at most 1 GiB, and less on a small disk.
     pub segment_bytes: u64,
-    /// Maximum space reserved so that deletes and compaction work on a full disk, in bytes; 0 for none.
+    /// Maximum space reserved so that deletes and compaction work on a full disk, in bytes; 0 for
+    /// none.
     pub reserve_bytes: u64,
-    /// A reserve to use instead of the engine's own. All writes may use it. The caller must resize it, and must stop
-    /// adding values when the disk is full.
+    /// A reserve to use instead of the engine's own. All writes may use it. The caller must resize
+    /// it, and must stop adding values when the disk is full.
     pub shared_reserve: Option<Arc<Reserve>>,
     /// Compaction starts when this share of all bytes is garbage, in percent.
     pub garbage_percent: u64,
-    /// Maximum speed of compaction, in bytes read and written per second. The limit is four times as high while more
-    /// than half of all bytes are garbage. There is no limit while compaction is far behind the writers.
+    /// Maximum speed of compaction, in bytes read and written per second. The limit is four times
+    /// as high while more than half of all bytes are garbage. There is no limit while
+    /// compaction is far behind the writers.
     pub compaction_bytes_per_second: u64,
-    /// Memory for recently read blocks of segments, in bytes; 0 for none. If the working set fits, each block is read
-    /// from its file once. Values longer than 16 KiB are not cached. The tables that locate the blocks take additional
-    /// memory: 0.2 % of the size of the data.
+    /// Memory for recently read blocks of segments, in bytes; 0 for none. If the working set fits,
+    /// each block is read from its file once. Values longer than 16 KiB are not cached. The
+    /// tables that locate the blocks take additional memory: 0.2 % of the size of the data.
     pub cache_bytes: usize,
     /// True to sync, compact and write hint files in background threads; if false, call
     /// [`super::LogEngine::maintain`].
@@ -60,7 +62,8 @@ impl Default for Options {
 }
 
 impl Options {
-    /// Returns options for a command-line tool that opens a store briefly: small segments, no reserve.
+    /// Returns options for a command-line tool that opens a store briefly: small segments, no
+    /// reserve.
     pub fn small() -> Self {
         Self {
             segment_bytes: 1 << 20,
@@ -124,7 +127,8 @@ pub struct Stats {
     pub snapshots: usize,
     /// Position of the oldest open snapshot or running scan, if there is one.
     pub oldest_snapshot: Option<Seq>,
-    /// Bytes of superseded records that the last compaction had to keep for open snapshots; 0 if no snapshot is open.
+    /// Bytes of superseded records that the last compaction had to keep for open snapshots; 0 if
+    /// no snapshot is open.
     pub pinned_bytes: u64,
     /// Number of fdatasync calls for committed batches.
     pub syncs: u64,
@@ -134,8 +138,8 @@ pub struct Stats {
     pub compacted_segments: u64,
     /// Number of bytes written by compaction.
     pub compacted_bytes: u64,
-    /// Error of the last round of background work (compaction, hint files, the reserved disk space), if it failed.
-    /// Otherwise the damage that a read or scrubbing has found, if any.
+    /// Error of the last round of background work (compaction, hint files, the reserved disk
+    /// space), if it failed. Otherwise the damage that a read or scrubbing has found, if any.
     pub maintenance_error: Option<String>,
     /// True if the space for deletes and compaction on a full disk is reserved.
     pub reserve_held: bool,

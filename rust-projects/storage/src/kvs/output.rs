@@ -1,5 +1,5 @@
-//! A segment that compaction or repair writes. Before the file gets its final name, it is complete and synced, and has
-//! a hint file if there is enough disk space.
+//! A segment that compaction or repair writes. Before the file gets its final name, it is complete
+//! and synced, and has a hint file if there is enough disk space.
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -17,8 +17,8 @@ use crate::{Result, Seq};
 /// Approximate size of a frame, in bytes.
 const FRAME_BYTES: usize = 256 << 10;
 
-/// Compaction syncs its output each time it has written this number of bytes. One sync of the whole segment would delay
-/// the syncs of the log by a third of a second.
+/// Compaction syncs its output each time it has written this number of bytes. One sync of the whole
+/// segment would delay the syncs of the log by a third of a second.
 const SYNC_BYTES: u64 = 1 << 20;
 
 #[derive(Debug)]
@@ -99,7 +99,8 @@ impl Output {
         );
         if frame.count() > 0 {
             let bytes = frame.finish(self.header.salt, self.start, self.seq, HEADER_LEN as u64);
-            // Frame headers, batch numbers and the footer need more space than was allocated for the records.
+            // Frame headers, batch numbers and the footer need more space than was allocated for
+            // the records.
             let end = self.start + (bytes.len() + FRAME_LEN) as u64;
             if end > self.capacity {
                 self.reserve
@@ -116,15 +117,15 @@ impl Output {
         Ok(())
     }
 
-    /// Completes the segment and makes it durable, with a hint file if the disk-space reserve is still allocated. The
-    /// caller must then call [`Output::give_name`].
+    /// Completes the segment and makes it durable, with a hint file if the disk-space reserve is
+    /// still allocated. The caller must then call [`Output::give_name`].
     pub(super) fn finish(&mut self) -> Result<Segment> {
         let finished = self.seal().and_then(|segment| self.add_hint(segment));
         finished.inspect_err(|_| self.remove_file())
     }
 
-    /// Completes the segment, and lets it replace the segment with the same number. Keeps the old hint file until
-    /// then, because a repair that is interrupted needs it again.
+    /// Completes the segment, and lets it replace the segment with the same number. Keeps the old
+    /// hint file until then, because a repair that is interrupted needs it again.
     pub(super) fn replace_old(mut self) -> Result<()> {
         let segment = self.seal().inspect_err(|_| self.remove_file())?;
         self.give_name()?;
@@ -142,23 +143,24 @@ impl Output {
             self.start,
         );
         segment.seal(self.seq)?;
-        // Keys may have been overwritten or deleted since the space for their records was allocated.
+        // Keys may have been overwritten or deleted since the space for their records was
+        // allocated.
         segment.allocated.store(self.capacity, Ordering::Relaxed);
         segment.free_unused_space();
         Ok(segment)
     }
 
     fn add_hint(&self, segment: Segment) -> Result<Segment> {
-        // This also checks that the whole segment can be read, before compaction removes the segments from which its
-        // records were copied.
+        // This also checks that the whole segment can be read, before compaction removes the
+        // segments from which its records were copied.
         let hinted = write_hint(&*self.files, &segment, &self.reserve)?;
         segment.set_record_bytes(self.record_bytes);
         segment.hinted.store(hinted, Ordering::Relaxed);
         Ok(segment)
     }
 
-    /// Gives the finished segment its final name, durably. After an error, the segment may or may not exist at the next
-    /// open.
+    /// Gives the finished segment its final name, durably. After an error, the segment may or may
+    /// not exist at the next open.
     pub(super) fn give_name(&self) -> Result<()> {
         self.files.rename(&temporary_path(&self.path), &self.path)?;
         self.files.sync_dir(&self.dir)

@@ -1,8 +1,9 @@
 //! Frames that are applied but not yet written to their file.
 //!
-//! A ring of slots, one per sequence number. The writer puts a frame into its slot, and the committer clears the slot
-//! once the bytes are in the file. Readers find the frame of a version by its sequence number. Readers of
-//! acknowledged data never use the ring, so they never wait for the lock of a slot.
+//! A ring of slots, one per sequence number. The writer puts a frame into its slot, and the
+//! committer clears the slot once the bytes are in the file. Readers find the frame of a version by
+//! its sequence number. Readers of acknowledged data never use the ring, so they never wait for the
+//! lock of a slot.
 
 use std::sync::{Arc, Mutex, MutexGuard};
 

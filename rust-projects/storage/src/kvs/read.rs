@@ -14,10 +14,11 @@ use super::shared::{EngineInner, lock, put_len};
 use super::snapshot::Pin;
 use crate::{Direction, Entries, Error, KeyRange, Keys, Reader, Result, Seq, Usage};
 
-/// Number of keys that are prefetched together. Each key borrows a leaf from arc-swap, which has eight fast slots for this
-/// per thread. The path to the leaves needs two.
+/// Number of keys that are prefetched together. Each key borrows a leaf from arc-swap, which has
+/// eight fast slots for this per thread. The path to the leaves needs two.
 const PREFETCH_GROUP: usize = 6;
-/// Number of keys from which prefetching saves more time than it takes. A smaller index stays in the processor's cache.
+/// Number of keys from which prefetching saves more time than it takes. A smaller index stays in
+/// the processor's cache.
 const PREFETCH_FROM_KEYS: u64 = 10_000;
 
 impl EngineInner {
@@ -35,9 +36,10 @@ impl EngineInner {
             if value.is_some() {
                 return Ok(value);
             }
-            // Compaction may have moved the value after the look-up, or `fetch_spot` could not find the value by its
-            // short location: look up the full version. If the index returns the same version twice, its segment is
-            // missing, because a segment is removed only after the index no longer refers to it.
+            // Compaction may have moved the value after the look-up, or `fetch_spot` could not find
+            // the value by its short location: look up the full version. If the index
+            // returns the same version twice, its segment is missing, because a segment
+            // is removed only after the index no longer refers to it.
             let version = self.index.get(key, &at);
             if let Some(version) = version.filter(|_| version == missed) {
                 return Err(self.no_segment(&version));
@@ -56,7 +58,8 @@ impl EngineInner {
         )
     }
 
-    /// Returns the value at `spot`; `None` if the caller must look up the full version of `key` to find its value.
+    /// Returns the value at `spot`; `None` if the caller must look up the full version of `key` to
+    /// find its value.
     #[inline]
     fn fetch_spot(&self, key: &[u8], spot: ValueLocation) -> Result<Option<Bytes>> {
         let read = self.segments.read(spot.segment, |segment| {
@@ -67,7 +70,8 @@ impl EngineInner {
             .flatten())
     }
 
-    /// Returns the value of `version`; `None` if compaction has moved the record and removed the segment.
+    /// Returns the value of `version`; `None` if compaction has moved the record and removed the
+    /// segment.
     fn fetch(&self, key: &[u8], version: &Version) -> Result<Option<Bytes>> {
         // Acknowledged frames are already in their files.
         if version.seq > self.visible()
@@ -89,7 +93,8 @@ pub(super) enum Position {
     Visible,
     /// All applied batches are visible.
     Applied,
-    /// All batches up to a fixed position are visible. Compaction keeps their versions while the [`Pin`] exists.
+    /// All batches up to a fixed position are visible. Compaction keeps their versions while the
+    /// [`Pin`] exists.
     Pinned(Pin),
 }
 
@@ -136,8 +141,9 @@ impl Reader for View {
         self.shared.index.get(key, || self.at())?.value_len()
     }
 
-    /// A point read waits for memory twice: for the cell of the index, and for the cached value. For a group of keys,
-    /// these waits overlap (Chen et al., *Improving Hash Join Performance through Prefetching*, ICDE 2004, section 4).
+    /// A point read waits for memory twice: for the cell of the index, and for the cached value.
+    /// For a group of keys, these waits overlap (Chen et al., *Improving Hash Join Performance
+    /// through Prefetching*, ICDE 2004, section 4).
     fn prefetch(&self, keys: &[&[u8]]) {
         if self.shared.counters.keys.load(Ordering::Relaxed) < PREFETCH_FROM_KEYS {
             return;
@@ -206,8 +212,8 @@ pub(super) struct Step {
     pub(super) version: Version,
 }
 
-/// A walk over the index in key order. It holds one leaf at a time, so it needs little memory and does not block
-/// writers.
+/// A walk over the index in key order. It holds one leaf at a time, so it needs little memory and
+/// does not block writers.
 pub(super) struct Scan {
     range: KeyRange,
     direction: Direction,
@@ -289,13 +295,14 @@ impl Scan {
                 (leaf, next)
             }
         };
-        // Continue with the next leaf only if its bound shows that it can contain keys of the range.
+        // Continue with the next leaf only if its bound shows that it can contain keys of the
+        // range.
         self.next = next.filter(|next| !self.range.is_left(next, self.direction));
         Some(leaf)
     }
 
-    /// Returns the bound at which the walk starts. Forward: the first key that can be in the range. Reverse: the first
-    /// key beyond it; `None` for no bound.
+    /// Returns the bound at which the walk starts. Forward: the first key that can be in the range.
+    /// Reverse: the first key beyond it; `None` for no bound.
     fn first_bound(&self) -> Option<Box<[u8]>> {
         let bound = match self.direction {
             Direction::Forward => &self.range.start,
@@ -429,8 +436,8 @@ mod tests {
                 keys += leaf.len();
             }
             assert!((1..200).contains(&keys), "{keys} keys");
-            // The scan visits the leaf with the value and a few leaves before and after it, not all leaves of the
-            // index.
+            // The scan visits the leaf with the value and a few leaves before and after it, not all
+            // leaves of the index.
             assert!((1..8).contains(&leaves), "{leaves} leaves");
         }
     }
@@ -446,7 +453,8 @@ mod tests {
         assert_eq!(engine.get(b"admin").unwrap(), None);
     }
 
-    /// Neighbouring keys are in the same leaf. If their fingerprints are equal, reads are correct but slow.
+    /// Neighbouring keys are in the same leaf. If their fingerprints are equal, reads are correct
+    /// but slow.
     #[test]
     fn keys_that_differ_only_in_their_last_byte_have_different_fingerprints() {
         for len in 0..40 {

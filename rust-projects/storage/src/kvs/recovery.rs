@@ -1,11 +1,13 @@
-//! Recovery when a directory is opened: decides which records are valid, and builds the index from them.
+//! Recovery when a directory is opened: decides which records are valid, and builds the index from
+//! them.
 //!
-//! 1. Every segment except the last one of the log must be intact. Anything else is corruption, reported with file and
-//!    offset.
-//! 2. The last segment, unless it was closed cleanly, is first copied to a new file, because its bytes may be in the
-//!    page cache only. It may end in frames that were never acknowledged as durable; these are cut off and reported.
-//! 3. The sorted records of all segments are merged key by key: the highest sequence number wins, and the other puts
-//!    are counted as stale. The index is built in key order.
+//! 1. Every segment except the last one of the log must be intact. Anything else is corruption,
+//!    reported with file and offset.
+//! 2. The last segment, unless it was closed cleanly, is first copied to a new file, because its
+//!    bytes may be in the page cache only. It may end in frames that were never acknowledged as
+//!    durable; these are cut off and reported.
+//! 3. The sorted records of all segments are merged key by key: the highest sequence number wins,
+//!    and the other puts are counted as stale. The index is built in key order.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BinaryHeap, HashMap};
@@ -100,8 +102,8 @@ pub(super) fn recover(file_system: &Arc<dyn FileSystem>, dir: &Path) -> Result<R
     })
 }
 
-/// Removes the files that an interrupted compaction or rotation left, and lists the segments by id. Fails if a
-/// segment is missing.
+/// Removes the files that an interrupted compaction or rotation left, and lists the segments by id.
+/// Fails if a segment is missing.
 fn clean_up(files: &dyn FileSystem, dir: &Path) -> Result<Vec<(u32, PathBuf)>> {
     if let Some(path) = segment_list::missing(files, dir)?.first() {
         return Err(Error::corrupt(
@@ -153,8 +155,8 @@ fn read_header(files: &dyn FileSystem, path: &Path, id: u32) -> Result<Header> {
     Ok(header)
 }
 
-/// Returns the ids of the log segments that may lack a footer: the last one with frames, and empty ones after it. Takes
-/// id, kind and length of each segment, in ascending order of ids.
+/// Returns the ids of the log segments that may lack a footer: the last one with frames, and empty
+/// ones after it. Takes id, kind and length of each segment, in ascending order of ids.
 pub(super) fn tail_candidates(
     segments: impl DoubleEndedIterator<Item = (u32, SegmentKind, u64)>,
 ) -> Vec<u32> {
@@ -171,8 +173,8 @@ fn open_segment(
 ) -> Result<(Segment, Hint)> {
     let mut file = files.open(path)?;
     let len = file.len()?;
-    // A hint file is written only after the segment's footer was synced, so a segment with a valid hint file is
-    // complete.
+    // A hint file is written only after the segment's footer was synced, so a segment with a valid
+    // hint file is complete.
     let (hint, durable) = read_hint(files, path, &header, len)?;
     if is_tail && hint.is_none() && len > HEADER_LEN as u64 {
         file = log::save_segment(files, path)?;
@@ -226,7 +228,8 @@ fn check_torn(path: &Path, damage: &Damage, is_tail: bool) -> Result<()> {
     Err(Error::corrupt(path, damage.offset, what))
 }
 
-/// Returns the segment's hint file if it is up to date, and the number of bytes that it shows to be durable.
+/// Returns the segment's hint file if it is up to date, and the number of bytes that it shows to be
+/// durable.
 fn read_hint(
     files: &dyn FileSystem,
     path: &Path,
@@ -247,7 +250,8 @@ fn read_hint(
     Ok((Hint::decode(bytes, header, len), durable))
 }
 
-/// Seals all log segments except `tail`: after a crash, the segment before the newest one may lack its footer.
+/// Seals all log segments except `tail`: after a crash, the segment before the newest one may lack
+/// its footer.
 fn seal_all_but(segments: &[Arc<Segment>], tail: Option<&Segment>) -> Result<()> {
     for segment in segments {
         if Some(segment.id()) != tail.map(Segment::id) && !segment.is_sealed() {
@@ -342,8 +346,8 @@ impl<'a> Merge<'a> {
         }
     }
 
-    /// Takes all records of `key` from the sorted lists of the segments' records. Returns the newest version of the key
-    /// and the number of its put records.
+    /// Takes all records of `key` from the sorted lists of the segments' records. Returns the
+    /// newest version of the key and the number of its put records.
     fn take_key(&mut self, key: &'a [u8]) -> (Version, u32) {
         let mut newest: Option<Version> = None;
         let mut puts = 0;
@@ -359,8 +363,9 @@ impl<'a> Merge<'a> {
                 self.totals[at] += value_len.map_or(tombstone_len(key.len()), |value_len| {
                     put_len(key.len(), value_len)
                 });
-                // If two records in one segment have the same sequence number, the second is a later change of the same
-                // batch. If they are in different segments, one is a copy of the other, and it does not matter which
+                // If two records in one segment have the same sequence number, the second is a
+                // later change of the same batch. If they are in different
+                // segments, one is a copy of the other, and it does not matter which
                 // one is used.
                 if newest.is_none_or(|newest| version.seq >= newest.seq) {
                     newest = Some(version);

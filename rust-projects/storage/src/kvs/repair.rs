@@ -2,21 +2,23 @@
 //!
 //! # What it is
 //!
-//! [`repair`] makes a directory openable again. It moves the intact frames of each damaged segment to a new file with
-//! the same name, cuts a torn tail as opening would, and removes unusable hint files. [`plan_repair`] returns the
-//! planned actions.
+//! [`repair`] makes a directory openable again. It moves the intact frames of each damaged segment
+//! to a new file with the same name, cuts a torn tail as opening would, and removes unusable hint
+//! files. [`plan_repair`] returns the planned actions.
 //!
 //! # What it guarantees
 //!
-//! Afterwards [`super::LogEngine::open`] succeeds and serves every record of every intact frame. The report lists
-//! everything that was dropped, with file, offset and length. Damaged files are kept under a name that ends in
-//! `.damaged`, which opening ignores. A sound directory is not changed. If the repair is interrupted by a crash, it can
-//! be run again.
+//! Afterwards [`super::LogEngine::open`] succeeds and serves every record of every intact frame.
+//! The report lists everything that was dropped, with file, offset and length. Damaged files are
+//! kept under a name that ends in `.damaged`, which opening ignores. A sound directory is not
+//! changed. If the repair is interrupted by a crash, it can be run again.
 //!
 //! # Limits
 //!
-//! A frame contains a batch under one checksum: one flipped bit loses the whole batch. After compaction, a frame contains
-//! some hundred records, of which the hint file saves all but the damaged values. Keys that a lost batch set or deleted show their older values again, if these are still on disk.
+//! A frame contains a batch under one checksum: one flipped bit loses the whole batch. After
+//! compaction, a frame contains some hundred records, of which the hint file saves all but the
+//! damaged values. Keys that a lost batch set or deleted show their older values again, if these
+//! are still on disk.
 //!
 //! # How it works
 //!
@@ -74,7 +76,8 @@ pub enum Action {
         /// Path of the identity file.
         path: PathBuf,
     },
-    /// An empty segment was added, so that the log continues there and not in a file that a backup may share.
+    /// An empty segment was added, so that the log continues there and not in a file that a backup
+    /// may share.
     NewSegment {
         /// Path of the new segment.
         path: PathBuf,
@@ -129,7 +132,8 @@ pub fn plan_repair(
 /// Repairs the directory `dir`, which must not be open.
 ///
 /// # Errors
-/// As [`super::verify`]; [`crate::Error::DiskFull`] and other I/O errors, after which the repair can be run again.
+/// As [`super::verify`]; [`crate::Error::DiskFull`] and other I/O errors, after which the repair
+/// can be run again.
 pub fn repair(
     dir: &Path,
     files: &Arc<dyn FileSystem>,
@@ -138,7 +142,8 @@ pub fn repair(
     run(dir, files, progress, Some(Options::default().entropy))
 }
 
-/// Inspects the directory and, if `entropy` is given, repairs it. `entropy` is used for the salts of new segments.
+/// Inspects the directory and, if `entropy` is given, repairs it. `entropy` is used for the salts
+/// of new segments.
 fn run(
     dir: &Path,
     files: &Arc<dyn FileSystem>,
@@ -191,8 +196,9 @@ fn lacks_segments(report: &Report) -> bool {
         .any(|finding| finding.kind == FindingKind::SegmentMissing)
 }
 
-/// Returns the id of an empty segment that must be added because the log's last segment is about to be removed. Without
-/// it the next open would append to an older segment, whose file a checkpoint may share by hard link.
+/// Returns the id of an empty segment that must be added because the log's last segment is about to
+/// be removed. Without it the next open would append to an older segment, whose file a checkpoint
+/// may share by hard link.
 fn next_log_segment(report: &Report, fates: &[Fate]) -> Option<u32> {
     let mut segments = report.segments.iter().zip(fates).rev();
     let (_, fate) = segments.find(|(segment, _)| segment.kind != Some(SegmentKind::Compacted))?;
@@ -265,7 +271,8 @@ impl Repairer<'_> {
     fn rebuild(&mut self, path: &Path, header: Header, until: u64) -> Result<()> {
         let kept = self.damaged_path(path)?;
         let (bytes, _) = read_readable(&**self.files, path)?;
-        // A batch must stay whole or be lost whole, so only a compacted segment is read record by record.
+        // A batch must stay whole or be lost whole, so only a compacted segment is read record by
+        // record.
         let hint = match header.kind {
             SegmentKind::Compacted => read_hint(&**self.files, path)?,
             SegmentKind::Log => None,
@@ -305,8 +312,8 @@ impl Repairer<'_> {
         Ok(())
     }
 
-    /// Gives the damaged file `path` the second name `kept`, so that a file named `path` exists at every moment of the
-    /// repair.
+    /// Gives the damaged file `path` the second name `kept`, so that a file named `path` exists at
+    /// every moment of the repair.
     fn keep(&self, path: &Path, kept: &Path) -> Result<()> {
         if self.files.hard_link(path, kept).is_err() {
             // The file system has no hard links: copy the file.
@@ -346,7 +353,8 @@ impl Repairer<'_> {
     }
 }
 
-/// Calls `push` for each record that `hint` lists, except for damaged values. Returns the number of these records.
+/// Calls `push` for each record that `hint` lists, except for damaged values. Returns the number of
+/// these records.
 fn salvage_listed(
     bytes: &[u8],
     hint: &Hint,
@@ -376,8 +384,8 @@ fn salvage_listed(
     Ok(records.len() as u64)
 }
 
-/// Calls `push` for each undamaged record of the intact frames with an offset below `until`. Returns the number of
-/// these records.
+/// Calls `push` for each undamaged record of the intact frames with an offset below `until`.
+/// Returns the number of these records.
 fn salvage_frames(
     bytes: &[u8],
     header: &Header,

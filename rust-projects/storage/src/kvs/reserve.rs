@@ -1,7 +1,8 @@
 //! Disk space reserved for deletions and compaction on a full disk.
 //!
-//! The reserve is a file of allocated blocks. If an operation that frees space meets a full disk, the file shrinks step
-//! by step until the operation succeeds. New values are refused until the file has its full size again.
+//! The reserve is a file of allocated blocks. If an operation that frees space meets a full disk,
+//! the file shrinks step by step until the operation succeeds. New values are refused until the
+//! file has its full size again.
 
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -18,14 +19,17 @@ const MIN_BYTES: u64 = 4 << 20;
 /// Number of steps in which the reserve shrinks and grows on a full disk.
 const STEPS: u64 = 32;
 
-/// The reason why a write needs disk space. A later variant may use more of the [`Reserve`] than an earlier one.
+/// The reason why a write needs disk space. A later variant may use more of the [`Reserve`] than an
+/// earlier one.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Purpose {
     /// The write stores values. It cannot use the reserve.
     Growth,
-    /// The write deletes single keys. It can use half of the reserve; compaction needs the other half.
+    /// The write deletes single keys. It can use half of the reserve; compaction needs the other
+    /// half.
     Deletion,
-    /// The write must not fail, or frees much space, like compaction and FLUSHALL. It can use the whole reserve.
+    /// The write must not fail, or frees much space, like compaction and FLUSHALL. It can use the
+    /// whole reserve.
     Essential,
 }
 
@@ -57,12 +61,14 @@ struct State {
     wanted_bytes: u64,
     /// The largest size that the file has had since it was opened.
     peak_bytes: u64,
-    /// Number of operations that are about to use freed space. The file does not grow while there are any.
+    /// Number of operations that are about to use freed space. The file does not grow while there
+    /// are any.
     users: usize,
 }
 
 impl Reserve {
-    /// Opens the reserve in `dir`, which never exceeds `max_bytes`. Keeps the space that an earlier process reserved.
+    /// Opens the reserve in `dir`, which never exceeds `max_bytes`. Keeps the space that an earlier
+    /// process reserved.
     pub fn open(files: &Arc<dyn FileSystem>, dir: &Path, max_bytes: u64) -> Arc<Self> {
         let path = dir.join(FILE_NAME);
         let existing = || {
@@ -96,8 +102,9 @@ impl Reserve {
         lock(&self.state).usable_bytes(purpose)
     }
 
-    /// Gives the reserve the size that a store needs: half of it is enough to compact one segment. `largest` is the
-    /// largest number of live bytes in one segment, and `segment_bytes` is the size of new segments.
+    /// Gives the reserve the size that a store needs: half of it is enough to compact one segment.
+    /// `largest` is the largest number of live bytes in one segment, and `segment_bytes` is the
+    /// size of new segments.
     ///
     /// # Errors
     /// I/O errors; [`Error::DiskFull`], after which the reserve is as large as the disk allows.
@@ -106,7 +113,8 @@ impl Reserve {
         let largest = largest >> 20 << 20;
         let copied = largest.min(segment_bytes);
         let mut state = lock(&self.state);
-        // Segments from an earlier run may be larger than new ones. Reserve space for them until they are compacted.
+        // Segments from an earlier run may be larger than new ones. Reserve space for them until
+        // they are compacted.
         let kept = match state.wanted_bytes {
             0 => largest,
             before => largest.min(before),
@@ -148,7 +156,8 @@ impl Reserve {
         allocated
     }
 
-    /// Runs `write`. While it fails with [`Error::DiskFull`], frees a part of the reserve and runs it again.
+    /// Runs `write`. While it fails with [`Error::DiskFull`], frees a part of the reserve and runs
+    /// it again.
     ///
     /// # Errors
     /// The last error of `write`.

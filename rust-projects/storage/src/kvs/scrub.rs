@@ -1,4 +1,5 @@
-//! Scrubbing: reads all values slowly from their files and verifies their checksums. This finds damage in values that clients rarely read.
+//! Scrubbing: reads all values slowly from their files and verifies their checksums. This finds
+//! damage in values that clients rarely read.
 
 use std::ops::Bound;
 use std::time::{Duration, Instant};
@@ -31,7 +32,8 @@ impl Scrubber {
         }
     }
 
-    /// Checks the next values, and records damage in `engine`. Returns the time to wait before the next step.
+    /// Checks the next values, and records damage in `engine`. Returns the time to wait before the
+    /// next step.
     pub(super) fn step(&mut self, engine: &EngineInner) -> Duration {
         let (mut scan, mut bytes) = (Scan::new(&self.unchecked, Direction::Forward), 0);
         let visible = engine.visible();
@@ -74,8 +76,8 @@ fn unreadable_as_damage(error: Error, offset: u32) -> Error {
 }
 
 impl EngineInner {
-    /// Makes background work skip `segment` for some time if `error` shows that it is damaged, so that the work on the
-    /// other segments continues. Returns the error.
+    /// Makes background work skip `segment` for some time if `error` shows that it is damaged, so
+    /// that the work on the other segments continues. Returns the error.
     pub(super) fn skip_if_damaged(&self, segment: &Segment, error: Error) -> Error {
         let error = unreadable_as_damage(error, 0);
         if self.record_damage(&error) {
@@ -84,7 +86,8 @@ impl EngineInner {
         error
     }
 
-    /// Keeps `error` for [`super::LogEngine::damage`] and returns true, if it reports a damaged file.
+    /// Keeps `error` for [`super::LogEngine::damage`] and returns true, if it reports a damaged
+    /// file.
     #[cold]
     pub(super) fn record_damage(&self, error: &Error) -> bool {
         if error.is_damage() {

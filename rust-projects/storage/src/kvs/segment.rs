@@ -21,10 +21,11 @@ use crate::{Error, Result, Seq};
 pub use crate::log::Damage;
 pub(super) use crate::log::{segment_id, segment_path, temporary_path};
 
-/// Maximum number of complete segments whose files stay open. The file of any further segment is opened for each read,
-/// so that a large store does not reach the limit on open files.
+/// Maximum number of complete segments whose files stay open. The file of any further segment is
+/// opened for each read, so that a large store does not reach the limit on open files.
 pub(super) const MAX_OPEN_FILES: usize = 128;
-/// Time for which background work skips a damaged segment. The next read may succeed, for example if a cable was loose.
+/// Time for which background work skips a damaged segment. The next read may succeed, for example
+/// if a cable was loose.
 const DAMAGE_PAUSE: Duration = Duration::from_secs(600);
 
 /// The access to the file of a segment.
@@ -49,7 +50,8 @@ pub(super) struct Segment {
     pub(super) len: AtomicU64,
     /// Offset up to which the file is known to be durable.
     pub(super) synced: AtomicU64,
-    /// Number of bytes that do not belong to records, such as headers. Compaction cannot free them.
+    /// Number of bytes that do not belong to records, such as headers. Compaction cannot free
+    /// them.
     pub(super) overhead: AtomicU64,
     /// Total length of the records that are not superseded, in bytes.
     pub(super) live: AtomicI64,
@@ -57,8 +59,8 @@ pub(super) struct Segment {
     pub(super) sealed: AtomicBool,
     /// True if the segment's hint file was written, or is not needed.
     pub(super) hinted: AtomicBool,
-    /// If compaction had to keep superseded records in this segment for snapshots: the position of the oldest snapshot,
-    /// and the total length of these records in bytes.
+    /// If compaction had to keep superseded records in this segment for snapshots: the position of
+    /// the oldest snapshot, and the total length of these records in bytes.
     pub(super) pinned: OnceLock<(Seq, u64)>,
     /// Time at which background work last found this segment damaged.
     pub(super) damaged_at: Mutex<Option<Instant>>,
@@ -67,8 +69,8 @@ pub(super) struct Segment {
 }
 
 impl Segment {
-    /// Creates segment `id` of the log under its final name. The header and space for `needed` bytes are durable before
-    /// the name exists.
+    /// Creates segment `id` of the log under its final name. The header and space for `needed`
+    /// bytes are durable before the name exists.
     pub(super) fn create_log(
         files: &dyn FileSystem,
         dir: &Path,
@@ -133,7 +135,8 @@ impl Segment {
         }
     }
 
-    /// Closes the file of a segment that gets no more frames. Reads still work until the file is removed.
+    /// Closes the file of a segment that gets no more frames. Reads still work until the file is
+    /// removed.
     pub(super) fn close_file(&self, files: &Arc<dyn FileSystem>) {
         self.handle
             .store(Arc::new(Handle::Closed(Arc::clone(files))));
@@ -191,8 +194,8 @@ impl Segment {
         self.size().saturating_sub(live + overhead)
     }
 
-    /// Sets the total length of the records in this compacted segment. The other bytes are overhead, which another
-    /// compaction would not free.
+    /// Sets the total length of the records in this compacted segment. The other bytes are
+    /// overhead, which another compaction would not free.
     pub(super) fn set_record_bytes(&self, bytes: u64) {
         self.overhead
             .store(self.size().saturating_sub(bytes), Ordering::Relaxed);
@@ -207,8 +210,8 @@ impl Segment {
         self.sealed.load(Ordering::Acquire)
     }
 
-    /// Appends frames at `offset`, the current end of the segment. Written bytes are never overwritten, so they can be
-    /// cached.
+    /// Appends frames at `offset`, the current end of the segment. Written bytes are never
+    /// overwritten, so they can be cached.
     pub(super) fn write(&self, bytes: &[u8], offset: u64) -> Result<()> {
         debug_assert_eq!(offset, self.size(), "a segment only grows");
         // A segment that was closed cleanly accepts more frames after its footer.
@@ -299,14 +302,15 @@ impl Segment {
     }
 }
 
-/// Returns whether the checksum at the end of `bytes` matches `key` and the value, which is the rest of `bytes`.
+/// Returns whether the checksum at the end of `bytes` matches `key` and the value, which is the
+/// rest of `bytes`.
 pub(super) fn value_matches(key: &[u8], bytes: &[u8]) -> bool {
     let (value, check) = bytes.split_at(bytes.len() - CHECK_LEN);
     format::value_check(key, value).to_le_bytes() == *check
 }
 
-/// Returns the value in `bytes`, which should contain `key`, the value and the checksum of both; `None` if the key
-/// differs or the checksum does not match.
+/// Returns the value in `bytes`, which should contain `key`, the value and the checksum of both;
+/// `None` if the key differs or the checksum does not match.
 pub(super) fn record_value<'a>(key: &[u8], bytes: &'a [u8]) -> Option<&'a [u8]> {
     let (pair, check) = bytes.split_last_chunk::<CHECK_LEN>()?;
     let value = pair.strip_prefix(key)?;
@@ -336,8 +340,8 @@ impl SegmentSet {
         self.all().iter().map(|segment| bytes(segment)).sum()
     }
 
-    /// Calls `read` with segment `id` and returns its result; `None` if there is no such segment. Does not change the
-    /// segment's reference count.
+    /// Calls `read` with segment `id` and returns its result; `None` if there is no such segment.
+    /// Does not change the segment's reference count.
     pub(super) fn with<T>(&self, id: u32, read: impl FnOnce(&Segment) -> T) -> Option<T> {
         let sorted = self.sorted.load();
         let at = sorted
@@ -346,7 +350,8 @@ impl SegmentSet {
         Some(read(&sorted[at]))
     }
 
-    /// Reads from segment `id`. Returns `None` if compaction has removed the segment before or during the read.
+    /// Reads from segment `id`. Returns `None` if compaction has removed the segment before or
+    /// during the read.
     pub(super) fn read<T>(
         &self,
         id: u32,
@@ -396,8 +401,8 @@ pub struct ScanEnd {
     pub damage: Option<Damage>,
 }
 
-/// Scans the frames of a segment whose header is already decoded. Calls `visit` for each intact frame before the first
-/// damage; if `salvage` is true, also for each intact frame after it.
+/// Scans the frames of a segment whose header is already decoded. Calls `visit` for each intact
+/// frame before the first damage; if `salvage` is true, also for each intact frame after it.
 pub fn scan<'a>(
     bytes: &'a [u8],
     header: &Header,

@@ -1,7 +1,8 @@
 //! The list of segments, which shows whether a segment is missing.
 //!
-//! A segment is added to the list after its file was created, and taken off the list before its file is removed. So
-//! each listed segment exists, also after a crash. In a directory of format 2, the list itself always exists.
+//! A segment is added to the list after its file was created, and taken off the list before its
+//! file is removed. So each listed segment exists, also after a crash. In a directory of format 2,
+//! the list itself always exists.
 
 use std::path::{Path, PathBuf};
 
@@ -20,8 +21,8 @@ pub(super) fn describe_missing(path: &Path) -> &'static str {
     }
 }
 
-/// Returns the path of the list. Version 0.1 does not update the list, but removes a file with this extension. So the
-/// list cannot become outdated if that version opens the directory.
+/// Returns the path of the list. Version 0.1 does not update the list, but removes a file with this
+/// extension. So the list cannot become outdated if that version opens the directory.
 pub(super) fn path(dir: &Path) -> PathBuf {
     dir.join("segments.hint")
 }
@@ -42,7 +43,8 @@ pub(super) fn read(files: &dyn FileSystem, dir: &Path) -> Result<Option<Vec<u32>
     Ok(ids.map(|ids| ids.map(u32::from_le_bytes).collect()))
 }
 
-/// Returns true if the list of segments in `dir` exists, but is empty or damaged. A missing segment is then not noticed.
+/// Returns true if the list of segments in `dir` exists, but is empty or damaged. A missing segment
+/// is then not noticed.
 ///
 /// # Errors
 /// I/O errors.
@@ -63,8 +65,8 @@ pub(super) fn clear(files: &dyn FileSystem, dir: &Path) -> Result<()> {
     files.sync_dir(dir)
 }
 
-/// Returns the paths of the listed segments that do not exist. Returns the path of the list if the list does not exist
-/// although the format of the directory requires it.
+/// Returns the paths of the listed segments that do not exist. Returns the path of the list if the
+/// list does not exist although the format of the directory requires it.
 pub(super) fn missing(files: &dyn FileSystem, dir: &Path) -> Result<Vec<PathBuf>> {
     let existing = files.list(dir)?;
     let ids = read(files, dir)?.unwrap_or_default();
@@ -77,7 +79,8 @@ pub(super) fn missing(files: &dyn FileSystem, dir: &Path) -> Result<Vec<PathBuf>
 }
 
 impl EngineInner {
-    /// Writes the list of segments if it has changed. If the disk has no space for it, empties the old list.
+    /// Writes the list of segments if it has changed. If the disk has no space for it, empties the
+    /// old list.
     pub(super) fn list_segments(&self) -> Result<()> {
         let mut listed = lock(&self.listed);
         let ids: Vec<_> = self

@@ -1,5 +1,5 @@
-//! The state that all parts of the engine share, and the write path: batches are applied immediately and committed in
-//! groups.
+//! The state that all parts of the engine share, and the write path: batches are applied
+//! immediately and committed in groups.
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
@@ -21,12 +21,13 @@ use crate::file::DirLock;
 use crate::log::varint_len;
 use crate::{Error, Result, Seq, SyncPolicy, Usage};
 
-/// Minimum length in bytes of a frame whose buffer is reused after the write. Large allocations are slow.
+/// Minimum length in bytes of a frame whose buffer is reused after the write. Large allocations are
+/// slow.
 const SPARE_FROM: usize = 16 << 10;
 /// Length in bytes up to which the memory of a written frame is reused.
 const SPARE_MOST: usize = 1 << 20;
-/// Under the policies `Interval` and `Never`, the number of unsynced bytes at which the sync thread begins to
-/// sync, so that a later sync is short.
+/// Under the policies `Interval` and `Never`, the number of unsynced bytes at which the sync thread
+/// begins to sync, so that a later sync is short.
 const WRITE_BEHIND: u64 = 8 << 20;
 /// Maximum number of bytes that may wait for the committer before a writer commits them itself.
 const PENDING_BYTES: usize = 8 << 20;
@@ -50,16 +51,18 @@ pub(super) struct EngineInner {
     pub(super) group: Group,
     /// Wakes the background threads.
     pub(super) signal: Signal,
-    /// Held during each sync of a segment. Linux reports a failed sync only once per open file: of two concurrent
-    /// syncs, the second would succeed and treat lost data as durable (S1 in `docs/security.md`).
+    /// Held during each sync of a segment. Linux reports a failed sync only once per open file: of
+    /// two concurrent syncs, the second would succeed and treat lost data as durable (S1 in
+    /// `docs/security.md`).
     pub(super) syncing: Mutex<()>,
     /// Held by the thread that allocates disk space for the log, or creates the next segment.
     pub(super) rotation: Mutex<()>,
-    /// Held during compaction, checkpoints and the writing of hint files, so that compaction does not remove a file
-    /// while it is read or linked. Contains the segments that compaction replaced but could not remove.
+    /// Held during compaction, checkpoints and the writing of hint files, so that compaction does
+    /// not remove a file while it is read or linked. Contains the segments that compaction
+    /// replaced but could not remove.
     pub(super) housekeeping: Mutex<Option<Replaced>>,
-    /// Held by a checkpoint, also while it waits for `housekeeping`. That mutex is unfair: continuous compaction would
-    /// take it again and again.
+    /// Held by a checkpoint, also while it waits for `housekeeping`. That mutex is unfair:
+    /// continuous compaction would take it again and again.
     pub(super) checkpointing: Mutex<()>,
     /// Error of the last round of background work; `None` if it succeeded.
     pub(super) maintenance_error: Mutex<Option<String>>,
@@ -67,12 +70,13 @@ pub(super) struct EngineInner {
     pub(super) damage: Mutex<Option<Error>>,
     pub(super) next_segment: AtomicU32,
     pub(super) applied: AtomicU64,
-    /// Position of the last acknowledged batch. All batches up to this position are as durable as the [`SyncPolicy`]
-    /// promises, and all readers see them.
+    /// Position of the last acknowledged batch. All batches up to this position are as durable as
+    /// the [`SyncPolicy`] promises, and all readers see them.
     pub(super) visible: AtomicU64,
     pub(super) poison: OnceLock<String>,
     pub(super) counters: Counters,
-    /// The lock of the data directory. Released (`None`) on close, even if snapshots are still open.
+    /// The lock of the data directory. Released (`None`) on close, even if snapshots are still
+    /// open.
     pub(super) dir_lock: Mutex<Option<Box<dyn DirLock>>>,
 }
 
@@ -128,9 +132,11 @@ impl Columns {
 #[derive(Debug, Clone, Copy, Default)]
 pub(super) struct KeyMemory {
     pub(super) live: u64,
-    /// Bytes of the deleted keys. Such a key stays in the index until compaction has removed all its values.
+    /// Bytes of the deleted keys. Such a key stays in the index until compaction has removed all
+    /// its values.
     pub(super) deleted: u64,
-    /// Bytes of the superseded puts in all hint files. They take memory only while the engine starts.
+    /// Bytes of the superseded puts in all hint files. They take memory only while the engine
+    /// starts.
     pub(super) stale: u64,
 }
 
@@ -151,7 +157,8 @@ impl KeyMemory {
         self.stale = self.stale.saturating_sub(bytes);
     }
 
-    /// Counts a change of the newest version of `key`. `None` means that the key is not in the index.
+    /// Counts a change of the newest version of `key`. `None` means that the key is not in the
+    /// index.
     pub(super) fn change(&mut self, key: &[u8], old: Option<Version>, new: Option<Version>) {
         let bytes = Self::ENTRY_BYTES + key.len() as u64;
         if let Some(new) = new {
@@ -192,12 +199,14 @@ pub(super) struct Group {
 /// The state of the committer: the thread that writes frames to the log.
 #[derive(Debug, Default)]
 pub(super) struct Committer {
-    /// The segment that contains the last written frame; `None` if there is none, or if the segment is complete.
+    /// The segment that contains the last written frame; `None` if there is none, or if the
+    /// segment is complete.
     pub(super) last: Option<Arc<Segment>>,
     pub(super) buffer: Vec<u8>,
 }
 
-/// Locks a mutex. Ignores poisoning: the data is consistent at every point where a panic is possible.
+/// Locks a mutex. Ignores poisoning: the data is consistent at every point where a panic is
+/// possible.
 pub(super) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
@@ -246,8 +255,9 @@ impl EngineInner {
         }
     }
 
-    /// Poisons the engine because of `error`: all later writes fail, because after a failed write or sync the content
-    /// of the disk is unknown (S1 in `docs/security.md`). Returns [`Error::Poisoned`].
+    /// Poisons the engine because of `error`: all later writes fail, because after a failed write
+    /// or sync the content of the disk is unknown (S1 in `docs/security.md`). Returns
+    /// [`Error::Poisoned`].
     pub(super) fn poison(&self, error: &Error) -> Error {
         let cause = self.poison.get_or_init(|| error.to_string());
         Error::Poisoned {
@@ -283,8 +293,8 @@ impl EngineInner {
         }
     }
 
-    /// Makes all applied batches as durable as the [`SyncPolicy`] promises. With `force`, syncs them to the disk under
-    /// every policy. Returns the position of the last of these batches.
+    /// Makes all applied batches as durable as the [`SyncPolicy`] promises. With `force`, syncs
+    /// them to the disk under every policy. Returns the position of the last of these batches.
     pub(super) fn commit(&self, force: bool) -> Result<Seq> {
         let always = self.options.sync == SyncPolicy::Always;
         let mut committer = lock(&self.committer);
@@ -299,8 +309,8 @@ impl EngineInner {
         if let Some(segment) = committer.last.as_ref().filter(|_| always) {
             self.sync_segment(segment)?;
         }
-        // Clear the ring before updating `visible`, because the writer may reuse the slots as soon as `visible` has its
-        // new value.
+        // Clear the ring before updating `visible`, because the writer may reuse the slots as soon
+        // as `visible` has its new value.
         let batches = pending.len() as u64;
         let spare = self.clear_ring(pending);
         self.visible.store(target, Ordering::Release);
@@ -317,19 +327,19 @@ impl EngineInner {
         {
             self.signal.write_behind();
         }
-        // This sync is not needed for acknowledging writes, so do it after releasing the committer's lock: other
-        // writers need not wait for it.
+        // This sync is not needed for acknowledging writes, so do it after releasing the
+        // committer's lock: other writers need not wait for it.
         if let Some(segment) = last.filter(|_| force && !always) {
             self.sync_segment(&segment)?;
         }
         Ok(target)
     }
 
-    /// Makes everything applied durable, ends the log with a footer and rejects all later writes. Returns the last
-    /// segment, unless it already ended with a footer.
+    /// Makes everything applied durable, ends the log with a footer and rejects all later writes.
+    /// Returns the last segment, unless it already ended with a footer.
     pub(super) fn finish(&self) -> Result<Option<Arc<Segment>>> {
-        // Hold the locks of the committer and the writer until the end, so that no frame of another thread follows the
-        // footer.
+        // Hold the locks of the committer and the writer until the end, so that no frame of another
+        // thread follows the footer.
         let mut committer = lock(&self.committer);
         let mut writer = lock(&self.writer);
         self.check_poison()?;
@@ -345,8 +355,8 @@ impl EngineInner {
         Ok((!was_sealed).then(|| Arc::clone(&writer.active)))
     }
 
-    /// Removes the frames in `written` from the ring of pending frames. Returns the memory of one of them, if it is
-    /// large enough to be worth reusing and no reader uses it.
+    /// Removes the frames in `written` from the ring of pending frames. Returns the memory of one
+    /// of them, if it is large enough to be worth reusing and no reader uses it.
     fn clear_ring(&self, written: Vec<Pending>) -> Option<Vec<u8>> {
         let mut spare = None;
         for item in written {
@@ -385,7 +395,8 @@ impl EngineInner {
         Ok(())
     }
 
-    /// Ends a segment with a durable footer, which contains the sequence number `seq`. A failure poisons the engine.
+    /// Ends a segment with a durable footer, which contains the sequence number `seq`. A failure
+    /// poisons the engine.
     fn seal_segment(&self, segment: &Segment, seq: Seq) -> Result<()> {
         let _syncing = lock(&self.syncing);
         self.check_poison()?;
@@ -418,8 +429,8 @@ impl EngineInner {
         Ok(())
     }
 
-    /// Writes the frames at the start of `rest` that belong to one segment, with one call. Returns the number of these
-    /// frames.
+    /// Writes the frames at the start of `rest` that belong to one segment, with one call. Returns
+    /// the number of these frames.
     fn write_run(
         &self,
         committer: &mut Committer,
@@ -454,9 +465,9 @@ impl EngineInner {
         self.wait_for(seq)
     }
 
-    /// Waits until `seq` is acknowledged (group commit): one of the waiting writers commits for all of them, the others
-    /// sleep. The committer's mutex cannot serve as the queue, because it is unfair: the writer that just committed
-    /// would take it again.
+    /// Waits until `seq` is acknowledged (group commit): one of the waiting writers commits for all
+    /// of them, the others sleep. The committer's mutex cannot serve as the queue, because it
+    /// is unfair: the writer that just committed would take it again.
     fn wait_for(&self, seq: Seq) -> Result<()> {
         loop {
             {
@@ -476,15 +487,16 @@ impl EngineInner {
             let committed = self.commit(false);
             *lock(&self.group.led) = false;
             self.group.done.notify_all();
-            // If a concurrent close has already made the batch durable, ignore the error: it only says that the engine
-            // is closed.
+            // If a concurrent close has already made the batch durable, ignore the error: it only
+            // says that the engine is closed.
             if self.visible() < seq {
                 committed?;
             }
         }
     }
 
-    /// Adapts the engine's own reserve to the amount of data. Fails if the disk has too little space for it.
+    /// Adapts the engine's own reserve to the amount of data. Fails if the disk has too little
+    /// space for it.
     pub(super) fn resize_reserve(&self) -> Result<()> {
         if self.options.shared_reserve.is_some() {
             return Ok(());
@@ -504,7 +516,8 @@ impl EngineInner {
             .resize(largest.unwrap_or(0), self.options.segment_bytes)
     }
 
-    /// Allocates disk space for a frame of `len` bytes: in the active segment or, if that is full, in a new one.
+    /// Allocates disk space for a frame of `len` bytes: in the active segment or, if that is full,
+    /// in a new one.
     fn make_room(&self, work: WriteInput<'_>, len: u64) -> Result<()> {
         let rotation = lock(&self.rotation);
         let purpose = match self.options.shared_reserve {
@@ -549,7 +562,8 @@ impl EngineInner {
             let capacity = self.options.segment_bytes;
             let created = Segment::create_log(files, &self.dir, id, entropy, needed, capacity);
             if matches!(created, Err(Error::DiskFull { .. })) {
-                // Give the number back: clients that repeat a refused write would use up all numbers.
+                // Give the number back: clients that repeat a refused write would use up all
+                // numbers.
                 let order = Ordering::Relaxed;
                 let _ = self.next_segment.compare_exchange(id + 1, id, order, order);
             }

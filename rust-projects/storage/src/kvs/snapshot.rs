@@ -1,7 +1,8 @@
-//! The registry of open snapshots and running scans. It stores for each of them the position of the last batch that it
-//! sees.
+//! The registry of open snapshots and running scans. It stores for each of them the position of the
+//! last batch that it sees.
 //!
-//! Opening and closing a snapshot takes a mutex that is never held during I/O. Point reads do not use the registry.
+//! Opening and closing a snapshot takes a mutex that is never held during I/O. Point reads do not
+//! use the registry.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
@@ -17,8 +18,8 @@ pub(super) struct Registry {
 }
 
 impl Registry {
-    /// Registers a reader at the position that `position` returns, and returns this position. Calls `position` under
-    /// the lock, so that no version is dropped that the new reader needs.
+    /// Registers a reader at the position that `position` returns, and returns this position. Calls
+    /// `position` under the lock, so that no version is dropped that the new reader needs.
     pub(super) fn register(&self, position: impl FnOnce() -> Seq) -> Seq {
         let mut open = lock(&self.open);
         let seq = position();
@@ -36,8 +37,8 @@ impl Registry {
         }
     }
 
-    /// Returns all positions at which readers read or may start to read. `visible` returns the position at which a new
-    /// reader starts; it is called under the lock.
+    /// Returns all positions at which readers read or may start to read. `visible` returns the
+    /// position at which a new reader starts; it is called under the lock.
     pub(super) fn positions(&self, visible: impl FnOnce() -> Seq) -> Positions {
         let open = lock(&self.open);
         Positions {
@@ -55,8 +56,8 @@ impl Registry {
     }
 }
 
-/// The registration of a reader at position `seq`. Until it is dropped, all versions that a reader sees at this
-/// position are kept and can be read.
+/// The registration of a reader at position `seq`. Until it is dropped, all versions that a reader
+/// sees at this position are kept and can be read.
 #[derive(Debug)]
 pub(super) struct Pin {
     pub(super) shared: Arc<EngineInner>,

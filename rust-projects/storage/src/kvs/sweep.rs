@@ -7,9 +7,9 @@ use super::hint::{Hint, HintRange};
 use super::shared::RangeDeletion;
 use crate::Seq;
 
-/// The range deletions that cover the current key. A deletion is examined once for each key whose newest version is
-/// this deletion, and once after the end of its range. So the search takes O(n log n) time for n keys and deletions,
-/// however many deletions overlap.
+/// The range deletions that cover the current key. A deletion is examined once for each key whose
+/// newest version is this deletion, and once after the end of its range. So the search takes O(n
+/// log n) time for n keys and deletions, however many deletions overlap.
 pub(super) struct RangeSweep<'a> {
     /// All range deletions, sorted by the start of their ranges.
     sorted: Vec<&'a HintRange>,
@@ -17,8 +17,8 @@ pub(super) struct RangeSweep<'a> {
     keys: Vec<u64>,
     /// Index in `sorted` of the first deletion whose range begins after the current key.
     next: usize,
-    /// Sequence number and index of the deletions whose range begins at or before the current key, newest first. A
-    /// deletion whose range has ended is removed only when it reaches the top.
+    /// Sequence number and index of the deletions whose range begins at or before the current key,
+    /// newest first. A deletion whose range has ended is removed only when it reaches the top.
     begun: BinaryHeap<(Seq, usize)>,
     #[cfg(test)]
     looks: usize,
@@ -41,7 +41,8 @@ impl<'a> RangeSweep<'a> {
         }
     }
 
-    /// Returns the newest range deletion that covers `key`, and its index. The keys of successive calls must ascend.
+    /// Returns the newest range deletion that covers `key`, and its index. The keys of successive
+    /// calls must ascend.
     pub(super) fn newest_over(&mut self, key: &[u8]) -> Option<(usize, &'a HintRange)> {
         while let Some(range) = self.sorted.get(self.next)
             && start(range) <= (key, false)
@@ -58,21 +59,22 @@ impl<'a> RangeSweep<'a> {
             if range.range.contains(key) {
                 return Some((at, range));
             }
-            // The range begins before the key but does not contain it, so it also contains no later key.
+            // The range begins before the key but does not contain it, so it also contains no later
+            // key.
             self.begun.pop();
         }
         None
     }
 
-    /// Counts one more key whose newest version is the range deletion with index `id`. Returns the sequence number of
-    /// the deletion.
+    /// Counts one more key whose newest version is the range deletion with index `id`. Returns the
+    /// sequence number of the deletion.
     pub(super) fn take_key(&mut self, id: usize) -> Seq {
         self.keys[id] += 1;
         self.sorted[id].seq
     }
 
-    /// Returns the range deletions that are the latest change of at least one key, by id. Adds the length of their
-    /// records to `live`, the number of live bytes by segment id.
+    /// Returns the range deletions that are the latest change of at least one key, by id. Adds the
+    /// length of their records to `live`, the number of live bytes by segment id.
     pub(super) fn finish(self, live: &mut HashMap<u32, i64>) -> BTreeMap<u32, RangeDeletion> {
         let used = self.sorted.iter().zip(self.keys).enumerate();
         used.filter(|(_, (_, keys))| *keys > 0)

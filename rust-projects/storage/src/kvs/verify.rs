@@ -2,19 +2,19 @@
 //!
 //! # What it is
 //!
-//! [`verify`] reads every byte of every segment and hint file, and returns its findings as a [`Report`].
-//! [`super::repair`] begins with the same check.
+//! [`verify`] reads every byte of every segment and hint file, and returns its findings as a
+//! [`Report`]. [`super::repair`] begins with the same check.
 //!
 //! # What it guarantees
 //!
-//! It changes nothing except the lock file. It accepts everything that [`super::LogEngine::open`] accepts. It also
-//! finds damage that opening does not look for: in values of segments that have a hint file, and in hint files that
-//! disagree with their segment.
+//! It changes nothing except the lock file. It accepts everything that [`super::LogEngine::open`]
+//! accepts. It also finds damage that opening does not look for: in values of segments that have a
+//! hint file, and in hint files that disagree with their segment.
 //!
 //! # Limits
 //!
-//! A missing segment is detected only if the list of segments is intact. Missing frames at the end of the log are
-//! detected only if the segment has a hint file.
+//! A missing segment is detected only if the list of segments is intact. Missing frames at the end
+//! of the log are detected only if the segment has a hint file.
 //!
 //! # How it works
 //!
@@ -56,7 +56,8 @@ pub struct SegmentReport {
     pub id: u32,
     /// File of the segment.
     pub path: PathBuf,
-    /// The part of the engine that wrote the segment; `None` if its header is damaged beyond repair.
+    /// The part of the engine that wrote the segment; `None` if its header is damaged beyond
+    /// repair.
     pub kind: Option<SegmentKind>,
     /// Length of the file in bytes.
     pub bytes: u64,
@@ -126,9 +127,11 @@ pub enum FindingKind {
     SegmentMissing,
     /// A segment's header is damaged, but its content can be reconstructed.
     HeaderRestored,
-    /// A segment's header is damaged; its frames cannot be checked without the salt from the header.
+    /// A segment's header is damaged; its frames cannot be checked without the salt from the
+    /// header.
     HeaderLost,
-    /// The disk fails to read a block. Other findings report the data that was lost with this block.
+    /// The disk fails to read a block. Other findings report the data that was lost with this
+    /// block.
     Unreadable,
     /// A part of the segment is not a valid frame.
     Frames,
@@ -138,9 +141,11 @@ pub enum FindingKind {
     FooterMissing,
     /// A hint file has a valid checksum but disagrees with its segment.
     HintWrong,
-    /// The log ends in frames that were never acknowledged as durable, as after a crash. Opening cuts them off.
+    /// The log ends in frames that were never acknowledged as durable, as after a crash. Opening
+    /// cuts them off.
     TornTail,
-    /// A hint file is not used, because it is damaged or outdated. Opening reads the segment instead.
+    /// A hint file is not used, because it is damaged or outdated. Opening reads the segment
+    /// instead.
     HintUnused,
     /// A file that an interrupted compaction left. Opening the directory removes it.
     Leftover,
@@ -180,12 +185,12 @@ pub struct Progress {
     pub total: u64,
 }
 
-/// Checks the directory `dir`, which must not be open. Reads all of it and writes nothing. Calls `progress` after each
-/// segment.
+/// Checks the directory `dir`, which must not be open. Reads all of it and writes nothing. Calls
+/// `progress` after each segment.
 ///
 /// # Errors
-/// [`Error::Locked`], [`Error::WrongEngine`], [`Error::NewerFormat`]; I/O errors, for example `NotFound` when `dir` is
-/// not a data directory. Damage is reported as a finding, not as an error.
+/// [`Error::Locked`], [`Error::WrongEngine`], [`Error::NewerFormat`]; I/O errors, for example
+/// `NotFound` when `dir` is not a data directory. Damage is reported as a finding, not as an error.
 pub fn verify(
     dir: &Path,
     files: &dyn FileSystem,

@@ -76,8 +76,8 @@ impl<'a> Walk<'a> {
         }
     }
 
-    /// Records the bytes from the end of the last intact frame up to `until` as a gap. `batches` is the number of lost
-    /// batches, if known.
+    /// Records the bytes from the end of the last intact frame up to `until` as a gap. `batches` is
+    /// the number of lost batches, if known.
     fn add_gap(&mut self, until: u64, batches: Option<u64>) {
         let (bytes, what) = (until - self.end, "no frame starts here");
         self.gaps.push(Finding {
@@ -86,7 +86,8 @@ impl<'a> Walk<'a> {
         });
     }
 
-    /// Returns the gaps and the damaged values at offsets below `until`. `scan` describes the first damage.
+    /// Returns the gaps and the damaged values at offsets below `until`. `scan` describes the first
+    /// damage.
     pub(super) fn findings(&self, scan: &ScanEnd, until: u64) -> Vec<Finding> {
         let mut findings = self.gaps.clone();
         if let (Some(first), Some(damage)) = (findings.first_mut(), &scan.damage) {

@@ -4,7 +4,8 @@ use super::Layout;
 
 /// Length of a frame's header in bytes.
 pub const FRAME_LEN: usize = 32;
-/// Kind of the frame that ends a complete segment. It has no payload, and everything before it is durable.
+/// Kind of the frame that ends a complete segment. It has no payload, and everything before it is
+/// durable.
 pub const FOOTER: u8 = b'F';
 
 /// The header of a frame, except the frame's length.
@@ -16,7 +17,8 @@ pub struct FrameHead {
     pub count: u32,
     /// Sequence number of the frame. Each format defines what the number counts.
     pub seq: u64,
-    /// Offset in this segment up to which the log was known to be durable when the frame was encoded.
+    /// Offset in this segment up to which the log was known to be durable when the frame was
+    /// encoded.
     pub durable: u64,
 }
 
@@ -44,7 +46,8 @@ impl<'a> RawFrame<'a> {
         self.offset + self.frame_len() as u64
     }
 
-    /// Decodes the frame at the start of `bytes`, which are at `offset` of the segment with `salt`. Does not allocate.
+    /// Decodes the frame at the start of `bytes`, which are at `offset` of the segment with `salt`.
+    /// Does not allocate.
     ///
     /// # Errors
     /// The reason why no intact frame starts there.
@@ -58,8 +61,8 @@ impl<'a> RawFrame<'a> {
         if !layout.frame_kinds.contains(&header[4]) {
             return Err("no frame starts here");
         }
-        // Check the header first: while searching for a frame, a wrong length would make the decoder read megabytes for
-        // every byte.
+        // Check the header first: while searching for a frame, a wrong length would make the
+        // decoder read megabytes for every byte.
         if header[5..8] != header_check(salt, offset, header) {
             return Err("the frame header's checksum does not match");
         }
@@ -82,8 +85,8 @@ impl<'a> RawFrame<'a> {
     }
 }
 
-/// Begins a frame in `buffer`: drops the buffer's content, reuses the memory, and leaves room for the header. The
-/// caller appends the payload.
+/// Begins a frame in `buffer`: drops the buffer's content, reuses the memory, and leaves room for
+/// the header. The caller appends the payload.
 pub fn begin_frame(mut buffer: Vec<u8>) -> Vec<u8> {
     buffer.clear();
     buffer.extend_from_slice(&[0; FRAME_LEN]);
@@ -109,7 +112,8 @@ pub fn finish_frame(mut frame: Vec<u8>, head: FrameHead, salt: u64, offset: u64)
     frame
 }
 
-/// Returns the bytes of a footer at `offset` of the segment with `salt`. Everything before the footer must be durable.
+/// Returns the bytes of a footer at `offset` of the segment with `salt`. Everything before the
+/// footer must be durable.
 pub fn footer(salt: u64, offset: u64, seq: u64) -> Vec<u8> {
     let head = FrameHead {
         kind: FOOTER,

@@ -70,12 +70,12 @@ impl SegmentHeader {
     }
 }
 
-/// Creates a segment in `dir` under its final name. Header and `capacity` bytes of reserved space are durable before
-/// the name exists.
+/// Creates a segment in `dir` under its final name. Header and `capacity` bytes of reserved space
+/// are durable before the name exists.
 ///
 /// # Errors
-/// [`crate::Error::DiskFull`], after which the segment takes no space; other I/O errors, after which the segment may or
-/// may not exist.
+/// [`crate::Error::DiskFull`], after which the segment takes no space; other I/O errors, after
+/// which the segment may or may not exist.
 pub fn create_segment(
     files: &dyn FileSystem,
     dir: &Path,
@@ -98,25 +98,28 @@ pub fn create_segment(
     attempt().inspect_err(|_| {
         // Free the space immediately. If this fails, the next open removes the temporary file.
         let _ = files.remove(&temporary);
-        // Remove the segment too: without a footer it would be reported as damaged once later segments have frames.
+        // Remove the segment too: without a footer it would be reported as damaged once later
+        // segments have frames.
         let _ = files.remove(&path);
     })
 }
 
-/// Returns the size of segments in `dir`, in bytes: `wanted`, or less on a small disk. Space is freed in whole
-/// segments, so a segment takes at most 1/64 of the disk, unless that is less than 2 MiB.
+/// Returns the size of segments in `dir`, in bytes: `wanted`, or less on a small disk. Space is
+/// freed in whole segments, so a segment takes at most 1/64 of the disk, unless that is less than 2
+/// MiB.
 pub fn fit_segment_bytes(files: &dyn FileSystem, dir: &Path, wanted: u64) -> u64 {
     wanted.min((files.space(dir).total / 64).max(2 << 20))
 }
 
-/// Allocates the first `needed` bytes of a segment and, if the disk has the space, some more for the next writes, up to
-/// `segment_bytes`. Returns the number of allocated bytes. A write to these bytes cannot meet a full disk.
+/// Allocates the first `needed` bytes of a segment and, if the disk has the space, some more for
+/// the next writes, up to `segment_bytes`. Returns the number of allocated bytes. A write to these
+/// bytes cannot meet a full disk.
 ///
 /// # Errors
 /// I/O errors; [`Error::DiskFull`].
 pub fn allocate_ahead(file: &dyn File, needed: u64, segment_bytes: u64) -> Result<u64> {
-    // Each step adds an extent to the file. ext4 keeps four extents in the inode; with more, each sync writes another
-    // block. So take only two steps, unless space is scarce.
+    // Each step adds an extent to the file. ext4 keeps four extents in the inode; with more, each
+    // sync writes another block. So take only two steps, unless space is scarce.
     let ahead = match file.free_space() / 16 >= segment_bytes {
         true if needed <= FIRST_STEP_BYTES => FIRST_STEP_BYTES,
         true => segment_bytes,
@@ -129,17 +132,18 @@ pub fn allocate_ahead(file: &dyn File, needed: u64, segment_bytes: u64) -> Resul
     }
 }
 
-/// Replaces the file of a segment by a durable copy, and returns the copy. Recovery calls this for a segment that was
-/// possibly not closed cleanly.
+/// Replaces the file of a segment by a durable copy, and returns the copy. Recovery calls this for
+/// a segment that was possibly not closed cleanly.
 ///
-/// Reads do not show what the disk holds: after a failed sync Linux keeps the lost bytes in its page cache as if they
-/// were saved, and later syncs of that file do not write them.
+/// Reads do not show what the disk holds: after a failed sync Linux keeps the lost bytes in its
+/// page cache as if they were saved, and later syncs of that file do not write them.
 ///
-/// On a full disk the file stays as it is, and the operating system is asked to read it from the disk again.
+/// On a full disk the file stays as it is, and the operating system is asked to read it from the
+/// disk again.
 ///
 /// # Errors
-/// I/O errors. The segment's content is the same afterwards. If only the last sync of the directory failed, the segment
-/// is already the new file, but after a power cut it may be the old one again.
+/// I/O errors. The segment's content is the same afterwards. If only the last sync of the directory
+/// failed, the segment is already the new file, but after a power cut it may be the old one again.
 pub fn save_segment(files: &dyn FileSystem, path: &Path) -> Result<Arc<dyn File>> {
     let file = files.open(path)?;
     let temporary = temporary_path(path);
@@ -194,8 +198,8 @@ pub fn is_temporary(path: &Path) -> bool {
             .is_some_and(|found| found == "segment-new" || found == "tmp")
 }
 
-/// Computes the salt of segment `id`: the finaliser of splitmix64 (Steele, Lea, Flood, OOPSLA 2014) over `entropy` and
-/// `id`.
+/// Computes the salt of segment `id`: the finaliser of splitmix64 (Steele, Lea, Flood, OOPSLA 2014)
+/// over `entropy` and `id`.
 pub fn salt(entropy: u64, id: u32) -> u64 {
     let mut z = entropy.wrapping_add(u64::from(id).wrapping_mul(0x9e37_79b9_7f4a_7c15));
     z = (z ^ (z >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);

@@ -1,4 +1,5 @@
-//! Reading a segment back: its frames, the bytes between them, and whether a crash explains those bytes.
+//! Reading a segment back: its frames, the bytes between them, and whether a crash explains those
+//! bytes.
 
 use super::Layout;
 use super::frame::RawFrame;
@@ -11,13 +12,14 @@ pub struct Damage {
     pub offset: u64,
     /// The reason why the bytes at `offset` are invalid.
     pub what: String,
-    /// The highest offset that any intact frame of the segment, before or after the damage, records as durable.
+    /// The highest offset that any intact frame of the segment, before or after the damage,
+    /// records as durable.
     pub durable: u64,
 }
 
 impl Damage {
-    /// Returns whether a crash explains the damage: no write in these bytes was acknowledged as durable. Unsynced
-    /// blocks reach the disk in any order, so intact frames may follow.
+    /// Returns whether a crash explains the damage: no write in these bytes was acknowledged as
+    /// durable. Unsynced blocks reach the disk in any order, so intact frames may follow.
     pub fn is_torn_tail(&self) -> bool {
         self.durable <= self.offset
     }
@@ -60,8 +62,8 @@ impl<'a, T, A> Pieces<'a, T, A>
 where
     A: FnMut(RawFrame<'a>) -> Result<T, String>,
 {
-    /// Walks `bytes`, a whole segment whose header has `salt`. `accept` decodes the payload of a frame, or returns a
-    /// description of why the payload is invalid.
+    /// Walks `bytes`, a whole segment whose header has `salt`. `accept` decodes the payload of a
+    /// frame, or returns a description of why the payload is invalid.
     pub fn new(bytes: &'a [u8], layout: &'a Layout, salt: u64, accept: A) -> Self {
         Self {
             bytes,
@@ -119,8 +121,8 @@ where
     }
 }
 
-/// Returns the segments that may lack a footer: the last one with frames, and empty ones created in advance. Takes id
-/// and length of each segment, in ascending order of ids.
+/// Returns the segments that may lack a footer: the last one with frames, and empty ones created in
+/// advance. Takes id and length of each segment, in ascending order of ids.
 pub fn tail_candidates(segments: impl DoubleEndedIterator<Item = (u32, u64)>) -> Vec<u32> {
     let mut tails = Vec::new();
     for (id, len) in segments.rev() {

@@ -1,4 +1,5 @@
-//! Tests of `verify` and `repair` on a simulated disk: damage is found, and intact data survives a repair.
+//! Tests of `verify` and `repair` on a simulated disk: damage is found, and intact data survives a
+//! repair.
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
@@ -66,8 +67,9 @@ fn value(number: usize) -> String {
     format!("value {number} {}", "x".repeat(number % 40))
 }
 
-/// Creates a directory with several sealed segments, one of them compacted. It contains batches of three changes, and
-/// deletions of single keys and of ranges. If `closed` is false, the log ends without a footer.
+/// Creates a directory with several sealed segments, one of them compacted. It contains batches of
+/// three changes, and deletions of single keys and of ranges. If `closed` is false, the log ends
+/// without a footer.
 fn sample(closed: bool) -> FaultFs {
     let fs = FaultFs::new();
     let engine = open(&fs).unwrap();
@@ -133,8 +135,8 @@ fn touches(frame: &Frame<'_>, key: &[u8]) -> bool {
         })
 }
 
-/// Returns the keys that the selected frames of a segment set or delete. `hit` receives the offsets at which a frame
-/// begins and ends, and returns true to select the frame.
+/// Returns the keys that the selected frames of a segment set or delete. `hit` receives the offsets
+/// at which a frame begins and ends, and returns true to select the frame.
 fn keys_touched(bytes: &[u8], hit: impl Fn(u64, u64) -> bool) -> BTreeSet<Bytes> {
     let old =
         (0..12).flat_map(|number| ["a", "b", "c"].map(|part| format!("old{number:02}{part}")));
@@ -149,8 +151,8 @@ fn keys_touched(bytes: &[u8], hit: impl Fn(u64, u64) -> bool) -> BTreeSet<Bytes>
     touched
 }
 
-/// Returns whether a crash can explain damage to the byte at `offset` of the log's last segment. It can if no other
-/// frame records the damaged frame as durable.
+/// Returns whether a crash can explain damage to the byte at `offset` of the log's last segment. It
+/// can if no other frame records the damaged frame as durable.
 fn may_be_torn(bytes: &[u8], offset: u64) -> bool {
     let mut hit = None;
     let mut durable = 0;
@@ -164,7 +166,8 @@ fn may_be_torn(bytes: &[u8], offset: u64) -> bool {
     hit.is_some_and(|start| durable <= start)
 }
 
-/// Checks that the directory opens with the expected pairs. Ignores the pairs whose keys are in `exempt`.
+/// Checks that the directory opens with the expected pairs. Ignores the pairs whose keys are in
+/// `exempt`.
 fn check_pairs(fs: &FaultFs, expected: &Map, exempt: &BTreeSet<Bytes>, context: &str) {
     let [found, expected] = [pairs(fs), expected.clone()].map(|mut pairs| {
         pairs.retain(|key, _| !exempt.contains(key));
@@ -428,8 +431,9 @@ fn value_with_a_wrong_checksum_in_a_valid_frame_is_dropped() {
     assert_eq!(left, expected);
 }
 
-/// Flips a bit in the checksum of the last value, and corrects the checksum of the frame. A CRC is linear: flipping a
-/// bit changes it by a value that depends only on the length of the data and the position of the bit.
+/// Flips a bit in the checksum of the last value, and corrects the checksum of the frame. A CRC is
+/// linear: flipping a bit changes it by a value that depends only on the length of the data and the
+/// position of the bit.
 fn corrupt_value_check(segment: &mut [u8]) {
     let last = segment.len() - 1;
     segment[last] ^= 1;
@@ -521,7 +525,8 @@ fn repair_of_the_last_segment_does_not_change_checkpoints() {
     assert_eq!(open(&fs).unwrap().get(b"after").unwrap().unwrap(), "repair");
 }
 
-/// Checks that `verify` calls the directory damaged after any change or cut of the segment with its newest data.
+/// Checks that `verify` calls the directory damaged after any change or cut of the segment with its
+/// newest data.
 fn check_end_is_protected(fs: &FaultFs, dir: &Path) {
     let verify = |fs: &FaultFs| kvs::verify(dir, fs, &mut |_| ()).unwrap();
     let report = verify(fs);

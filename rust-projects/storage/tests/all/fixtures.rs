@@ -1,7 +1,8 @@
-//! Tests with directories written by earlier versions, and of the bytes that `docs/format-kvs.md` shows.
+//! Tests with directories written by earlier versions, and of the bytes that `docs/format-kvs.md`
+//! shows.
 //!
-//! `BLESS=1 cargo test -p storage --test all fixtures` writes the fixtures of the current format again. Fixtures of older
-//! formats are never changed.
+//! `BLESS=1 cargo test -p storage --test all fixtures` writes the fixtures of the current format
+//! again. Fixtures of older formats are never changed.
 
 use std::path::{Path, PathBuf};
 
@@ -24,8 +25,8 @@ fn options(fs: &FaultFs, segment_bytes: u64) -> Options {
     }
 }
 
-/// Writes the content of the fixtures: a compacted segment, superseded values, deletions of one key and of a range, an
-/// empty value, and a batch of several records.
+/// Writes the content of the fixtures: a compacted segment, superseded values, deletions of one key
+/// and of a range, an empty value, and a batch of several records.
 fn write_closed() -> FaultFs {
     let fs = FaultFs::new();
     let engine = open_with(options(&fs, 500)).unwrap();
@@ -52,7 +53,8 @@ fn write_closed() -> FaultFs {
     fs
 }
 
-/// Writes the fixture with a torn tail: the content of [`write_closed`] and two more batches, the last one incomplete.
+/// Writes the fixture with a torn tail: the content of [`write_closed`] and two more batches, the
+/// last one incomplete.
 fn write_torn() -> FaultFs {
     let fs = write_closed();
     let engine = open_with(options(&fs, 4096)).unwrap();

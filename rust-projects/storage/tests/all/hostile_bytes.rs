@@ -1,5 +1,5 @@
-//! Reading a segment or a hint never panics or hangs, whatever its bytes are. Runs the checks of the fuzz targets on
-//! the fixtures and on random mutations of them.
+//! Reading a segment or a hint never panics or hangs, whatever its bytes are. Runs the checks of
+//! the fuzz targets on the fixtures and on random mutations of them.
 
 #[allow(unreachable_pub, reason = "public for the fuzz targets")]
 #[path = "../../fuzz/checks.rs"]

@@ -1,6 +1,6 @@
-//! Cuts the power at every file operation of a workload, and cuts the log after every byte. Afterwards all acknowledged
-//! batches are there, no batch is there in part, and each acknowledgement came after an fdatasync (S2 to S6 in
-//! `docs/security.md`).
+//! Cuts the power at every file operation of a workload, and cuts the log after every byte.
+//! Afterwards all acknowledged batches are there, no batch is there in part, and each
+//! acknowledgement came after an fdatasync (S2 to S6 in `docs/security.md`).
 
 use std::path::{Path, PathBuf};
 
@@ -50,7 +50,8 @@ struct Outcome {
     compacted: u64,
 }
 
-/// Writes to the engine, compacts it while snapshots are open, closes it and opens it again. Stops at the first error.
+/// Writes to the engine, compacts it while snapshots are open, closes it and opens it again. Stops
+/// at the first error.
 fn workload(disk: &FaultFs, seed: u64, steps: u64, sync: SyncPolicy) -> Outcome {
     let options = || Options {
         sync,
@@ -136,7 +137,8 @@ fn check(disk: &FaultFs, outcome: &Outcome, what: &str) {
         outcome.promised,
         (0..=tried).find(matches),
     );
-    // The recovered engine accepts writes and compaction, and keeps its content after another restart.
+    // The recovered engine accepts writes and compaction, and keeps its content after another
+    // restart.
     let mut expected = found;
     let mut batch = Batch::new();
     batch.put("after", "crash").delete("key01");
@@ -152,7 +154,8 @@ fn check(disk: &FaultFs, outcome: &Outcome, what: &str) {
     assert_eq!(content(&engine), expected, "{what}: after a power cut");
 }
 
-/// Cuts the power at every operation of a workload, in several ways, and checks what is left on the disk.
+/// Cuts the power at every operation of a workload, in several ways, and checks what is left on the
+/// disk.
 fn cut_power_everywhere(
     seed: u64,
     sync: SyncPolicy,
@@ -190,7 +193,8 @@ fn power_loss_at_any_operation_keeps_acknowledged_batches() {
 
 #[test]
 fn power_loss_without_syncs_leaves_an_earlier_state() {
-    // Also lose data in units smaller than a page, because a whole segment of this test fits in one page.
+    // Also lose data in units smaller than a page, because a whole segment of this test fits in one
+    // page.
     cut_power_everywhere(21, SyncPolicy::Never, |at| {
         [
             (CrashMode::LoseAll, Tearing::Page),
@@ -315,7 +319,8 @@ fn failed_sync_poisons_the_engine_but_reads_work() {
     });
     let error = engine.put(b"b", b"2").unwrap_err();
     assert!(matches!(error, Error::Poisoned { .. }), "{error}");
-    // The disk works again, but the engine must not write: a retried sync could succeed although the data is lost.
+    // The disk works again, but the engine must not write: a retried sync could succeed although
+    // the data is lost.
     let error = engine.put(b"b", b"2").unwrap_err();
     assert!(matches!(error, Error::Poisoned { .. }), "{error}");
     assert!(engine.poisoned().is_some());
@@ -338,8 +343,8 @@ fn damaged_data_is_cut_off_only_if_it_may_be_unsynced() {
     drop(engine);
     let segment = last_segment(&killed);
     let len = killed.read(&segment).unwrap().len() as u64;
-    // Damage the first frame. Every later frame records that the first frame was durable, so a crash cannot explain the
-    // damage.
+    // Damage the first frame. Every later frame records that the first frame was durable, so a
+    // crash cannot explain the damage.
     let early = killed.fork();
     early.flip_bit(&segment, 40, 1);
     let error = open(&early).unwrap_err();
@@ -347,7 +352,8 @@ fn damaged_data_is_cut_off_only_if_it_may_be_unsynced() {
         matches!(error, Error::Corrupt { offset: 32, .. }),
         "{error}"
     );
-    // Damage the last frame. No later frame records that it was durable, so a crash can explain the damage.
+    // Damage the last frame. No later frame records that it was durable, so a crash can explain the
+    // damage.
     let late = killed.fork();
     late.flip_bit(&segment, len - 2, 1);
     let engine = open(&late).unwrap();
@@ -355,7 +361,8 @@ fn damaged_data_is_cut_off_only_if_it_may_be_unsynced() {
     assert_eq!(engine.stats().keys, 3);
 }
 
-/// Returns options with segments so large that one of them contains some hundred of this file's records.
+/// Returns options with segments so large that one of them contains some hundred of this file's
+/// records.
 fn roomy(disk: &FaultFs) -> Options {
     Options {
         segment_bytes: 4096,

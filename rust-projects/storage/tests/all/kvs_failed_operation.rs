@@ -1,5 +1,6 @@
-//! Lets one file operation fail once, and continues with deletes, compaction and restarts. Whichever operation failed,
-//! the engine then holds exactly the acknowledged data (S1 and S6 in `docs/security.md`).
+//! Lets one file operation fail once, and continues with deletes, compaction and restarts.
+//! Whichever operation failed, the engine then holds exactly the acknowledged data (S1 and S6 in
+//! `docs/security.md`).
 
 use std::path::Path;
 use std::sync::Arc;
@@ -136,7 +137,8 @@ fn removes_segment(operation: &Operation) -> bool {
     matches!(operation, Operation::Remove { path } if has_extension(path, "segment"))
 }
 
-/// Lets the first removal of a segment fail, and then deletes keys that are in this segment and in an older one.
+/// Lets the first removal of a segment fail, and then deletes keys that are in this segment and in
+/// an older one.
 fn fail_removal(fault: Fault) {
     let mut run = Run::new(FaultFs::new());
     run.disk.fail_nth(1, fault, removes_segment);
@@ -164,7 +166,8 @@ fn deleted_keys_stay_deleted_if_removing_a_segment_fails() {
     fail_removal(Fault::NoSpace);
 }
 
-/// After a failed sync, Linux may treat the removals as saved: a later sync would succeed although they are lost.
+/// After a failed sync, Linux may treat the removals as saved: a later sync would succeed although
+/// they are lost.
 #[test]
 fn failed_sync_after_removing_segments_poisons_the_engine() {
     let disk = FaultFs::new();

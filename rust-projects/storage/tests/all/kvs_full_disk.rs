@@ -1,4 +1,5 @@
-//! Tests on a full disk: which operations still work, and that the space freed for deletes is available to them.
+//! Tests on a full disk: which operations still work, and that the space freed for deletes is
+//! available to them.
 
 use std::path::{Path, PathBuf};
 
@@ -69,8 +70,8 @@ fn compaction_works_with_any_amount_of_free_space() {
 
 #[test]
 fn compaction_needs_no_more_than_the_reserved_disk_space() {
-    // Compaction needs space for the live records of a segment, and also for batch numbers, a frame header and a
-    // footer.
+    // Compaction needs space for the live records of a segment, and also for batch numbers, a frame
+    // header and a footer.
     let put_all = |engine: &LogEngine, count: usize| {
         let mut batch = Batch::new();
         (0..count).for_each(|number| {

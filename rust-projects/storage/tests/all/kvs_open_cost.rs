@@ -1,5 +1,5 @@
-//! Limits for the cost of opening: bytes read and memory used (S7 in `docs/security.md`). The duration is measured in
-//! benchmarks, not tested.
+//! Limits for the cost of opening: bytes read and memory used (S7 in `docs/security.md`). The
+//! duration is measured in benchmarks, not tested.
 
 use std::path::Path;
 use std::process::Command;
@@ -51,7 +51,8 @@ fn opening_a_store_reads_its_keys_but_not_its_values() {
     engine.maintain().unwrap();
     let crashed = fs.fork();
     engine.close().unwrap();
-    // Maximum total size of the hint files: for each key 20 bytes in addition to the key, and 40 bytes for each file.
+    // Maximum total size of the hint files: for each key 20 bytes in addition to the key, and 40
+    // bytes for each file.
     let keys = KEYS * (KEY_BYTES + 20) + 40 * 100;
     assert!(keys * 10 < KEYS * VALUE as u64);
     for (disk, most) in [(fs, keys), (crashed, keys + 2 * SEGMENT)] {

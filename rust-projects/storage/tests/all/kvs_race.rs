@@ -1,5 +1,6 @@
-//! Runs writers, readers, snapshots and scans at the same time as compaction (S6 in `docs/security.md`), writers at the
-//! same time as a close, and several syncs at the same time (S1).
+//! Runs writers, readers, snapshots and scans at the same time as compaction (S6 in
+//! `docs/security.md`), writers at the same time as a close, and several syncs at the same time
+//! (S1).
 
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::thread;
@@ -43,7 +44,8 @@ fn key(writer: u64, at: u64) -> Bytes {
     Bytes::from(format!("{writer}/{at:03}"))
 }
 
-/// Returns a value that contains the number `round`. The lengths vary, so that records have many sizes.
+/// Returns a value that contains the number `round`. The lengths vary, so that records have many
+/// sizes.
 fn value(round: u64) -> Bytes {
     let mut value = round.to_be_bytes().to_vec();
     value.resize(8 + (round % 150) as usize, b'.');
@@ -54,9 +56,9 @@ fn round_of(value: &[u8]) -> u64 {
     u64::from_be_bytes(value[..8].try_into().unwrap())
 }
 
-/// Writes to all keys of `writer` in rounds, with one batch per round, until `stop` is set. Every third round deletes
-/// some of the keys. Every seventh round first deletes all of them with a range deletion. Returns the number of the
-/// last round.
+/// Writes to all keys of `writer` in rounds, with one batch per round, until `stop` is set. Every
+/// third round deletes some of the keys. Every seventh round first deletes all of them with a range
+/// deletion. Returns the number of the last round.
 fn write(engine: &LogEngine, writer: u64, done: &AtomicU64, stop: &AtomicBool) -> u64 {
     let mut round = 0;
     while !stop.load(Ordering::Relaxed) {
@@ -77,7 +79,8 @@ fn write(engine: &LogEngine, writer: u64, done: &AtomicU64, stop: &AtomicBool) -
     round
 }
 
-/// Checks that a writer's keys are all in the state after one and the same round, and returns the number of this round.
+/// Checks that a writer's keys are all in the state after one and the same round, and returns the
+/// number of this round.
 fn check_round(rounds: &[Option<u64>], what: &str) -> u64 {
     let round = rounds.iter().flatten().copied().max().unwrap();
     for (at, found) in rounds.iter().enumerate() {
@@ -118,8 +121,8 @@ fn read(engine: &LogEngine, done: &[AtomicU64], stop: &AtomicBool) -> u64 {
     reads
 }
 
-/// Keeps snapshots open during compactions, and checks that a forward scan, a later reverse scan and point reads of a
-/// snapshot agree. Returns the number of snapshots checked.
+/// Keeps snapshots open during compactions, and checks that a forward scan, a later reverse scan
+/// and point reads of a snapshot agree. Returns the number of snapshots checked.
 fn hold_snapshots(engine: &LogEngine, stop: &AtomicBool) -> u64 {
     let mut held = 0;
     while !stop.load(Ordering::Relaxed) {
@@ -196,7 +199,8 @@ fn concurrent_compaction_loses_no_key_and_no_deletion() {
     check(&engine, "after more compaction");
 }
 
-/// Pauses compaction between copying and publishing. Values written in this time must not be replaced.
+/// Pauses compaction between copying and publishing. Values written in this time must not be
+/// replaced.
 #[test]
 fn compaction_does_not_replace_a_concurrent_write() {
     let disk = FaultFs::new();
@@ -209,8 +213,8 @@ fn compaction_does_not_replace_a_concurrent_write() {
         }
         engine.write(&batch).unwrap();
     }
-    // This value begins a new segment, which has room for all further writes. So only compaction needs the syncs that
-    // this test holds back.
+    // This value begins a new segment, which has room for all further writes. So only compaction
+    // needs the syncs that this test holds back.
     engine.put(b"filler", &[0; 8 << 10]).unwrap();
     engine.sync().unwrap();
     disk.hold_syncs();

@@ -1,4 +1,5 @@
-//! The tests of this crate, except the contract suite, as one program, so that dependencies are linked once.
+//! The tests of this crate, except the contract suite, as one program, so that dependencies are
+//! linked once.
 
 #![allow(clippy::unwrap_used, reason = "every function here is part of a test")]
 

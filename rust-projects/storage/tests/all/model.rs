@@ -1,6 +1,6 @@
-//! The model test: after any sequence of operations, an engine gives the same answers as an ordered map. Covers reads
-//! of every kind, batches with range deletions, snapshots that are held during later writes, submits ahead of the disk,
-//! and reopens.
+//! The model test: after any sequence of operations, an engine gives the same answers as an ordered
+//! map. Covers reads of every kind, batches with range deletions, snapshots that are held during
+//! later writes, submits ahead of the disk, and reopens.
 
 use std::ops::Bound;
 use std::time::Duration;
@@ -37,8 +37,8 @@ enum Step {
     Reopen,
 }
 
-/// Generates short keys with few different bytes, so that keys often collide. Includes the smallest and the largest
-/// byte.
+/// Generates short keys with few different bytes, so that keys often collide. Includes the smallest
+/// and the largest byte.
 fn key() -> impl Strategy<Value = Bytes> {
     vec(prop::sample::select(vec![0, b'a', b'b', 0xff]), 0..4).prop_map(Bytes::from)
 }
@@ -176,7 +176,8 @@ impl<S: Subject<Engine: Durability>> Run<S> {
         }
     }
 
-    /// Checks that all applied batches are acknowledged, after a commit or sync that returned `reached`.
+    /// Checks that all applied batches are acknowledged, after a commit or sync that returned
+    /// `reached`.
     fn check_acknowledged(&self, reached: Seq) {
         assert_eq!(reached, self.engine().applied());
         assert_eq!(reached, self.engine().acknowledged());

@@ -1,6 +1,7 @@
-//! The model test on a disk that fails: batches, submits and compaction, with clean reopens, killed processes, power
-//! cuts and failed syncs in any order. After each of these, the log engine contains exactly the changes up to one of
-//! the attempted batches, including all batches that it had promised to keep. Snapshots do not change.
+//! The model test on a disk that fails: batches, submits and compaction, with clean reopens, killed
+//! processes, power cuts and failed syncs in any order. After each of these, the log engine
+//! contains exactly the changes up to one of the attempted batches, including all batches that it
+//! had promised to keep. Snapshots do not change.
 
 use bytes::Bytes;
 use proptest::collection::vec;
@@ -27,7 +28,8 @@ enum Step {
     /// The process is killed; the page cache survives.
     Kill,
     PowerCut(CrashMode, Tearing),
-    /// A sync fails while these changes are written. Then the power is cut, or only the process ends.
+    /// A sync fails while these changes are written. Then the power is cut, or only the process
+    /// ends.
     FailedSync(Vec<Op>, Fault, Option<CrashMode>),
 }
 
@@ -121,8 +123,8 @@ impl Run {
         ops.into_iter().collect()
     }
 
-    /// Removes the last states if their batches changed nothing, such as the deletion of a missing key. The engine
-    /// gives such a batch no sequence number.
+    /// Removes the last states if their batches changed nothing, such as the deletion of a missing
+    /// key. The engine gives such a batch no sequence number.
     fn forget_without_effect(&mut self) {
         let applied = self.index(self.engine().applied());
         if applied + 1 < self.states.len() {
@@ -235,7 +237,8 @@ impl Run {
         self.disk = disk;
         let engine = open(&self.disk, self.policy);
         let found = content(&engine);
-        // If several states are equal, take the last one. The rest of the test is the same for all of them.
+        // If several states are equal, take the last one. The rest of the test is the same for all
+        // of them.
         let index = (least..self.states.len()).rfind(|&at| self.states[at] == found);
         let index = index.unwrap_or_else(|| {
             let any = self.states.iter().rposition(|state| *state == found);

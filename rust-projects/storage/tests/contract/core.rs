@@ -32,8 +32,8 @@ macro_rules! tests {
 }
 pub(crate) use tests;
 
-/// Returns ranges with every pair of bounds over some keys, including keys that are not stored. Some of the ranges are
-/// empty or inverted.
+/// Returns ranges with every pair of bounds over some keys, including keys that are not stored.
+/// Some of the ranges are empty or inverted.
 fn ranges() -> Vec<KeyRange> {
     let bounds: Vec<Bound<Bytes>> = [&b""[..], b"\0", b"a", b"b", b"b\0", b"c", b"d", b"\xff"]
         .into_iter()

@@ -1,4 +1,5 @@
-//! Tests of [`storage::Durability`]. The model test (`../model.rs`) covers submits, commits, syncs and reopens.
+//! Tests of [`storage::Durability`]. The model test (`../model.rs`) covers submits, commits, syncs
+//! and reopens.
 
 use std::collections::BTreeSet;
 use std::sync::Mutex;

@@ -1,5 +1,5 @@
-//! The engines under test. To add an engine, write a type that implements [`Subject`] here, add a line to `main.rs`
-//! with the capabilities that it has, and a line at the end of `../model.rs`.
+//! The engines under test. To add an engine, write a type that implements [`Subject`] here, add a
+//! line to `main.rs` with the capabilities that it has, and a line at the end of `../model.rs`.
 
 use std::path::Path;
 
@@ -60,7 +60,8 @@ impl Subject for Kvs {
     }
 }
 
-/// The [`LogEngine`] under test, with very small segments, so that segments are constantly sealed and compacted.
+/// The [`LogEngine`] under test, with very small segments, so that segments are constantly sealed
+/// and compacted.
 pub(crate) struct KvsSmall;
 
 impl Subject for KvsSmall {

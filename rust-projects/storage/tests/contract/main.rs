@@ -1,5 +1,5 @@
-//! The contract suite: one file of tests for each capability. The tests run against every engine with this capability.
-//! Tests are named `engine::capability::behaviour`.
+//! The contract suite: one file of tests for each capability. The tests run against every engine
+//! with this capability. Tests are named `engine::capability::behaviour`.
 
 // The lint's own exception for tests covers only functions with `#[test]`, not their helpers.
 #![allow(clippy::unwrap_used)]

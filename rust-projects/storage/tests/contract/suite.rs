@@ -1,5 +1,6 @@
-//! Helpers for the tests of all capabilities. To test an engine in another crate, include this file, `subject.rs` and
-//! the test files of the engine's capabilities as modules with the same names.
+//! Helpers for the tests of all capabilities. To test an engine in another crate, include this
+//! file, `subject.rs` and the test files of the engine's capabilities as modules with the same
+//! names.
 
 use std::path::Path;
 
@@ -33,8 +34,8 @@ macro_rules! contract {
 }
 pub(crate) use contract;
 
-/// Creates an engine that syncs each write before acknowledging it. Its directory is deleted when the returned
-/// [`TempDir`] is dropped.
+/// Creates an engine that syncs each write before acknowledging it. Its directory is deleted when
+/// the returned [`TempDir`] is dropped.
 pub(crate) fn fresh<S: Subject>() -> (TempDir, S::Engine) {
     let dir = tempfile::tempdir().unwrap();
     let engine = S::open(dir.path(), SyncPolicy::Always).unwrap();

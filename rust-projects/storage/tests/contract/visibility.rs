@@ -1,4 +1,5 @@
-//! Tests that readers do not see data that a power loss could remove, under [`storage::SyncPolicy::Always`].
+//! Tests that readers do not see data that a power loss could remove, under
+//! [`storage::SyncPolicy::Always`].
 
 use std::sync::atomic::{AtomicBool, Ordering};
 

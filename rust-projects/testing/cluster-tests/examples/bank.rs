@@ -1,8 +1,10 @@
-//! Transfers money between accounts in a TiKV-compatible cluster until its standard input is closed. `cargo run --release -p cluster-tests --bin
-//! faults -- --load transactions` runs this program.
+//! Transfers money between accounts in a TiKV-compatible cluster until its standard input is
+//! closed. `cargo run --release -p cluster-tests --bin faults -- --load transactions` runs this
+//! program.
 //!
-//! Each second it prints the number of transactions by outcome as a line of JSON. The last line also contains the result of the consistency check. If
-//! the check finds an anomaly, the program writes the history of all transactions to the file given by `--history`.
+//! Each second it prints the number of transactions by outcome as a line of JSON. The last line
+//! also contains the result of the consistency check. If the check finds an anomaly, the program
+//! writes the history of all transactions to the file given by `--history`.
 
 use std::error::Error;
 use std::path::PathBuf;
@@ -43,7 +45,8 @@ struct Arguments {
     accounts: u64,
     #[arg(long, default_value_t = 1)]
     seed: u64,
-    /// File for the history of all transactions, as JSON lines; written only if the history is inconsistent
+    /// File for the history of all transactions, as JSON lines; written only if the history is
+    /// inconsistent
     #[arg(long, value_name = "FILE")]
     history: Option<PathBuf>,
 }
@@ -72,7 +75,8 @@ async fn run(arguments: Arguments) -> Result<()> {
     found
 }
 
-/// Runs the clients until the standard input is closed, and then checks the history of all transactions.
+/// Runs the clients until the standard input is closed, and then checks the history of all
+/// transactions.
 async fn watch(arguments: &Arguments, bank: &Arc<Bank>) -> Result<()> {
     let over = Arc::new(AtomicBool::new(false));
     let mut tasks = JoinSet::new();

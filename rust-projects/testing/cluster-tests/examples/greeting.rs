@@ -1,5 +1,5 @@
-//! A short example program that uses the published TiKV client. Start a cluster with `kvs-node dev`, and then run `cargo run -p cluster-tests
-//! --example greeting`.
+//! A short example program that uses the published TiKV client. Start a cluster with `kvs-node
+//! dev`, and then run `cargo run -p cluster-tests --example greeting`.
 
 use std::error::Error;
 

@@ -1,5 +1,6 @@
-//! A load generator for measurements. It uses the published TiKV client for raw keys, transactions and timestamps. It can also request timestamps
-//! directly from the placement driver, or send Redis commands. `cargo run --release -p bench -- txn` starts this program for each measurement.
+//! A load generator for measurements. It uses the published TiKV client for raw keys, transactions
+//! and timestamps. It can also request timestamps directly from the placement driver, or send Redis
+//! commands. `cargo run --release -p bench -- txn` starts this program for each measurement.
 //!
 //! The program prints the result as one line of JSON.
 
@@ -43,7 +44,8 @@ struct Arguments {
     /// Addresses of the nodes' placement drivers
     #[arg(long, value_delimiter = ',', required = true)]
     endpoints: Vec<String>,
-    /// Address of a Redis server; `fill`, `begin-and-get`, `write` and `increment` then send MSET, GET, SET and INCR to it
+    /// Address of a Redis server; `fill`, `begin-and-get`, `write` and `increment` then send MSET,
+    /// GET, SET and INCR to it
     #[arg(long)]
     redis: Option<SocketAddr>,
     /// Number of tasks; each runs one operation at a time
@@ -98,7 +100,8 @@ enum Commit {
     OnePhase,
 }
 
-/// For each operation, its end and its duration. The duration is `None` if the operation ended in a conflict.
+/// For each operation, its end and its duration. The duration is `None` if the operation ended in a
+/// conflict.
 type Done = Vec<(Instant, Option<Duration>)>;
 
 #[tokio::main]
@@ -168,7 +171,8 @@ async fn fill(arguments: &Arguments) -> Result<()> {
     Ok(())
 }
 
-/// One task of the load generator. All tasks share one TiKV client, like the threads of an application.
+/// One task of the load generator. All tasks share one TiKV client, like the threads of an
+/// application.
 struct Worker {
     arguments: Arc<Arguments>,
     raw: RawClient,
@@ -222,7 +226,8 @@ async fn measure(arguments: Arc<Arguments>) -> Result<()> {
     }
     drop((raw, transactions));
     if matches!(arguments.work, Work::Write | Work::Increment) {
-        // Wait for commits in the background. If the process ended before, their locks would disturb the next measurement.
+        // Wait for commits in the background. If the process ended before, their locks would
+        // disturb the next measurement.
         background_ends().await?;
     }
     report(all, to - from)
@@ -241,7 +246,8 @@ async fn background_ends() -> Result<()> {
     Ok(())
 }
 
-/// Prints the operations per second, the share of conflicts, and percentiles of the latency in seconds.
+/// Prints the operations per second, the share of conflicts, and percentiles of the latency in
+/// seconds.
 fn report(all: Done, lasted: Duration) -> Result<()> {
     let tried = all.len();
     let mut latencies: Vec<_> = all.into_iter().filter_map(|(_, took)| took).collect();
@@ -347,7 +353,8 @@ impl Worker {
             Commit::Async => options.use_async_commit(),
             Commit::OnePhase => options.try_one_pc(),
         };
-        // Disable the heartbeat. Otherwise its task would sleep for ten seconds after each transaction.
+        // Disable the heartbeat. Otherwise its task would sleep for ten seconds after each
+        // transaction.
         let options = options
             .heartbeat_option(HeartbeatOption::NoHeartbeat)
             .drop_check(CheckLevel::None);

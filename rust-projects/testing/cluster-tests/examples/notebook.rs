@@ -1,4 +1,5 @@
-//! An example program that stores notes in a directory or in a cluster. Only the address in `--store` differs.
+//! An example program that stores notes in a directory or in a cluster. Only the address in
+//! `--store` differs.
 //!
 //! ```text
 //! cargo run -p cluster-tests --example notebook -- --store notes put monday "plant beans"

@@ -1,4 +1,5 @@
-//! The program `zk-prove` with the feature `tikv`, for the tests of this crate. Cargo builds this program together with the tests.
+//! The program `zk-prove` with the feature `tikv`, for the tests of this crate. Cargo builds this
+//! program together with the tests.
 
 use std::process::ExitCode;
 

@@ -1,4 +1,5 @@
-//! The program `test-node`: `kvs-node` for the tests of this crate. Cargo builds this program together with the tests.
+//! The program `test-node`: `kvs-node` for the tests of this crate. Cargo builds this program
+//! together with the tests.
 //!
 //! The node exits when its standard input is closed. So no node keeps running if a test is killed.
 
@@ -8,7 +9,8 @@ mod kvs_node;
 use std::process::ExitCode;
 
 fn main() -> ExitCode {
-    // When the standard input is closed, the test that started this node has ended. Then exit at once, as in a crash.
+    // When the standard input is closed, the test that started this node has ended. Then exit at
+    // once, as in a crash.
     std::thread::spawn(|| {
         let _ = std::io::copy(&mut std::io::stdin(), &mut std::io::sink());
         std::process::exit(0);

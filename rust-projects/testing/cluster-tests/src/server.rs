@@ -1,7 +1,9 @@
-//! The program `test-server`: `kvs-server --store` for the tests of this crate. It exits when its standard input is closed.
+//! The program `test-server`: `kvs-server --store` for the tests of this crate. It exits when its
+//! standard input is closed.
 //!
-//! If the variable `TEST_CLOCK` names a file, the server takes its time from there. Each line has a timestamp of the cluster, and the time
-//! in milliseconds that applies from this timestamp on. The variables `TEST_BATCH_BYTES` and `TEST_REPLY_BYTES` must then contain its limits.
+//! If the variable `TEST_CLOCK` names a file, the server takes its time from there. Each line has a
+//! timestamp of the cluster, and the time in milliseconds that applies from this timestamp on. The
+//! variables `TEST_BATCH_BYTES` and `TEST_REPLY_BYTES` must then contain its limits.
 
 use kvs_server::server::{self, Args, Config, StoreTest};
 

@@ -5,7 +5,8 @@
 //! kvs-node dev, three nodes, an empty directory <-- each test by its name, one after the other: transactions, raw keys, failpoints
 //! ```
 //!
-//! The client's code is not changed. Its tests delete all data, so they need a cluster of their own.
+//! The client's code is not changed. Its tests delete all data, so they need a cluster of their
+//! own.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -40,7 +41,8 @@ struct Arguments {
     json: Option<PathBuf>,
 }
 
-/// Names of the client's test programs, in the order in which they run. The second value is the prefix of those tests that run first.
+/// Names of the client's test programs, in the order in which they run. The second value is the
+/// prefix of those tests that run first.
 const PROGRAMS: [(&str, &str); 2] = [("integration_tests", "txn_"), ("failpoint_tests", "")];
 
 #[derive(Debug, Serialize)]
@@ -75,7 +77,8 @@ fn run(arguments: &Arguments) -> Result<()> {
     )
 }
 
-/// Runs the tests whose names contain `filter`. Returns the client's version, and the outcome of each test.
+/// Runs the tests whose names contain `filter`. Returns the client's version, and the outcome of
+/// each test.
 fn outcomes(filter: &str) -> Result<(String, Vec<Outcome>)> {
     let node = test_support::build("kvs-node")?;
     let folder = test_support::root().join("target").join(PACKAGE);
@@ -102,7 +105,8 @@ fn outcomes(filter: &str) -> Result<(String, Vec<Outcome>)> {
     Ok((version, outcomes))
 }
 
-/// Returns the tests whose names contain `filter`. Those that begin with `first` are at the beginning.
+/// Returns the tests whose names contain `filter`. Those that begin with `first` are at the
+/// beginning.
 fn choose(tests: Vec<String>, filter: &str, first: &str) -> Vec<String> {
     let (mut chosen, after): (Vec<_>, Vec<_>) = tests
         .into_iter()
@@ -131,7 +135,8 @@ struct Package {
     manifest_path: PathBuf,
 }
 
-/// Copies the client's source code to a directory where it can be built. Returns the client's version and this directory.
+/// Copies the client's source code to a directory where it can be built. Returns the client's
+/// version and this directory.
 fn unpack(folder: &Path) -> Result<(String, PathBuf)> {
     let output = Command::new("cargo")
         .args(["metadata", "--format-version=1", "--locked"])
@@ -158,7 +163,8 @@ fn unpack(folder: &Path) -> Result<(String, PathBuf)> {
         fs::remove_file(toolchain)
             .map_err(doing("delete the file rust-toolchain.toml of the client"))?;
     }
-    // Add a workspace to the client's manifest. Otherwise cargo would search for one in the parent directories.
+    // Add a workspace to the client's manifest. Otherwise cargo would search for one in the parent
+    // directories.
     let manifest = to.join("Cargo.toml");
     let text = fs::read_to_string(&manifest).map_err(doing("read the client's manifest"))?;
     fs::write(manifest, text + "\n[workspace]\n").map_err(doing("write the client's manifest"))?;

@@ -1,5 +1,6 @@
-//! A list of the calls and answers of all operations that the search has not ordered yet, sorted by time. This is Lowe's doubly linked list: an
-//! operation can be removed and put back in constant time.
+//! A list of the calls and answers of all operations that the search has not ordered yet, sorted by
+//! time. This is Lowe's doubly linked list: an operation can be removed and put back in constant
+//! time.
 
 use crate::Call;
 
@@ -12,7 +13,8 @@ pub(crate) enum Event {
     Returned(usize),
 }
 
-/// A doubly linked list of events. Nodes are numbered from 1; 0 is both before the first node and after the last one.
+/// A doubly linked list of events. Nodes are numbered from 1; 0 is both before the first node and
+/// after the last one.
 #[derive(Debug)]
 pub(crate) struct Events {
     events: Vec<Event>,
@@ -28,7 +30,8 @@ pub(crate) struct Events {
 pub(crate) const END: usize = 0;
 
 impl Events {
-    /// Creates the list of all calls and answers. If their times are equal, calls come before answers, so that the operations count as concurrent.
+    /// Creates the list of all calls and answers. If their times are equal, calls come before
+    /// answers, so that the operations count as concurrent.
     pub(crate) fn of(calls: &[Call]) -> Self {
         let mut moments = Vec::with_capacity(calls.len() * 2);
         for (number, call) in calls.iter().enumerate() {
@@ -60,7 +63,8 @@ impl Events {
         }
     }
 
-    /// Returns true if the list contains no answer any more: the search has ordered every answered operation.
+    /// Returns true if the list contains no answer any more: the search has ordered every answered
+    /// operation.
     pub(crate) fn all_answered_are_taken(&self) -> bool {
         self.answers == 0
     }
@@ -90,7 +94,8 @@ impl Events {
         }
     }
 
-    /// Puts the call and the answer of operation `number` back into the list. This must be the operation that was removed last.
+    /// Puts the call and the answer of operation `number` back into the list. This must be the
+    /// operation that was removed last.
     pub(crate) fn put_back(&mut self, number: usize) {
         let (call, answer) = self.places[number];
         if let Some(answer) = answer {

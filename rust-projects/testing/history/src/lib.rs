@@ -1,20 +1,25 @@
-//! A linearizability checker for the history of one key. [`snapshot`] checks transactions for snapshot isolation.
+//! A linearizability checker for the history of one key. [`snapshot`] checks transactions for
+//! snapshot isolation.
 //!
 //! # What it is
 //!
-//! A linearizability checker (Herlihy and Wing, "Linearizability", 1990). It uses the search of Wing and Gong ("Testing and verifying
-//! concurrent objects", 1993) with Lowe's cache of visited states ("Testing for linearizability", 2017). Linearizability is local:
-//! a history is linearizable if the history of each key is, so keys are checked one by one (Horn and Kroening call this P-compositionality, 2015).
+//! A linearizability checker (Herlihy and Wing, "Linearizability", 1990). It uses the search of
+//! Wing and Gong ("Testing and verifying concurrent objects", 1993) with Lowe's cache of visited
+//! states ("Testing for linearizability", 2017). Linearizability is local: a history is
+//! linearizable if the history of each key is, so keys are checked one by one (Horn and Kroening
+//! call this P-compositionality, 2015).
 //!
 //! # What it guarantees
 //!
-//! [`Verdict::Linearizable`] and [`Verdict::Impossible`] are proofs: an order exists, or none exists. If the search is given up, the result is
-//! [`Verdict::Inconclusive`], never a pass. An operation with an unknown outcome may take effect at any time after its call, or never.
+//! [`Verdict::Linearizable`] and [`Verdict::Impossible`] are proofs: an order exists, or none
+//! exists. If the search is given up, the result is [`Verdict::Inconclusive`], never a pass. An
+//! operation with an unknown outcome may take effect at any time after its call, or never.
 //!
 //! # Limits
 //!
-//! All times must come from one monotonic clock; operations whose times are equal count as concurrent. It supports only single operations on single
-//! keys, no transactions. In the worst case, the time grows exponentially with the number of concurrent operations.
+//! All times must come from one monotonic clock; operations whose times are equal count as
+//! concurrent. It supports only single operations on single keys, no transactions. In the worst
+//! case, the time grows exponentially with the number of concurrent operations.
 //!
 //! # How it works
 //!
@@ -25,8 +30,9 @@
 //!   Get=2                  |--|       and then no read could return 2 afterwards
 //! ```
 //!
-//! The search removes one operation after another from the history. The next one is always an operation that was called before the first remaining
-//! answer. If none of them fits, the search puts back the last removed operation and tries another one.
+//! The search removes one operation after another from the history. The next one is always an
+//! operation that was called before the first remaining answer. If none of them fits, the search
+//! puts back the last removed operation and tries another one.
 
 mod events;
 mod reduce;
@@ -55,7 +61,8 @@ pub enum Told {
     Done,
     /// The answer to [`Operation::Get`]: the value, or `None` if there was none.
     Value(Option<i64>),
-    /// The new value after [`Operation::Increment`], or the number of keys (0 or 1) that [`Operation::Delete`] removed.
+    /// The new value after [`Operation::Increment`], or the number of keys (0 or 1) that
+    /// [`Operation::Delete`] removed.
     Number(i64),
 }
 
@@ -66,8 +73,9 @@ pub struct Call {
     pub operation: Operation,
     /// The time of the call, on a monotonic clock.
     pub called: u64,
-    /// The time of the answer on the same clock, and the answer. `None` means that the outcome is unknown: the operation may take effect at any time
-    /// after its call, or never. An operation that certainly had no effect must not be in the history.
+    /// The time of the answer on the same clock, and the answer. `None` means that the outcome is
+    /// unknown: the operation may take effect at any time after its call, or never. An
+    /// operation that certainly had no effect must not be in the history.
     pub returned: Option<(u64, Told)>,
 }
 
@@ -86,7 +94,8 @@ pub enum Verdict {
 pub(crate) type State = Option<i64>;
 
 impl Operation {
-    /// Returns the state after the operation, and its answer. A sum that does not fit in 64 bits wraps around.
+    /// Returns the state after the operation, and its answer. A sum that does not fit in 64 bits
+    /// wraps around.
     fn apply(self, state: State) -> (State, Told) {
         match self {
             Self::Set(value) => (Some(value), Told::Done),

@@ -1,5 +1,5 @@
-//! Simplifies a history before the search: drops calls that cannot influence the result, limits the time of unanswered writes, and finds values that
-//! no order can explain.
+//! Simplifies a history before the search: drops calls that cannot influence the result, limits the
+//! time of unanswered writes, and finds values that no order can explain.
 
 use std::collections::BTreeMap;
 
@@ -48,7 +48,8 @@ pub(crate) fn reduce(calls: &[Call]) -> Option<Reduced> {
     })
 }
 
-/// Returns the value that a read found, and the time of the answer. `None` if the call is not a read, has no answer, or found no value.
+/// Returns the value that a read found, and the time of the answer. `None` if the call is not a
+/// read, has no answer, or found no value.
 fn seen(call: &Call) -> Option<(i64, u64)> {
     match (call.operation, call.returned) {
         (Operation::Get, Some((at, Told::Value(Some(value))))) => Some((value, at)),
@@ -56,7 +57,8 @@ fn seen(call: &Call) -> Option<(i64, u64)> {
     }
 }
 
-/// Gives an unanswered write an end time: the time at which a read first returned its value. The value must have no other writer.
+/// Gives an unanswered write an end time: the time at which a read first returned its value. The
+/// value must have no other writer.
 fn bound(call: &mut Call, first_seen: &BTreeMap<i64, u64>) {
     if let (Operation::Set(value), None) = (call.operation, call.returned)
         && let Some(&at) = first_seen.get(&value)

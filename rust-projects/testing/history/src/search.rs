@@ -6,10 +6,11 @@ use crate::events::{END, Event, Events};
 use crate::reduce::{Reduced, reduce};
 use crate::{Call, Operation, State, Told, Verdict};
 
-/// Searches for an order that explains these calls on a key that is missing at first. Gives up after `max_states` states. The calls may be in any
-/// order.
+/// Searches for an order that explains these calls on a key that is missing at first. Gives up
+/// after `max_states` states. The calls may be in any order.
 ///
-/// A state is the set of operations that have taken effect, and the value after them. It takes one bit for each call and about fifty bytes.
+/// A state is the set of operations that have taken effect, and the value after them. It takes one
+/// bit for each call and about fifty bytes.
 #[must_use]
 pub fn search(calls: &[Call], max_states: usize) -> Verdict {
     let Some(reduced) = reduce(calls) else {
@@ -18,7 +19,8 @@ pub fn search(calls: &[Call], max_states: usize) -> Verdict {
     Search::new(reduced).run(max_states)
 }
 
-/// Kinds of unanswered operations that are interchangeable. The search only needs to try the earliest one of each kind.
+/// Kinds of unanswered operations that are interchangeable. The search only needs to try the
+/// earliest one of each kind.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Alike {
     Increment,
@@ -39,7 +41,8 @@ struct Taken {
 struct Search {
     calls: Vec<Call>,
     alike: Vec<Option<Alike>>,
-    /// For each value, the number of reads that returned it and are not in the order yet. Empty if a value may have several writers.
+    /// For each value, the number of reads that returned it and are not in the order yet. Empty if
+    /// a value may have several writers.
     reads_left: HashMap<i64, usize>,
     events: Events,
     done: Vec<u64>,
@@ -70,7 +73,8 @@ impl Search {
             _ if call.returned.is_some() => None,
             Operation::Increment => Some(Alike::Increment),
             Operation::Delete => Some(Alike::Delete),
-            // If values are unique, no read returned this value: `reduce` has added an answer to each unanswered write whose value was read.
+            // If values are unique, no read returned this value: `reduce` has added an answer to
+            // each unanswered write whose value was read.
             Operation::Set(_) if values_are_unique => Some(Alike::Set),
             Operation::Set(_) | Operation::Get => None,
         });
@@ -120,7 +124,8 @@ impl Search {
         }
     }
 
-    /// Returns a read that can come next and that returned the current value. Choosing it is always safe, because it changes nothing.
+    /// Returns a read that can come next and that returned the current value. Choosing it is always
+    /// safe, because it changes nothing.
     fn harmless(&self) -> Option<Next> {
         self.candidates(END)
             .find(|&number| {
@@ -137,7 +142,8 @@ impl Search {
             })
     }
 
-    /// Returns the first candidate after node `behind` that leads to an unvisited state, or [`Next::GoBack`].
+    /// Returns the first candidate after node `behind` that leads to an unvisited state, or
+    /// [`Next::GoBack`].
     fn choice(&mut self, behind: usize) -> Next {
         let candidates: Vec<_> = self.candidates(behind).collect();
         for number in candidates {
@@ -156,8 +162,8 @@ impl Search {
         Next::GoBack
     }
 
-    /// Returns the operations that can come next: those that start before any remaining operation returns. Skips the list of events up to and
-    /// including position `behind`.
+    /// Returns the operations that can come next: those that start before any remaining operation
+    /// returns. Skips the list of events up to and including position `behind`.
     fn candidates(&self, behind: usize) -> impl Iterator<Item = usize> {
         let mut node = behind;
         std::iter::from_fn(move || {
@@ -172,7 +178,8 @@ impl Search {
         })
     }
 
-    /// Returns the state after an operation, or `None` if the operation cannot come next or cannot lead to a solution.
+    /// Returns the state after an operation, or `None` if the operation cannot come next or cannot
+    /// lead to a solution.
     fn state_after(&self, number: usize) -> Option<State> {
         let call = &self.calls[number];
         let (state, told) = call.operation.apply(self.state);
@@ -188,20 +195,21 @@ impl Search {
         }
     }
 
-    /// Returns true if a remaining read needs the current value, so the search must not overwrite it yet. Applies only if all written
-    /// values are unique.
+    /// Returns true if a remaining read needs the current value, so the search must not overwrite
+    /// it yet. Applies only if all written values are unique.
     fn is_still_read(&self) -> bool {
         let left = self.state.and_then(|value| self.reads_left.get(&value));
         left.is_some_and(|&left| left > 0)
     }
 
-    /// Returns true if this unanswered operation is worth trying next: it has a visible effect, and it is the earliest candidate of its
-    /// kind.
+    /// Returns true if this unanswered operation is worth trying next: it has a visible effect, and
+    /// it is the earliest candidate of its kind.
     fn is_of_use(&self, alike: Alike, number: usize) -> bool {
         let changes_something = match alike {
             Alike::Increment => true,
             Alike::Delete => self.state.is_some(),
-            // No operation reads the written value. The write only matters because a later delete can report that the key existed.
+            // No operation reads the written value. The write only matters because a later delete
+            // can report that the key existed.
             Alike::Set => self.state.is_none(),
         };
         let mut earlier = self.candidates(END).take_while(|&other| other != number);

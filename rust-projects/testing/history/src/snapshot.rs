@@ -2,21 +2,24 @@
 //!
 //! # What it is
 //!
-//! A checker for histories of transactions that read each key before they overwrite it. So the versions of a key form a chain, their order is known,
-//! and an anomaly is a cycle of dependencies (Adya, "Weak Consistency", 1999, section 4.2). The time grows with the number of dependencies. A cycle
-//! is allowed if it contains two successive anti-dependencies, as in write skew. All other cycles are forbidden (Cerone and Gotsman, "Analysing
-//! Snapshot Isolation", 2018, theorem 10). A transaction also depends on those that ended before it began, so a snapshot that is too old is an
-//! anomaly as well.
+//! A checker for histories of transactions that read each key before they overwrite it. So the
+//! versions of a key form a chain, their order is known, and an anomaly is a cycle of dependencies
+//! (Adya, "Weak Consistency", 1999, section 4.2). The time grows with the number of dependencies. A
+//! cycle is allowed if it contains two successive anti-dependencies, as in write skew. All other
+//! cycles are forbidden (Cerone and Gotsman, "Analysing Snapshot Isolation", 2018, theorem 10). A
+//! transaction also depends on those that ended before it began, so a snapshot that is too old is
+//! an anomaly as well.
 //!
 //! # What it guarantees
 //!
-//! [`check`] finds an anomaly if there is one: a read of a version that was never written or belongs to an aborted transaction, two transactions that
-//! overwrote the same version, or a forbidden cycle, which it returns.
+//! [`check`] finds an anomaly if there is one: a read of a version that was never written or
+//! belongs to an aborted transaction, two transactions that overwrote the same version, or a
+//! forbidden cycle, which it returns.
 //!
 //! # Limits
 //!
-//! It does not support transactions that write a key without reading it. All times must come from one monotonic clock; equal times count as
-//! concurrent.
+//! It does not support transactions that write a key without reading it. All times must come from
+//! one monotonic clock; equal times count as concurrent.
 //!
 //! # How it works
 //!
@@ -41,7 +44,8 @@ pub enum Fate {
     Committed(u64),
     /// The transaction has not taken effect and never will.
     Aborted,
-    /// The client got no answer. The transaction counts as committed if another one read its writes.
+    /// The client got no answer. The transaction counts as committed if another one read its
+    /// writes.
     Unknown,
 }
 
@@ -52,9 +56,11 @@ pub struct Transaction {
     pub called: u64,
     /// The outcome of the transaction.
     pub fate: Fate,
-    /// Keys that were only read. Each comes with the transaction whose write was read, or `None` for the initial value.
+    /// Keys that were only read. Each comes with the transaction whose write was read, or `None`
+    /// for the initial value.
     pub reads: Vec<(u64, Option<Writer>)>,
-    /// Keys that the transaction wrote or tried to write. Each comes with the transaction whose write it replaces, or `None` for the initial value.
+    /// Keys that the transaction wrote or tried to write. Each comes with the transaction whose
+    /// write it replaces, or `None` for the initial value.
     pub writes: Vec<(u64, Option<Writer>)>,
 }
 
@@ -97,7 +103,8 @@ pub enum Anomaly {
         /// The two transactions that overwrote the version.
         writers: [Writer; 2],
     },
-    /// A forbidden cycle. Each transaction depends on the one before it for the given reason, and the first one on the last.
+    /// A forbidden cycle. Each transaction depends on the one before it for the given reason, and
+    /// the first one on the last.
     Circle(Vec<(Writer, Dependency)>),
 }
 
@@ -176,7 +183,8 @@ fn seen(transaction: &Transaction) -> impl Iterator<Item = (u64, Option<Writer>)
     reads.copied()
 }
 
-/// Returns for each transaction whether it was committed. Fails if a transaction read a value that no committed transaction wrote.
+/// Returns for each transaction whether it was committed. Fails if a transaction read a value that
+/// no committed transaction wrote.
 fn happened(history: &[Transaction]) -> Result<Vec<bool>, Box<Anomaly>> {
     let told = history.iter();
     let told = told.map(|transaction| matches!(transaction.fate, Fate::Committed(_)));
@@ -211,7 +219,8 @@ fn happened(history: &[Transaction]) -> Result<Vec<bool>, Box<Anomaly>> {
     Ok(happened)
 }
 
-/// The graph of dependencies. Its nodes are the transactions, followed by one node for each time at which transactions ended.
+/// The graph of dependencies. Its nodes are the transactions, followed by one node for each time at
+/// which transactions ended.
 struct Graph {
     transactions: usize,
     /// For each node, the nodes that depend on it.
@@ -285,7 +294,8 @@ impl Graph {
         }
     }
 
-    /// Returns a cycle without two successive anti-dependencies, if there is one. Searches depth first, without recursion because paths are long.
+    /// Returns a cycle without two successive anti-dependencies, if there is one. Searches depth
+    /// first, without recursion because paths are long.
     fn circle(&self) -> Option<Vec<(Writer, Dependency)>> {
         /// A node, and whether the search reached it by an anti-dependency.
         type State = (usize, bool);
@@ -301,8 +311,8 @@ impl Graph {
             if marks[index((start, false))] != Mark::New {
                 continue;
             }
-            // The current path of the search: for each state, the dependency that led to it, and how many of the state's own dependencies were
-            // already followed.
+            // The current path of the search: for each state, the dependency that led to it, and
+            // how many of the state's own dependencies were already followed.
             let mut path: Vec<(State, Dependency, usize)> =
                 vec![((start, false), Dependency::Time, 0)];
             marks[index((start, false))] = Mark::OnPath;

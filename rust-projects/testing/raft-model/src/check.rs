@@ -38,11 +38,13 @@ impl Outcome {
 pub struct Violation {
     /// The violated rule.
     pub rule: &'static str,
-    /// Each state on the way to the violation, and the action that leaves it. The last state violates the rule.
+    /// Each state on the way to the violation, and the action that leaves it. The last state
+    /// violates the rule.
     pub path: Vec<(State, Option<Action>)>,
 }
 
-/// Checks the states of `model` in depth-first order, with this number of threads, for at most the time `limit`.
+/// Checks the states of `model` in depth-first order, with this number of threads, for at most the
+/// time `limit`.
 ///
 /// # Panics
 /// If the code under test panics.
@@ -61,8 +63,9 @@ pub fn check(model: RaftModel, threads: usize, limit: Duration) -> Outcome {
     sum_up(&checker, time, time < limit)
 }
 
-/// Checks the states of `model` in breadth-first order, on one thread. Stops after `transitions` transitions. If there is a violation, finds a
-/// shortest path to it. Needs about 2 GB of memory per million transitions.
+/// Checks the states of `model` in breadth-first order, on one thread. Stops after `transitions`
+/// transitions. If there is a violation, finds a shortest path to it. Needs about 2 GB of memory
+/// per million transitions.
 ///
 /// # Panics
 /// If the code under test panics.

@@ -1,4 +1,5 @@
-//! One server with its disk: the durable state, the writes that are not durable yet, and the messages that wait for them.
+//! One server with its disk: the durable state, the writes that are not durable yet, and the
+//! messages that wait for them.
 
 use std::collections::VecDeque;
 use std::hash::{Hash, Hasher};
@@ -16,7 +17,8 @@ pub struct Server {
     pub core: Core,
     /// The term, vote and log that are durable.
     pub disk: Start,
-    /// The latest snapshot of the state machine, created by this server or received from another one. It is durable before the log refers to it.
+    /// The latest snapshot of the state machine, created by this server or received from another
+    /// one. It is durable before the log refers to it.
     pub snapshot: Option<SnapshotMeta>,
     /// Writes that the disk has not carried out yet.
     pub unsynced: VecDeque<Write>,
@@ -28,8 +30,8 @@ pub struct Server {
     pub applied: Index,
 }
 
-/// The hash contains write numbers relative to the first write that is not durable. So servers that differ only in the number of earlier writes have
-/// equal hashes.
+/// The hash contains write numbers relative to the first write that is not durable. So servers that
+/// differ only in the number of earlier writes have equal hashes.
 impl Hash for Server {
     fn hash<H: Hasher>(&self, state: &mut H) {
         self.core.hash(state);
@@ -39,7 +41,8 @@ impl Hash for Server {
         for write in &self.unsynced {
             (&write.hard_state, &write.snapshot, &write.entries).hash(state);
         }
-        // Leave out the number of this write, because it follows from the first number in `unsynced`.
+        // Leave out the number of this write, because it follows from the first number in
+        // `unsynced`.
         self.untold.is_some().hash(state);
         state.write_usize(self.held.len());
         for held in &self.held {
@@ -50,7 +53,8 @@ impl Hash for Server {
     }
 }
 
-/// A timeout that never passes. The model has no time: elections and heartbeats are actions that can happen at any moment.
+/// A timeout that never passes. The model has no time: elections and heartbeats are actions that
+/// can happen at any moment.
 const NEVER: Duration = Duration::from_secs(1 << 40);
 
 fn config(id: NodeId, max_message_bytes: usize) -> Config {
@@ -70,7 +74,8 @@ fn config(id: NodeId, max_message_bytes: usize) -> Config {
 }
 
 impl Server {
-    /// Creates a server with an empty log. `configuration` contains the initial members, or is empty for a server that joins the cluster later.
+    /// Creates a server with an empty log. `configuration` contains the initial members, or is
+    /// empty for a server that joins the cluster later.
     #[must_use]
     pub fn new(id: NodeId, configuration: Configuration, max_message_bytes: usize) -> Self {
         let disk = Start {
@@ -94,7 +99,8 @@ impl Server {
         self.core.step(Time::ZERO, input)
     }
 
-    /// Makes the oldest `count` writes durable. Returns the messages that can be sent now. The second result is false if the log on disk has a gap.
+    /// Makes the oldest `count` writes durable. Returns the messages that can be sent now. The
+    /// second result is false if the log on disk has a gap.
     pub fn sync(&mut self, count: usize) -> (Vec<Outgoing>, bool) {
         let mut whole = true;
         for write in self.unsynced.drain(..count) {
@@ -108,8 +114,8 @@ impl Server {
         (free, whole)
     }
 
-    /// Crashes and restarts the server. The oldest `survive` writes become durable, and all later ones are lost. Returns false if the log on disk has
-    /// a gap.
+    /// Crashes and restarts the server. The oldest `survive` writes become durable, and all later
+    /// ones are lost. Returns false if the log on disk has a gap.
     pub fn crash(&mut self, survive: usize, max_message_bytes: usize) -> bool {
         let whole = self
             .unsynced
@@ -120,7 +126,8 @@ impl Server {
         }
         let config = config(self.core.id(), max_message_bytes);
         self.core = Core::new(config, self.disk.clone(), Time::ZERO, 0);
-        // The disk does not store the applied index, because a restart computes it from the snapshot.
+        // The disk does not store the applied index, because a restart computes it from the
+        // snapshot.
         self.applied = std::mem::take(&mut self.disk.applied);
         self.unsynced.clear();
         self.held.clear();
@@ -128,8 +135,8 @@ impl Server {
         whole
     }
 
-    /// Takes a snapshot of the state machine, and deletes the log entries up to the snapshot from the disk. Returns `None` if the snapshot would
-    /// contain no new entries.
+    /// Takes a snapshot of the state machine, and deletes the log entries up to the snapshot from
+    /// the disk. Returns `None` if the snapshot would contain no new entries.
     pub fn take_snapshot(&mut self) -> Option<SnapshotMeta> {
         let index = self.applied;
         if index <= self.disk.compacted.index {

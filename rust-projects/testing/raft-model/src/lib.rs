@@ -2,23 +2,26 @@
 //!
 //! # What it is
 //!
-//! The model checker visits every state that a small cluster can reach. The servers run the real code, [`raft::Core`]. In a crash, a disk loses
-//! writes that were not synced. The network delays, reorders, loses and duplicates messages. [`RaftModel`] defines the possible next steps,
+//! The model checker visits every state that a small cluster can reach. The servers run the real
+//! code, [`raft::Core`]. In a crash, a disk loses writes that were not synced. The network delays,
+//! reorders, loses and duplicates messages. [`RaftModel`] defines the possible next steps,
 //! `stateright` visits the states, and [`Rule`] defines what must hold in each state.
 //!
 //! # What it guarantees
 //!
-//! A run that completes has checked *all* schedules within its bounds: the number of terms, commands and crashes, and the number of messages in
-//! flight. [`scenarios`] defines the bounds. Some scenarios start in a later state, because the interesting states are too far from the initial one.
-//! States are compared by 64-bit hashes; with ten million states, the probability that two different states have the same hash is about three in a
-//! million.
+//! A run that completes has checked *all* schedules within its bounds: the number of terms,
+//! commands and crashes, and the number of messages in flight. [`scenarios`] defines the bounds.
+//! Some scenarios start in a later state, because the interesting states are too far from the
+//! initial one. States are compared by 64-bit hashes; with ten million states, the probability that
+//! two different states have the same hash is about three in a million.
 //!
 //! # Limits
 //!
-//! The model has no time. Elections and heartbeats are actions that can happen at any moment, which covers all schedules of timeouts and more. A
-//! follower answers candidates even while it hears from a leader: the rule against this is disabled, because it only prevents unnecessary elections.
-//! The model does not check that the cluster makes progress. A crashed server restarts at once; the loss of all its messages covers a server that
-//! stays down.
+//! The model has no time. Elections and heartbeats are actions that can happen at any moment, which
+//! covers all schedules of timeouts and more. A follower answers candidates even while it hears
+//! from a leader: the rule against this is disabled, because it only prevents unnecessary
+//! elections. The model does not check that the cluster makes progress. A crashed server restarts
+//! at once; the loss of all its messages covers a server that stays down.
 //!
 //! # How it works
 //!

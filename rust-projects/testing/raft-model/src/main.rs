@@ -1,5 +1,6 @@
-//! Runs the model checker. `cargo run --release -p raft-model -- [SCENARIO [SECONDS]]` checks all states of one scenario, or of each scenario. With
-//! `SCENARIO nearest TRANSITIONS`, it searches for the shortest sequence of steps that violates a rule.
+//! Runs the model checker. `cargo run --release -p raft-model -- [SCENARIO [SECONDS]]` checks all
+//! states of one scenario, or of each scenario. With `SCENARIO nearest TRANSITIONS`, it searches
+//! for the shortest sequence of steps that violates a rule.
 
 use std::num::NonZeroUsize;
 use std::process::ExitCode;

@@ -27,7 +27,8 @@ pub enum Action {
     Sync(NodeId, usize),
     /// This server learns which of its writes are durable.
     Tell(NodeId),
-    /// This server crashes and restarts. Of its writes that are not durable yet, the given number survive, oldest first.
+    /// This server crashes and restarts. Of its writes that are not durable yet, the given number
+    /// survive, oldest first.
     Crash(NodeId, usize),
     /// A client's command arrives at this server, which is the leader.
     Propose(NodeId),
@@ -50,19 +51,22 @@ pub struct RaftModel {
     pub max_term: Term,
     /// Maximum number of messages on the network. If there are more, one of them is lost.
     pub max_in_flight: usize,
-    /// Maximum number of bytes of entries in a message, as in `raft::FlowControl`. With 0, each message contains a single entry.
+    /// Maximum number of bytes of entries in a message, as in `raft::FlowControl`. With 0, each
+    /// message contains a single entry.
     pub max_message_bytes: usize,
-    /// True if pre-votes are sent as messages that can be delayed or lost. Otherwise, a pre-vote is a single step in which all voters answer at once,
-    /// which gives fewer states.
+    /// True if pre-votes are sent as messages that can be delayed or lost. Otherwise, a pre-vote
+    /// is a single step in which all voters answer at once, which gives fewer states.
     pub pre_vote_messages: bool,
-    /// True if a server learns that a write is durable only some time later. Messages that wait for the write are still sent at once.
+    /// True if a server learns that a write is durable only some time later. Messages that wait
+    /// for the write are still sent at once.
     pub late_completions: bool,
     /// Number of times that each event has happened.
     pub seen: Seen,
 }
 
 impl RaftModel {
-    /// Carries out the outputs of server `id` after a step, and checks the rules. `before` is the server's state before the step.
+    /// Carries out the outputs of server `id` after a step, and checks the rules. `before` is the
+    /// server's state before the step.
     fn carry_out(&self, state: &mut State, before: &Server, mut server: Server, out: Outputs) {
         let id = server.core.id();
         server.unsynced.extend(out.write);
@@ -110,7 +114,8 @@ impl RaftModel {
         self.judge(state, before, id);
     }
 
-    /// Adds the entries that `server` now knows to be committed to the list of all committed entries. Checks that no committed entry has changed.
+    /// Adds the entries that `server` now knows to be committed to the list of all committed
+    /// entries. Checks that no committed entry has changed.
     fn note_commit(&self, state: &mut State, before: &Server, server: &Server) {
         let core = &server.core;
         let known = state.committed.len() as u64;
@@ -147,7 +152,8 @@ impl RaftModel {
             let Some(last) = state.committed.last().map(|committed| committed.entry.id) else {
                 return;
             };
-            // Use the configuration at the last committed entry. The leader may already have appended the next configuration in the same step.
+            // Use the configuration at the last committed entry. The leader may already have
+            // appended the next configuration in the same step.
             let configuration = core.configuration_at(last.index);
             let holds_last = |node| match node == core.id() {
                 true => holds(&server.disk, last),
@@ -186,7 +192,8 @@ impl RaftModel {
                 let held = state.server(node).disk.hard_state;
                 held.term > term || held.term == term && held.voted_for == Some(id)
             };
-            // The configuration that elected the leader is still the current one, because a leader's first entry contains no configuration.
+            // The configuration that elected the leader is still the current one, because a
+            // leader's first entry contains no configuration.
             if !majority(configuration, votes) {
                 state.breaks(Rule::VotesAreDurable);
             }
@@ -348,7 +355,8 @@ impl RaftModel {
     }
 }
 
-/// Returns true if no server has started an election yet. All servers are then equal, so it is enough if server 1 starts the first election.
+/// Returns true if no server has started an election yet. All servers are then equal, so it is
+/// enough if server 1 starts the first election.
 fn is_founded_only(state: &State) -> bool {
     state.servers.iter().all(|server| {
         server.value.core.hard_state().term == 0 && server.value.core.role() == Role::Follower
@@ -380,12 +388,14 @@ impl Model for RaftModel {
         if state.broken.is_some() {
             return;
         }
-        // A message that never arrives has the same effect as a lost one. So messages are lost only if there are too many on the network.
+        // A message that never arrives has the same effect as a lost one. So messages are lost only
+        // if there are too many on the network.
         if state.wire.len() > self.max_in_flight {
             actions.extend(state.wire.iter().cloned().map(Action::Lose));
             return;
         }
-        // The depth-first search tries the last action in the list first. So rare actions are at the beginning: they are then tried in more states.
+        // The depth-first search tries the last action in the list first. So rare actions are at
+        // the beginning: they are then tried in more states.
         for id in state.ids() {
             self.actions_of(state, id, actions);
         }

@@ -7,23 +7,28 @@ use raft::{Configuration, Entry, LogId, NodeId, Role, Start, Term};
 
 use crate::disk::Server;
 
-/// A rule that must hold in every state: the five properties in Figure 3 of the Raft paper, and the rules on which they depend.
+/// A rule that must hold in every state: the five properties in Figure 3 of the Raft paper, and the
+/// rules on which they depend.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Rule {
     /// At most one leader in each term (section 5.2).
     ElectionSafety,
     /// A leader never overwrites or deletes entries in its own log (section 5.3).
     LeaderAppendOnly,
-    /// If two logs contain an entry with the same index and term, they are equal up to this entry (section 5.3).
+    /// If two logs contain an entry with the same index and term, they are equal up to this entry
+    /// (section 5.3).
     LogMatching,
-    /// If an entry is committed in a term, it is in the logs of the leaders of all later terms (section 5.4).
+    /// If an entry is committed in a term, it is in the logs of the leaders of all later terms
+    /// (section 5.4).
     LeaderCompleteness,
-    /// Two servers never apply different entries at the same index, and each server applies its entries in order (section 5.4.3).
+    /// Two servers never apply different entries at the same index, and each server applies its
+    /// entries in order (section 5.4.3).
     StateMachineSafety,
-    /// All servers that know an index to be committed have the same entry there. A server's commit index decreases only in a crash.
+    /// All servers that know an index to be committed have the same entry there. A server's commit
+    /// index decreases only in a crash.
     CommittedNeverUndone,
-    /// A committed entry is durable on a majority of the voters. In a joint configuration, it is durable on a majority of the old and of the new
-    /// voters.
+    /// A committed entry is durable on a majority of the voters. In a joint configuration, it is
+    /// durable on a majority of the old and of the new voters.
     CommittedIsDurable,
     /// The votes for a leader are durable on a majority of the voters.
     VotesAreDurable,
@@ -98,7 +103,8 @@ impl Event {
     ];
 }
 
-/// For each event, how often it happened in all transitions. This includes transitions to states that were visited before.
+/// For each event, how often it happened in all transitions. This includes transitions to states
+/// that were visited before.
 #[derive(Debug, Default)]
 pub struct Seen([AtomicU64; Event::ALL.len()]);
 
@@ -114,8 +120,9 @@ impl Seen {
     }
 }
 
-/// Returns true if `agrees` is true for a majority of the voters and, in a joint configuration, also for a majority of the old voters. This function
-/// does not use the code of `raft`, because it could then not find errors there.
+/// Returns true if `agrees` is true for a majority of the voters and, in a joint configuration,
+/// also for a majority of the old voters. This function does not use the code of `raft`, because it
+/// could then not find errors there.
 pub(crate) fn majority(configuration: &Configuration, agrees: impl Fn(NodeId) -> bool) -> bool {
     let of = |half: &BTreeSet<NodeId>| {
         half.is_empty() || 2 * half.iter().filter(|&&node| agrees(node)).count() > half.len()
@@ -152,8 +159,8 @@ pub(crate) fn logs_match(a: &Server, b: &Server) -> bool {
     true
 }
 
-/// Checks Leader Append-Only: returns false if a server changed or deleted its log entries while it stayed leader of the same term.
-/// Compaction is allowed.
+/// Checks Leader Append-Only: returns false if a server changed or deleted its log entries while it
+/// stayed leader of the same term. Compaction is allowed.
 pub(crate) fn only_appended(before: &Server, after: &Server) -> bool {
     let led = |server: &Server| {
         (server.core.role() == Role::Leader).then(|| server.core.hard_state().term)

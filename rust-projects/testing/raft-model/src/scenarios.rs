@@ -142,7 +142,8 @@ pub fn find(name: &str) -> Option<&'static Scenario> {
     ALL.iter().find(|scenario| scenario.name == name)
 }
 
-/// Allows no commands, crashes or other additional events. Only elections, messages and writes happen.
+/// Allows no commands, crashes or other additional events. Only elections, messages and writes
+/// happen.
 const NONE: Left = Left {
     commands: 0,
     crashes: 0,
@@ -219,7 +220,8 @@ fn figure_8() -> RaftModel {
     script.settle(&[1]);
     script.elect(3, &[2, 3]);
     script.settle(&[3]);
-    // Server 1 learns of term 2, and then wins the election of term 3. Server 3 learns of term 3 from server 2.
+    // Server 1 learns of term 2, and then wins the election of term 3. Server 3 learns of term 3
+    // from server 2.
     script.act(Action::Heartbeat(1));
     script.settle(&[1, 2]);
     script.elect(1, &[1, 2]);
@@ -270,7 +272,8 @@ fn snapshot_on_its_way() -> Script {
     model.start.left.snapshots = 2;
     model.max_term = 3;
     let mut script = Script::new(model);
-    // Server 3 becomes the leader of term 1, in which server 1 was also a candidate. It appends entries that no other server receives.
+    // Server 3 becomes the leader of term 1, in which server 1 was also a candidate. It appends
+    // entries that no other server receives.
     script.act(Action::Campaign(1));
     script.settle(&[1]);
     script.elect(3, &[2, 3]);
@@ -317,7 +320,8 @@ fn read() -> RaftModel {
     let answered = |state: &State| state.wire.iter().any(|sent| sent.value.from == 2);
     script.settle_until(&[1, 2], answered);
     script.hold(|sent| sent.value.from == 2);
-    // Server 2 has received the command before it wins term 2. It does not know that the command is committed.
+    // Server 2 has received the command before it wins term 2. It does not know that the command is
+    // committed.
     script.act(Action::Propose(1));
     script.settle_until(&[1, 2], |state| state.server(1).core.committed() == 2);
     script.settle(&[1]);
@@ -353,8 +357,8 @@ fn resign_early() -> RaftModel {
     script.done(RESIGN)
 }
 
-/// Returns a model with this number of servers, in which nothing has happened yet. Servers 1 to 3 are the members of the cluster, and the others can
-/// be added later.
+/// Returns a model with this number of servers, in which nothing has happened yet. Servers 1 to 3
+/// are the members of the cluster, and the others can be added later.
 fn begin(servers: NodeId, left: Left) -> RaftModel {
     let max_message_bytes = 1 << 20;
     let configuration = |id| match id {
@@ -396,7 +400,8 @@ impl RaftModel {
 struct Script {
     model: RaftModel,
     state: State,
-    /// Messages that the script does not deliver, so that they are still on the network when the scenario begins.
+    /// Messages that the script does not deliver, so that they are still on the network when the
+    /// scenario begins.
     held: Vec<Sent>,
 }
 
@@ -428,7 +433,8 @@ impl Script {
         self.model.input(&mut self.state, leader, input);
     }
 
-    /// Returns the message on the network for which `is` returns true. The script will not deliver this message.
+    /// Returns the message on the network for which `is` returns true. The script will not deliver
+    /// this message.
     fn hold(&mut self, is: impl Fn(&Sent) -> bool) -> Sent {
         let found = self.state.wire.iter().find(|sent| is(sent)).cloned();
         let sent = found.expect("the message is on the network");
@@ -436,8 +442,8 @@ impl Script {
         sent
     }
 
-    /// Lets server `id` start and win an election. Only the servers in `among` receive messages. The first messages of the new leader stay on the
-    /// network.
+    /// Lets server `id` start and win an election. Only the servers in `among` receive messages.
+    /// The first messages of the new leader stay on the network.
     fn elect(&mut self, id: NodeId, among: &[NodeId]) {
         self.act(Action::Campaign(id));
         self.settle_until(among, |state| state.server(id).core.role() == Role::Leader);
@@ -447,8 +453,8 @@ impl Script {
         self.settle_until(among, |_| false);
     }
 
-    /// Carries out writes and delivers messages until there are none left, or until `enough` returns true. Messages from and to servers outside of
-    /// `among` are lost.
+    /// Carries out writes and delivers messages until there are none left, or until `enough`
+    /// returns true. Messages from and to servers outside of `among` are lost.
     fn settle_until(&mut self, among: &[NodeId], enough: impl Fn(&State) -> bool) {
         while !enough(&self.state) {
             let state = &self.state;
@@ -470,7 +476,8 @@ impl Script {
         }
     }
 
-    /// Returns a model that begins in the current state. `left` limits the events that can still happen.
+    /// Returns a model that begins in the current state. `left` limits the events that can still
+    /// happen.
     fn done(self, left: Left) -> RaftModel {
         let start = State { left, ..self.state };
         RaftModel {

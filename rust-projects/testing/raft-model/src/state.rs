@@ -1,4 +1,5 @@
-//! A state of the whole system: the servers, the messages on the network, and the history that the rules need.
+//! A state of the whole system: the servers, the messages on the network, and the history that the
+//! rules need.
 
 use std::fmt;
 use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher, Hash, Hasher};
@@ -9,7 +10,8 @@ use raft::{Entry, Envelope, Index, NodeId, Term};
 use crate::disk::Server;
 use crate::rules::Rule;
 
-/// A value and its hash. The hash is computed only once, because most parts of a state are the same in the next state.
+/// A value and its hash. The hash is computed only once, because most parts of a state are the same
+/// in the next state.
 pub struct Hashed<T> {
     hash: u64,
     /// The value without its hash.
@@ -83,7 +85,8 @@ pub struct State {
     pub committed: Vec<Committed>,
     /// For each term, the server that was elected.
     pub leaders: Vec<(Term, NodeId)>,
-    /// Reads without an answer: the id of each read, and the number of committed entries when it began.
+    /// Reads without an answer: the id of each read, and the number of committed entries when it
+    /// began.
     pub reads: Vec<(u64, Index)>,
     /// Limits on the events that may still happen.
     pub left: Left,
@@ -129,7 +132,8 @@ fn place(id: NodeId) -> usize {
     usize::try_from(id - 1).expect("servers are few")
 }
 
-/// Prints the role, term, log and commit index of each server, and then the messages on the network.
+/// Prints the role, term, log and commit index of each server, and then the messages on the
+/// network.
 impl fmt::Display for State {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         for server in &self.servers {

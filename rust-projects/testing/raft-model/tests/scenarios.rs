@@ -1,4 +1,5 @@
-//! Runs the model checker for a few seconds on each scenario. The command in the crate's documentation checks all states.
+//! Runs the model checker for a few seconds on each scenario. The command in the crate's
+//! documentation checks all states.
 
 use raft_model::scenarios::{ALL, find};
 use raft_model::{Event, check_nearest};

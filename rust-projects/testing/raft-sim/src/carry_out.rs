@@ -1,4 +1,5 @@
-//! Processes the next event of a simulated cluster, and carries out the resulting actions of a server.
+//! Processes the next event of a simulated cluster, and carries out the resulting actions of a
+//! server.
 
 use raft::{NodeId, Role};
 use replica::{Actions, Answer, Event};
@@ -10,7 +11,8 @@ use crate::invariants::{NodeSummary, Seen, Violation, broken};
 use crate::node::{CrashPoint, Stop, kind};
 use crate::transport::Transfer;
 
-/// Maximum number of ticks that a server may request at the same point in time. More ticks mean that the server computes a wrong deadline.
+/// Maximum number of ticks that a server may request at the same point in time. More ticks mean
+/// that the server computes a wrong deadline.
 const MAX_TICKS: u32 = 20;
 
 impl Cluster {
@@ -25,7 +27,8 @@ impl Cluster {
         self.now = self.now.max(at);
         if let Some(mut later) = self.paused(&planned) {
             if let ScheduledEvent::Tick(id) = planned {
-                // A process that continues after a pause may process its timers or the received messages first, so the order is random.
+                // A process that continues after a pause may process its timers or the received
+                // messages first, so the order is random.
                 later += self.random.micros(0, 1000);
                 let tick_at = &mut self.node_mut(id).tick_at;
                 if *tick_at == Some(at) {
@@ -91,7 +94,8 @@ impl Cluster {
     fn tick(&mut self, id: NodeId, at: raft::Time) -> Stepped {
         let now = self.now;
         let node = self.node_mut(id);
-        // Ignore a tick that was replaced by an earlier one, because the old tick stays in the queue.
+        // Ignore a tick that was replaced by an earlier one, because the old tick stays in the
+        // queue.
         if node.tick_at != Some(at) {
             return Ok(());
         }
@@ -135,7 +139,8 @@ impl Cluster {
         }
     }
 
-    /// Lets a server process an event, checks the invariants, and carries out the server's actions. Does nothing if the server is not running.
+    /// Lets a server process an event, checks the invariants, and carries out the server's actions.
+    /// Does nothing if the server is not running.
     ///
     /// # Errors
     /// Returns a [`Violation`] if an invariant does not hold.
@@ -191,7 +196,8 @@ impl Cluster {
         Ok(())
     }
 
-    /// Executes scripts. The server gets the result a little later, and sometimes only after more than an election timeout.
+    /// Executes scripts. The server gets the result a little later, and sometimes only after more
+    /// than an election timeout.
     fn run_job(&mut self, id: NodeId, job: replica::Job) {
         thread_local!(static INTERPRETER: Interpreter = Interpreter::new(|| raft::Time::ZERO));
         let result = INTERPRETER.with(|interpreter| job.run(interpreter));
@@ -271,7 +277,8 @@ impl Cluster {
         armed.take_if(|(point, _)| among(*point))
     }
 
-    /// Starts a write to the server's disk. Returns false if the disk has failed. The server is then stopped.
+    /// Starts a write to the server's disk. Returns false if the disk has failed. The server is
+    /// then stopped.
     fn append(&mut self, id: NodeId, write: &raft::Write) -> bool {
         let node = self.node_mut(id);
         if let Err(failed) = node.disk.append(write) {
@@ -326,7 +333,8 @@ impl Cluster {
     fn flush(&mut self, id: NodeId, index: raft::Index) {
         let done = self.now + self.random.micros(500, 20_000);
         let node = self.node(id);
-        // Remember the engine that is being flushed, because a snapshot may replace the server's engine before the flush ends.
+        // Remember the engine that is being flushed, because a snapshot may replace the server's
+        // engine before the flush ends.
         let engine = node.states.engine();
         let flushed = LocalEvent::Flushed {
             position: storage::Durability::applied(&*engine),

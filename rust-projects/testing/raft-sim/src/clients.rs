@@ -1,5 +1,5 @@
-//! The clients of a simulation. Each client sends a request to a server, waits for the answer, and pauses before the next request. The history of
-//! each key is recorded, and must be linearizable.
+//! The clients of a simulation. Each client sends a request to a server, waits for the answer, and
+//! pauses before the next request. The history of each key is recorded, and must be linearizable.
 
 use std::collections::BTreeMap;
 
@@ -14,12 +14,14 @@ use crate::cluster::{Cluster, Notification, Stepped};
 use crate::counters::Sometimes;
 use crate::invariants::{ExactlyOnce, MonotonicReads, Violation, broken};
 
-/// Maximum number of operations on a key. Clients then use a new key, so that the check of the history does not take too long.
+/// Maximum number of operations on a key. Clients then use a new key, so that the check of the
+/// history does not take too long.
 const MAX_OPERATIONS: usize = 48;
 /// Maximum number of states that the linearizability check of one key's history visits.
 const MAX_STATES: usize = 50_000;
 
-/// Increments a counter by a read and a write, so that a script that sees an outdated value loses an increment.
+/// Increments a counter by a read and a write, so that a script that sees an outdated value loses
+/// an increment.
 const INCREMENT_SCRIPT: &str =
     "local n = (redis.call('get', KEYS[1]) or 0) + 1 redis.call('set', KEYS[1], n) return n";
 
@@ -70,7 +72,8 @@ pub(crate) struct Clients {
     keys: Vec<Key>,
     /// Positions in `keys` of the keys in use. Clients choose one of them at random.
     current: Vec<usize>,
-    /// Number of requests and answers so far. It serves as the time in the histories, and as a unique value for each write.
+    /// Number of requests and answers so far. It serves as the time in the histories, and as a
+    /// unique value for each write.
     moments: u64,
     exactly_once: ExactlyOnce,
     monotonic_reads: MonotonicReads,
@@ -80,7 +83,8 @@ pub(crate) struct Clients {
     pub(crate) served: u64,
 }
 
-/// Returns whether the key at position `slot` of `Clients::current` is a counter. At even positions, the keys are registers.
+/// Returns whether the key at position `slot` of `Clients::current` is a counter. At even
+/// positions, the keys are registers.
 fn is_counter(slot: usize) -> bool {
     slot % 2 == 1
 }
@@ -128,7 +132,8 @@ impl Clients {
         self.keys.len() - 1
     }
 
-    /// Returns the time at which a client sends the next request; `None` if all clients wait for answers.
+    /// Returns the time at which a client sends the next request; `None` if all clients wait for
+    /// answers.
     pub(crate) fn next_time(&self) -> Option<Time> {
         self.next.iter().flatten().min().copied()
     }
@@ -258,7 +263,8 @@ impl Clients {
         Ok(())
     }
 
-    /// Chooses a random operation on a random key, and records its start. If `reads` is true, the operation only reads.
+    /// Chooses a random operation on a random key, and records its start. If `reads` is true, the
+    /// operation only reads.
     fn operation(&mut self, reads: bool) -> (Part, Vec<Bytes>) {
         let slot = usize::try_from(self.random.below(self.current.len() as u64)).unwrap_or(0);
         if self.keys[self.current[slot]].calls.len() >= MAX_OPERATIONS {
@@ -390,13 +396,15 @@ impl Clients {
         Ok(())
     }
 
-    /// Records the end of an operation without a result. `may_have_happened` is false if the operation certainly had no effect.
+    /// Records the end of an operation without a result. `may_have_happened` is false if the
+    /// operation certainly had no effect.
     fn never_returned(&mut self, part: &Part, may_have_happened: bool) {
         let key = &mut self.keys[part.key];
         key.open -= 1;
         let call = &mut key.calls[part.call];
         if !may_have_happened || call.operation == Operation::Get {
-            // Replace the operation by a read without an answer, because such a read has no influence on the check of the history.
+            // Replace the operation by a read without an answer, because such a read has no
+            // influence on the check of the history.
             call.operation = Operation::Get;
         } else if call.operation == Operation::Increment {
             self.exactly_once.unknown(&key.name);

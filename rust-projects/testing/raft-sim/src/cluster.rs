@@ -1,7 +1,8 @@
 //! A simulated cluster: servers with their network, disks and clocks, on virtual time.
 //!
-//! The cluster runs only when it is called: [`Cluster::step`] processes the next event. Between steps, the caller can send requests and cause faults
-//! with the other methods. The invariants are checked after every step of a server.
+//! The cluster runs only when it is called: [`Cluster::step`] processes the next event. Between
+//! steps, the caller can send requests and cause faults with the other methods. The invariants are
+//! checked after every step of a server.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -27,7 +28,8 @@ pub type Stepped<T = ()> = Result<T, Violation>;
 pub struct Setup {
     /// Number of servers, running or not. Their ids start at 1.
     pub servers: u64,
-    /// The initial members of the cluster, all of them voters. The other servers can be added later.
+    /// The initial members of the cluster, all of them voters. The other servers can be added
+    /// later.
     pub founders: BTreeSet<NodeId>,
     /// Settings of each server. The id in them is replaced by the server's own id.
     pub settings: Settings,
@@ -81,7 +83,8 @@ pub(crate) enum ScheduledEvent {
     Stage(Transfer),
     /// All chunks of a snapshot have arrived, and are durable.
     ReceivedSnapshot(Transfer, ReceivedSnapshot),
-    /// An event on one server, planned after the server's start number `boot`. It is ignored if the server has stopped since then.
+    /// An event on one server, planned after the server's start number `boot`. It is ignored if the
+    /// server has stopped since then.
     Local {
         node: NodeId,
         boot: u64,
@@ -98,7 +101,8 @@ pub(crate) enum LocalEvent {
     Synced(WriteNumber),
     /// The server learns, with a delay, which writes are durable.
     Persisted,
-    /// The storage engine has made its write batches up to `position` durable. They contain the effects of all log entries up to `index`.
+    /// The storage engine has made its write batches up to `position` durable. They contain the
+    /// effects of all log entries up to `index`.
     Flushed {
         engine: Arc<SimEngine>,
         position: Seq,
@@ -110,7 +114,8 @@ pub(crate) enum LocalEvent {
 #[derive(Clone, Debug)]
 pub(crate) enum Packet {
     Message(PeerMessage),
-    /// An `InstallSnapshot` message, the chunks of the snapshot, and the start number of the sender, who learns whether the snapshot arrived.
+    /// An `InstallSnapshot` message, the chunks of the snapshot, and the start number of the
+    /// sender, who learns whether the snapshot arrived.
     Snapshot(Envelope, Arc<[Bytes]>, u64),
 }
 
@@ -141,7 +146,8 @@ impl Cluster {
         Self::with_disks(setup, |_, founders| Box::new(MemoryDisk::new(founders)))
     }
 
-    /// Creates a cluster whose servers are not started. `disk` creates the disk of each server, given the initial members of the cluster.
+    /// Creates a cluster whose servers are not started. `disk` creates the disk of each server,
+    /// given the initial members of the cluster.
     pub fn with_disks(
         setup: &Setup,
         mut disk: impl FnMut(NodeId, Configuration) -> Box<dyn LogDisk>,
@@ -211,7 +217,8 @@ pub fn request(words: &[&str]) -> Request {
 
 /// Requests of clients to the simulated cluster.
 impl Cluster {
-    /// Sends the request of a new client to a server. A paused server receives the request after its pause.
+    /// Sends the request of a new client to a server. A paused server receives the request after
+    /// its pause.
     fn ask(&mut self, id: NodeId, event: impl FnOnce(Client) -> Event) -> Stepped<Client> {
         self.clients += 1;
         let client = self.clients;
@@ -226,7 +233,8 @@ impl Cluster {
         Ok(client)
     }
 
-    /// Sends a write request to a server. The answer arrives as a [`Notification`], unless the server is not running.
+    /// Sends a write request to a server. The answer arrives as a [`Notification`], unless the
+    /// server is not running.
     ///
     /// # Errors
     /// Returns a [`Violation`] if an invariant does not hold.
@@ -282,8 +290,8 @@ impl Cluster {
         std::mem::take(&mut self.occurrences)
     }
 
-    /// Waits for the answer to a request, for at most the time `at_most`. Returns `None` if there is no answer by then. All other notifications are
-    /// lost.
+    /// Waits for the answer to a request, for at most the time `at_most`. Returns `None` if there
+    /// is no answer by then. All other notifications are lost.
     ///
     /// # Errors
     /// Returns a [`Violation`] if an invariant does not hold.
@@ -311,7 +319,8 @@ impl Cluster {
 }
 
 impl Cluster {
-    /// Checks that the entry with the id `done` was applied. A server has reported that this entry completed a client's request.
+    /// Checks that the entry with the id `done` was applied. A server has reported that this entry
+    /// completed a client's request.
     pub(crate) fn check_done(&self, id: NodeId, client: Client, done: LogId) -> Stepped {
         self.invariants.check_done(done).map_err(|what| Violation {
             invariant: "completed requests were applied",
@@ -348,7 +357,8 @@ impl Cluster {
         self.run_until(length, |_| false).map(drop)
     }
 
-    /// Processes events until `condition` holds, for at most the time `at_most`. Returns whether the condition holds.
+    /// Processes events until `condition` holds, for at most the time `at_most`. Returns whether
+    /// the condition holds.
     ///
     /// # Errors
     /// Returns a [`Violation`] if an invariant does not hold.

@@ -14,7 +14,8 @@ impl Cluster {
     /// Starts or restarts a server. Does nothing if the server is running.
     ///
     /// # Errors
-    /// Returns a [`Violation`] if the server cannot start, or if the data on its disk violates an invariant.
+    /// Returns a [`Violation`] if the server cannot start, or if the data on its disk violates an
+    /// invariant.
     pub fn start(&mut self, id: NodeId) -> Stepped {
         let (now, seed) = (self.now, self.random.number());
         let node = &mut self.nodes[position(id)];
@@ -53,13 +54,15 @@ impl Cluster {
     /// Starts all servers that are not running.
     ///
     /// # Errors
-    /// Returns a [`Violation`] if a server cannot start, or if the data on its disk violates an invariant.
+    /// Returns a [`Violation`] if a server cannot start, or if the data on its disk violates an
+    /// invariant.
     pub fn start_all(&mut self) -> Stepped {
         let ids: Vec<_> = self.ids().collect();
         ids.into_iter().try_for_each(|id| self.start(id))
     }
 
-    /// Kills a server's process or cuts its power, depending on `how`. Does nothing if the server is not running.
+    /// Kills a server's process or cuts its power, depending on `how`. Does nothing if the server
+    /// is not running.
     pub fn stop(&mut self, id: NodeId, how: Stop) {
         if let Some(running) = &self.node(id).running {
             let led = running.replica.is_leader();
@@ -103,13 +106,14 @@ impl Cluster {
         });
     }
 
-    /// Plans a crash at `point` of the server's next step that writes data or sends messages. `how` says whether the process is killed or the power
-    /// fails.
+    /// Plans a crash at `point` of the server's next step that writes data or sends messages. `how`
+    /// says whether the process is killed or the power fails.
     pub fn crash_in_step(&mut self, id: NodeId, point: CrashPoint, how: Stop) {
         self.node_mut(id).crash_point = Some((point, how));
     }
 
-    /// Plans a power failure during an operation of the server's disk. `operation` is 1 for the next operation.
+    /// Plans a power failure during an operation of the server's disk. `operation` is 1 for the
+    /// next operation.
     pub fn lose_power_at(&mut self, id: NodeId, operation: u64) {
         self.node_mut(id).disk.lose_power_at(operation);
         self.note(id, || format!("power fails at disk operation {operation}"));
@@ -122,7 +126,8 @@ impl Cluster {
         node.disk.lose_power_at(u64::MAX);
     }
 
-    /// Pauses a server for the time `length`. Messages that arrive and timers that expire during the pause are processed afterwards.
+    /// Pauses a server for the time `length`. Messages that arrive and timers that expire during
+    /// the pause are processed afterwards.
     pub fn pause(&mut self, id: NodeId, length: Time) {
         let until = self.now + length;
         self.node_mut(id).paused_until = until;
@@ -150,13 +155,15 @@ impl Cluster {
         self.note(id, || format!("{speed:?}"));
     }
 
-    /// Makes the server's disk full, or frees it again. A server that cannot write to its disk stops.
+    /// Makes the server's disk full, or frees it again. A server that cannot write to its disk
+    /// stops.
     pub fn set_disk_full(&mut self, id: NodeId, full: bool) {
         self.node_mut(id).disk.set_full(full);
         self.note(id, || format!("disk full: {full}"));
     }
 
-    /// Blocks all links between servers of different groups. A server that is in no group cannot reach any other server.
+    /// Blocks all links between servers of different groups. A server that is in no group cannot
+    /// reach any other server.
     pub fn partition(&mut self, groups: &[&[NodeId]]) {
         self.network.unblock_all();
         let ids: Vec<_> = self.ids().collect();

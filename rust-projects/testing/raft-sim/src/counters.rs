@@ -1,4 +1,5 @@
-//! Counts important events. If an event does not happen in any of many simulations, the simulations have not tested this event.
+//! Counts important events. If an event does not happen in any of many simulations, the simulations
+//! have not tested this event.
 
 use std::fmt;
 

@@ -1,8 +1,9 @@
-//! Clients that work like transactions. A client asks a server whether it is the leader, computes a change from the server's state, and sends this
-//! change to the server.
+//! Clients that work like transactions. A client asks a server whether it is the leader, computes a
+//! change from the server's state, and sends this change to the server.
 //!
-//! Each change adds one to a counter. Each server has only one such client at a time, as if the client held a latch. The test fails if two applied
-//! changes start from the same value, or if a change starts from an outdated value.
+//! Each change adds one to a counter. Each server has only one such client at a time, as if the
+//! client held a latch. The test fails if two applied changes start from the same value, or if a
+//! change starts from an outdated value.
 
 use std::collections::BTreeMap;
 use std::sync::Weak;
@@ -43,7 +44,8 @@ pub(crate) struct TransactionClients {
     next: Option<Time>,
     /// For each server, the transaction that is in progress.
     under_way: BTreeMap<NodeId, Decision>,
-    /// For each server, the last term in which a majority confirmed it as the leader, and its engine at that time.
+    /// For each server, the last term in which a majority confirmed it as the leader, and its
+    /// engine at that time.
     confirmed: BTreeMap<NodeId, (Term, Weak<dyn StateEngine>)>,
     exactly_once: ExactlyOnce,
     monotonic_reads: MonotonicReads,
@@ -113,8 +115,9 @@ impl TransactionClients {
         }
     }
 
-    /// Returns the state of a server that believes that it is the leader, without asking a majority again. Returns `None` unless a majority has
-    /// confirmed the server as the leader earlier in this term.
+    /// Returns the state of a server that believes that it is the leader, without asking a majority
+    /// again. Returns `None` unless a majority has confirmed the server as the leader earlier
+    /// in this term.
     fn presumed(&self, node: NodeId, cluster: &Cluster) -> Option<Lead> {
         let (term, engine) = self.confirmed.get(&node)?;
         let core = cluster.replica(node)?.core();
@@ -163,7 +166,8 @@ impl TransactionClients {
         }
     }
 
-    /// Processes an answer, or the stop of a server. Returns true if the answer belongs to a transaction.
+    /// Processes an answer, or the stop of a server. Returns true if the answer belongs to a
+    /// transaction.
     pub(crate) fn notice(
         &mut self,
         occurrence: &Notification,

@@ -1,6 +1,7 @@
 //! The simulated disk with the Raft log of a server.
 //!
-//! The cluster decides when a write becomes durable and when the server learns of it. The disk decides which writes survive a crash.
+//! The cluster decides when a write becomes durable and when the server learns of it. The disk
+//! decides which writes survive a crash.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::ops::RangeInclusive;
@@ -40,10 +41,12 @@ pub trait LogDisk: std::fmt::Debug {
     /// Returns [`DiskFailed`] if the disk is full or the power fails.
     fn purge(&mut self, last: LogId, configuration: &Configuration) -> Result<(), DiskFailed>;
 
-    /// Ensures that the entries with index `first` or higher stay readable after their purge. `None` keeps no entries.
+    /// Ensures that the entries with index `first` or higher stay readable after their purge.
+    /// `None` keeps no entries.
     fn keep_purged(&mut self, _first: Option<Index>) {}
 
-    /// Returns one or more entries from the start of the range `indexes`, or none if they cannot be read.
+    /// Returns one or more entries from the start of the range `indexes`, or none if they cannot be
+    /// read.
     fn read(&mut self, indexes: RangeInclusive<Index>) -> Vec<Entry>;
 
     /// Makes at least all writes up to number `up_to` durable.
@@ -52,11 +55,12 @@ pub trait LogDisk: std::fmt::Debug {
     /// Returns [`DiskFailed`] if the disk is full or the power fails.
     fn sync(&mut self, up_to: WriteNumber) -> Result<(), DiskFailed>;
 
-    /// Handles the stop of the server. If the power was lost, a random part of the writes that were not durable is lost. Returns the number of lost
-    /// writes.
+    /// Handles the stop of the server. If the power was lost, a random part of the writes that were
+    /// not durable is lost. Returns the number of lost writes.
     fn crash(&mut self, power_lost: bool, random: &mut Random) -> u64;
 
-    /// Replaces the log by an empty log that begins after the snapshot, and makes this durable. Keeps the term and the vote.
+    /// Replaces the log by an empty log that begins after the snapshot, and makes this durable.
+    /// Keeps the term and the vote.
     ///
     /// # Errors
     /// Returns [`DiskFailed`] if the disk is full or the power fails.
@@ -65,7 +69,8 @@ pub trait LogDisk: std::fmt::Debug {
     /// Makes the disk full, or frees it again.
     fn set_full(&mut self, full: bool);
 
-    /// Plans a power failure during a later operation. `operation` is 1 for the next one. That operation and all later ones fail.
+    /// Plans a power failure during a later operation. `operation` is 1 for the next one. That
+    /// operation and all later ones fail.
     fn lose_power_at(&mut self, operation: u64);
 
     /// Returns the size of all log entries on the disk, in bytes.
@@ -78,8 +83,8 @@ enum Pending {
     Purge(LogId, Configuration),
 }
 
-/// A disk in memory. In a power failure it loses the latest writes, but none that were synced. No write is lost only in part, because the real log
-/// detects damaged writes by checksums.
+/// A disk in memory. In a power failure it loses the latest writes, but none that were synced. No
+/// write is lost only in part, because the real log detects damaged writes by checksums.
 #[derive(Clone, Debug, Default)]
 pub struct MemoryDisk {
     durable: Start,
@@ -92,7 +97,8 @@ pub struct MemoryDisk {
 }
 
 impl MemoryDisk {
-    /// Creates the disk of a server that has never run. `founders` are the initial members of the cluster.
+    /// Creates the disk of a server that has never run. `founders` are the initial members of the
+    /// cluster.
     #[must_use]
     pub fn new(founders: Configuration) -> Self {
         Self {

@@ -1,11 +1,12 @@
-//! The storage engine of a simulated server. It is in memory, but a simulated power failure loses data that was not synced, as with an engine on
-//! disk.
+//! The storage engine of a simulated server. It is in memory, but a simulated power failure loses
+//! data that was not synced, as with an engine on disk.
 //!
-//! A sync makes all earlier batches of writes durable. After a power failure, the engine contains the durable batches and the first n later ones. The
-//! seed determines n. So a power failure loses only the latest batches, and never a part of a batch.
+//! A sync makes all earlier batches of writes durable. After a power failure, the engine contains
+//! the durable batches and the first n later ones. The seed determines n. So a power failure loses
+//! only the latest batches, and never a part of a batch.
 //!
-//! While a server receives a snapshot, it has a second engine, which a crash deletes. At the end, the second engine replaces the first one in a
-//! single atomic step.
+//! While a server receives a snapshot, it has a second engine, which a crash deletes. At the end,
+//! the second engine replaces the first one in a single atomic step.
 
 use std::collections::VecDeque;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -39,7 +40,8 @@ impl SimStates {
         })
     }
 
-    /// Handles the stop of the server. After a power failure, some of the batches that were not synced are lost. Returns the number of lost batches.
+    /// Handles the stop of the server. After a power failure, some of the batches that were not
+    /// synced are lost. Returns the number of lost batches.
     ///
     /// # Errors
     /// Errors of the engine, which do not occur in a simulation.
@@ -105,7 +107,8 @@ impl SimEngine {
         Ok(())
     }
 
-    /// Returns the engine as it is after a restart, and the number of lost batches. Without a power failure, no batch is lost.
+    /// Returns the engine as it is after a restart, and the number of lost batches. Without a power
+    /// failure, no batch is lost.
     ///
     /// # Errors
     /// Errors of the engine, which do not occur in a simulation.

@@ -1,6 +1,8 @@
-//! A client that checks the duration of TTLs. It sets a key with a TTL, and reads it from random servers until it has expired.
+//! A client that checks the duration of TTLs. It sets a key with a TTL, and reads it from random
+//! servers until it has expired.
 //!
-//! The TTL must decrease with the true time, whatever the wall clocks do. A key that one server has reported as expired must be expired on all.
+//! The TTL must decrease with the true time, whatever the wall clocks do. A key that one server has
+//! reported as expired must be expired on all.
 
 use raft::{NodeId, Time};
 use replica::{Answer, Client};
@@ -32,7 +34,8 @@ pub(crate) struct ExpiryClient {
     keys: u64,
     ttl: Time,
     key: Option<Key>,
-    /// Only keys that were set after this time are checked. `None` from a restart with wrong wall clocks until the servers agree on the time.
+    /// Only keys that were set after this time are checked. `None` from a restart with wrong wall
+    /// clocks until the servers agree on the time.
     checked_from: Option<Time>,
 }
 
@@ -76,7 +79,8 @@ impl ExpiryClient {
         Ok(())
     }
 
-    /// Pauses the checks if a leader must learn the time from wall clocks that may be wrong. Must be called after each step of the cluster.
+    /// Pauses the checks if a leader must learn the time from wall clocks that may be wrong. Must
+    /// be called after each step of the cluster.
     pub(crate) fn watch(&mut self, cluster: &Cluster) {
         let jumps = [Sometimes::WallJumpedAhead, Sometimes::WallJumpedBack];
         let mut replicas = cluster.ids().filter_map(|id| cluster.replica(id));
@@ -114,7 +118,8 @@ impl ExpiryClient {
     fn answered(&mut self, reply: &Reply, cluster: &mut Cluster) -> Stepped {
         let (sent, now) = (self.request_time, cluster.now());
         let (Some(key), &Reply::Integer(ms)) = (&mut self.key, reply) else {
-            // The steady clock of a server can be behind by the delay of a message. Servers ignore replies that take longer than this.
+            // The steady clock of a server can be behind by the delay of a message. Servers ignore
+            // replies that take longer than this.
             let tolerance = cluster.node(1).settings.raft.election_timeout;
             let expires = (
                 (sent + self.ttl).saturating_sub(tolerance),
@@ -158,7 +163,8 @@ impl ExpiryClient {
     }
 }
 
-/// Returns whether the leader has a steady clock, and no other server's steady clock differs from it by more than 50 ms.
+/// Returns whether the leader has a steady clock, and no other server's steady clock differs from
+/// it by more than 50 ms.
 fn steady_clocks_agree(cluster: &Cluster) -> bool {
     let read = |id| {
         let clock = cluster.replica(id)?.steady_clock()?;

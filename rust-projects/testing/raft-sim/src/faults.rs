@@ -1,4 +1,5 @@
-//! Random faults. The seed decides which kinds of faults a simulation has, and how often they occur.
+//! Random faults. The seed decides which kinds of faults a simulation has, and how often they
+//! occur.
 
 use std::collections::BTreeSet;
 use std::fmt;
@@ -98,7 +99,8 @@ impl Faults {
         let every_us = random.between(3, 40) * 100_000;
         let mut queue = Queue::default();
         for &fault in Fault::ALL {
-            // Draw random numbers even for the kinds of faults in `without`. So leaving out one kind hardly changes the faults of the other kinds.
+            // Draw random numbers even for the kinds of faults in `without`. So leaving out one
+            // kind hardly changes the faults of the other kinds.
             let (chosen, first) = (random.chance(600), random.micros(100_000, 2 * every_us));
             if chosen && !without.contains(&fault) {
                 queue.push(first, ScheduledEvent::Fault(fault));
@@ -158,7 +160,8 @@ impl Faults {
 
     fn server(&mut self, cluster: &Cluster) -> NodeId {
         let ids: Vec<_> = cluster.ids().collect();
-        // Choose the leader more often than other servers, because its faults test more parts of the protocol.
+        // Choose the leader more often than other servers, because its faults test more parts of
+        // the protocol.
         let leader = cluster.leader().filter(|_| self.random.chance(350));
         leader.or_else(|| self.random.pick(&ids)).unwrap_or(1)
     }
@@ -204,7 +207,8 @@ impl Faults {
                 let length = self.random.micros(20_000, 700_000);
                 cluster.pause(id, length);
                 if self.random.chance(400) {
-                    // Connections to a server that was paused for long are lost, and it takes some time until they are established again.
+                    // Connections to a server that was paused for long are lost, and it takes some
+                    // time until they are established again.
                     cluster.disconnect(id);
                     self.later(cluster, 200_000, 1_000_000, ScheduledEvent::HealLinks);
                 }
@@ -269,7 +273,8 @@ impl Faults {
         self.later(cluster, 20_000, 1_500_000, ScheduledEvent::HealLinks);
     }
 
-    /// Isolates the leader and slows its clock down, so that it does not step down before the other servers elect a new leader.
+    /// Isolates the leader and slows its clock down, so that it does not step down before the other
+    /// servers elect a new leader.
     fn leave_behind(&mut self, cluster: &mut Cluster) {
         let Some(leader) = cluster.leader() else {
             return;

@@ -1,5 +1,5 @@
-//! The Raft log of a real node (crate `raft-log`) on a simulated file system. When the power fails, the file system loses parts of the data that was
-//! not synced.
+//! The Raft log of a real node (crate `raft-log`) on a simulated file system. When the power fails,
+//! the file system loses parts of the data that was not synced.
 
 use std::ops::RangeInclusive;
 use std::path::Path;
@@ -31,8 +31,8 @@ pub struct FileDisk {
 }
 
 impl FileDisk {
-    /// Creates the disk of a server that has never run. `founders` are the initial members of the cluster, and `entropy` determines which data a
-    /// power failure loses.
+    /// Creates the disk of a server that has never run. `founders` are the initial members of the
+    /// cluster, and `entropy` determines which data a power failure loses.
     #[must_use]
     pub fn new(founders: Configuration, entropy: u64) -> Self {
         Self {

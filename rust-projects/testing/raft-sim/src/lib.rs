@@ -2,24 +2,30 @@
 //!
 //! # What it is
 //!
-//! [`Cluster`] runs the real `replica` of several servers on virtual time. Clocks, disks and network are simulated, with faults that can occur in
-//! reality. [`run`] drives a cluster from a seed, with clients, faults and changes of the members. At the end all faults stop, and the cluster must
-//! work again.
+//! [`Cluster`] runs the real `replica` of several servers on virtual time. Clocks, disks and
+//! network are simulated, with faults that can occur in reality. [`run`] drives a cluster from a
+//! seed, with clients, faults and changes of the members. At the end all faults stop, and the
+//! cluster must work again.
 //!
 //! # The papers
 //!
-//! The invariants are those of *In Search of an Understandable Consensus Algorithm (Extended Version)*, 2014, and of Ongaro's thesis; the check for
-//! linearizability follows Jeannette Wing and Chun Gong, *Testing and Verifying Concurrent Objects*, 1993, with the cache from Gavin Lowe, *Testing
-//! for Linearizability*, 2017. Simulation as a way of testing: Zhou and others, *FoundationDB*, SIGMOD 2021, section 4.
+//! The invariants are those of *In Search of an Understandable Consensus Algorithm (Extended
+//! Version)*, 2014, and of Ongaro's thesis; the check for linearizability follows Jeannette Wing
+//! and Chun Gong, *Testing and Verifying Concurrent Objects*, 1993, with the cache from Gavin Lowe,
+//! *Testing for Linearizability*, 2017. Simulation as a way of testing: Zhou and others,
+//! *FoundationDB*, SIGMOD 2021, section 4.
 //!
 //! # What it guarantees
 //!
-//! The same seed and options give the same run, event by event. A violation names the invariant and the options that reproduce it.
+//! The same seed and options give the same run, event by event. A violation names the invariant and
+//! the options that reproduce it.
 //!
 //! # Limits
 //!
-//! The simulation only tests events that happen, and the counts of [`Sometimes`] show which ones did. Servers never send false messages, and disks
-//! never return damaged data. The simulated engine loses only whole batches. The tests of `storage` also cover batches that are cut off at any byte.
+//! The simulation only tests events that happen, and the counts of [`Sometimes`] show which ones
+//! did. Servers never send false messages, and disks never return damaged data. The simulated
+//! engine loses only whole batches. The tests of `storage` also cover batches that are cut off at
+//! any byte.
 //!
 //! # How it works
 //!

@@ -1,7 +1,8 @@
 //! Runs seeds of the Raft simulation, in parallel on all cores.
 //!
-//! After a violation, it shrinks the run, writes its trace as JSON, and prints the command that reproduces it. A run of many seeds also fails if it
-//! does not contain all events that must happen sometimes, because it has not tested them.
+//! After a violation, it shrinks the run, writes its trace as JSON, and prints the command that
+//! reproduces it. A run of many seeds also fails if it does not contain all events that must happen
+//! sometimes, because it has not tested them.
 
 use std::collections::BTreeSet;
 use std::io::{IsTerminal, Write};
@@ -164,7 +165,8 @@ fn print(total: &Total, elapsed: Duration, cores: usize) {
     );
 }
 
-/// Looks for a shorter run with the same failure, and writes its trace. Returns the violation and the command that reproduces it.
+/// Looks for a shorter run with the same failure, and writes its trace. Returns the violation and
+/// the command that reproduces it.
 fn explain(options: &Options, violation: &str, arguments: &Arguments) -> String {
     let Some((smaller, outcome)) = raft_sim::shrink(options) else {
         return format!(

@@ -15,7 +15,8 @@ pub struct DiskSpeed {
     pub sync_low_us: u64,
     /// Maximum duration of a sync in microseconds.
     pub sync_high_us: u64,
-    /// Number of syncs per thousand that are reported to the server late, together with a later sync.
+    /// Number of syncs per thousand that are reported to the server late, together with a later
+    /// sync.
     pub late: u64,
 }
 
@@ -40,8 +41,8 @@ pub enum CrashPoint {
     AmongMessages,
     /// After the server has sent all messages, but before it answers clients.
     BeforeAnswers,
-    /// While the server receives a snapshot. `false`: before all data has arrived. `true`: after all data has arrived, but before the snapshot is
-    /// installed.
+    /// While the server receives a snapshot. `false`: before all data has arrived. `true`: after
+    /// all data has arrived, but before the snapshot is installed.
     Staging(bool),
 }
 
@@ -79,8 +80,8 @@ pub(crate) struct Node {
     pub(crate) syncing: bool,
     pub(crate) appended: WriteNumber,
     pub(crate) synced: WriteNumber,
-    /// Index of the last entry in the snapshot that was installed last. `None` if no snapshot was installed, or if the log has continued after the
-    /// snapshot.
+    /// Index of the last entry in the snapshot that was installed last. `None` if no snapshot was
+    /// installed, or if the log has continued after the snapshot.
     pub(crate) installed: Option<Index>,
     /// The point and kind of the planned crash; `None` if no crash is planned.
     pub(crate) crash_point: Option<(CrashPoint, Stop)>,

@@ -21,7 +21,8 @@ impl Cluster {
         Some(&running.replica)
     }
 
-    /// Returns the leader, or `None` if there is none. If several servers believe that they are the leader, returns the one with the highest term.
+    /// Returns the leader, or `None` if there is none. If several servers believe that they are the
+    /// leader, returns the one with the highest term.
     #[must_use]
     pub fn leader(&self) -> Option<NodeId> {
         let running = self.ids().filter_map(|id| Some((id, self.replica(id)?)));
@@ -30,7 +31,8 @@ impl Cluster {
         latest.map(|(id, _)| id)
     }
 
-    /// Returns the number of messages that server `from` has sent to server `to`. Messages about clocks do not count, because they are not part of Raft.
+    /// Returns the number of messages that server `from` has sent to server `to`. Messages about
+    /// clocks do not count, because they are not part of Raft.
     #[must_use]
     pub fn sent(&self, from: NodeId, to: NodeId) -> u64 {
         self.sent.get(&(from, to)).copied().unwrap_or(0)
@@ -48,7 +50,8 @@ impl Cluster {
         self.node(id).disk.bytes()
     }
 
-    /// Returns the number of events that all servers have processed. It measures the length of a simulation.
+    /// Returns the number of events that all servers have processed. It measures the length of a
+    /// simulation.
     #[must_use]
     pub fn steps(&self) -> u64 {
         self.steps

@@ -1,4 +1,5 @@
-//! One run of the simulation: a cluster with clients and random faults. At the end, the faults stop, and the cluster must work again.
+//! One run of the simulation: a cluster with clients and random faults. At the end, the faults
+//! stop, and the cluster must work again.
 
 use std::collections::BTreeSet;
 use std::fmt;
@@ -31,7 +32,8 @@ const LONGEST: Duration = Duration::from_secs(3600);
 pub struct Options {
     /// The seed, which determines the whole run.
     pub seed: u64,
-    /// Number of events after which the faults stop. The run then continues until the cluster works again.
+    /// Number of events after which the faults stop. The run then continues until the cluster
+    /// works again.
     pub events: u64,
     /// Kinds of faults that do not occur in the run.
     pub without: BTreeSet<Fault>,
@@ -282,7 +284,8 @@ impl Run {
         configuration.map_or_else(Vec::new, |configuration| configuration.members().collect())
     }
 
-    /// Checks that each member executes a write and a read, and that all members reach the same state.
+    /// Checks that each member executes a write and a read, and that all members reach the same
+    /// state.
     fn check_members(&mut self) -> Stepped {
         let members = self.members();
         for &id in &members {
@@ -325,8 +328,9 @@ impl Run {
         }
     }
 
-    /// Sends a request to a member until the member returns the expected reply, with a limit on the attempts and the time. A member that catches up
-    /// by a snapshot cannot answer the requests in this snapshot, so several attempts may be needed.
+    /// Sends a request to a member until the member returns the expected reply, with a limit on the
+    /// attempts and the time. A member that catches up by a snapshot cannot answer the requests
+    /// in this snapshot, so several attempts may be needed.
     fn expect(
         &mut self,
         id: NodeId,
@@ -374,7 +378,8 @@ impl Run {
     }
 }
 
-/// Returns settings with low thresholds, so that a short run often compacts the log and sends snapshots.
+/// Returns settings with low thresholds, so that a short run often compacts the log and sends
+/// snapshots.
 fn settings(random: &mut Random) -> Settings {
     let mut settings = Settings::new(0);
     settings.retry = random.micros(80_000, 500_000);

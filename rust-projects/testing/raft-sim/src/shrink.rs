@@ -1,10 +1,11 @@
-//! Finds a smaller run with the same failure: first with fewer events, then with fewer kinds of faults.
+//! Finds a smaller run with the same failure: first with fewer events, then with fewer kinds of
+//! faults.
 
 use crate::faults::Fault;
 use crate::run::{Options, Outcome, run};
 
-/// Returns the smallest run found that violates the same invariant, and its outcome with the trace. Returns `None` if the run with `options` does not
-/// fail.
+/// Returns the smallest run found that violates the same invariant, and its outcome with the trace.
+/// Returns `None` if the run with `options` does not fail.
 #[must_use]
 pub fn shrink(options: &Options) -> Option<(Options, Outcome)> {
     let mut best = options.clone();

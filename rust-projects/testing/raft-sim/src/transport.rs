@@ -1,4 +1,5 @@
-//! Delivery of messages between simulated servers. A snapshot is sent with its data, and the sender learns whether the snapshot arrived.
+//! Delivery of messages between simulated servers. A snapshot is sent with its data, and the sender
+//! learns whether the snapshot arrived.
 
 use std::sync::Arc;
 
@@ -11,7 +12,8 @@ use crate::counters::Sometimes;
 use crate::invariants::Violation;
 use crate::node::CrashPoint;
 
-/// Maximum number of bytes in a chunk of a snapshot. It is small, so that a snapshot has several chunks.
+/// Maximum number of bytes in a chunk of a snapshot. It is small, so that a snapshot has several
+/// chunks.
 const CHUNK_BYTES: usize = 500;
 
 /// A snapshot that is being sent to a server.
@@ -25,7 +27,8 @@ pub(crate) struct Transfer {
     next: usize,
     /// Number of the sender's start when the transfer began.
     boot: u64,
-    /// True for a copy of a snapshot that arrives much later. The sender does not learn whether the copy arrived.
+    /// True for a copy of a snapshot that arrives much later. The sender does not learn whether
+    /// the copy arrived.
     old: bool,
     /// Writes the received chunks to a new engine; `None` after the last chunk.
     receiving: Option<SnapshotReceiver>,
@@ -85,8 +88,8 @@ impl Cluster {
             1 => {}
             _ => self.counters.add(Sometimes::MessageDuplicated),
         }
-        // Send additional late copies of snapshots. Snapshots are rare, and late copies of snapshots are more dangerous than late copies of other
-        // messages.
+        // Send additional late copies of snapshots. Snapshots are rare, and late copies of
+        // snapshots are more dangerous than late copies of other messages.
         if matches!(parcel, Packet::Snapshot(..))
             && let Some(after) = self.network.old_snapshot(&mut self.random)
         {
@@ -195,7 +198,8 @@ impl Cluster {
         Ok(())
     }
 
-    /// Delivers a snapshot whose chunks have all arrived. The receiver decides whether to install the snapshot.
+    /// Delivers a snapshot whose chunks have all arrived. The receiver decides whether to install
+    /// the snapshot.
     pub(crate) fn staged(&mut self, transfer: Transfer, staged: ReceivedSnapshot) -> Stepped {
         let (from, to) = (transfer.envelope.from, transfer.to);
         self.crash_in_staging(to, true);

@@ -1,4 +1,5 @@
-//! The two clocks of a server. The clock for timeouts never goes back, but may be fast or slow. The wall clock may jump.
+//! The two clocks of a server. The clock for timeouts never goes back, but may be fast or slow. The
+//! wall clock may jump.
 
 use crate::Time;
 
@@ -31,7 +32,8 @@ impl Clock {
         }
     }
 
-    /// Returns what the timeout clock shows at the true time `at`, which must not be before the last change of the rate.
+    /// Returns what the timeout clock shows at the true time `at`, which must not be before the
+    /// last change of the rate.
     #[must_use]
     pub fn time(&self, at: Time) -> Time {
         self.local + scale(at.saturating_sub(self.since), self.rate, TRUE_RATE)

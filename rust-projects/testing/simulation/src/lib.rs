@@ -1,7 +1,9 @@
-//! The parts of a seeded simulation that do not depend on what is simulated. `raft-sim` and `lesson` use them.
+//! The parts of a seeded simulation that do not depend on what is simulated. `raft-sim` and
+//! `lesson` use them.
 //!
-//! A simulation takes the next event from a [`Queue`], handles it, and adds the events that follow from it. The [`Network`] decides when a message
-//! arrives. All random numbers come from [`Random`], so the same seed gives the same run.
+//! A simulation takes the next event from a [`Queue`], handles it, and adds the events that follow
+//! from it. The [`Network`] decides when a message arrives. All random numbers come from
+//! [`Random`], so the same seed gives the same run.
 
 mod clock;
 mod network;

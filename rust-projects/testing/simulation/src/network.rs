@@ -9,7 +9,8 @@ use crate::{NodeId, Random, Time};
 pub struct Network {
     /// Minimum delay of a message in microseconds.
     pub delay_low_us: u64,
-    /// Maximum delay of a message in microseconds. Messages can overtake each other if it is greater than the minimum.
+    /// Maximum delay of a message in microseconds. Messages can overtake each other if it is
+    /// greater than the minimum.
     pub delay_high_us: u64,
     /// Number of messages per thousand that are lost.
     pub loss: u64,
@@ -38,8 +39,8 @@ impl Default for Network {
 }
 
 impl Network {
-    /// Returns the unreliable network of the course's labs. It loses one message in ten. The others take up to 27 ms, and some of them up to a
-    /// quarter of a second.
+    /// Returns the unreliable network of the course's labs. It loses one message in ten. The others
+    /// take up to 27 ms, and some of them up to a quarter of a second.
     #[must_use]
     pub fn unreliable() -> Self {
         Self {
@@ -78,8 +79,8 @@ impl Network {
         again.then(|| random.micros(20_000, 3_000_000))
     }
 
-    /// Returns the delay of each copy of a message: none if the message is lost, and several if it is duplicated. The second result is true if the
-    /// last copy arrives seconds later.
+    /// Returns the delay of each copy of a message: none if the message is lost, and several if it
+    /// is duplicated. The second result is true if the last copy arrives seconds later.
     pub fn arrivals(&self, random: &mut Random) -> (Vec<Time>, bool) {
         let mut arrivals = Vec::with_capacity(1);
         if !random.chance(self.loss) {

@@ -1,4 +1,5 @@
-//! A queue of planned events, ordered by time. Events with the same time are processed in the order in which they were added.
+//! A queue of planned events, ordered by time. Events with the same time are processed in the order
+//! in which they were added.
 
 use std::collections::BTreeMap;
 

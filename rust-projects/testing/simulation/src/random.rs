@@ -6,7 +6,8 @@ use crate::Time;
 #[derive(Clone, Debug)]
 pub struct Random(u64);
 
-/// Returns a hash of a number, so that similar numbers give very different results. This is the last step of `SplitMix64`.
+/// Returns a hash of a number, so that similar numbers give very different results. This is the
+/// last step of `SplitMix64`.
 pub(crate) fn mix(number: u64) -> u64 {
     let mut z = number;
     z = (z ^ (z >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
@@ -44,7 +45,8 @@ impl Random {
 
     /// Returns true with a probability of `per_mille` thousandths.
     pub fn chance(&mut self, per_mille: u64) -> bool {
-        // Draw no number if the result is certain, so that a disabled fault does not change the following random numbers.
+        // Draw no number if the result is certain, so that a disabled fault does not change the
+        // following random numbers.
         per_mille > 0 && self.below(1000) < per_mille
     }
 

@@ -63,7 +63,8 @@ impl Trace {
         self.lines.is_some()
     }
 
-    /// Adds the description of an event if descriptions are recorded. Otherwise the description is not even computed.
+    /// Adds the description of an event if descriptions are recorded. Otherwise the description is
+    /// not even computed.
     pub fn line(
         &mut self,
         event: u64,

@@ -1,4 +1,5 @@
-//! Blocking requests to servers on this machine. The functions panic if a server does not answer in time.
+//! Blocking requests to servers on this machine. The functions panic if a server does not answer in
+//! time.
 
 use std::io::{self, Read, Write};
 use std::net::{TcpStream, ToSocketAddrs};
@@ -25,7 +26,8 @@ pub fn call<S: Read + Write>(client: &mut Client<S>, request: &[&str]) -> Reply 
     reply.unwrap_or_else(|error| panic!("{request:?}: {error}"))
 }
 
-/// Repeats a request until the server answers without an error. A node that has just started may not listen yet, or may have no leader.
+/// Repeats a request until the server answers without an error. A node that has just started may
+/// not listen yet, or may have no leader.
 pub fn ask(port: u16, request: &[&str]) -> Reply {
     let arguments: Vec<_> = request.iter().map(|argument| argument.as_bytes()).collect();
     until(&format!("{request:?} is answered"), || {

@@ -1,5 +1,5 @@
-//! Checks of the commands about connections, which both servers must pass. Each function takes the port of a new server, and panics if the
-//! check fails.
+//! Checks of the commands about connections, which both servers must pass. Each function takes the
+//! port of a new server, and panics if the check fails.
 
 use std::io::{Read, Write};
 use std::net::TcpStream;
@@ -8,7 +8,8 @@ use resp::Reply;
 
 use crate::{DEADLINE, ask, call, connect, until};
 
-/// Sends `requests` on a new connection, and returns all that the server sends until it closes the connection.
+/// Sends `requests` on a new connection, and returns all that the server sends until it closes the
+/// connection.
 pub fn exchange(port: u16, requests: &str) -> String {
     let mut replies = String::new();
     let done = TcpStream::connect(("127.0.0.1", port)).and_then(|mut stream| {
@@ -20,7 +21,8 @@ pub fn exchange(port: u16, requests: &str) -> String {
     replies
 }
 
-/// Checks that CLIENT REPLY suppresses exactly the chosen replies, and that their commands are still executed.
+/// Checks that CLIENT REPLY suppresses exactly the chosen replies, and that their commands are
+/// still executed.
 pub fn check_reply_modes(port: u16) {
     ask(port, &["SET", "n", "0"]);
     for (requests, replies) in [
@@ -49,10 +51,12 @@ pub fn check_reply_modes(port: u16) {
     });
 }
 
-/// Checks that the server drops the pipelined slow scripts of a client that has gone. `mode` is the argument of CLIENT REPLY.
+/// Checks that the server drops the pipelined slow scripts of a client that has gone. `mode` is the
+/// argument of CLIENT REPLY.
 pub fn check_scripts_of_closed_connection(port: u16, mode: &str) {
     ask(port, &["SET", "a", "1"]);
-    // The server cannot receive these requests with one read, and they would take more than two hours.
+    // The server cannot receive these requests with one read, and they would take more than two
+    // hours.
     let scripts = "EVAL 'while 1 do end' 0\n".repeat(8000);
     let requests = format!("CLIENT REPLY {mode}\nCLIENT SETNAME gone\n{scripts}");
     let is_listed = || exchange(port, "CLIENT LIST\nQUIT\n").contains("name=gone");
@@ -65,7 +69,8 @@ pub fn check_scripts_of_closed_connection(port: u16, mode: &str) {
     until("the connection is closed", || (!is_listed()).then_some(()));
 }
 
-/// Checks that CLIENT LIST shows another connection, and that CLIENT KILL closes only the chosen one.
+/// Checks that CLIENT LIST shows another connection, and that CLIENT KILL closes only the chosen
+/// one.
 pub fn check_list_and_kill(port: u16) {
     ask(port, &["SELECT", "3"]);
     let (mut operator, mut worker) = (connect(port), connect(port));
@@ -142,7 +147,8 @@ pub fn check_monitor(port: u16) {
     }
 }
 
-/// Checks that wrong passwords are counted and logged, and that the right one, `s3cret`, still works. `log` returns the server's log.
+/// Checks that wrong passwords are counted and logged, and that the right one, `s3cret`, still
+/// works. `log` returns the server's log.
 pub fn check_wrong_passwords(port: u16, log: impl Fn() -> String) {
     drop(connect(port));
     for _ in 0..3 {

@@ -21,10 +21,12 @@ pub fn info_number(port: u16, field: &str) -> u64 {
     value.unwrap_or_else(|| panic!("no number for {field} in {info}"))
 }
 
-/// Tests a server that runs with `--max-client-memory-mib 16`: each of 30 clients makes it buffer more than 8 MiB, in several ways.
+/// Tests a server that runs with `--max-client-memory-mib 16`: each of 30 clients makes it buffer
+/// more than 8 MiB, in several ways.
 ///
 /// # Panics
-/// Panics unless the server closes all but one of these clients, stays small, and still serves a client with small requests.
+/// Panics unless the server closes all but one of these clients, stays small, and still serves a
+/// client with small requests.
 pub fn check_client_memory_budget(port: u16, process: u32) {
     const CLIENTS: u64 = 30;
     let value = "x".repeat(1 << 20);

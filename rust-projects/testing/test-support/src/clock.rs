@@ -14,7 +14,8 @@ pub struct FakeClock {
 }
 
 impl FakeClock {
-    /// Creates a clock that shows the true time, and stores its setting in `file`. Returns `None` if libfaketime is not installed.
+    /// Creates a clock that shows the true time, and stores its setting in `file`. Returns `None`
+    /// if libfaketime is not installed.
     pub fn new(file: &Path) -> Option<Self> {
         let architectures = fs::read_dir("/usr/lib").ok()?.flatten();
         let dirs = architectures
@@ -36,7 +37,8 @@ impl FakeClock {
             .env("FAKETIME_DONT_FAKE_MONOTONIC", "1");
     }
 
-    /// Sets the clock to the true time plus `seconds`. A running process sees the change within a second.
+    /// Sets the clock to the true time plus `seconds`. A running process sees the change within a
+    /// second.
     ///
     /// # Errors
     /// Returns an error if the clock's file cannot be written.
@@ -49,7 +51,8 @@ impl FakeClock {
     }
 }
 
-/// Removes the files that libfaketime leaves behind if its process is killed. A later process with the same id could not start otherwise.
+/// Removes the files that libfaketime leaves behind if its process is killed. A later process with
+/// the same id could not start otherwise.
 pub(crate) fn remove_files_of(process: u32) {
     for name in ["faketime_shm", "sem.faketime_sem"] {
         // Most processes have no such files.

@@ -9,7 +9,8 @@ use resp::{Reply, ReplyLimits, ReplyParser, encode_request};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 
-/// A connection to a server that speaks RESP. It can't be used any more after an error or a cancelled call.
+/// A connection to a server that speaks RESP. It can't be used any more after an error or a
+/// cancelled call.
 pub struct Resp {
     stream: TcpStream,
     parser: ReplyParser,

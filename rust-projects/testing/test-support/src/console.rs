@@ -1,10 +1,11 @@
-//! Helpers for tests that repeat the console sessions in Markdown pages, and for the output of programs.
+//! Helpers for tests that repeat the console sessions in Markdown pages, and for the output of
+//! programs.
 
 use std::io::Write;
 use std::process::Output;
 
-/// Returns the commands in those code blocks of a Markdown page that are marked with `marker`, each with its expected output. `prompt` is the text
-/// before each command.
+/// Returns the commands in those code blocks of a Markdown page that are marked with `marker`, each
+/// with its expected output. `prompt` is the text before each command.
 pub fn session(page: &'static str, marker: &str, prompt: &str) -> Vec<(&'static str, String)> {
     let mut steps: Vec<(&str, String)> = Vec::new();
     let mut inside = false;
@@ -52,12 +53,14 @@ pub fn stderr(output: &Output) -> String {
     String::from_utf8_lossy(&output.stderr).into_owned()
 }
 
-/// Prints that the current test, or a part of it, is skipped. The line appears even if the test passes.
+/// Prints that the current test, or a part of it, is skipped. The line appears even if the test
+/// passes.
 pub fn skip(reason: &str) {
     let thread = std::thread::current();
     let test = thread.name().unwrap_or("a test");
     let line = format!("SKIPPED: {reason}: {test}\n");
-    // Write to stderr directly, because the test runner hides the output of `eprintln!` if a test passes. Ignore errors.
+    // Write to stderr directly, because the test runner hides the output of `eprintln!` if a test
+    // passes. Ignore errors.
     let _ = std::io::stderr().write_all(line.as_bytes());
 }
 

@@ -1,4 +1,5 @@
-//! A small disk in memory for one node. The test can fill the disk. Mounting it requires root permissions.
+//! A small disk in memory for one node. The test can fill the disk. Mounting it requires root
+//! permissions.
 
 use std::fs::File;
 use std::io;
@@ -55,7 +56,8 @@ impl SmallDisk {
             }
             match fallocate(&file, FallocateFlags::empty(), length, room) {
                 Ok(()) => length += room,
-                // The node has used some of the space in the meantime, so try again with the remaining space.
+                // The node has used some of the space in the meantime, so try again with the
+                // remaining space.
                 Err(rustix::io::Errno::NOSPC) => {}
                 Err(error) => return Err(error.into()),
             }
@@ -82,7 +84,8 @@ impl SmallDisk {
     /// # Errors
     /// I/O errors.
     pub fn free(&self) -> io::Result<()> {
-        // Truncate the file first. A process that another test is starting may still have it open, and would keep its space in use.
+        // Truncate the file first. A process that another test is starting may still have it open,
+        // and would keep its space in use.
         let filler = File::options().write(true).open(self.filler());
         let truncated = filler.and_then(|file| file.set_len(0));
         match truncated.and_then(|()| std::fs::remove_file(self.filler())) {

@@ -1,4 +1,5 @@
-//! Helpers for tests and benchmarks: builds programs of the workspace, starts them as processes, sends them requests, and checks scenarios.
+//! Helpers for tests and benchmarks: builds programs of the workspace, starts them as processes,
+//! sends them requests, and checks scenarios.
 
 mod client;
 pub mod client_commands;
@@ -120,8 +121,8 @@ fn build_target(kind: &str, program: &str, place: &str) -> Result<PathBuf> {
     };
     let cargo = std::env::var("CARGO").unwrap_or_else(|_| "cargo".into());
     let status = Command::new(cargo)
-        // Build an example always together with the whole workspace. An example alone would need its dependencies with fewer features, so cargo would
-        // compile them again.
+        // Build an example always together with the whole workspace. An example alone would need
+        // its dependencies with fewer features, so cargo would compile them again.
         .args([
             "build",
             "--release",

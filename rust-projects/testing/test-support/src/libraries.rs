@@ -10,14 +10,16 @@ use crate::{is_installed, skip, stderr, stdout};
 pub struct LibraryTests(Command);
 
 impl LibraryTests {
-    /// Returns the tests for Python. If the libraries are not installed, prints that the test is skipped and returns `None`.
+    /// Returns the tests for Python. If the libraries are not installed, prints that the test is
+    /// skipped and returns `None`.
     pub fn python() -> Option<Self> {
         let mut tests = Self::find("python3", "libraries.py", "python_modules")?;
         tests.0.env("PYTHONPATH", "python_modules");
         Some(tests)
     }
 
-    /// Returns the tests for JavaScript. If the libraries are not installed, prints that the test is skipped and returns `None`.
+    /// Returns the tests for JavaScript. If the libraries are not installed, prints that the test
+    /// is skipped and returns `None`.
     pub fn javascript() -> Option<Self> {
         Self::find("node", "libraries.js", "node_modules")
     }

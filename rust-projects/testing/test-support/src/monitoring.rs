@@ -1,4 +1,5 @@
-//! Checks with the tools of Prometheus, which both servers must pass. Each function panics if its check fails.
+//! Checks with the tools of Prometheus, which both servers must pass. Each function panics if its
+//! check fails.
 
 use std::fs;
 use std::process::{Command, Stdio};
@@ -52,11 +53,13 @@ pub fn check_redis_exporter(port: u16) {
     );
 }
 
-/// Checks that the `page` of `program` has every metric that the dashboard and the alert rules use for it, and that promtool accepts the page.
+/// Checks that the `page` of `program` has every metric that the dashboard and the alert rules use
+/// for it, and that promtool accepts the page.
 pub fn check_metrics_page(program: &str, page: &str) {
     for file in ["grafana-dashboard.json", "prometheus-alerts.yml"] {
         let text = fs::read_to_string(root().join("packaging").join(file)).expect(file);
-        // Each file has a part for both servers, and then the parts "Only kvs-server" and "Only kvs-node".
+        // Each file has a part for both servers, and then the parts "Only kvs-server" and "Only
+        // kvs-node".
         let parts: Vec<_> = text.split("Only ").collect();
         assert_eq!(parts.len(), 3, "{file}");
         let own = parts

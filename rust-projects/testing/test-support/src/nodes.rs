@@ -11,8 +11,8 @@ use tempfile::TempDir;
 
 use crate::{Process, Result, ask, doing, free_addrs, private_file, until};
 
-/// Returns the command that runs node `id`. `addrs` are the node's addresses for clients and for other nodes. The node appends its log messages to
-/// the file `log`.
+/// Returns the command that runs node `id`. `addrs` are the node's addresses for clients and for
+/// other nodes. The node appends its log messages to the file `log`.
 ///
 /// # Errors
 /// Returns an error if the file `log` cannot be opened.
@@ -32,14 +32,16 @@ pub fn node_command(
         .arg(format!("--addr={addr}"))
         .arg(format!("--peer-addr={peer_addr}"))
         .env_remove("RUST_LOG")
-        // Keep a pipe to the node's standard input. The program `test-node` of crate `cluster-tests` ends when this pipe is closed.
+        // Keep a pipe to the node's standard input. The program `test-node` of crate
+        // `cluster-tests` ends when this pipe is closed.
         .stdin(Stdio::piped())
         .stdout(Stdio::null())
         .stderr(log.map_err(doing("write the log of a node"))?);
     Ok(command)
 }
 
-/// Returns a file in `dir` with the token for the initial members of a test cluster. Creates the file if it is missing.
+/// Returns a file in `dir` with the token for the initial members of a test cluster. Creates the
+/// file if it is missing.
 pub fn initial_token(dir: &Path) -> PathBuf {
     let file = dir.join("initial-token");
     if !file.exists() {
@@ -48,7 +50,8 @@ pub fn initial_token(dir: &Path) -> PathBuf {
     file
 }
 
-/// A directory and addresses for the nodes of a cluster. Nodes are numbered from 1. The functions panic if a node cannot be started.
+/// A directory and addresses for the nodes of a cluster. Nodes are numbered from 1. The functions
+/// panic if a node cannot be started.
 #[derive(Debug)]
 pub struct Place {
     program: PathBuf,
@@ -58,7 +61,8 @@ pub struct Place {
 }
 
 impl Place {
-    /// Reserves addresses for `nodes` nodes that run the program `program`. The first `founders` nodes are the initial members of the cluster.
+    /// Reserves addresses for `nodes` nodes that run the program `program`. The first `founders`
+    /// nodes are the initial members of the cluster.
     pub fn new(program: &str, nodes: usize, founders: usize) -> Self {
         Self {
             program: program.into(),
@@ -106,13 +110,15 @@ impl Place {
         });
     }
 
-    /// Returns the command that starts a node. `addrs` are the node's addresses for clients and for other nodes.
+    /// Returns the command that starts a node. `addrs` are the node's addresses for clients and for
+    /// other nodes.
     pub fn command(&self, id: usize, addrs: [impl Display; 2]) -> Command {
         let command = node_command(&self.program, id, &self.data_dir(id), addrs, &self.log(id));
         command.expect("the directory can be written")
     }
 
-    /// Starts node `id`, which must already be a member of the cluster, on the addresses that were reserved for node `at`.
+    /// Starts node `id`, which must already be a member of the cluster, on the addresses that were
+    /// reserved for node `at`.
     pub fn start_at(&self, id: usize, at: usize) -> Process {
         let process = Process::start(self.command(id, self.addrs[at - 1]));
         process.expect("cargo has built the program")
@@ -161,13 +167,14 @@ impl Place {
         ask(self.port(id), request)
     }
 
-    /// Starts node 1 with arguments that it must refuse. Returns the exit code and the error message.
+    /// Starts node 1 with arguments that it must refuse. Returns the exit code and the error
+    /// message.
     pub fn refusal(&self, arguments: &[String]) -> (Option<i32>, String) {
         self.refusal_on(self.addrs[0], arguments)
     }
 
-    /// Starts node 1 on other addresses, with arguments that it must refuse. `addrs` are the addresses for clients and for other nodes. Returns the
-    /// exit code and the error message.
+    /// Starts node 1 on other addresses, with arguments that it must refuse. `addrs` are the
+    /// addresses for clients and for other nodes. Returns the exit code and the error message.
     pub fn refusal_on(
         &self,
         addrs: [impl Display; 2],

@@ -1,7 +1,8 @@
 //! Ports for servers, which must be known before the servers start.
 //!
-//! The operating system could use a free port for an outgoing connection before the server listens on the port, or while the server is stopped. So
-//! the ports here are below the range for outgoing connections. Each port is checked to be free, and a process never returns the same port twice.
+//! The operating system could use a free port for an outgoing connection before the server listens
+//! on the port, or while the server is stopped. So the ports here are below the range for outgoing
+//! connections. Each port is checked to be free, and a process never returns the same port twice.
 
 use std::fs;
 use std::net::{Ipv4Addr, SocketAddr, TcpListener};
@@ -10,7 +11,8 @@ use std::process;
 use std::sync::{Mutex, PoisonError};
 
 const LOWEST: u16 = 10_240;
-/// Number of ports between the first ports of two processes with consecutive ids. It keeps tests in different processes apart.
+/// Number of ports between the first ports of two processes with consecutive ids. It keeps tests in
+/// different processes apart.
 const APART: u32 = 509;
 
 static NEXT: Mutex<Option<u16>> = Mutex::new(None);
@@ -53,7 +55,8 @@ fn first_of_connections() -> u16 {
     first.expect("the range begins with a port number")
 }
 
-/// Returns two free loopback addresses for each node of a cluster: the first for clients, the second for other nodes.
+/// Returns two free loopback addresses for each node of a cluster: the first for clients, the
+/// second for other nodes.
 pub fn free_addrs(nodes: usize) -> Vec<[SocketAddr; 2]> {
     let addr = |port| SocketAddr::from((Ipv4Addr::LOCALHOST, port));
     let pair = |_| {

@@ -9,7 +9,8 @@ use rustix::process::{Pid, Signal, kill_process};
 
 use crate::{Error, Result, doing};
 
-/// Time limit for an event that a test waits for. It is long, because many other tests may run at the same time.
+/// Time limit for an event that a test waits for. It is long, because many other tests may run at
+/// the same time.
 pub const DEADLINE: Duration = Duration::from_secs(60);
 
 /// Repeats `attempt` until it returns a value. Returns `None` if there is no value within `limit`.
@@ -25,7 +26,8 @@ pub fn poll<T>(limit: Duration, mut attempt: impl FnMut() -> Option<T>) -> Optio
     }
 }
 
-/// Repeats `attempt` until it returns a value. `event` describes the expected event, for the panic message.
+/// Repeats `attempt` until it returns a value. `event` describes the expected event, for the panic
+/// message.
 ///
 /// # Panics
 /// Panics if there is no value within [`DEADLINE`].
@@ -111,7 +113,8 @@ impl Process {
         })
     }
 
-    /// Sends SIGKILL to the program, and waits until it has ended. Returns false if the program was not running.
+    /// Sends SIGKILL to the program, and waits until it has ended. Returns false if the program was
+    /// not running.
     pub fn kill(&mut self) -> bool {
         self.is_paused = false;
         let Some(mut child) = self.child.take() else {
@@ -123,8 +126,8 @@ impl Process {
         child.wait().is_ok()
     }
 
-    /// Pauses the program with SIGSTOP, or continues it with SIGCONT. Returns false if the program is not running, or is already in the requested
-    /// state.
+    /// Pauses the program with SIGSTOP, or continues it with SIGCONT. Returns false if the program
+    /// is not running, or is already in the requested state.
     pub fn pause(&mut self, pause: bool) -> bool {
         if pause == self.is_paused {
             return false;
@@ -159,8 +162,8 @@ impl Drop for Process {
     }
 }
 
-/// Returns the memory use of a process in bytes. `field` selects a line in `/proc/PID/status`: `VmRSS` for the current use, or `VmHWM` for the
-/// maximum.
+/// Returns the memory use of a process in bytes. `field` selects a line in `/proc/PID/status`:
+/// `VmRSS` for the current use, or `VmHWM` for the maximum.
 ///
 /// # Panics
 /// Panics if the process has ended.

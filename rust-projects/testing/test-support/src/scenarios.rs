@@ -6,9 +6,10 @@ use std::path::{Path, PathBuf};
 
 use resp::{Protocol, Reply};
 
-/// Runs every scenario in the folder `tests/scenarios` of a package, and compares the output with the file. `package` is the package's directory.
-/// `play` runs the commands of a scenario, and returns its text with the actual output. If the environment variable `BLESS` is 1, the actual output
-/// is written to the files instead.
+/// Runs every scenario in the folder `tests/scenarios` of a package, and compares the output with
+/// the file. `package` is the package's directory. `play` runs the commands of a scenario, and
+/// returns its text with the actual output. If the environment variable `BLESS` is 1, the actual
+/// output is written to the files instead.
 ///
 /// # Panics
 /// Panics if a file can't be read, or if the output of a scenario differs from the file.
@@ -29,7 +30,8 @@ pub fn check_scenarios(package: &str, play: impl Fn(&str) -> String) {
     );
 }
 
-/// Returns the path and text of each scenario of a package, sorted by path. `package` is the package's directory.
+/// Returns the path and text of each scenario of a package, sorted by path. `package` is the
+/// package's directory.
 ///
 /// # Panics
 /// Panics if the folder is empty or can't be read.
@@ -48,7 +50,8 @@ pub fn scenarios(package: &str) -> Vec<(PathBuf, String)> {
     scenarios
 }
 
-/// Describes the first line in which two texts differ, with the line number. Returns `None` if they are equal.
+/// Describes the first line in which two texts differ, with the line number. Returns `None` if they
+/// are equal.
 fn first_difference(written: &str, played: &str) -> Option<String> {
     let (mut written, mut played) = (written.split('\n'), played.split('\n'));
     for number in 1.. {

@@ -1,6 +1,8 @@
-//! Tests of the Poseidon libraries in Solidity, which are generated from the constants of `gadgets`.
+//! Tests of the Poseidon libraries in Solidity, which are generated from the constants of
+//! `gadgets`.
 //!
-//! `BLESS=1 cargo test -p smart-contracts --test evm` writes the sources again; `cargo xtask sol` then compiles them.
+//! `BLESS=1 cargo test -p smart-contracts --test evm` writes the sources again; `cargo xtask sol`
+//! then compiles them.
 
 mod recurrence;
 mod solidity;

@@ -1,22 +1,26 @@
-//! Poseidon's partial rounds as a linear recurrence, for a machine on which a multiplication by any constant costs the same.
+//! Poseidon's partial rounds as a linear recurrence, for a machine on which a multiplication by any
+//! constant costs the same.
 //!
-//! Between two S-boxes the state changes linearly and, once the constants have been moved to the first number (as `gadgets` has
-//! them), by the same matrix `M = [m w; v N]` each time. Let x be the S-box's output and H the other numbers:
+//! Between two S-boxes the state changes linearly and, once the constants have been moved to the
+//! first number (as `gadgets` has them), by the same matrix `M = [m w; v N]` each time. Let x be
+//! the S-box's output and H the other numbers:
 //!
 //! ```text
 //! first' = m x + w H          H' = v x + N H
 //! ```
 //!
-//! With the characteristic polynomial `N^n = a_1 N^(n-1) + ... + a_n` and the rows `q_1 = w`, `q_(i+1) = q_i N - a_i w`, the numbers
-//! `z = Q H` obey (the observer canonical form of control theory)
+//! With the characteristic polynomial `N^n = a_1 N^(n-1) + ... + a_n` and the rows `q_1 = w`,
+//! `q_(i+1) = q_i N - a_i w`, the numbers `z = Q H` obey (the observer canonical form of control
+//! theory)
 //!
 //! ```text
 //! first' = m x + z_1          z_i' = z_(i+1) + a_i z_1 + b_i x        b = Q v
 //! ```
 //!
-//! That takes `2 n + 1` multiplications, as with sparse matrices, but by the same constants in every round: only one number per round
-//! remains to be loaded. If m is a fourth power, `m = g^4`, then counting the first number in multiples of 1/g makes its factor 1 and saves
-//! one more. `Q` is applied with the matrix before the partial rounds and undone after them.
+//! That takes `2 n + 1` multiplications, as with sparse matrices, but by the same constants in
+//! every round: only one number per round remains to be loaded. If m is a fourth power, `m = g^4`,
+//! then counting the first number in multiples of 1/g makes its factor 1 and saves one more. `Q` is
+//! applied with the matrix before the partial rounds and undone after them.
 
 use ark_bn254::Fr;
 use ark_ff::{Field, One, Zero};
@@ -30,11 +34,13 @@ pub(crate) struct Recurrence {
     pub(crate) full: Vec<Vec<Fr>>,
     /// The matrix of the full rounds.
     pub(crate) matrix: Matrix,
-    /// The matrix of the last full round before the partial rounds. It also transforms the state for the recurrence.
+    /// The matrix of the last full round before the partial rounds. It also transforms the state
+    /// for the recurrence.
     pub(crate) enter: Matrix,
     /// The number that each partial round adds to the state's first number before the S-box.
     pub(crate) constants: Vec<Fr>,
-    /// The weight of the S-box's output in the first state element. It is 1 if the matrix element `m` is a fourth power.
+    /// The weight of the S-box's output in the first state element. It is 1 if the matrix element
+    /// `m` is a fourth power.
     pub(crate) corner: Fr,
     /// The coefficients `a_i` of the recurrence, by which `z_1` is multiplied.
     pub(crate) old: Vec<Fr>,
@@ -120,7 +126,8 @@ impl Recurrence {
     }
 }
 
-/// Returns the coefficients `a_i` of the equation `N^n = a_1 N^(n-1) + ... + a_n`, with the algorithm of Faddeev and LeVerrier.
+/// Returns the coefficients `a_i` of the equation `N^n = a_1 N^(n-1) + ... + a_n`, with the
+/// algorithm of Faddeev and LeVerrier.
 fn characteristic(n: &Matrix) -> Vec<Fr> {
     let size = n.len();
     let mut power = identity(size);

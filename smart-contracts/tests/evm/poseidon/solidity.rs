@@ -1,4 +1,5 @@
-//! Generates a Solidity library for Poseidon: inserts the constants of the recurrence into templates.
+//! Generates a Solidity library for Poseidon: inserts the constants of the recurrence into
+//! templates.
 
 use ark_bn254::Fr;
 use ark_ff::{BigInteger, One, PrimeField, Zero};
@@ -6,7 +7,8 @@ use gadgets::poseidon;
 
 use super::recurrence::{Matrix, Recurrence};
 
-/// Template of the library. Placeholders such as `<MIX>` stand for code that depends on the number of inputs.
+/// Template of the library. Placeholders such as `<MIX>` stand for code that depends on the number
+/// of inputs.
 const LIBRARY: &str = include_str!("library.sol.template");
 /// Template of the code that only the library for Merkle trees needs.
 const EMPTY_SUBTREES: &str = include_str!("empty_subtrees.sol.template");
@@ -14,8 +16,8 @@ const EMPTY_SUBTREES: &str = include_str!("empty_subtrees.sol.template");
 /// Number of levels in the contracts' Merkle trees.
 const DEPTH: usize = 10;
 
-/// Returns the number of partial rounds in one iteration of the contract's loop. The total number of partial rounds must be a multiple of
-/// this number.
+/// Returns the number of partial rounds in one iteration of the contract's loop. The total number
+/// of partial rounds must be a multiple of this number.
 fn rounds_per_turn(inputs: usize) -> usize {
     if inputs == 2 { 3 } else { 4 }
 }
@@ -64,7 +66,8 @@ pub(crate) fn source(inputs: usize) -> String {
 /// Returns the numbers that the rounds add to the state, in the order of the rounds.
 fn constants(recurrence: &Recurrence) -> Vec<Fr> {
     let (before, after) = recurrence.full.split_at(recurrence.full.len() / 2);
-    // The code of each partial round loads the constant of the next partial round. The code of the last partial round loads this zero.
+    // The code of each partial round loads the constant of the next partial round. The code of the
+    // last partial round loads this zero.
     let next = vec![Fr::zero()];
     [
         before.concat(),
@@ -81,7 +84,8 @@ fn lines(depth: usize, lines: impl IntoIterator<Item = String>) -> String {
     lines.join(&format!("\n{}", "    ".repeat(depth)))
 }
 
-/// Returns code that adds a full round's constants to the state, and replaces each number by its fifth power.
+/// Returns code that adds a full round's constants to the state, and replaces each number by its
+/// fifth power.
 fn fifth_powers(state: &[String]) -> impl Iterator<Item = String> {
     state.iter().enumerate().map(|(index, name)| {
         let constant = load(index);
@@ -89,7 +93,8 @@ fn fifth_powers(state: &[String]) -> impl Iterator<Item = String> {
     })
 }
 
-/// Returns code that multiplies the state by a matrix. The code computes the last number in place, after the other numbers.
+/// Returns code that multiplies the state by a matrix. The code computes the last number in place,
+/// after the other numbers.
 fn mix(depth: usize, matrix: &Matrix, state: &[String]) -> String {
     let last = state.len() - 1;
     let computed = (0..last).map(|i| format!("let t{depth}{i} := {}", row(&matrix[i], state)));
@@ -98,8 +103,9 @@ fn mix(depth: usize, matrix: &Matrix, state: &[String]) -> String {
     lines(depth, computed.chain([in_place]).chain(stored))
 }
 
-/// Returns the code of a partial round. The variable `s0` is the state's first number plus the round's constant; `s1` and the following
-/// variables are the numbers `z_1`, `z_2` and so on of the recurrence.
+/// Returns the code of a partial round. The variable `s0` is the state's first number plus the
+/// round's constant; `s1` and the following variables are the numbers `z_1`, `z_2` and so on of the
+/// recurrence.
 fn partial_round(inputs: usize, recurrence: &Recurrence, round: usize) -> Vec<String> {
     let scaled = match recurrence.corner {
         factor if factor.is_one() => "x".to_owned(),

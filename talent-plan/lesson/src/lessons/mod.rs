@@ -13,13 +13,15 @@ use crate::Stage;
 
 /// A page of the course with stages.
 pub struct Lesson {
-    /// The name on the command line, such as `2` or `2a`. It is also the name of its directory in `solutions`.
+    /// The name on the command line, such as `2` or `2a`. It is also the name of its directory in
+    /// `solutions`.
     pub name: &'static str,
     /// The title of the page.
     pub title: &'static str,
     /// The file name of the page.
     pub page: &'static str,
-    /// The name of its directory in `starters`. In the lessons of one series, the learner extends the same program.
+    /// The name of its directory in `starters`. In the lessons of one series, the learner extends
+    /// the same program.
     pub series: &'static str,
     /// The stages, in the order in which a learner passes them.
     pub stages: &'static [Stage],

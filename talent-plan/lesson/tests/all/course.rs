@@ -8,7 +8,8 @@ use lesson::repository::{DONE, Repository};
 use lesson::{course, lessons};
 use serde_json::{Value, json};
 
-/// Runs `lesson` in `directory` with the course in `root`. Returns its exit code and everything that it printed.
+/// Runs `lesson` in `directory` with the course in `root`. Returns its exit code and everything
+/// that it printed.
 fn run(root: &Path, directory: &Path, arguments: &[&str]) -> (i32, String) {
     let mut command = Command::new(env!("CARGO_BIN_EXE_lesson"));
     command.args(arguments).current_dir(directory);
@@ -29,7 +30,8 @@ fn plan(directory: &Path, arguments: &[&str]) -> Vec<Value> {
     printed.lines().map(parse).collect()
 }
 
-/// Returns the items of the plan, read in the repository of keyproof, whose starters are not progress.
+/// Returns the items of the plan, read in the repository of keyproof, whose starters are not
+/// progress.
 fn items(arguments: &[&str]) -> Vec<Value> {
     plan(&course::path("").expect("the course"), arguments)
 }

@@ -11,7 +11,8 @@ use lesson::{Hint, Lesson, Process, Program, Stop, course, lessons, run};
 use serde::Deserialize;
 use tempfile::TempDir;
 
-/// If this variable is set, the tests also check the solutions in all languages, and that each bug passes all earlier stages.
+/// If this variable is set, the tests also check the solutions in all languages, and that each bug
+/// passes all earlier stages.
 const THOROUGH: &str = "KEYPROOF_LESSON_THOROUGH";
 
 /// The compiler that `npm ci` installs in `zk-projects`.
@@ -38,7 +39,8 @@ struct Bug {
     file: String,
     old: String,
     new: String,
-    /// A text that the commands of the failure print when they are pasted into a shell. `[..]` stands for any text.
+    /// A text that the commands of the failure print when they are pasted into a shell. `[..]`
+    /// stands for any text.
     shows: String,
 }
 
@@ -52,7 +54,8 @@ fn bugs(lesson: &Lesson) -> Bugs {
     toml::from_str(&fs::read_to_string(path).expect("each lesson has bugs")).expect("valid bugs")
 }
 
-/// Puts circom where `npm install` would put it. Node.js does not optimise the compiler, which halves the time for a small circuit.
+/// Puts circom where `npm install` would put it. Node.js does not optimise the compiler, which
+/// halves the time for a small circuit.
 fn install_circom(repository: &Path) {
     let directory = repository.join("node_modules/.bin");
     fs::create_dir_all(&directory).expect("a writable directory");
@@ -65,7 +68,8 @@ fn install_circom(repository: &Path) {
     fs::set_permissions(path, fs::Permissions::from_mode(0o755)).expect("an own file");
 }
 
-/// Builds our solution of `lesson`, with a bug if there is one. Returns `None` if the compiler or interpreter is missing.
+/// Builds our solution of `lesson`, with a bug if there is one. Returns `None` if the compiler or
+/// interpreter is missing.
 fn solution(
     lesson: &'static Lesson,
     language: &str,

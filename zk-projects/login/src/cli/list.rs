@@ -1,6 +1,8 @@
-//! The issuer's list on the devnet: its root is in the contract `Roots`, and its content in two files that are named after the root.
+//! The issuer's list on the devnet: its root is in the contract `Roots`, and its content in two
+//! files that are named after the root.
 //!
-//! A change writes the new files first, then the root, and then removes the old files. After a crash, the contract's root has its files.
+//! A change writes the new files first, then the root, and then removes the old files. After a
+//! crash, the contract's root has its files.
 
 use std::fmt;
 
@@ -123,8 +125,8 @@ pub(super) fn is_valid_root(chain: &Chain, root: Fr) -> Result<bool> {
     }
 }
 
-/// Like [`is_valid_root`], for a service whose clock shows `now`. A chain that is ahead of the clock stands still, so a replaced root would
-/// not expire. Then only the current root counts.
+/// Like [`is_valid_root`], for a service whose clock shows `now`. A chain that is ahead of the
+/// clock stands still, so a replaced root would not expire. Then only the current root counts.
 pub(super) fn is_valid_root_at(chain: &Chain, candidate: Fr, now: u64) -> Result<bool> {
     match application::is_ahead(chain, now) {
         true => Ok(candidate == root(chain)?),

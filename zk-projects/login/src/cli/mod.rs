@@ -38,7 +38,8 @@ Other users of this machine can see arguments. To hide date and region, pass the
 #[derive(Debug, Parser)]
 #[command(name = "login", after_help = EXAMPLES)]
 enum Command {
-    /// Create a wallet, and an enrolment file for the issuer. The issuer then never sees your secret
+    /// Create a wallet, and an enrolment file for the issuer. The issuer then never sees your
+    /// secret
     #[command(
         after_help = "Example:\n  zk-prove login enrol --wallet ann.wallet --enrolment ann.enrolment --born 2001-05-14 --region DE"
     )]
@@ -60,13 +61,15 @@ enum Command {
         /// The holder's file from `enrol`
         #[arg(long, value_name = "FILE", required_unless_present = "wallet")]
         enrolment: Option<PathBuf>,
-        /// Instead of --enrolment, for trying it out: the holder's wallet, created if it does not exist. The issuer then knows the holder's secret
+        /// Instead of --enrolment, for trying it out: the holder's wallet, created if it does not
+        /// exist. The issuer then knows the holder's secret
         #[arg(long, value_name = "FILE")]
         wallet: Option<PathBuf>,
         #[command(flatten)]
         attributes: Attributes,
     },
-    /// As the issuer: remove a holder from the list. New logins fail after at most ten minutes; a session lasts up to eight hours
+    /// As the issuer: remove a holder from the list. New logins fail after at most ten minutes; a
+    /// session lasts up to eight hours
     #[command(after_help = EXAMPLES)]
     Revoke {
         #[command(flatten)]
@@ -75,7 +78,8 @@ enum Command {
         #[arg(long, value_name = "ID")]
         holder: String,
     },
-    /// As a service: run a web site with a login page, and with /check for a reverse proxy. Default port: 8001
+    /// As a service: run a web site with a login page, and with /check for a reverse proxy. Default
+    /// port: 8001
     #[command(after_help = EXAMPLES)]
     Serve {
         #[command(flatten)]
@@ -83,7 +87,8 @@ enum Command {
         /// Minimum age: 12, 14, 16, 18, 21, 25, 60 or 65; 0 allows any age
         #[arg(long, value_name = "YEARS", value_parser = parse_age)]
         min_age: u8,
-        /// Allowed country codes, separated by commas. EU stands for the members of the European Union
+        /// Allowed country codes, separated by commas. EU stands for the members of the European
+        /// Union
         #[arg(long, value_name = "CODES", default_value = "any")]
         regions: Regions,
         /// Address of the wallet's page
@@ -96,7 +101,8 @@ enum Command {
         #[command(flatten)]
         listen: ListenArgs,
     },
-    /// As a holder: serve the wallet's page (default port: 8002). With REQUEST, print the answer instead
+    /// As a holder: serve the wallet's page (default port: 8002). With REQUEST, print the answer
+    /// instead
     #[command(
         after_help = "Examples:\n  zk-prove login answer\n  zk-prove login answer login-request-1-12... --service http://service.localhost:8001 --wallet ann.wallet"
     )]
@@ -106,13 +112,15 @@ enum Command {
         /// The request that the service's page shows
         #[arg(requires_all = ["service", "wallet"])]
         request: Option<Request>,
-        /// Address of the service, from your browser's address bar. Give the answer only to this address
+        /// Address of the service, from your browser's address bar. Give the answer only to this
+        /// address
         #[arg(long, value_name = "URL", requires = "request")]
         service: Option<Address>,
         /// File with the wallet
         #[arg(long, value_name = "FILE")]
         wallet: Option<PathBuf>,
-        /// Answer although the service asks for other conditions than last time, and so learns more about you
+        /// Answer although the service asks for other conditions than last time, and so learns
+        /// more about you
         #[arg(long)]
         accept_new_conditions: bool,
         #[command(flatten)]
@@ -208,7 +216,8 @@ impl Application for App {
 }
 
 impl Attributes {
-    /// Returns the enrolment of the wallet in a file. Creates the wallet if the file does not exist.
+    /// Returns the enrolment of the wallet in a file. Creates the wallet if the file does not
+    /// exist.
     fn open_wallet(self, path: &Path) -> Result<Enrolment> {
         if !path.try_exists().map_err(Error::file(path))? {
             if Some(self.born) > Day::of_timestamp(application::now()) {
@@ -274,7 +283,8 @@ impl fmt::Display for Answered {
     }
 }
 
-/// Answers a request without a browser. Remembers the conditions of each service, because each new question tells it more.
+/// Answers a request without a browser. Remembers the conditions of each service, because each new
+/// question tells it more.
 fn answer(
     devnet: &Devnet,
     wallet: &Wallet,
@@ -292,7 +302,8 @@ fn answer(
             "the question has changed. {warning} To agree, pass --accept-new-conditions"
         )));
     }
-    // Check the history first. Otherwise the time of a refusal would show whether the holder meets the new conditions.
+    // Check the history first. Otherwise the time of a refusal would show whether the holder meets
+    // the new conditions.
     let (list, root) = list::read(&devnet.reader())?;
     let prepared = wallet.prepare(service, request, (&list, root), application::now())?;
     let (pseudonym, policy) = (prepared.public.pseudonym, request.policy.to_string());

@@ -74,7 +74,8 @@ pub(super) fn serve(
 
 impl ServiceSite {
     fn handle(&self, request: &Request) -> Response {
-        // Some proxies send another `Host` header here. That is safe, because a request from another host has no session cookie.
+        // Some proxies send another `Host` header here. That is safe, because a request from
+        // another host has no session cookie.
         if request.uri().path() == "/check" {
             return self.check(request);
         }
@@ -124,7 +125,8 @@ impl ServiceSite {
     fn log_in(&self, request: &Request) -> Result<Response> {
         let visitor = self.cookie(request, VISITOR);
         let visitor = visitor.ok_or_else(|| Error::new("this browser has not started a login"))?;
-        // An answer contains only letters, digits and hyphens, so a form encodes only the blanks around it.
+        // An answer contains only letters, digits and hyphens, so a form encodes only the blanks
+        // around it.
         let body = String::from_utf8_lossy(request.body());
         let text = body.strip_prefix("answer=").unwrap_or(&body);
         let answer: Answer = text.replace('+', " ").replace("%0D%0A", " ").parse()?;
@@ -169,7 +171,8 @@ impl ServiceSite {
         })
     }
 
-    /// Creates a login request for the browser, and sets its cookie. `response` gets the request as text.
+    /// Creates a login request for the browser, and sets its cookie. `response` gets the request as
+    /// text.
     fn with_request(&self, request: &Request, response: impl FnOnce(&str) -> Response) -> Response {
         let visitor = self
             .cookie(request, VISITOR)
@@ -188,7 +191,8 @@ impl ServiceSite {
         self.service.address.as_str().starts_with("https:")
     }
 
-    /// Returns a name that differs between the services of one host. With the prefix `__Host-`, other hosts cannot set the cookie.
+    /// Returns a name that differs between the services of one host. With the prefix `__Host-`,
+    /// other hosts cannot set the cookie.
     fn cookie_name(&self, kind: &str) -> String {
         let prefix = if self.is_encrypted() { "__Host-" } else { "" };
         let service = keccak(self.service.address.as_str().as_bytes());

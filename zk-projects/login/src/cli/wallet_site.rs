@@ -1,4 +1,5 @@
-//! The web site of the wallet. The server has only public data: the browser reads the wallet's file, and creates the proof.
+//! The web site of the wallet. The server has only public data: the browser reads the wallet's
+//! file, and creates the proof.
 
 use std::sync::{Mutex, PoisonError};
 
@@ -50,8 +51,8 @@ pub(super) fn serve(devnet: DevnetReader, listen: &ListenArgs) -> Result<Report>
     match server.serve(handle)? {}
 }
 
-/// Returns the root from the chain, followed by the whole list. A request for one path would show the server who logs in.
-/// All responses for the same root share the memory in `cache`.
+/// Returns the root from the chain, followed by the whole list. A request for one path would show
+/// the server who logs in. All responses for the same root share the memory in `cache`.
 fn current_list(devnet: &DevnetReader, cache: &Mutex<Response>) -> Response {
     let mut cached = cache.lock().unwrap_or_else(PoisonError::into_inner);
     let mut refresh = || -> Result<()> {

@@ -31,7 +31,8 @@ fn group_member_can_send_only_one_message_per_topic() {
     assert_eq!(Membership::check(&said.0, &said.1), Ok(()));
     // A new member changes the root. A proof for the earlier root stays valid.
     open().add(&[member(3).leaf()]).unwrap();
-    // The format of the stored data must not change, because new versions must read existing directories.
+    // The format of the stored data must not change, because new versions must read existing
+    // directories.
     assert_eq!(
         testkit::describe_store(dir.path()),
         "\
@@ -222,7 +223,8 @@ fn error_says_which_line_of_a_leaf_file_is_invalid() {
     assert_eq!(parse_lines("").unwrap(), []);
 }
 
-/// The scope, and so a member's nullifier, is different for another contract or another chain (bug Z6 in docs/security.md).
+/// The scope, and so a member's nullifier, is different for another contract or another chain (bug
+/// Z6 in docs/security.md).
 #[test]
 fn nullifier_scope_depends_on_topic_contract_and_chain() {
     let scope = scope_of(1, [1; 20], [2; 32]);

@@ -64,7 +64,8 @@ impl Scene {
         }
     }
 
-    /// Sends the call from Bob, who is not a member. This is allowed, because the proof does not depend on the sender.
+    /// Sends the call from Bob, who is not a member. This is allowed, because the proof does not
+    /// depend on the sender.
     fn send(&mut self, call: &signalCall) -> Result<(), CallError> {
         let sent = self.chain.call(BOB, self.contract, U256::ZERO, call);
         sent.map(drop)

@@ -45,14 +45,16 @@ fn every_changed_private_input_is_refused() {
     suite::changed_private_inputs_are_refused::<PublicMembership>(0, &[]);
 }
 
-/// An attacker who has the list of leaves must not be able to prove membership (bug Z17 in docs/security.md).
+/// An attacker who has the list of leaves must not be able to prove membership (bug Z17 in
+/// docs/security.md).
 #[test]
 fn knowing_the_leaves_is_not_enough_to_prove_membership() {
     let member = Identity::random(&mut StdRng::seed_from_u64(1));
     let (scope, signal) = (Fr::from(1), Fr::from(2));
     let mut tree = Tree::new(TREE);
     tree.append(&[member.leaf(), Fr::from(5)]).unwrap();
-    // The attacker uses a leaf as the secret. A circuit that does not hash the secret would accept it.
+    // The attacker uses a leaf as the secret. A circuit that does not hash the secret would accept
+    // it.
     for known in [member.leaf(), Fr::from(5), Fr::from(0)] {
         for position in 0..2 {
             let path = tree.path(position).unwrap();
@@ -90,8 +92,8 @@ fn public_value_is_not_the_secret_of_a_member() {
     assert!(!suite::is_accepted::<Membership>(&(public, private)));
 }
 
-/// A message cannot be sent again on another subject (scope), because a member has another nullifier for each subject (bug Z6 in
-/// docs/security.md).
+/// A message cannot be sent again on another subject (scope), because a member has another
+/// nullifier for each subject (bug Z6 in docs/security.md).
 #[test]
 fn nullifier_is_valid_only_for_the_topic_of_its_message() {
     let (public, private) = suite::sample::<Membership>(5);
@@ -106,7 +108,8 @@ fn nullifier_is_valid_only_for_the_topic_of_its_message() {
     assert!(suite::is_accepted::<Membership>(&(replayed, private)));
 }
 
-/// The circuit accepts neither an inner node nor an empty leaf as a leaf (bug Z15 in docs/security.md).
+/// The circuit accepts neither an inner node nor an empty leaf as a leaf (bug Z15 in
+/// docs/security.md).
 #[test]
 fn inner_nodes_and_empty_leaves_are_not_members() {
     let values: Vec<Fr> = (1..=4).map(Fr::from).collect();

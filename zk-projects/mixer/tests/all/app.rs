@@ -51,7 +51,8 @@ fn note_parsed_from_text_can_be_withdrawn_after_a_restart() {
     assert_eq!((public.root, private.position), (events[2].1, 1));
     assert_eq!(Withdraw::check(&public, &private), Ok(()));
     drop(mixer);
-    // The format of the stored data must not change, because new versions must read existing directories.
+    // The format of the stored data must not change, because new versions must read existing
+    // directories.
     assert_eq!(
         testkit::describe_store(dir.path()),
         "\

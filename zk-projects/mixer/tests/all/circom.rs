@@ -1,8 +1,8 @@
-//! Tests of the mixer's statement in Circom: it uses the constants of crate `gadgets`, the compiled files match their sources, and it
-//! accepts the same inputs as the statement in Rust.
+//! Tests of the mixer's statement in Circom: it uses the constants of crate `gadgets`, the compiled
+//! files match their sources, and it accepts the same inputs as the statement in Rust.
 //!
-//! After an intended change: `BLESS=1 cargo test -p mixer --test all circom` writes the constants, and `node build.mjs` in
-//! `zk-projects/mixer/circom` compiles the circuit.
+//! After an intended change: `BLESS=1 cargo test -p mixer --test all circom` writes the constants,
+//! and `node build.mjs` in `zk-projects/mixer/circom` compiles the circuit.
 
 use std::fmt::Write;
 use std::fs;
@@ -21,8 +21,8 @@ use testkit as suite;
 /// Numbers of inputs of the Poseidon hashes in the circuit.
 const INPUTS: [usize; 3] = [1, 2, 4];
 
-/// Appends the Circom function `name` to `text`. Its argument is the number of inputs of a Poseidon hash, and it returns the constants that
-/// `list` selects for this hash.
+/// Appends the Circom function `name` to `text`. Its argument is the number of inputs of a Poseidon
+/// hash, and it returns the constants that `list` selects for this hash.
 fn function(text: &mut String, name: &str, list: impl Fn(&Parameters) -> Vec<Fr>) {
     writeln!(text, "\nfunction {name}(n) {{").unwrap();
     for inputs in INPUTS {
@@ -107,7 +107,8 @@ fn circom_circuit_has_expected_size_and_public_inputs() {
     );
 }
 
-/// Returns the input document for Circom, in which public and private inputs are fields of one JSON object.
+/// Returns the input document for Circom, in which public and private inputs are fields of one JSON
+/// object.
 fn document((public, private): &(Public, Private)) -> String {
     let mut document = serde_json::to_value(public).unwrap();
     let private = serde_json::to_value(private).unwrap();

@@ -20,7 +20,8 @@ static FIXTURE: LazyLock<ContractFixture<Withdraw>> = LazyLock::new(ContractFixt
 const DENOMINATION: u64 = 1_000_000;
 const FEE: u64 = 1_000;
 
-/// A mixer with five deposits, and a wallet that follows the contract's events and computes the same roots.
+/// A mixer with five deposits, and a wallet that follows the contract's events and computes the
+/// same roots.
 struct Scene {
     chain: Chain,
     contract: Address,

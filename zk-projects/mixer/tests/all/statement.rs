@@ -38,7 +38,8 @@ fn call() -> ExtData {
     }
 }
 
-/// An attacker who copies a proof cannot send it with other arguments (bugs Z5 and Z14 in docs/security.md).
+/// An attacker who copies a proof cannot send it with other arguments (bugs Z5 and Z14 in
+/// docs/security.md).
 #[test]
 fn hash_of_the_withdrawal_call_depends_on_every_argument() {
     let changes: [fn(&mut ExtData); 5] = [
@@ -55,8 +56,8 @@ fn hash_of_the_withdrawal_call_depends_on_every_argument() {
     }
 }
 
-/// The circuit must refuse an inner node used as a leaf, an empty leaf used as a commitment, and a commitment used as a nullifier hash (bug
-/// Z15 in docs/security.md).
+/// The circuit must refuse an inner node used as a leaf, an empty leaf used as a commitment, and a
+/// commitment used as a nullifier hash (bug Z15 in docs/security.md).
 #[test]
 fn hash_of_one_kind_is_not_accepted_as_a_hash_of_another_kind() {
     let note = Note::random(1, [1; 20], &mut StdRng::seed_from_u64(1));
@@ -68,7 +69,8 @@ fn hash_of_one_kind_is_not_accepted_as_a_hash_of_another_kind() {
     );
     assert!(suite::is_accepted::<Withdraw>(&honest));
 
-    // The attacker uses the path of the leaf's parent node, and appends the leaf's siblings to reach the full length.
+    // The attacker uses the path of the leaf's parent node, and appends the leaf's siblings to
+    // reach the full length.
     let mut path = tree.path(0).unwrap();
     path.siblings.rotate_left(1);
     let node = (honest.0.clone(), note.private(path));

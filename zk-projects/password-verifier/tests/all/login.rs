@@ -68,8 +68,8 @@ fn check_stored_registry(dir: &Path) {
     let registry = Registry::new(LogEngine::open(dir, Options::small()).unwrap(), "mail");
     assert_eq!(next_nonce(&registry), 1);
     drop(registry);
-    // The format of the stored data must not change, because new versions must read existing directories.
-    // The digest differs in each run: the keys of claims end with random bytes.
+    // The format of the stored data must not change, because new versions must read existing
+    // directories. The digest differs in each run: the keys of claims end with random bytes.
     let records = testkit::describe_store(dir);
     let expected = "password/login 1\npassword/name 2\npassword/user 2\n";
     assert!(records.starts_with(expected), "{records}");

@@ -51,7 +51,8 @@ fn login_challenge_hash_depends_on_every_part_of_the_challenge() {
     }
 }
 
-/// User "c" of service "ab" has another hash than user "bc" of service "a" (bug Z15 in docs/security.md).
+/// User "c" of service "ab" has another hash than user "bc" of service "a" (bug Z15 in
+/// docs/security.md).
 #[test]
 fn different_service_and_user_names_give_different_hashes() {
     assert_ne!(user_word("ab", "c"), user_word("a", "bc"));

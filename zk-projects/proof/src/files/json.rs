@@ -1,11 +1,13 @@
 //! snarkjs' JSON: `proof.json`, `public.json`, `verification_key.json`.
 //!
-//! They are written byte for byte as snarkjs writes them, and read strictly: numbers are decimal strings below their modulus, points are on
-//! their curve and in the subgroup, no field is unknown or repeated, and protocol and curve are `groth16` and `bn128`. The fields that the
-//! verifier does not need may be missing, as in the files of rapidsnark: `protocol`, `curve`, `nPublic` and `vk_alphabeta_12`. Errors name
-//! the kind of the file and the field, and never contain a value.
+//! They are written byte for byte as snarkjs writes them, and read strictly: numbers are decimal
+//! strings below their modulus, points are on their curve and in the subgroup, no field is unknown
+//! or repeated, and protocol and curve are `groth16` and `bn128`. The fields that the verifier does
+//! not need may be missing, as in the files of rapidsnark: `protocol`, `curve`, `nPublic` and
+//! `vk_alphabeta_12`. Errors name the kind of the file and the field, and never contain a value.
 //!
-//! A point is `[x, y, "1"]`, or `["0", "1", "0"]` for the identity; in G2 each of the three is a pair.
+//! A point is `[x, y, "1"]`, or `["0", "1", "0"]` for the identity; in G2 each of the three is a
+//! pair.
 
 use ark_bn254::{Bn254, Fq, Fq2, Fq6, Fq12, Fr, G1Affine, G2Affine};
 use ark_ec::AffineRepr;
@@ -33,7 +35,8 @@ pub struct JsonError {
     pub problem: String,
 }
 
-/// Reads a JSON document of type `T`. Errors contain the path of the invalid field, but not its value.
+/// Reads a JSON document of type `T`. Errors contain the path of the invalid field, but not its
+/// value.
 ///
 /// # Errors
 ///
@@ -61,7 +64,8 @@ pub fn read_document<T: DeserializeOwned>(
     Ok(document)
 }
 
-/// Returns serde's error message without the invalid value, which may be a secret. Keeps the expected type and the position.
+/// Returns serde's error message without the invalid value, which may be a secret. Keeps the
+/// expected type and the position.
 fn without_value(error: &serde_json::Error) -> String {
     let text = error.to_string();
     match text.rsplit_once(", expected ") {
@@ -239,7 +243,8 @@ struct KeyDocument {
 ///
 /// # Errors
 ///
-/// [`JsonError`], also if the redundant parts (the number of public inputs, the pairing of alpha and beta) contradict the rest.
+/// [`JsonError`], also if the redundant parts (the number of public inputs, the pairing of alpha
+/// and beta) contradict the rest.
 pub fn read_verifying_key(bytes: &[u8]) -> Result<VerifyingKey, JsonError> {
     const FILE: &str = "verification_key";
     let document: KeyDocument = read_document(FILE, bytes)?;

@@ -1,8 +1,8 @@
 //! Constraint systems as circom writes them, `.r1cs`.
 //!
-//! The layout is in `docs/format-zk-files.md`. A file that is read and written again has the same bytes: the order of the terms in a row is
-//! kept, and the sections come in circom's order (constraints, header, labels). Files with custom gates, which only PlonK supports, are
-//! refused.
+//! The layout is in `docs/format-zk-files.md`. A file that is read and written again has the same
+//! bytes: the order of the terms in a row is kept, and the sections come in circom's order
+//! (constraints, header, labels). Files with custom gates, which only PlonK supports, are refused.
 
 use std::collections::BTreeSet;
 use std::io::{self, Write};
@@ -28,11 +28,13 @@ const EMPTY_CONSTRAINT_BYTES: usize = 3 * 4;
 /// Labels of the wires: the signal numbers in circom's `.sym` file.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Labels {
-    /// Number of labels that circom assigned. Larger than the number of wires if circom's simplification removed signals.
+    /// Number of labels that circom assigned. Larger than the number of wires if circom's
+    /// simplification removed signals.
     pub total: u64,
     /// The label of each wire.
     pub of_wire: Vec<u64>,
-    /// Number of private inputs in the circom source. With `--O2`, circom can remove the wires of private inputs.
+    /// Number of private inputs in the circom source. With `--O2`, circom can remove the wires of
+    /// private inputs.
     pub private_inputs: u32,
 }
 
@@ -47,8 +49,9 @@ impl Labels {
         }
     }
 
-    /// Returns the number of private inputs that still have a wire. `public` is the number of public wires. Labels are assigned first to
-    /// outputs, then to public inputs, then to private inputs.
+    /// Returns the number of private inputs that still have a wire. `public` is the number of
+    /// public wires. Labels are assigned first to outputs, then to public inputs, then to
+    /// private inputs.
     fn private_wires(&self, public: u32) -> u32 {
         let last = u64::from(public) + u64::from(self.private_inputs);
         let after = self.of_wire.iter().skip(1 + public as usize);
@@ -87,7 +90,8 @@ pub fn read(bytes: &[u8]) -> Result<(R1cs, Labels), FormatError> {
     Ok((r1cs, labels))
 }
 
-/// Returns three values: the constraint system with empty matrices, the number of labels, and the number of constraints.
+/// Returns three values: the constraint system with empty matrices, the number of labels, and the
+/// number of constraints.
 fn read_header(mut header: Cursor<'_>) -> Result<(R1cs, u64, usize), FormatError> {
     read_modulus::<Fr>(&mut header)?;
     let at = header.offset();
@@ -153,7 +157,8 @@ fn read_row(cursor: &mut Cursor<'_>, wires: u32, matrix: &mut Matrix) -> Result<
             .map_err(|error| cursor.error_at(at, error.to_string()))?;
         row.push(Term { wire, coefficient });
     }
-    // Refuse a matrix row that contains the same wire twice: some readers add the two coefficients, others take the last one.
+    // Refuse a matrix row that contains the same wire twice: some readers add the two coefficients,
+    // others take the last one.
     if let Some(wire) = repeated(&row) {
         return Err(cursor.error_at(
             start,

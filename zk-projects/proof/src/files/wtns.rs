@@ -1,8 +1,8 @@
 //! Witness files, `.wtns`: the values of all wires. The first wire is the constant 1.
 //!
-//! The layout is in `docs/format-zk-files.md`. Reading refuses a file that cannot be a witness of any circuit over BN254: a file for
-//! another field, with a number that is not reduced, or whose first wire is not 1. Reading does not check that the values satisfy a
-//! circuit.
+//! The layout is in `docs/format-zk-files.md`. Reading refuses a file that cannot be a witness of
+//! any circuit over BN254: a file for another field, with a number that is not reduced, or whose
+//! first wire is not 1. Reading does not check that the values satisfy a circuit.
 
 use std::io::{self, Write};
 
@@ -47,7 +47,8 @@ pub fn read(bytes: &[u8]) -> Result<Vec<Fr>, FormatError> {
     Ok(wires)
 }
 
-/// Writes a witness file. It contains the prover's secrets: make sure that only the prover can read it.
+/// Writes a witness file. It contains the prover's secrets: make sure that only the prover can read
+/// it.
 ///
 /// # Errors
 ///

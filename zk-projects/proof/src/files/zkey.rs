@@ -1,9 +1,10 @@
 //! Proving keys as snarkjs writes them, `.zkey`.
 //!
-//! The layout is in `docs/format-zk-files.md`. A file that is read and written again has the same bytes. snarkjs uses one order of sections
-//! for keys without a contribution and another for all others. Lengths are checked against the header before any point is read, and every
-//! point is checked to be on its curve, on all cores. [`crate::key`] checks that the key is sound, and that its points of G2 are in the
-//! subgroup.
+//! The layout is in `docs/format-zk-files.md`. A file that is read and written again has the same
+//! bytes. snarkjs uses one order of sections for keys without a contribution and another for all
+//! others. Lengths are checked against the header before any point is read, and every
+//! point is checked to be on its curve, on all cores. [`crate::key`] checks that the key is sound,
+//! and that its points of G2 are in the subgroup.
 
 use std::io::{self, Write};
 
@@ -53,7 +54,8 @@ pub fn read(bytes: &[u8]) -> Result<ProvingKey, FormatError> {
     let header = read_header(sections.section(HEADER)?)?;
     let lengths = Lengths::of(&header);
     lengths.check(&sections)?;
-    // Read the short sections first, so that errors in them are found before the long sections are read.
+    // Read the short sections first, so that errors in them are found before the long sections are
+    // read.
     let ceremony = read_ceremony(sections.section(CEREMONY)?)?;
     let coefficients = read_coefficients(sections.section(COEFFICIENTS)?, &header)?;
     let ic = read_points(&mut sections.section(IC)?, lengths.ic)?;
@@ -273,8 +275,8 @@ fn read_ceremony(mut cursor: Cursor<'_>) -> Result<Ceremony, FormatError> {
 ///
 /// # Errors
 ///
-/// Write errors, and [`io::ErrorKind::InvalidInput`] for values that do not fit into the format: a name or a beacon value of more than
-/// 255 bytes, or more than 2^255 iterations.
+/// Write errors, and [`io::ErrorKind::InvalidInput`] for values that do not fit into the format: a
+/// name or a beacon value of more than 255 bytes, or more than 2^255 iterations.
 ///
 /// # Panics
 ///

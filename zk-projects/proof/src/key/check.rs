@@ -1,8 +1,9 @@
 //! Checks that every key must pass before it is used.
 //!
-//! A key without a contribution seems to work: it proves, and its proofs verify. But anyone can forge proofs with it. snarkjs' fresh key
-//! has delta = gamma, and then A = alpha, B = beta, C = minus the sum of the public inputs' points is a valid proof of any statement.
-//! Contracts with such keys were drained. So every key is checked before it proves, verifies or is exported.
+//! A key without a contribution seems to work: it proves, and its proofs verify. But anyone can
+//! forge proofs with it. snarkjs' fresh key has delta = gamma, and then A = alpha, B = beta, C =
+//! minus the sum of the public inputs' points is a valid proof of any statement. Contracts with
+//! such keys were drained. So every key is checked before it proves, verifies or is exported.
 //!
 //! | refused | reason |
 //! |---|---|
@@ -16,9 +17,9 @@
 //! | lengths, rows or wires that do not fit together | the prover's result would be meaningless |
 //! | points off the curve or outside the subgroup | the security proof does not cover them |
 //!
-//! A verification key does not contain the contributions: only its points can be checked. These checks cannot find out whether a
-//! contributor deleted the secret, or whether the key belongs to the circuit. For that, verify the whole ceremony against constraints and
-//! powers of tau.
+//! A verification key does not contain the contributions: only its points can be checked. These
+//! checks cannot find out whether a contributor deleted the secret, or whether the key belongs to
+//! the circuit. For that, verify the whole ceremony against constraints and powers of tau.
 
 use ark_bn254::{Bn254, G1Affine, G2Affine};
 use ark_ec::AffineRepr;
@@ -91,7 +92,8 @@ pub enum ShapeError {
         /// Required number of points.
         expected: usize,
     },
-    /// A coefficient refers to a row or a wire that does not exist. Contains the coefficient's index.
+    /// A coefficient refers to a row or a wire that does not exist. Contains the coefficient's
+    /// index.
     #[error("coefficient {0} refers to a row or wire that does not exist")]
     Coefficient(usize),
     /// The matrix A does not end with one row for the constant 1 and one row for each public input.
@@ -133,7 +135,8 @@ impl std::fmt::Display for Element {
 }
 
 impl VerifyingKey {
-    /// Checks everything that can be checked with a verification key alone. Takes four subgroup checks and no pairing.
+    /// Checks everything that can be checked with a verification key alone. Takes four subgroup
+    /// checks and no pairing.
     ///
     /// # Errors
     ///
@@ -163,7 +166,8 @@ impl VerifyingKey {
         let beta = (self.beta_g2, Element::Beta);
         let gamma = (self.gamma_g2, Element::Gamma);
         let delta = (self.delta_g2, Element::Delta);
-        // In every key of snarkjs, gamma is the generator. That is safe as long as beta and delta are unknown.
+        // In every key of snarkjs, gamma is the generator. That is safe as long as beta and delta
+        // are unknown.
         for (point, element) in [beta, delta] {
             if have_small_ratio(point, G2Affine::generator()) {
                 return Err(KeyError::KnownSecret(element));
@@ -205,7 +209,8 @@ fn sound<P: Point>(
 }
 
 impl ProvingKey {
-    /// Checks everything except the subgroup of the wires' points in G2, which [`Self::check_subgroup`] checks.
+    /// Checks everything except the subgroup of the wires' points in G2, which
+    /// [`Self::check_subgroup`] checks.
     ///
     /// Takes four pairings and one pass over the coefficients.
     ///
@@ -228,8 +233,9 @@ impl ProvingKey {
         }
     }
 
-    /// Checks that the points of all wires in G2 are in the subgroup of prime order. This takes about as long as computing a proof's point
-    /// in G2, so the crate `program` caches the result. In G1 every point of the curve is in the subgroup.
+    /// Checks that the points of all wires in G2 are in the subgroup of prime order. This takes
+    /// about as long as computing a proof's point in G2, so the crate `program` caches the
+    /// result. In G1 every point of the curve is in the subgroup.
     ///
     /// # Errors
     ///
@@ -272,8 +278,9 @@ impl ProvingKey {
         }
     }
 
-    /// Checks that the matrix A ends with one row for the constant 1 and one for each public input. Without such a row, the point of an
-    /// input that no constraint uses would be the identity, and the input could have any value.
+    /// Checks that the matrix A ends with one row for the constant 1 and one for each public input.
+    /// Without such a row, the point of an input that no constraint uses would be the identity,
+    /// and the input could have any value.
     fn check_public_rows(&self) -> Result<(), ShapeError> {
         let rows = self.public() + 1;
         let start = self

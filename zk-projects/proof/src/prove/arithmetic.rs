@@ -1,8 +1,9 @@
 //! Evaluates polynomials on a coset of their domain.
 //!
-//! The first transform goes from values to coefficients by decimation in frequency ([Gentleman, Sande][gs]), the second from coefficients
-//! to values by decimation in time ([Cooley, Tukey][ct]). The first leaves the coefficients in bit-reversed order, which the second
-//! expects, so that nothing must be reordered. All powers of roots are computed once for a key.
+//! The first transform goes from values to coefficients by decimation in frequency ([Gentleman,
+//! Sande][gs]), the second from coefficients to values by decimation in time ([Cooley, Tukey][ct]).
+//! The first leaves the coefficients in bit-reversed order, which the second expects, so that
+//! nothing must be reordered. All powers of roots are computed once for a key.
 //!
 //! [ct]: https://doi.org/10.1090/S0025-5718-1965-0178586-1
 //! [gs]: https://doi.org/10.1145/1464291.1464352
@@ -17,11 +18,13 @@ const PARALLEL: usize = 1 << 10;
 /// A domain of n-th roots of unity and its coset: the 2n-th roots that are not n-th roots.
 #[derive(Debug, Clone)]
 pub(super) struct CosetDomain {
-    /// Twiddle factors. For each power of two h below n, `roots[h..2h]` holds the first h powers of the primitive 2h-th root of unity.
+    /// Twiddle factors. For each power of two h below n, `roots[h..2h]` holds the first h powers
+    /// of the primitive 2h-th root of unity.
     roots: Vec<Fr>,
     /// The inverses of `roots`.
     inverse_roots: Vec<Fr>,
-    /// The factor of each coefficient, in bit-reversed order: `w^i / n`, where w is the primitive 2n-th root of unity.
+    /// The factor of each coefficient, in bit-reversed order: `w^i / n`, where w is the primitive
+    /// 2n-th root of unity.
     factors: Vec<Fr>,
 }
 
@@ -41,7 +44,8 @@ impl CosetDomain {
         let shift = usize::BITS - size.trailing_zeros();
         let mut factor = self::inverse(Fr::from(size));
         for at in 0..count {
-            // For a domain of size 1, the shift is as wide as the type, which `>>` does not allow. The only index is 0.
+            // For a domain of size 1, the shift is as wide as the type, which `>>` does not allow.
+            // The only index is 0.
             let reversed = at.reverse_bits().checked_shr(shift).unwrap_or(0);
             factors[reversed] = factor;
             factor *= root;
@@ -74,8 +78,8 @@ fn inverse(number: Fr) -> Fr {
         .expect("roots of unity and powers of two are not zero")
 }
 
-/// Returns a table of n twiddle factors. For each power of two h below n, `table[h..2h]` holds the first h powers of `root^(n / 2h)`.
-/// `root` must be a primitive n-th root of unity.
+/// Returns a table of n twiddle factors. For each power of two h below n, `table[h..2h]` holds the
+/// first h powers of `root^(n / 2h)`. `root` must be a primitive n-th root of unity.
 fn powers(root: Fr, n: usize) -> Vec<Fr> {
     let mut table = vec![Fr::ONE; n];
     let (mut half, mut root) = (n / 2, root);

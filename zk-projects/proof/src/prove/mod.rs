@@ -1,6 +1,7 @@
 //! The prover of [Groth16], section 3.2, for keys of snarkjs.
 //!
-//! The prover first computes a proof without randomness from the wires w. Then it hides the witness with random numbers r and s:
+//! The prover first computes a proof without randomness from the wires w. Then it hides the witness
+//! with random numbers r and s:
 //!
 //! ```text
 //! A0 = alpha + sum of w_i A_i                  A = A0 / r
@@ -8,21 +9,26 @@
 //! C0 = sum of w_i L_i + sum of h_i H_i         C = C0 + s A0             L only of wires that are not public
 //! ```
 //!
-//! A and B are uniformly random, and the verifier's equation determines C. So the proof has the same distribution as in the paper
-//! ([BKSV20], theorem 3). Unlike the paper's formulas, these almost never need B in G1, which saves a multi-scalar multiplication.
+//! A and B are uniformly random, and the verifier's equation determines C. So the proof has the
+//! same distribution as in the paper ([BKSV20], theorem 3). Unlike the paper's formulas, these
+//! almost never need B in G1, which saves a multi-scalar multiplication.
 //!
-//! The paper divides P = A(X) B(X) - C(X), whose zeros are the domain's points, by the polynomial Z that vanishes there. snarkjs' keys make
-//! the division unnecessary: their H_i are the Lagrange points of the domain of *twice* the size with odd index, divided by delta. P is
-//! zero at the points with even index, so P(tau) is the sum of P's values at the points with odd index (the odd coset), each times its
-//! Lagrange point. These values are the h_i. The key needs no matrix C, because on the domain C is the product of A and B.
+//! The paper divides P = A(X) B(X) - C(X), whose zeros are the domain's points, by the polynomial Z
+//! that vanishes there. snarkjs' keys make the division unnecessary: their H_i are the Lagrange
+//! points of the domain of *twice* the size with odd index, divided by delta. P is zero at the
+//! points with even index, so P(tau) is the sum of P's values at the points with odd index (the odd
+//! coset), each times its Lagrange point. These values are the h_i. The key needs no matrix C,
+//! because on the domain C is the product of A and B.
 //!
-//! The prover verifies each proof before it returns the proof. For a witness that does not satisfy the circuit it returns an error. If the
-//! constraints are given, the error names the first constraint that is not satisfied. r and s come from the caller's cryptographic source:
-//! with a guessable source the proof would still verify, but reveal the witness. Copies of the witness are wiped from memory, except the
-//! lists in which the multi-scalar multiplication sorts the key's points by the witness' digits.
+//! The prover verifies each proof before it returns the proof. For a witness that does not satisfy
+//! the circuit it returns an error. If the constraints are given, the error names the first
+//! constraint that is not satisfied. r and s come from the caller's cryptographic source:
+//! with a guessable source the proof would still verify, but reveal the witness. Copies of the
+//! witness are wiped from memory, except the lists in which the multi-scalar multiplication sorts
+//! the key's points by the witness' digits.
 //!
-//! The prover does not run in constant time: the duration depends on the witness (zeros are skipped). Do not prove where an attacker can
-//! measure the time precisely.
+//! The prover does not run in constant time: the duration depends on the witness (zeros are
+//! skipped). Do not prove where an attacker can measure the time precisely.
 //!
 //! [BKSV20]: https://eprint.iacr.org/2020/811
 //! [Groth16]: https://eprint.iacr.org/2016/260
@@ -67,7 +73,8 @@ pub enum ProveError {
     /// The witness does not satisfy the constraint with this index.
     #[error("the witness does not satisfy constraint {0}")]
     Unsatisfied(usize),
-    /// The proof does not verify: the witness does not satisfy the key's circuit, or the key is broken.
+    /// The proof does not verify: the witness does not satisfy the key's circuit, or the key is
+    /// broken.
     #[error(
         "the proof does not verify ({0}): the witness does not satisfy the circuit of this key"
     )]
@@ -93,8 +100,8 @@ impl Prover {
         Self::with_subgroup_checked(key)
     }
 
-    /// Prepares a key as [`Self::new`] does, but does not check that its points are in the subgroup. Use this function only for a key that
-    /// passed this check before.
+    /// Prepares a key as [`Self::new`] does, but does not check that its points are in the
+    /// subgroup. Use this function only for a key that passed this check before.
     ///
     /// # Errors
     ///
@@ -153,7 +160,8 @@ impl Prover {
         verdict.map(|()| proof).map_err(ProveError::Rejected)
     }
 
-    /// Creates a proof like [`Self::prove`]. If the witness is wrong, the error names the first constraint that is not satisfied.
+    /// Creates a proof like [`Self::prove`]. If the witness is wrong, the error names the first
+    /// constraint that is not satisfied.
     ///
     /// # Errors
     ///
@@ -181,8 +189,9 @@ impl Prover {
         let a = || {
             let plain = msm::msm(&key.a_g1, wires) + key.verifying.alpha_g1;
             if plain.is_zero() {
-                // A malicious setup can cause this for a witness that it has guessed, and dividing by r would not hide it. A0 = delta gives a
-                // valid proof too, if B0 is added to C0.
+                // A malicious setup can cause this for a witness that it has guessed, and dividing
+                // by r would not hide it. A0 = delta gives a valid proof too, if B0
+                // is added to C0.
                 let b = msm::msm(&key.b_g1, wires) + key.beta_g1;
                 return (key.delta_g1 * (Fr::one() / r), key.delta_g1 * s + b);
             }
@@ -200,7 +209,8 @@ impl Prover {
         }
     }
 
-    /// Returns `sum of w_i L_i + sum of h_i H_i`. For speed, a single multi-scalar multiplication computes both sums.
+    /// Returns `sum of w_i L_i + sum of h_i H_i`. For speed, a single multi-scalar multiplication
+    /// computes both sums.
     fn plain_c(&self, wires: &[Fr]) -> G1Projective {
         let key = &self.key;
         let private = &wires[key.public() + 1..];

@@ -1,10 +1,13 @@
-//! The digest of a circuit: two systems have the same digest only if their constraints are the same.
+//! The digest of a circuit: two systems have the same digest only if their constraints are the
+//! same.
 //!
-//! A `.zkey` contains A and B, but neither C nor a name of the circuit. The digest beside a key therefore identifies the constraints for
-//! which the key was created. It is SHA-256 over a tag, the numbers of wires, public inputs and constraints, and A, B and C row after row,
-//! as little-endian numbers: the number of terms, then wire and coefficient of each. Terms are sorted by wire, and terms that are zero are
-//! left out, so that circom's order and arkworks' give the same digest. The digest does not depend on which private wires are inputs,
-//! because no key depends on it.
+//! A `.zkey` contains A and B, but neither C nor a name of the circuit. The digest beside a key
+//! therefore identifies the constraints for which the key was created. It is SHA-256 over a tag,
+//! the numbers of wires, public inputs and constraints, and A, B and C row after row,
+//! as little-endian numbers: the number of terms, then wire and coefficient of each. Terms are
+//! sorted by wire, and terms that are zero are left out, so that circom's order and arkworks' give
+//! the same digest. The digest does not depend on which private wires are inputs, because no key
+//! depends on it.
 
 use super::{R1cs, Term, canonical};
 use crate::digest::{Digest, Hasher};

@@ -1,4 +1,5 @@
-//! The Lagrange points from which the initial key of a circuit is computed, as points or as numbers.
+//! The Lagrange points from which the initial key of a circuit is computed, as points or as
+//! numbers.
 
 use ark_bn254::Fr;
 use ark_ec::short_weierstrass::{Affine, Projective};
@@ -25,14 +26,16 @@ pub(crate) struct Basis<E1, E2> {
     pub(crate) odd_g1: Vec<E1>,
     /// `tau^i (tau^n - 1)` in G1, for i below [`hashed_powers`](super::circuit::hashed_powers).
     pub(crate) vanishing_g1: Vec<E1>,
-    /// The factor for the points L and H of the key: 1, unless the caller knows the secret delta and divides by it in advance.
+    /// The factor for the points L and H of the key: 1, unless the caller knows the secret delta
+    /// and divides by it in advance.
     pub(crate) inverse_delta: Fr,
     pub(crate) alpha_g1: E1,
     pub(crate) beta_g1: E1,
     pub(crate) beta_g2: E2,
 }
 
-/// A point of type `P`, or its discrete logarithm: a value that can be multiplied by coefficients and summed.
+/// A point of type `P`, or its discrete logarithm: a value that can be multiplied by coefficients
+/// and summed.
 pub(crate) trait Element<P>: Copy + Send + Sync {
     /// The sum before its conversion to a point.
     type Sum: Send;
@@ -79,7 +82,8 @@ impl<C: Split> Element<Self> for Affine<C> {
     }
 }
 
-/// A point represented by its discrete logarithm. The logarithm is secret, because tau can be computed from it.
+/// A point represented by its discrete logarithm. The logarithm is secret, because tau can be
+/// computed from it.
 #[derive(Clone, Copy, Zeroize)]
 pub(crate) struct Known(pub(crate) Fr);
 

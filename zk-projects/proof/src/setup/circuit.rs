@@ -2,8 +2,9 @@
 //!
 //! # What it is
 //!
-//! A wire of the circuit is a column in each of the matrices A, B and C. Its polynomials take the column's values on the
-//! domain's roots of unity, so that their commitments are sums of Lagrange points:
+//! A wire of the circuit is a column in each of the matrices A, B and C. Its polynomials take the
+//! column's values on the domain's roots of unity, so that their commitments are sums of Lagrange
+//! points:
 //!
 //! ```text
 //! wire i:   A_i = sum of A[row][i] * L_row           L_row = the row-th Lagrange polynomial at tau, in G1 or G2
@@ -11,20 +12,24 @@
 //!           K_i = beta A_i + alpha B_i + C_i         from beta L_row, alpha L_row and L_row
 //! ```
 //!
-//! gamma and delta are 1. K of the public wires is the verifying key's `ic`, K of the others the proving key's `l_g1`.
+//! gamma and delta are 1. K of the public wires is the verifying key's `ic`, K of the others the
+//! proving key's `l_g1`.
 //!
 //! # Sources
 //!
-//! Groth16 ([eprint 2016/260], section 3.2), as a ceremony [BGM17, section 6]. Order, lengths and the circuit hash are those of
-//! snarkjs 0.7.6, byte for byte:
+//! Groth16 ([eprint 2016/260], section 3.2), as a ceremony [BGM17, section 6]. Order, lengths and
+//! the circuit hash are those of snarkjs 0.7.6, byte for byte:
 //!
-//! - After the circuit's rows, A has one row for the constant 1 and one for each public input, so that their polynomials are independent of
-//!   all others. The domain is the smallest power of two above rows and public inputs together, but at least 2.
-//! - H are the Lagrange polynomials of twice the domain at its odd roots, instead of powers of tau times the vanishing
-//!   polynomial: a prover evaluates on the coset and needs no inverse transform.
-//! - The circuit hash is over uncompressed points, each list after its length: the header's, `ic`, then powers of tau times the vanishing
-//!   polynomial, L, A, B in G1, B in G2. The announced number of powers is the domain's size minus one. For domains of 2^15 and more, the
-//!   hash covers one power more than announced ([`hashed_powers`]).
+//! - After the circuit's rows, A has one row for the constant 1 and one for each public input, so
+//!   that their polynomials are independent of all others. The domain is the smallest power of two
+//!   above rows and public inputs together, but at least 2.
+//! - H are the Lagrange polynomials of twice the domain at its odd roots, instead of powers of tau
+//!   times the vanishing polynomial: a prover evaluates on the coset and needs no inverse
+//!   transform.
+//! - The circuit hash is over uncompressed points, each list after its length: the header's, `ic`,
+//!   then powers of tau times the vanishing polynomial, L, A, B in G1, B in G2. The announced
+//!   number of powers is the domain's size minus one. For domains of 2^15 and more, the hash covers
+//!   one power more than announced ([`hashed_powers`]).
 //!
 //! # Limits
 //!
@@ -32,8 +37,9 @@
 //!
 //! # How
 //!
-//! `initial_key` is generic over the representation of Lagrange points. In a `.ptau` file they are points. The
-//! [local setup](super::insecure_setup) knows tau, so that it represents them as multiples of the generators.
+//! `initial_key` is generic over the representation of Lagrange points. In a `.ptau` file they are
+//! points. The [local setup](super::insecure_setup) knows tau, so that it represents them as
+//! multiples of the generators.
 //!
 //! [eprint 2016/260]: https://eprint.iacr.org/2016/260
 //! [BGM17, section 6]: https://eprint.iacr.org/2017/1050
@@ -79,14 +85,15 @@ pub fn domain_log2(r1cs: &R1cs) -> Result<u32, SetupError> {
 
 /// Returns the number of points `tau^i (tau^n - 1)` in the circuit hash, for a domain of size n.
 ///
-/// A quotient polynomial needs n - 1 points. snarkjs hashes points in blocks of 2^14 and does not shorten the last block. With two or more
-/// blocks, the hash therefore covers n points.
+/// A quotient polynomial needs n - 1 points. snarkjs hashes points in blocks of 2^14 and does not
+/// shorten the last block. With two or more blocks, the hash therefore covers n points.
 #[must_use]
 pub fn hashed_powers(domain: usize) -> usize {
     if domain > 1 << 14 { domain } else { domain - 1 }
 }
 
-/// Checks that powers of tau are large enough for a circuit and prepared. Returns log2 of the size of the circuit's domain.
+/// Checks that powers of tau are large enough for a circuit and prepared. Returns log2 of the size
+/// of the circuit's domain.
 ///
 /// # Errors
 ///
@@ -103,13 +110,13 @@ pub fn check_powers(r1cs: &R1cs, ptau: &Ptau<'_>) -> Result<u32, SetupError> {
     Ok(needed)
 }
 
-/// Returns the key of a circuit before any contribution, from prepared powers of tau. Never use this key for proofs: anyone can forge them
-/// (bug class Z1 in `docs/security.md`).
+/// Returns the key of a circuit before any contribution, from prepared powers of tau. Never use
+/// this key for proofs: anyone can forge them (bug class Z1 in `docs/security.md`).
 ///
 /// # Errors
 ///
-/// The errors of [`domain_log2`], [`SetupError::NotPrepared`], [`SetupError::PowersTooSmall`], and [`SetupError::File`] for a point that is
-/// not on its curve.
+/// The errors of [`domain_log2`], [`SetupError::NotPrepared`], [`SetupError::PowersTooSmall`], and
+/// [`SetupError::File`] for a point that is not on its curve.
 pub fn initial_zkey(r1cs: &R1cs, ptau: &Ptau<'_>) -> Result<ProvingKey, SetupError> {
     let log2 = check_powers(r1cs, ptau)?;
     let domain = 1 << log2;
@@ -148,8 +155,8 @@ fn vanishing_points(ptau: &Ptau<'_>, domain: usize) -> Result<Vec<G1Affine>, Set
     Ok(points)
 }
 
-/// Returns the key before any contribution: gamma and delta are the generators. Never use this key for proofs: anyone can forge them (bug
-/// class Z1 in `docs/security.md`).
+/// Returns the key before any contribution: gamma and delta are the generators. Never use this key
+/// for proofs: anyone can forge them (bug class Z1 in `docs/security.md`).
 ///
 /// # Errors
 ///
@@ -236,7 +243,8 @@ struct Columns {
 }
 
 impl Columns {
-    /// Sorts the entries of all rows into columns. Within a column, entries stay in the order of the rows.
+    /// Sorts the entries of all rows into columns. Within a column, entries stay in the order of
+    /// the rows.
     fn new<'a>(wires: usize, rows: impl Iterator<Item = &'a [Term]> + Clone) -> Self {
         let mut starts = vec![0; wires + 1];
         for term in rows.clone().flatten() {
@@ -269,7 +277,8 @@ impl Columns {
     }
 }
 
-/// Returns the columns of the matrices A, B and C. A includes the rows that the setup adds for the constant 1 and the public inputs.
+/// Returns the columns of the matrices A, B and C. A includes the rows that the setup adds for the
+/// constant 1 and the public inputs.
 fn columns(r1cs: &R1cs) -> [Columns; 3] {
     let wires = r1cs.wires as usize;
     let added: Vec<Term> = (0..=r1cs.public())
@@ -285,8 +294,8 @@ fn columns(r1cs: &R1cs) -> [Columns; 3] {
     ]
 }
 
-/// Returns the coefficients of the matrices A and B in the order of a key: row after row, A's terms before B's, then the rows that the
-/// setup adds to A.
+/// Returns the coefficients of the matrices A and B in the order of a key: row after row, A's terms
+/// before B's, then the rows that the setup adds to A.
 pub(crate) fn coefficients(r1cs: &R1cs) -> Vec<Coefficient> {
     let mut all = Vec::with_capacity(r1cs.a.terms() + r1cs.b.terms() + r1cs.public() as usize + 1);
     for (constraint, (a, b)) in (0..).zip(r1cs.a.rows().zip(r1cs.b.rows())) {
@@ -335,7 +344,8 @@ fn absorb_list<P: Point>(hash: &mut Blake2b512, points: &[P]) {
 mod tests {
     use super::*;
 
-    /// The expected numbers were observed with snarkjs 0.7.6 and a circuit of 2^14 + 100 constraints.
+    /// The expected numbers were observed with snarkjs 0.7.6 and a circuit of 2^14 + 100
+    /// constraints.
     #[test]
     fn number_of_hashed_powers_of_tau_matches_snarkjs() {
         assert_eq!(hashed_powers(1 << 13), (1 << 13) - 1);

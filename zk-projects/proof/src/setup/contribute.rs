@@ -2,25 +2,29 @@
 //!
 //! # What it is
 //!
-//! A contributor draws a random x. The contributor multiplies delta by x, and divides the lists L and H of the key by x, because their
-//! points contain the factor 1/delta ([BGM17], section 6). The record proves this without revealing x:
+//! A contributor draws a random x. The contributor multiplies delta by x, and divides the lists L
+//! and H of the key by x, because their points contain the factor 1/delta ([BGM17], section 6). The
+//! record proves this without revealing x:
 //!
 //! ```text
 //! transcript = Blake2b(circuit hash, every earlier record, s, s x)      s: a random point of G1
 //! record     = delta afterwards, s, s x, p x, transcript                p: the point of G2 that the transcript hashes to
 //! ```
 //!
-//! s x and p x with the same x prove that the contributor knew x. p depends on all earlier records, so the proof cannot be copied from
-//! another ceremony. The ratio of delta afterwards to delta before is x too. [`verify`](super::verify) checks all of it.
+//! s x and p x with the same x prove that the contributor knew x. p depends on all earlier records,
+//! so the proof cannot be copied from another ceremony. The ratio of delta afterwards to delta
+//! before is x too. [`verify`](super::verify) checks all of it.
 //!
 //! # What it guarantees
 //!
-//! x is wiped when the function returns. The key is secure if at least one contributor deleted its secret.
+//! x is wiped when the function returns. The key is secure if at least one contributor deleted its
+//! secret.
 //!
 //! # Limits
 //!
-//! A *beacon* adds no secret: its x is a hash of a public value that was unpredictable before. The hash is repeated 2^n times, so that
-//! computing many x in advance takes too long. The beacon comes last, so that the last contributor cannot choose among many results.
+//! A *beacon* adds no secret: its x is a hash of a public value that was unpredictable before. The
+//! hash is repeated 2^n times, so that computing many x in advance takes too long. The beacon comes
+//! last, so that the last contributor cannot choose among many results.
 //!
 //! [BGM17]: https://eprint.iacr.org/2017/1050
 
@@ -39,7 +43,8 @@ use ptau::ceremony::{
 use ptau::random;
 use ptau::source::Source;
 
-/// Adds a random contribution to a key. Returns the [contribution's hash](contribution_hash), to be published.
+/// Adds a random contribution to a key. Returns the [contribution's hash](contribution_hash), to be
+/// published.
 ///
 /// An empty name is the same as no name.
 ///
@@ -57,7 +62,8 @@ pub fn contribute<R: RngCore + CryptoRng>(
     Ok(apply(key, &secret, g1_s, Source::Person { name }))
 }
 
-/// Adds a beacon: a public random value, hashed 2^`iterations_log2` times. Returns the contribution's hash.
+/// Adds a beacon: a public random value, hashed 2^`iterations_log2` times. Returns the
+/// contribution's hash.
 ///
 /// # Errors
 ///
@@ -74,7 +80,8 @@ pub fn beacon(
     Ok(apply(key, &secret, g1_s, source))
 }
 
-/// Returns the hash that a contributor publishes. With it anyone can find the contribution in the final key.
+/// Returns the hash that a contributor publishes. With it anyone can find the contribution in the
+/// final key.
 #[must_use]
 pub fn contribution_hash(contribution: &Contribution) -> [u8; 64] {
     let mut hash = Blake2b512::new();
@@ -89,7 +96,8 @@ fn apply(key: &mut ProvingKey, secret: &Fr, g1_s: G1Affine, source: Source) -> [
     record(key, secret, g1_s, source)
 }
 
-/// Multiplies delta by `secret` and records the contribution. The caller divides the points L and H by `secret`.
+/// Multiplies delta by `secret` and records the contribution. The caller divides the points L and H
+/// by `secret`.
 pub(super) fn record(
     key: &mut ProvingKey,
     secret: &Fr,
@@ -133,7 +141,8 @@ impl Transcript {
         absorb_contribution(&mut self.0, contribution);
     }
 
-    /// Returns the transcript hash for the next contribution, whose proof of knowledge has the points `g1_s` and `g1_sx`.
+    /// Returns the transcript hash for the next contribution, whose proof of knowledge has the
+    /// points `g1_s` and `g1_sx`.
     pub(crate) fn of_next(&self, g1_s: G1Affine, g1_sx: G1Affine) -> [u8; 64] {
         let mut hash = self.0.clone();
         absorb(&mut hash, &[g1_s, g1_sx]);
@@ -162,7 +171,8 @@ mod tests {
 
     use super::*;
 
-    /// An incomplete hash would allow forged or copied contributions (bug class Z13 in `docs/security.md`).
+    /// An incomplete hash would allow forged or copied contributions (bug class Z13 in
+    /// `docs/security.md`).
     #[test]
     fn contribution_hash_depends_on_the_whole_transcript() {
         let [one, two] = [1, 2].map(|seed| random::point_g1(&mut ChaCha20Rng::seed_from_u64(seed)));

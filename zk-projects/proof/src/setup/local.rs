@@ -1,11 +1,15 @@
 //! Insecure keys for development and tests: the whole ceremony in one process.
 //!
-//! tau, alpha, beta and delta are drawn here and wiped at the end. The Lagrange points are then [known](super::circuit) multiples of the
-//! generators, which saves the transforms and most multiplications of points. All other steps use the code of the ceremony: the domain, the
-//! sums over the circuit's columns, the order of the key's parts, the circuit hash, and one recorded contribution to delta. The circuit hash
-//! differs from that of a ceremony, because it covers the finished points. Nobody can check it, because no file with these powers of tau exists.
+//! tau, alpha, beta and delta are drawn here and wiped at the end. The Lagrange points are then
+//! [known](super::circuit) multiples of the generators, which saves the transforms and most
+//! multiplications of points. All other steps use the code of the ceremony: the domain, the
+//! sums over the circuit's columns, the order of the key's parts, the circuit hash, and one
+//! recorded contribution to delta. The circuit hash differs from that of a ceremony, because it
+//! covers the finished points. Nobody can check it, because no file with these powers of tau
+//! exists.
 //!
-//! The person who runs this can keep the secrets and forge proofs. The manifest of such a key therefore says that it is insecure.
+//! The person who runs this can keep the secrets and forge proofs. The manifest of such a key
+//! therefore says that it is insecure.
 
 use ark_bn254::Fr;
 use ark_ff::{FftField, Field, One, batch_inversion};
@@ -24,7 +28,8 @@ use ptau::source::Source;
 /// The name of the only contribution to a key of the local setup.
 pub const CONTRIBUTOR: &str = "local setup";
 
-/// Creates a proving key for a circuit. Its secrets are drawn from `random` and wiped before the function returns.
+/// Creates a proving key for a circuit. Its secrets are drawn from `random` and wiped before the
+/// function returns.
 ///
 /// # Errors
 ///
@@ -44,8 +49,8 @@ pub fn insecure_setup<R: RngCore + CryptoRng>(
 
 /// Returns whether a key's records show that one person, or everyone, can forge proofs with it.
 ///
-/// This is true for a key of a local setup, also after more contributions: they change delta, but not tau, alpha and beta. It is also true
-/// if all contributions are beacons.
+/// This is true for a key of a local setup, also after more contributions: they change delta, but
+/// not tau, alpha and beta. It is also true if all contributions are beacons.
 #[must_use]
 pub fn is_insecure(key: &ProvingKey) -> bool {
     let is_ours = |source: &Source| matches!(source, Source::Person { name: Some(name) } if name == CONTRIBUTOR);
@@ -79,11 +84,13 @@ fn basis(domain: usize, tau: &Fr, alpha: &Fr, beta: &Fr, delta: &Fr) -> Basis<Kn
     }
 }
 
-/// Returns the Lagrange polynomials of the `size`-th roots of unity w^i, at tau: `w^i (tau^size - 1) / (size (tau - w^i))`.
+/// Returns the Lagrange polynomials of the `size`-th roots of unity w^i, at tau: `w^i (tau^size -
+/// 1) / (size (tau - w^i))`.
 ///
 /// # Panics
 ///
-/// If there are no such roots, which [`domain_log2`] excludes, or if tau is one of them, which has a probability of 2^-226.
+/// If there are no such roots, which [`domain_log2`] excludes, or if tau is one of them, which has
+/// a probability of 2^-226.
 fn lagrange(size: usize, tau: &Fr) -> Zeroizing<Vec<Fr>> {
     let root = Fr::get_root_of_unity(size as u64).expect("the domain's size was checked");
     let roots = std::iter::successors(Some(Fr::one()), |power| Some(*power * root));
@@ -154,7 +161,8 @@ mod tests {
         let mut random = ChaCha20Rng::seed_from_u64(4);
         let [tau, beta, delta] = [(); 3].map(|()| secret(&mut random));
         let wires = [1, 32, 3, 9].map(Fr::from);
-        // Choose alpha so that the proof's point A is infinity before randomness is added. The rows of the matrix A select these wires.
+        // Choose alpha so that the proof's point A is infinity before randomness is added. The rows
+        // of the matrix A select these wires.
         let rows = [2, 3, 0, 1].map(|wire| wires[wire]);
         let sum: Fr = rows
             .iter()

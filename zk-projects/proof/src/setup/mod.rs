@@ -1,9 +1,11 @@
-//! The setup: creates the keys of a circuit by a ceremony, which is secure if at least one contributor was honest.
+//! The setup: creates the keys of a circuit by a ceremony, which is secure if at least one
+//! contributor was honest.
 //!
 //! # What it is
 //!
-//! A Groth16 key is computed from secrets. Anyone who knows them can forge proofs. In a ceremony [BGM17] each contributor multiplies a
-//! secret into the key and deletes it, so that an attacker needs the secrets of all contributors.
+//! A Groth16 key is computed from secrets. Anyone who knows them can forge proofs. In a ceremony
+//! [BGM17] each contributor multiplies a secret into the key and deletes it, so that an attacker
+//! needs the secrets of all contributors.
 //!
 //! ```text
 //! powers of tau   tau, alpha, beta; the same for all circuits      .ptau   ptau::powers::{new, contribute, beacon, prepare, verify}
@@ -17,12 +19,13 @@
 //!
 //! # What it guarantees
 //!
-//! The files have the format of snarkjs 0.7.6: the initial key is the same byte for byte, snarkjs accepts the files that are created here,
-//! and this crate accepts those of snarkjs.
+//! The files have the format of snarkjs 0.7.6: the initial key is the same byte for byte, snarkjs
+//! accepts the files that are created here, and this crate accepts those of snarkjs.
 //!
 //! # Limits
 //!
-//! The [local setup](insecure_setup) runs the ceremony with the secrets of one process. Its keys are for development only.
+//! The [local setup](insecure_setup) runs the ceremony with the secrets of one process. Its keys
+//! are for development only.
 //!
 //! [BGM17]: https://eprint.iacr.org/2017/1050
 

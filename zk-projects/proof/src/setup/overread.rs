@@ -1,11 +1,14 @@
-//! Reproduces a value that snarkjs 0.7.6 computes by mistake, because it is part of the circuit hash of existing keys.
+//! Reproduces a value that snarkjs 0.7.6 computes by mistake, because it is part of the circuit
+//! hash of existing keys.
 //!
-//! For domains of 2^15 and more, snarkjs hashes one point too many ([`hashed_powers`](super::circuit::hashed_powers)). If the powers of tau
-//! have exactly the size of the domain, the file lacks the power for this point. snarkjs then reads the next 64 bytes of the file as a
-//! point: the header of the next section, and the beginning of the generator of G2.
+//! For domains of 2^15 and more, snarkjs hashes one point too many
+//! ([`hashed_powers`](super::circuit::hashed_powers)). If the powers of tau have exactly the size
+//! of the domain, the file lacks the power for this point. snarkjs then reads the next 64 bytes of
+//! the file as a point: the header of the next section, and the beginning of the generator of G2.
 //!
-//! These coordinates are larger than the modulus, so snarkjs' arithmetic wraps around at 2^256. This module does the same operations in the
-//! same order. The result is only hashed; it is not a point of the curve, and not a part of the key.
+//! These coordinates are larger than the modulus, so snarkjs' arithmetic wraps around at 2^256.
+//! This module does the same operations in the same order. The result is only hashed; it is not a
+//! point of the curve, and not a part of the key.
 
 use ark_bn254::{Fq, G1Affine, G2Affine};
 use ark_ec::AffineRepr;
@@ -30,7 +33,8 @@ pub(super) fn difference(power: u32, low: G1Affine) -> G1Affine {
         [0, 4].map(|at| BigInt(std::array::from_fn(|i| u64::from_le_bytes(limbs[at + i]))));
     let (x2, y2) = (low.x.0, (-low.y).0);
 
-    // The formulas "mmadd-2007-bl" of the Explicit-Formulas Database, with a result in Jacobian coordinates.
+    // The formulas "mmadd-2007-bl" of the Explicit-Formulas Database, with a result in Jacobian
+    // coordinates.
     let h = sub(x2, x1);
     let r = double(sub(y2, y1));
     let i = double(double(mul(h, h)));

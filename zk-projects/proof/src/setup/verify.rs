@@ -2,8 +2,8 @@
 //!
 //! # What it is
 //!
-//! The initial key is computed again from the circuit and the powers of tau. All parts that contributions do not change must be equal to
-//! it. The other parts are checked as follows:
+//! The initial key is computed again from the circuit and the powers of tau. All parts that
+//! contributions do not change must be equal to it. The other parts are checked as follows:
 //!
 //! ```text
 //! each contribution   transcript = hash of all before; s, s x and p, p x have one ratio; delta before and after have it too
@@ -14,13 +14,14 @@
 //!
 //! # What it guarantees
 //!
-//! With *verified* powers of tau ([`ptau::powers::verify`]), and if at least one contributor deleted its secret, false
-//! statements cannot be proved with the key.
+//! With *verified* powers of tau ([`ptau::powers::verify`]), and if at least one contributor
+//! deleted its secret, false statements cannot be proved with the key.
 //!
 //! # Limits
 //!
-//! Names are not verified. Contributors recognise their own contributions by the published [hash](super::contribute::contribution_hash).
-//! Names, and whether a contribution is called a beacon, are not part of any transcript.
+//! Names are not verified. Contributors recognise their own contributions by the published
+//! [hash](super::contribute::contribution_hash). Names, and whether a contribution is called a
+//! beacon, are not part of any transcript.
 
 use ark_bn254::{G1Affine, G2Affine};
 use ark_ec::{AffineRepr, CurveGroup};
@@ -55,7 +56,8 @@ pub enum InvalidKey {
     /// Anyone can compute the secrets of the powers of tau.
     #[error(transparent)]
     Powers(#[from] InvalidPowers),
-    /// The key is for another circuit or for other powers of tau, or it was changed. Contains the name of the first part that differs.
+    /// The key is for another circuit or for other powers of tau, or it was changed. Contains the
+    /// name of the first part that differs.
     #[error("{0} does not match the circuit and the powers of tau")]
     Differs(&'static str),
     /// A contribution is invalid.
@@ -69,7 +71,8 @@ pub enum InvalidKey {
     /// The key's delta in G1 differs from the delta in the record of the last contribution.
     #[error("delta in G1 does not match the last contribution")]
     DeltaG1,
-    /// The key's delta in G2 is not the same multiple of the generator as delta in G1, or is not in the subgroup.
+    /// The key's delta in G2 is not the same multiple of the generator as delta in G1, or is not in
+    /// the subgroup.
     #[error("delta in G2 does not match delta in G1")]
     DeltaG2,
     /// A part of the key was not divided by delta. Contains the part's name.
@@ -104,7 +107,8 @@ pub enum Problem {
 
 /// Checks a key against its circuit and powers of tau.
 ///
-/// Checks sums of many points, with random factors from `random`. If an attacker can predict the factors, invalid points can be accepted.
+/// Checks sums of many points, with random factors from `random`. If an attacker can predict the
+/// factors, invalid points can be accepted.
 ///
 /// # Errors
 ///
@@ -208,8 +212,8 @@ fn contribution_follows(
     Ok(())
 }
 
-/// Compares the parts of a key that contributions never change with those of the initial key `start`. Returns the name of the first part
-/// that differs.
+/// Compares the parts of a key that contributions never change with those of the initial key
+/// `start`. Returns the name of the first part that differs.
 fn first_difference(key: &ProvingKey, start: &ProvingKey) -> Option<&'static str> {
     let (verifying, at_start) = (&key.verifying, &start.verifying);
     let sizes = |key: &ProvingKey| {
@@ -239,7 +243,8 @@ fn first_difference(key: &ProvingKey, start: &ProvingKey) -> Option<&'static str
     .find_map(|(part, same)| (!same).then_some(part))
 }
 
-/// Returns whether `points[i] * delta == at_start[i]` for all i. Checks a random linear combination instead of each point.
+/// Returns whether `points[i] * delta == at_start[i]` for all i. Checks a random linear combination
+/// instead of each point.
 fn is_over_delta<R: RngCore + CryptoRng>(
     points: &[G1Affine],
     at_start: &[G1Affine],

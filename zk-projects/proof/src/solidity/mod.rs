@@ -2,30 +2,35 @@
 //!
 //! # What it is
 //!
-//! [`export`] writes a contract with the key's numbers as constants and a function `verify(proof, ...)` that takes the public inputs
-//! by name. [`Abi`] lists the other interfaces. The contract's design is our own, from the specifications of the precompiles: [EIP-196]
-//! (addition and multiplication in G1), [EIP-197] (pairing), [EIP-1108] (their gas). [`calldata`] writes a call of the contract.
+//! [`export`] writes a contract with the key's numbers as constants and a function `verify(proof,
+//! ...)` that takes the public inputs by name. [`Abi`] lists the other interfaces. The contract's
+//! design is our own, from the specifications of the precompiles: [EIP-196] (addition and
+//! multiplication in G1), [EIP-197] (pairing), [EIP-1108] (their gas). [`calldata`] writes a call
+//! of the contract.
 //!
 //! # What it guarantees
 //!
 //! The contract checks `e(-A, B) e(alpha, beta) e(sum, gamma) e(C, delta) = 1` and
 //!
-//! - refuses an input that is not below r, before anything else: otherwise one nullifier would have several encodings;
-//! - checks the result of every call to a precompile, and the length of the pairing's result: on a chain without the precompile, the call
-//!   goes to an empty account and succeeds;
-//! - returns no value: it reverts unless the proof is valid, so that a caller cannot forget to check the result.
-//!   [`Abi::Snarkjs`] returns a `bool` instead, for existing callers.
+//! - refuses an input that is not below r, before anything else: otherwise one nullifier would have
+//!   several encodings;
+//! - checks the result of every call to a precompile, and the length of the pairing's result: on a
+//!   chain without the precompile, the call goes to an empty account and succeeds;
+//! - returns no value: it reverts unless the proof is valid, so that a caller cannot forget to
+//!   check the result. [`Abi::Snarkjs`] returns a `bool` instead, for existing callers.
 //!
-//! The precompiles check that coordinates are below q and points on the curve and, in G2, in the subgroup. A key with gamma = delta
-//! or with a point at infinity is not exported, because anyone could forge proofs for it.
+//! The precompiles check that coordinates are below q and points on the curve and, in G2, in the
+//! subgroup. A key with gamma = delta or with a point at infinity is not exported, because anyone
+//! could forge proofs for it.
 //!
 //! # Limits
 //!
-//! Each public input adds at least 64 bytes of code, so Ethereum's limit of 24,576 bytes allows about 330 inputs.
+//! Each public input adds at least 64 bytes of code, so Ethereum's limit of 24,576 bytes allows
+//! about 330 inputs.
 //!
-//! This module cannot find out how a key was created. If the key is marked as an insecure development key, the contract says so
-//! ([`Origin`]). Anyone can turn a proof into another proof of the same inputs, so callers must identify a proof by a nullifier, never by
-//! its bytes.
+//! This module cannot find out how a key was created. If the key is marked as an insecure
+//! development key, the contract says so ([`Origin`]). Anyone can turn a proof into another proof
+//! of the same inputs, so callers must identify a proof by a nullifier, never by its bytes.
 //!
 //! # How it works
 //!
@@ -38,7 +43,8 @@
 //!                                                                     so that a new key's verifier needs no compiler
 //! ```
 //!
-//! Points are in the uncompressed form of [`curve`](bn254::curve), which is EIP-197's: in G2 the imaginary part comes first, infinity is zeros.
+//! Points are in the uncompressed form of [`curve`](bn254::curve), which is EIP-197's: in G2 the
+//! imaginary part comes first, infinity is zeros.
 //!
 //! [EIP-196]: https://eips.ethereum.org/EIPS/eip-196
 //! [EIP-197]: https://eips.ethereum.org/EIPS/eip-197
@@ -58,14 +64,16 @@ use bn254::curve::Point;
 /// 32 bytes, big-endian: a word of the EVM.
 pub type Word = [u8; 32];
 
-/// Number of words of a key without public inputs: alpha, beta, gamma, delta and the point of the constant 1.
+/// Number of words of a key without public inputs: alpha, beta, gamma, delta and the point of the
+/// constant 1.
 const FIXED_WORDS: usize = 16;
 
-/// Largest number of public inputs that are separate arguments. More are passed as one array, because the EVM reaches only 16 values of its
-/// stack.
+/// Largest number of public inputs that are separate arguments. More are passed as one array,
+/// because the EVM reaches only 16 values of its stack.
 const MAX_NAMED: usize = 8;
 
-/// Returns the text that a contract returns from `setup()`, which says how the key was created: a `bytes32` of ASCII.
+/// Returns the text that a contract returns from `setup()`, which says how the key was created: a
+/// `bytes32` of ASCII.
 #[must_use]
 pub fn origin_word(origin: Origin) -> Word {
     let name: &[u8] = match origin {
@@ -81,10 +89,12 @@ pub fn origin_word(origin: Origin) -> Word {
 /// The interface of a verifier contract.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Abi {
-    /// `verify(proof, inputs...)`, which reverts unless the proof is valid. The contract also implements `IVerifier` of `smart-contracts`:
-    /// `verify(bytes proof, uint256[] publicInputs)`.
+    /// `verify(proof, inputs...)`, which reverts unless the proof is valid. The contract also
+    /// implements `IVerifier` of `smart-contracts`: `verify(bytes proof, uint256[]
+    /// publicInputs)`.
     Reverting,
-    /// `verifyProof(a, b, c, inputs) returns (bool)`, as in the contracts of snarkjs. The caller must check the result.
+    /// `verifyProof(a, b, c, inputs) returns (bool)`, as in the contracts of snarkjs. The caller
+    /// must check the result.
     Snarkjs,
 }
 
@@ -107,7 +117,8 @@ pub enum ExportError {
     Name(String),
 }
 
-/// Returns a key as 32-byte words, in the order in which its verifier contract contains them. The last word says how the key was created.
+/// Returns a key as 32-byte words, in the order in which its verifier contract contains them. The
+/// last word says how the key was created.
 ///
 /// # Errors
 ///
@@ -126,7 +137,8 @@ pub fn words(key: &VerifyingKey, origin: Origin) -> Result<Vec<Word>, ExportErro
     Ok(to_words(&bytes))
 }
 
-/// Returns the hash of a key that its contract returns from `keyHash()`: Keccak-256 over the key's words, without the setup's name.
+/// Returns the hash of a key that its contract returns from `keyHash()`: Keccak-256 over the key's
+/// words, without the setup's name.
 ///
 /// # Errors
 ///
@@ -136,8 +148,8 @@ pub fn key_hash(key: &VerifyingKey) -> Result<Word, ExportError> {
     Ok(Keccak256::digest(words[..words.len() - 1].concat()).into())
 }
 
-/// Returns the Solidity source of a key's verifier contract. `contract` is the contract's name, `inputs` are the names of the public inputs
-/// in order. `snake_case` becomes `camelCase`.
+/// Returns the Solidity source of a key's verifier contract. `contract` is the contract's name,
+/// `inputs` are the names of the public inputs in order. `snake_case` becomes `camelCase`.
 ///
 /// # Errors
 ///
@@ -173,7 +185,8 @@ pub fn export_as(
     source::render(abi, &words(key, origin)?, contract, inputs)
 }
 
-/// Returns the source that is compiled once for `inputs` public inputs. It contains [`placeholders`] instead of a key's words.
+/// Returns the source that is compiled once for `inputs` public inputs. It contains
+/// [`placeholders`] instead of a key's words.
 ///
 /// # Panics
 ///
@@ -191,8 +204,9 @@ pub fn template(inputs: usize) -> String {
     .expect("the names are identifiers and different")
 }
 
-/// Returns placeholders for the words of a key with `inputs` public inputs and for the name of the key's setup. Placeholders are hashes, so
-/// that they occur in the compiled code only where the source contains them.
+/// Returns placeholders for the words of a key with `inputs` public inputs and for the name of the
+/// key's setup. Placeholders are hashes, so that they occur in the compiled code only where the
+/// source contains them.
 #[must_use]
 pub fn placeholders(inputs: usize) -> Vec<Word> {
     (0..=FIXED_WORDS + 2 * inputs)
@@ -214,8 +228,8 @@ pub fn proof_words(proof: &Proof) -> [Word; 8] {
     words.try_into().expect("two, four and two words")
 }
 
-/// Reads the 256 bytes of [`proof_words`]. Returns `None` for another length, or if a coordinate is not a field element. The verifier
-/// checks whether the points are on their curves.
+/// Reads the 256 bytes of [`proof_words`]. Returns `None` for another length, or if a coordinate is
+/// not a field element. The verifier checks whether the points are on their curves.
 #[must_use]
 pub fn read_proof_words(bytes: &[u8]) -> Option<Proof> {
     let coordinates = bytes.chunks(32).map(read_element);
@@ -228,13 +242,15 @@ pub fn read_proof_words(bytes: &[u8]) -> Option<Proof> {
     })
 }
 
-/// Returns the data of a call of `verify`: the function selector, 8 words for the proof, and one word for each public input.
+/// Returns the data of a call of `verify`: the function selector, 8 words for the proof, and one
+/// word for each public input.
 #[must_use]
 pub fn calldata(proof: &Proof, inputs: &[Fr]) -> Vec<u8> {
     calldata_as(Abi::Reverting, proof, inputs)
 }
 
-/// Returns the data of a call, as [`calldata`] does, for the given interface. Only the selector differs.
+/// Returns the data of a call, as [`calldata`] does, for the given interface. Only the selector
+/// differs.
 #[must_use]
 pub fn calldata_as(abi: Abi, proof: &Proof, inputs: &[Fr]) -> Vec<u8> {
     let mut data = Keccak256::digest(signature(abi, inputs.len()))[..4].to_vec();

@@ -13,7 +13,8 @@ const FIXED: [&str; FIXED_WORDS - 2] = [
     "GAMMA_Y1", "GAMMA_Y0", "DELTA_X1", "DELTA_X0", "DELTA_Y1", "DELTA_Y0",
 ];
 
-/// Names that a public input must not have: keywords of Solidity and Yul, and names in the template.
+/// Names that a public input must not have: keywords of Solidity and Yul, and names in the
+/// template.
 const RESERVED: &str = "\
 abstract add addmod address after alias and anonymous apply as assembly at auto balance basefee blobhash block bool break byte bytes call \
 callcode calldata calldatacopy calldataload calldatasize caller callvalue case catch chainid coinbase constant constructor continue \
@@ -26,7 +27,8 @@ selfbalance selfdestruct setup sgt shl shr signextend sizeof sload slt smod ssto
 supports switch this throw timestamp tload transient true try tstore tx type typedef typeof unchecked using var verify verifyAndReturn view virtual while xor \
 int uint ether wei gwei seconds minutes hours days weeks years abi msg log0 log1 log2 log3 log4 blobbasefee clz difficulty pc unicode";
 
-/// Returns the Solidity source of a verifier contract. `words` are the constants in the contract: the key, and how the key was created.
+/// Returns the Solidity source of a verifier contract. `words` are the constants in the contract:
+/// the key, and how the key was created.
 pub(super) fn render(
     abi: Abi,
     words: &[Word],
@@ -104,7 +106,8 @@ struct Inputs {
 }
 
 impl Inputs {
-    /// Returns code for a few inputs: each has its own argument and constants, and there are no loops.
+    /// Returns code for a few inputs: each has its own argument and constants, and there are no
+    /// loops.
     fn named(names: &[String], constants: &[String]) -> Self {
         let parameter = |name| format!(", uint256 {name}");
         let add = |(point, name)| {
@@ -134,7 +137,8 @@ impl Inputs {
         }
     }
 
-    /// Returns code for any number of inputs: they are one array, their `points` are one table, and the code has loops.
+    /// Returns code for any number of inputs: they are one array, their `points` are one table, and
+    /// the code has loops.
     fn in_array(
         names: &[String],
         points: &[Word],
@@ -187,8 +191,9 @@ impl Inputs {
     }
 }
 
-/// Returns the code that checks that each input is below r. A single condition finds out whether any input is too large. The code searches
-/// for the index of this input only if the condition is true.
+/// Returns the code that checks that each input is below r. A single condition finds out whether
+/// any input is too large. The code searches for the index of this input only if the condition is
+/// true.
 fn checks(values: &[String]) -> String {
     let mut all = values.iter().map(|value| format!("gt({value}, LAST)"));
     let Some(first) = all.next() else {
@@ -271,7 +276,8 @@ struct Interface {
     selectors: &'static str,
     /// The head of the function that verifies.
     function: &'static str,
-    /// Code that defines `proof`, the position of the proof in the calldata, unless it is an argument.
+    /// Code that defines `proof`, the position of the proof in the calldata, unless it is an
+    /// argument.
     proof: &'static str,
     /// Code that ends the call if the input with the index `i` is not below r.
     not_in_field: &'static str,

@@ -1,4 +1,5 @@
-//! Files of circom and snarkjs that are read and written again. `tests/golden/README.md` describes how they were created.
+//! Files of circom and snarkjs that are read and written again. `tests/golden/README.md` describes
+//! how they were created.
 
 use ark_bn254::Fr;
 use proof::files::{json, r1cs, wtns, zkey};

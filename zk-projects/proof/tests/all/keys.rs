@@ -24,7 +24,8 @@ fn assert_refused(key: &ProvingKey, error: &KeyError) {
     );
 }
 
-/// Changes the verification key of a valid proving key, and checks that the result is refused everywhere.
+/// Changes the verification key of a valid proving key, and checks that the result is refused
+/// everywhere.
 fn refused(error: &KeyError, change: impl FnOnce(&mut VerifyingKey)) {
     let mut key = key("ranges");
     change(&mut key.verifying);
@@ -113,7 +114,8 @@ fn key_with_a_point_at_infinity_is_refused() {
     refused(&Identity(Delta), |key| key.delta_g2 = G2Affine::zero());
 }
 
-/// If the point of an input were the identity, the input could have any value (bug class Z11 in `docs/security.md`).
+/// If the point of an input were the identity, the input could have any value (bug class Z11 in
+/// `docs/security.md`).
 #[test]
 fn key_with_the_identity_as_an_input_point_is_refused() {
     for index in 0..3 {
@@ -123,7 +125,8 @@ fn key_with_the_identity_as_an_input_point_is_refused() {
     refused(&Shape(ShapeError::NoConstant), |key| key.ic.clear());
 }
 
-/// The setup adds a row for each input. Without this row, an unused input could have any value (bug class Z11 in `docs/security.md`).
+/// The setup adds a row for each input. Without this row, an unused input could have any value (bug
+/// class Z11 in `docs/security.md`).
 #[test]
 fn prover_refuses_a_key_without_rows_for_its_public_inputs() {
     let changes: [fn(&mut Vec<Coefficient>); 5] = [
@@ -174,7 +177,8 @@ fn prover_refuses_a_key_without_its_last_contribution() {
     });
 }
 
-/// Pairings must not be computed with points off the curve or outside the subgroup (bug class Z12 in `docs/security.md`).
+/// Pairings must not be computed with points off the curve or outside the subgroup (bug class Z12
+/// in `docs/security.md`).
 #[test]
 fn key_with_invalid_points_is_refused() {
     let off_curve = |element| {

@@ -129,7 +129,8 @@ fn proof_with_invalid_points_is_refused_before_pairing() {
         ..proof
     };
     assert_eq!(verify(outside), refused("B", EncodingError::NotInSubgroup));
-    // Add a point whose order is coprime to r: B's bytes change, but some pairings would still accept the proof.
+    // Add a point whose order is coprime to r: B's bytes change, but some pairings would still
+    // accept the proof.
     let shifted = Proof {
         b: (proof.b + outside_of_subgroup()).into_affine(),
         ..proof
@@ -140,7 +141,8 @@ fn proof_with_invalid_points_is_refused_before_pairing() {
     assert_eq!(one_of_many, second);
 }
 
-/// An attacker who has a proof can create other proofs of the same inputs without the witness (bug class Z4 in `docs/security.md`).
+/// An attacker who has a proof can create other proofs of the same inputs without the witness (bug
+/// class Z4 in `docs/security.md`).
 #[test]
 fn proof_can_be_rerandomised_without_the_witness() {
     let (proof, public) = proof_of_snarkjs("ranges");
@@ -198,7 +200,8 @@ fn batch_verification_returns_the_first_invalid_proof() {
         .collect();
     assert_eq!(verifier.verify_all(&all, &mut seeded(9)), Ok(()));
     assert_eq!(verifier.verify_all(&[], &mut seeded(9)), Ok(()));
-    // Invalidate two proofs so that their errors would cancel if the equations were multiplied without random factors.
+    // Invalidate two proofs so that their errors would cancel if the equations were multiplied
+    // without random factors.
     all[1].1.c = (all[1].1.c + key("multiplier").delta_g1).into_affine();
     all[2].1.c = (all[2].1.c - key("multiplier").delta_g1).into_affine();
     let rejected = Err((1, VerifyError::Rejected));

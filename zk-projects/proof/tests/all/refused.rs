@@ -64,7 +64,8 @@ fn files_for_another_curve_are_refused() {
 fn numbers_not_below_the_modulus_are_refused() {
     let r = Fr::MODULUS.to_bytes_le();
     let q = Fq::MODULUS.to_bytes_le();
-    // For a coefficient in a key, the error contains the offset of the whole entry, which begins twelve bytes before the number.
+    // For a coefficient in a key, the error contains the offset of the whole entry, which begins
+    // twelve bytes before the number.
     for (file, number, start, skipped, modulus) in [
         (WTNS, 2, 32, 0, &r),
         (R1CS, 2, 4 + 4, 0, &r),
@@ -85,14 +86,16 @@ fn points_off_the_curve_are_refused_in_every_section() {
     let header = section(&bytes, 2) + 2 * 36 + 12;
     let mut places = [0, 64, 128, 256, 384, 448].map(|at| header + at).to_vec();
     places.extend([3, 5, 8, 9].map(|number| section(&bytes, number)));
-    // Skip the first three wires: the matrix B does not contain them, so their points are the identity.
+    // Skip the first three wires: the matrix B does not contain them, so their points are the
+    // identity.
     places.push(section(&bytes, 6) + 3 * 64);
     places.push(section(&bytes, 7) + 3 * 128);
     places.push(section(&bytes, 10) + 64 + 4);
     for at in places {
         let identity = bytes[at..at + 64].iter().all(|byte| *byte == 0);
         assert!(!identity, "{at}");
-        // Exchange the point's coordinates (in G2: the halves of x), so that the point is no longer on the curve.
+        // Exchange the point's coordinates (in G2: the halves of x), so that the point is no longer
+        // on the curve.
         let exchanged = [&bytes[at + 32..at + 64], &bytes[at..at + 32]].concat();
         assert_refused(&with(&bytes, at, &exchanged), at, "not on the curve");
     }
@@ -197,7 +200,8 @@ fn exchanged(file: &str, from: &str, to: &str) -> Vec<u8> {
 const R: &str = "21888242871839275222246405745257275088548364400416034343698204186575808495617";
 const Q: &str = "21888242871839275222246405745257275088696311157297823662689037894645226208583";
 
-/// If numbers were reduced modulo r, one nullifier would have several encodings (bug class Z2 in `docs/security.md`).
+/// If numbers were reduced modulo r, one nullifier would have several encodings (bug class Z2 in
+/// `docs/security.md`).
 #[test]
 fn public_input_outside_the_field_is_refused_in_json() {
     let read = |number: &str| json::read_public(format!("[\"{number}\"]").as_bytes());
@@ -219,7 +223,8 @@ fn public_input_outside_the_field_is_refused_in_json() {
     assert_eq!(json_problem(json::read_public(b"[33]")).0, "[0]");
 }
 
-/// A number between r and q is a valid coordinate, but not a valid public input (bug class Z3 in `docs/security.md`).
+/// A number between r and q is a valid coordinate, but not a valid public input (bug class Z3 in
+/// `docs/security.md`).
 #[test]
 fn public_input_must_be_below_the_scalar_field_modulus() {
     let between = "21888242871839275222246405745257275088600000000000000000000000000000000000000";
@@ -266,7 +271,8 @@ fn verification_keys_that_contradict_themselves_are_refused() {
     assert_eq!(key(number, "1").0, "vk_alphabeta_12");
 }
 
-/// A point of G2 can satisfy the curve's equation and still be outside the subgroup (bug class Z12 in `docs/security.md`).
+/// A point of G2 can satisfy the curve's equation and still be outside the subgroup (bug class Z12
+/// in `docs/security.md`).
 #[test]
 fn points_outside_of_the_subgroup_are_refused_in_json() {
     let mut proof = json::read_proof(&golden("multiplier", "proof.json")).unwrap();

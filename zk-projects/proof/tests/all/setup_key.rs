@@ -43,8 +43,8 @@ impl Multiplier {
         self.verify(&key)
     }
 
-    /// Changes a contribution of the key. Returns the error with which `verify` refuses the key, and the number of the contribution that
-    /// the error names.
+    /// Changes a contribution of the key. Returns the error with which `verify` refuses the key,
+    /// and the number of the contribution that the error names.
     fn contribution_changed(
         &self,
         index: usize,
@@ -166,7 +166,8 @@ fn key_is_refused_if_any_listed_point_changes() {
     }
 }
 
-/// Changes each value that the transcript of a contribution depends on (bug class Z13 in `docs/security.md`).
+/// Changes each value that the transcript of a contribution depends on (bug class Z13 in
+/// `docs/security.md`).
 #[test]
 fn contribution_cannot_be_moved_to_another_ceremony() {
     let multiplier = Multiplier::new();

@@ -1,4 +1,5 @@
-//! Files exchanged with snarkjs. Without Node or `npm ci` in `zk-projects`, the tests print that they were skipped.
+//! Files exchanged with snarkjs. Without Node or `npm ci` in `zk-projects`, the tests print that
+//! they were skipped.
 
 use ark_bn254::Fr;
 use proof::files::{json, wtns, zkey};

@@ -1,4 +1,5 @@
-//! A key with contributions of both snarkjs and this crate. Without Node or `npm ci` in `zk-projects`, the test prints that it was skipped.
+//! A key with contributions of both snarkjs and this crate. Without Node or `npm ci` in
+//! `zk-projects`, the test prints that it was skipped.
 
 use proof::files::zkey;
 use proof::key::ProvingKey;

@@ -1,4 +1,5 @@
-//! The demo tells the same story twice: Ben pays Ann, and the operator disappears. Only with the data on the chain can Ann leave.
+//! The demo tells the same story twice: Ben pays Ann, and the operator disappears. Only with the
+//! data on the chain can Ann leave.
 
 use alloy_primitives::{Address, U256};
 use application::{DemoReport, Devnet, Error, LoadedProver, OPERATOR, Result, TimedProof};
@@ -55,7 +56,8 @@ impl Story<'_> {
         Ok(Ledger::read(self.devnet.chain(), self.contract)?)
     }
 
-    /// Deposits 5 ether each for Ann and Ben, and submits the batch. Returns the gas of a deposit, and the proof.
+    /// Deposits 5 ether each for Ann and Ben, and submits the batch. Returns the gas of a deposit,
+    /// and the proof.
     fn deposit(&mut self) -> Result<(u64, TimedProof)> {
         let mut gas = 0;
         for wallet in [&self.ann, &self.ben] {

@@ -8,7 +8,8 @@ use serde::{Serialize, Serializer};
 const DECIMALS: usize = 18;
 const WEI_PER_ETHER: u128 = 10_u128.pow(DECIMALS as u32);
 
-/// An amount in wei. As text it is in ether, such as `1.5`. In JSON it is the same text as a string.
+/// An amount in wei. As text it is in ether, such as `1.5`. In JSON it is the same text as a
+/// string.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub(super) struct Ether(pub(super) u128);
 

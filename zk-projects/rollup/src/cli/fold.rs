@@ -1,4 +1,5 @@
-//! `rollup fold`: one proof for all batches. The separate program `zk-prove-fold` creates and verifies it.
+//! `rollup fold`: one proof for all batches. The separate program `zk-prove-fold` creates and
+//! verifies it.
 
 use std::fmt;
 use std::fs;
@@ -20,11 +21,13 @@ use super::{ledger, show, store};
 use crate::history;
 use crate::ledger::Ledger;
 
-/// Gas of a transaction that only verifies a proof with three inputs, from `smart-contracts/tests/golden/gas.txt`.
+/// Gas of a transaction that only verifies a proof with three inputs, from
+/// `smart-contracts/tests/golden/gas.txt`.
 const GROTH16_GAS: u64 = 227_753;
 /// Gas of a Poseidon hash of four numbers, from the same file.
 const HASH_GAS: u64 = 26_031;
-/// Gas of the Halo2 verifier in `docs/benchmarks-systems.md`. Nova has no verifier contract, so this figure stands in for one.
+/// Gas of the Halo2 verifier in `docs/benchmarks-systems.md`. Nova has no verifier contract, so
+/// this figure stands in for one.
 const FOLDED_GAS: u64 = 385_372;
 
 #[derive(Debug, Args)]
@@ -34,10 +37,12 @@ pub(super) struct Fold {
     /// Directory for proof.json, public.json and costs.html
     #[arg(long, value_name = "DIR")]
     out: PathBuf,
-    /// Do not prove: check the proof in --out against the chain's current data. This needs no store
+    /// Do not prove: check the proof in --out against the chain's current data. This needs no
+    /// store
     #[arg(long)]
     verify: bool,
-    /// Powers of tau of size 2^15 or more; prover and verifier must pass the same file. Without it, an insecure key in --dir is used
+    /// Powers of tau of size 2^15 or more; prover and verifier must pass the same file. Without
+    /// it, an insecure key in --dir is used
     #[arg(long, value_name = "FILE")]
     ptau: Option<PathBuf>,
 }
@@ -210,7 +215,8 @@ impl Folder {
         result_of(child)
     }
 
-    /// Verifies the proof in `directory` for the statement that the chain gives. Ignores the prover's `public.json`.
+    /// Verifies the proof in `directory` for the statement that the chain gives. Ignores the
+    /// prover's `public.json`.
     fn verify(&self, ledger: &Ledger, directory: &Path) -> Result<Value> {
         let public = self.scratch.path().join("public.json");
         fs::write(&public, serde_json::to_vec(&history::statement(ledger))?)?;
@@ -264,7 +270,8 @@ impl Costs {
         [proofs, self.gas - proofs]
     }
 
-    /// Returns the estimated gas for one folded proof, for data and storage, and for the digest of the operations.
+    /// Returns the estimated gas for one folded proof, for data and storage, and for the digest of
+    /// the operations.
     fn folded_parts(&self) -> [u64; 3] {
         [
             FOLDED_GAS,

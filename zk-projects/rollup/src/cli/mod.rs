@@ -54,11 +54,13 @@ enum Command {
         /// Number of operations in a batch. The key has 320 MB for 16, and 40 MB for 2
         #[arg(long, value_name = "N", default_value = "16", value_parser = PossibleValuesParser::new(["2", "16"]).try_map(|text| text.parse::<usize>()))]
         batch_size: usize,
-        /// Time that the operator has for a request, at most 30d. After it, users can freeze the rollup and leave
+        /// Time that the operator has for a request, at most 30d. After it, users can freeze the
+        /// rollup and leave
         #[arg(long, value_name = "DURATION", default_value = "3d", value_parser = parse_duration)]
         exit_delay: u32,
     },
-    /// Deposit ether of the local chain. The first deposit creates the wallet, and opens its account
+    /// Deposit ether of the local chain. The first deposit creates the wallet, and opens its
+    /// account
     #[command(after_help = EXAMPLES)]
     Deposit {
         #[command(flatten)]
@@ -81,7 +83,8 @@ enum Command {
         /// File with the sender's seed
         #[arg(long, value_name = "FILE")]
         wallet: PathBuf,
-        /// The receiver's address. With `outside`, the amount leaves the rollup, and `withdraw` collects it
+        /// The receiver's address. With `outside`, the amount leaves the rollup, and `withdraw`
+        /// collects it
         #[arg(long, value_name = "ADDRESS", env = "ZK_PROVE_TO_ACCOUNT")]
         to: user::Receiver,
         /// Amount in ether
@@ -108,12 +111,14 @@ enum Command {
     /// Show accounts and batches from the chain, and the transfers that wait in the store
     #[command(after_help = EXAMPLES)]
     Show(StoreArgs),
-    /// Prove all batches at once with Nova, and compare the gas. Needs the separate program zk-prove-fold
+    /// Prove all batches at once with Nova, and compare the gas. Needs the separate program
+    /// zk-prove-fold
     #[command(
         after_help = "Examples:\n  zk-prove rollup fold --out history\n  zk-prove rollup fold --out history --verify"
     )]
     Fold(fold::Fold),
-    /// Run a rollup whose operator disappears, once with data on the chain and once without, in a temporary directory
+    /// Run a rollup whose operator disappears, once with data on the chain and once without, in a
+    /// temporary directory
     #[command(after_help = EXAMPLES)]
     Demo,
 }

@@ -1,6 +1,8 @@
-//! The operator. It locks the directory only to load the key, to plan and to submit, so users can work while it proves.
+//! The operator. It locks the directory only to load the key, to plan and to submit, so users can
+//! work while it proves.
 //!
-//! It keeps nothing in memory that it needs after a restart: a transfer stays in the store until the chain shows that its nonce is used.
+//! It keeps nothing in memory that it needs after a restart: a transfer stays in the store until
+//! the chain shows that its nonce is used.
 
 use std::fmt;
 use std::time::{Duration, Instant};
@@ -21,8 +23,8 @@ use crate::ledger::Ledger;
 use crate::operator::Plan;
 use crate::statement::Steps;
 
-/// Minimum time between two looks for work. The operator also pauses for as long as it has kept the directory locked, so that a slow store
-/// does not lock users out.
+/// Minimum time between two looks for work. The operator also pauses for as long as it has kept the
+/// directory locked, so that a slow store does not lock users out.
 const PAUSE: Duration = Duration::from_millis(500);
 /// Time until the operator tries again after an error.
 const PAUSE_AFTER_ERROR: Duration = Duration::from_secs(10);
@@ -85,7 +87,8 @@ struct Operator<'a> {
     locked_for: Duration,
 }
 
-/// Proves and submits batches until the process ends or the rollup is frozen. With `once`, returns when there is no work, or at an error.
+/// Proves and submits batches until the process ends or the rollup is frozen. With `once`, returns
+/// when there is no work, or at an error.
 pub(super) fn operate(
     place: &StoreArgs,
     checked_keys: &CheckedKeyCache,
@@ -130,7 +133,8 @@ pub(super) fn operate(
     }
 }
 
-/// Returns the time for which the operator leaves the directory to the users, after an outcome of [`Operator::work`].
+/// Returns the time for which the operator leaves the directory to the users, after an outcome of
+/// [`Operator::work`].
 fn pause_after(outcome: &Result<bool>, locked_for: Duration) -> Duration {
     match outcome {
         // The directory was also free during the proof.
@@ -196,7 +200,8 @@ impl Operator<'_> {
 /// Returns the next batch, or `None` if there is no work.
 pub(super) fn next_batch(devnet: &Devnet, ledger: &Ledger) -> Result<Option<Steps>> {
     let mut plan = match store(devnet, ledger).and_then(|store| Ok(store.plan(ledger)?)) {
-        // Requests need only the chain. If they waited for the store, users could freeze the rollup.
+        // Requests need only the chain. If they waited for the store, users could freeze the
+        // rollup.
         Err(error) if !ledger.waiting().is_empty() => {
             print_to_stderr(format_args!(
                 "The next batch has no transfers, because the store failed: {error}"

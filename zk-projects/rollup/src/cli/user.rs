@@ -31,7 +31,8 @@ fn account_of(ledger: &Ledger, owner: Address) -> Option<(u16, &Request)> {
         .find(|(_, request)| request.sender == owner)
 }
 
-/// The receiver of a transfer. Users do not name an account by its number, because a wrong digit would pay a stranger.
+/// The receiver of a transfer. Users do not name an account by its number, because a wrong digit
+/// would pay a stranger.
 #[derive(Debug, Clone, Copy)]
 pub(super) enum Receiver {
     /// The account that this address has opened.
@@ -163,7 +164,8 @@ impl fmt::Display for Sent {
     }
 }
 
-/// Signs a transfer, and stores it for the operator. Without `again`, refuses a copy of a pending transfer.
+/// Signs a transfer, and stores it for the operator. Without `again`, refuses a copy of a pending
+/// transfer.
 pub(super) fn send(
     devnet: &mut Devnet,
     ledger: &Ledger,
@@ -186,7 +188,8 @@ pub(super) fn send(
     })
 }
 
-/// Checks that a transfer may be signed now, and returns the sender's account after its pending operations.
+/// Checks that a transfer may be signed now, and returns the sender's account after its pending
+/// operations.
 fn check_transfer(
     ledger: &Ledger,
     plan: &Plan,
@@ -199,7 +202,8 @@ fn check_transfer(
         .filter(|pending| pending.from == from)
         .collect();
     let is_same = |pending: &Operation| (pending.to, pending.amount) == (to, amount.0);
-    // Do not count on ether from pending transfers: `exit` concludes from the chain that an empty account has signed nothing.
+    // Do not count on ether from pending transfers: `exit` concludes from the chain that an empty
+    // account has signed nothing.
     let certain = Plan::of_queue(plan.state.clone(), ledger)?
         .outcome
         .get(from)?
@@ -317,7 +321,8 @@ pub(super) fn exit(devnet: &mut Devnet, ledger: &Ledger, wallet: &Wallet) -> Res
         devnet.chain().block().timestamp,
     );
     let has_asked = has_waiting_exit(ledger, number);
-    // An account that transfers have emptied needs an exit too, because only that cancels its other signatures.
+    // An account that transfers have emptied needs an exit too, because only that cancels its other
+    // signatures.
     let needs_exit = ledger.is_funded_since_exit(number);
     let deadline = ledger.waiting().first().map_or(now, |oldest| oldest.time) + ledger.exit_delay;
 
@@ -342,7 +347,8 @@ pub(super) fn exit(devnet: &mut Devnet, ledger: &Ledger, wallet: &Wallet) -> Res
     Ok(exit)
 }
 
-/// Freezes the rollup unless it is frozen, and takes out the account's balance and the owner's waiting deposits. Returns the gas of `escape`.
+/// Freezes the rollup unless it is frozen, and takes out the account's balance and the owner's
+/// waiting deposits. Returns the gas of `escape`.
 fn leave_frozen(devnet: &mut Devnet, ledger: &Ledger, opening: &Request) -> Result<Option<u64>> {
     let (owner, contract) = (opening.sender, ledger.contract);
     if let (false, Some(oldest)) = (ledger.frozen, ledger.waiting().first()) {

@@ -1,7 +1,8 @@
 //! Tests of the contract in the local EVM.
 //!
-//! A real proof takes seconds, so these tests use a circuit that only binds its payload, and proves any words. The contract must refuse
-//! the attacks although their proofs are valid. `zk-prove rollup demo` runs the real circuit with the contract.
+//! A real proof takes seconds, so these tests use a circuit that only binds its payload, and proves
+//! any words. The contract must refuse the attacks although their proofs are valid. `zk-prove
+//! rollup demo` runs the real circuit with the contract.
 
 use std::sync::LazyLock;
 
@@ -63,7 +64,8 @@ impl R1csCircuit for AnyWords {
     }
 }
 
-/// A rollup in which the users 1 and 2 have deposited 5 ether each. No batch contains the deposits yet.
+/// A rollup in which the users 1 and 2 have deposited 5 ether each. No batch contains the deposits
+/// yet.
 #[derive(Clone)]
 pub(crate) struct Scene {
     chain: Chain,

@@ -180,7 +180,8 @@ fn steps_of_the_history_lead_to_the_chains_statement() {
         sign(&scene, 1, 2, 0),
     );
     store.add(&transfer).unwrap();
-    // While the operator proves the transfer, its sender asks for an exit. A new plan then drops the transfer.
+    // While the operator proves the transfer, its sender asks for an exit. A new plan then drops
+    // the transfer.
     let mut meanwhile = scene.clone();
     meanwhile.request_exit(1).unwrap();
     assert_eq!(

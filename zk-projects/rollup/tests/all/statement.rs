@@ -1,4 +1,5 @@
-//! Tests of the steps that the circuit accepts or refuses. The attacker is the operator, who may also own accounts.
+//! Tests of the steps that the circuit accepts or refuses. The attacker is the operator, who may
+//! also own accounts.
 
 use std::sync::LazyLock;
 
@@ -48,7 +49,8 @@ fn step(order: &Order) -> Step {
     state().apply(order, DOMAIN.into()).unwrap()
 }
 
-/// Returns whether the circuit accepts a step for [`state`]. The native rules must agree, also on the new root.
+/// Returns whether the circuit accepts a step for [`state`]. The native rules must agree, also on
+/// the new root.
 fn accepts(step: &Step) -> bool {
     static CIRCUIT: LazyLock<R1cs> = LazyLock::new(|| {
         let step = self::step(&transfer(1, 2, 1));
@@ -80,7 +82,8 @@ fn synthesize(
         .value())
 }
 
-/// Builds the step for any operation, as far as that is possible: with the right paths, and with a signature from `sign`.
+/// Builds the step for any operation, as far as that is possible: with the right paths, and with a
+/// signature from `sign`.
 fn forged(operation: Operation, sign: impl Fn(Fr) -> [Fr; 3]) -> Step {
     let (state, mut tree) = (state(), state().tree().clone());
     let sender = state.accounts().get(operation.from).unwrap();
@@ -124,7 +127,8 @@ fn by_queue(message: Fr) -> [Fr; 3] {
     [signature.r[0], signature.r[1], signature.s]
 }
 
-/// Returns the step for a transfer with the signature of the account `signer`, for a nonce and a domain.
+/// Returns the step for a transfer with the signature of the account `signer`, for a nonce and a
+/// domain.
 fn signed(signer: u16, amount: u128, nonce: u64, domain: u64) -> Step {
     let transfer = wallet(signer).sign([1, 2], amount, nonce, domain.into());
     forged(transfer.operation, |_| {

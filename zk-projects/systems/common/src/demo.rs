@@ -23,7 +23,8 @@ pub struct Demo {
 }
 
 impl Demo {
-    /// Starts a demo of `zk-prove COMMAND`. Unless `json` is true, each step is printed when it ends.
+    /// Starts a demo of `zk-prove COMMAND`. Unless `json` is true, each step is printed when it
+    /// ends.
     pub fn new(command: &'static str, json: bool) -> Result<Self> {
         Ok(Self {
             command,
@@ -55,7 +56,8 @@ impl Demo {
         self.step(arguments, false)
     }
 
-    /// Runs `setup`, `prove` with the options `inputs`, and [`Demo::verify_with_changes`]. Creates `keys`, `proof.json` and `public.json`.
+    /// Runs `setup`, `prove` with the options `inputs`, and [`Demo::verify_with_changes`]. Creates
+    /// `keys`, `proof.json` and `public.json`.
     pub fn prove_and_verify(&mut self, inputs: &str) -> Result<()> {
         self.run("setup --out keys")?;
         self.has_keys = true;
@@ -66,8 +68,9 @@ impl Demo {
         })
     }
 
-    /// Runs the command `verify` for `proof.json` and `public.json`. Then runs it with one changed byte of the proof, and with one changed
-    /// digit of the public inputs at which `may_change` returns true. Creates `changed-proof.json` and `changed-public.json`.
+    /// Runs the command `verify` for `proof.json` and `public.json`. Then runs it with one changed
+    /// byte of the proof, and with one changed digit of the public inputs at which `may_change`
+    /// returns true. Creates `changed-proof.json` and `changed-public.json`.
     pub fn verify_with_changes(
         &mut self,
         verify: &str,
@@ -83,7 +86,8 @@ impl Demo {
         self.run_refused(&command("proof.json", "changed-public.json"))
     }
 
-    /// Copies a file to `changed-NAME`, and changes a random digit among those at which `allowed` returns true.
+    /// Copies a file to `changed-NAME`, and changes a random digit among those at which `allowed`
+    /// returns true.
     fn change_digit(&self, name: &str, allowed: impl Fn(&str, usize) -> bool) -> Result<()> {
         let text = String::from_utf8(files::read(&self.path(name))?)?;
         let digits = text.match_indices(|c: char| c.is_ascii_digit());

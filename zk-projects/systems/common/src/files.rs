@@ -22,7 +22,8 @@ pub fn read(path: &Path) -> Result<Vec<u8>> {
     fs::read(path).with_context(|| format!("cannot read {}", path.display()))
 }
 
-/// Reads a file with secrets, which only its owner may be able to open. The path `-` means standard input.
+/// Reads a file with secrets, which only its owner may be able to open. The path `-` means standard
+/// input.
 pub fn read_secret(path: &Path) -> Result<Zeroizing<Vec<u8>>> {
     if path != Path::new("-") {
         let bytes = secrets::read_private(path).map_err(|error| anyhow!("{error}"))?;
@@ -34,7 +35,8 @@ pub fn read_secret(path: &Path) -> Result<Zeroizing<Vec<u8>>> {
     Ok(bytes)
 }
 
-/// Writes a file, and creates its directory if necessary. The file gets its name only when it is complete.
+/// Writes a file, and creates its directory if necessary. The file gets its name only when it is
+/// complete.
 pub fn write(path: &Path, bytes: impl AsRef<[u8]>) -> Result<()> {
     let unfinished = path.with_added_extension("unfinished");
     // Remove a leftover instead of writing to it: it could be a link to another file.

@@ -1,7 +1,8 @@
 //! A key directory: the powers of tau in the format of one proof system, and `manifest.json`.
 //!
-//! Proving and verifying keys are not stored. They follow from the powers and the circuit without any secret, so each command computes
-//! them again, and compares the verifying key with the digest in the manifest.
+//! Proving and verifying keys are not stored. They follow from the powers and the circuit without
+//! any secret, so each command computes them again, and compares the verifying key with the digest
+//! in the manifest.
 
 use std::path::{Path, PathBuf};
 
@@ -46,7 +47,8 @@ impl KeyDirectory {
         Ok(())
     }
 
-    /// Writes a new key directory. `verifying_key` is any encoding that identifies the verifying key.
+    /// Writes a new key directory. `verifying_key` is any encoding that identifies the verifying
+    /// key.
     pub fn create(
         path: &Path,
         protocol: &str,
@@ -101,7 +103,8 @@ impl KeyDirectory {
         self.manifest.origin
     }
 
-    /// Returns an error if `verifying_key` differs from the one that was passed to [`Self::create`].
+    /// Returns an error if `verifying_key` differs from the one that was passed to
+    /// [`Self::create`].
     pub fn check_verifying_key(&self, verifying_key: &[u8]) -> Result<()> {
         ensure!(
             digest(verifying_key) == self.manifest.verifying_key_sha256,

@@ -1,4 +1,5 @@
-//! The parts that the programs of this workspace share, so that they have the same files, output and exit codes as `zk-prove`.
+//! The parts that the programs of this workspace share, so that they have the same files, output
+//! and exit codes as `zk-prove`.
 
 pub mod demo;
 pub mod files;

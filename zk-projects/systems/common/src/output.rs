@@ -30,7 +30,8 @@ impl Report {
         }
     }
 
-    /// Creates the result of the verification of the file `proof`. `outcome` says what was proved, or why the proof was refused.
+    /// Creates the result of the verification of the file `proof`. `outcome` says what was proved,
+    /// or why the proof was refused.
     pub fn verdict(proof: &Path, outcome: Result<String>) -> Self {
         let name = proof.display();
         match outcome {
@@ -46,8 +47,8 @@ impl Report {
         }
     }
 
-    /// Creates the result of a command that wrote a proof of `bytes` bytes and its public inputs to `files`. `loading_ms` is the time to
-    /// load the key, if the system has one.
+    /// Creates the result of a command that wrote a proof of `bytes` bytes and its public inputs to
+    /// `files`. `loading_ms` is the time to load the key, if the system has one.
     pub fn proved(
         files: &[PathBuf; 2],
         bytes: usize,
@@ -105,7 +106,8 @@ impl Report {
     }
 }
 
-/// Prints the result or the error of a command, and returns the exit code: 0 for done or accepted, 1 for failed or refused.
+/// Prints the result or the error of a command, and returns the exit code: 0 for done or accepted,
+/// 1 for failed or refused.
 pub fn finish(result: Result<Report>, json: bool) -> ExitCode {
     progress("");
     let printed = result.and_then(|report| {
@@ -123,14 +125,16 @@ pub fn finish(result: Result<Report>, json: bool) -> ExitCode {
     }
 }
 
-/// Shows the current step on standard error, if that is a terminal. Each step replaces the previous one.
+/// Shows the current step on standard error, if that is a terminal. Each step replaces the previous
+/// one.
 pub fn progress(step: &str) {
     if io::stderr().is_terminal() {
         eprint!("\r\x1b[K{step}");
     }
 }
 
-/// Runs `work`, and returns its result and its duration in milliseconds, rounded to one decimal place.
+/// Runs `work`, and returns its result and its duration in milliseconds, rounded to one decimal
+/// place.
 pub fn timed<T>(work: impl FnOnce() -> T) -> (T, f64) {
     let began = Instant::now();
     let result = work();

@@ -36,12 +36,14 @@ impl Powers {
         };
         let name = path.display();
         let file = File::open(path).with_context(|| format!("cannot read {name}"))?;
-        // SAFETY: this program never writes to the mapping. The file must not be changed while it is read.
+        // SAFETY: this program never writes to the mapping. The file must not be changed while it
+        // is read.
         let bytes = unsafe { Mmap::map(&file) }.with_context(|| format!("cannot read {name}"))?;
         Self::read(&bytes, log2).map_err(|error| anyhow!("{name}: {error}"))
     }
 
-    /// Verifies a whole `.ptau` file, as `zk-prove ptau verify` does, and returns its first 2^`log2` powers.
+    /// Verifies a whole `.ptau` file, as `zk-prove ptau verify` does, and returns its first
+    /// 2^`log2` powers.
     pub fn read(bytes: &[u8], log2: u32) -> Result<Self> {
         let file = Ptau::parse(bytes)?;
         ensure!(

@@ -1,6 +1,8 @@
-//! Any circuit of the toolkit as a step of Nova. Its constraints are copied one by one into Nova's constraint system.
+//! Any circuit of the toolkit as a step of Nova. Its constraints are copied one by one into Nova's
+//! constraint system.
 //!
-//! The first half of the circuit's public inputs is the state before the step, the second half the state after it.
+//! The first half of the circuit's public inputs is the state before the step, the second half the
+//! state after it.
 
 use std::sync::Arc;
 

@@ -10,16 +10,17 @@ use serde::{Deserialize, Serialize};
 
 use crate::step::State;
 
-/// The statement that appending `leaves` to a tree with `size` leaves and the root `from` gives the root `to`. It is the content of
-/// `public.json`.
+/// The statement that appending `leaves` to a tree with `size` leaves and the root `from` gives the
+/// root `to`. It is the content of `public.json`.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Claim {
     /// The root before the change.
     #[serde(with = "proof::field_text")]
     pub from: Fr,
-    /// The number of leaves before the change, which is the position of the first new leaf. The proof shows that this position was empty,
-    /// not that the positions before it are used. So a verifier must know `size` as well as `from`.
+    /// The number of leaves before the change, which is the position of the first new leaf. The
+    /// proof shows that this position was empty, not that the positions before it are used. So
+    /// a verifier must know `size` as well as `from`.
     pub size: u64,
     /// The root after the change.
     #[serde(with = "proof::field_text")]

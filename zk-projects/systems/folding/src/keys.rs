@@ -1,7 +1,8 @@
 //! Keys, prover and verifier.
 //!
-//! The prover folds all steps into one instance, on the curves BN254 and Grumpkin. This folded proof has some megabytes and contains
-//! witnesses, so it never leaves this module. Spartan, with HyperKZG commitments, then compresses it.
+//! The prover folds all steps into one instance, on the curves BN254 and Grumpkin. This folded
+//! proof has some megabytes and contains witnesses, so it never leaves this module. Spartan, with
+//! HyperKZG commitments, then compresses it.
 
 use std::io::Cursor;
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -58,7 +59,8 @@ pub struct Keys {
 }
 
 impl Keys {
-    /// Computes the keys for the circuit `step` from 2^[`POWER`] powers of tau. This step has no secret: it gives the same keys on every machine.
+    /// Computes the keys for the circuit `step` from 2^[`POWER`] powers of tau. This step has no
+    /// secret: it gives the same keys on every machine.
     pub fn new(powers: &Powers, step: R1cs) -> Result<Self> {
         Self::of_file(nova_file(powers)?, powers.origin(), step)
     }
@@ -112,7 +114,8 @@ impl Keys {
         self.parameters.digest().to_repr().into()
     }
 
-    /// Returns the number of constraints of a step: without and with Nova's verifier of the previous step.
+    /// Returns the number of constraints of a step: without and with Nova's verifier of the
+    /// previous step.
     #[must_use]
     pub fn constraints(&self) -> (usize, usize) {
         (self.r1cs.constraints(), self.parameters.num_constraints().0)
@@ -124,7 +127,8 @@ impl Keys {
         Ok((proving, size(&self.verifying)?))
     }
 
-    /// Proves a claim about `tree`, which is the tree before the change, and verifies the proof. Needs keys for [`append_circuit`].
+    /// Proves a claim about `tree`, which is the tree before the change, and verifies the proof.
+    /// Needs keys for [`append_circuit`].
     pub fn prove(&self, mut tree: Tree<3>, claim: &Claim) -> Result<Vec<u8>> {
         let mut state = claim.first_state();
         let witnesses = claim.leaves.iter().map(|leaf| {
@@ -150,7 +154,8 @@ impl Keys {
         self.verify_run(&run, proof)
     }
 
-    /// Folds the witnesses of consecutive steps into one proof, and returns it with its statement. Does not verify the proof.
+    /// Folds the witnesses of consecutive steps into one proof, and returns it with its statement.
+    /// Does not verify the proof.
     pub fn fold(&self, witnesses: impl Iterator<Item = Result<Vec<Fr>>>) -> Result<(Run, Vec<u8>)> {
         let arity = self.r1cs.public() as usize / 2;
         let (mut run, mut folded) = (Run::default(), None);

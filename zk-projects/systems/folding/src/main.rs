@@ -35,14 +35,17 @@ Examples:
 
 Exit codes: 0 done or accepted, 1 failed or refused, 2 wrong command line.";
 
-/// Proves with Nova that a list of new leaves leads from one Merkle root to another. The proof has 12 kB for any number of leaves.
+/// Proves with Nova that a list of new leaves leads from one Merkle root to another. The proof has
+/// 12 kB for any number of leaves.
 #[derive(Parser)]
 #[command(version, bin_name = "zk-prove fold", after_help = EXAMPLES, arg_required_else_help = true)]
 struct Arguments {
     #[command(subcommand)]
     command: Command,
 
-    /// Fold your own circuit of at most 22,000 constraints. Its public inputs are the state before a step, then the state after it. `prove` then reads one .wtns for each step from standard input
+    /// Fold your own circuit of at most 22,000 constraints. Its public inputs are the state before
+    /// a step, then the state after it. `prove` then reads one .wtns for each step from standard
+    /// input
     #[arg(long, global = true, value_name = "FILE")]
     r1cs: Option<PathBuf>,
 
@@ -56,7 +59,8 @@ enum Command {
     /// Create the keys. Without --ptau they are insecure and for development only
     #[command(after_help = "Example:\n  zk-prove fold setup --ptau final.ptau --out keys")]
     Setup {
-        /// Powers of tau of size 2^15 or more, from any ceremony. The whole file is verified, so a small one is faster
+        /// Powers of tau of size 2^15 or more, from any ceremony. The whole file is verified, so a
+        /// small one is faster
         #[arg(long, value_name = "FILE")]
         ptau: Option<PathBuf>,
         /// Directory for the keys; must not contain keys yet
@@ -88,7 +92,8 @@ enum Command {
     },
     /// Verify a proof without the tree; exit code 1 if it is invalid
     ///
-    /// Compare the first root and the size that this command prints with those of the tree that you trust.
+    /// Compare the first root and the size that this command prints with those of the tree that you
+    /// trust.
     #[command(
         after_help = "Example:\n  zk-prove fold verify --keys keys --proof proof/proof.json --public proof/public.json"
     )]
@@ -103,7 +108,8 @@ enum Command {
         #[arg(long, value_name = "FILE")]
         public: PathBuf,
     },
-    /// Append random leaves to a random tree, verify the proof in another process, and try changed proofs
+    /// Append random leaves to a random tree, verify the proof in another process, and try changed
+    /// proofs
     #[command(after_help = "Example:\n  zk-prove fold demo --leaves 100")]
     Demo {
         /// Number of new leaves
@@ -156,7 +162,8 @@ fn run(
     }
 }
 
-/// Runs `work` and discards its standard output. halo2curves 0.9 prints `true` and `false` when it checks a point of G2.
+/// Runs `work` and discards its standard output. halo2curves 0.9 prints `true` and `false` when it
+/// checks a point of G2.
 fn silently<T>(work: impl FnOnce() -> Result<T>) -> Result<T> {
     let original = rustix::io::dup(io::stdout())?;
     rustix::stdio::dup2_stdout(File::options().write(true).open("/dev/null")?)?;

@@ -45,7 +45,8 @@ pub struct Step {
     pub after: State,
     /// The new leaf.
     pub leaf: Fr,
-    /// For each level, from the leaves up: the index of the child that is on the path, as two bits, the lower one first.
+    /// For each level, from the leaves up: the index of the child that is on the path, as two
+    /// bits, the lower one first.
     pub bits: Vec<[Fr; 2]>,
     /// For each level: the children of the node on the path, before the step.
     pub children: Vec<[Fr; 4]>,

@@ -1,4 +1,5 @@
-//! The constraints of the statement `merkle-proof`: the same tree, hashes and public inputs as under Groth16.
+//! The constraints of the statement `merkle-proof`: the same tree, hashes and public inputs as
+//! under Groth16.
 //!
 //! | constraint | meaning |
 //! |---|---|
@@ -6,8 +7,8 @@
 //! | gate `link` | the next row begins a hash, and this row's result is one of its four inputs |
 //! | copies | leaf and nullifier have the same secret and begin with 0; root, nullifier and scope are the public inputs |
 //!
-//! The fourth public input, the signal, is in no constraint. The verifier hashes all public inputs into its challenges (Fiat-Shamir), so a
-//! proof is valid for one signal only.
+//! The fourth public input, the signal, is in no constraint. The verifier hashes all public inputs
+//! into its challenges (Fiat-Shamir), so a proof is valid for one signal only.
 
 use ark_ff::Field as _;
 use gadgets::poseidon::parameters;
@@ -51,9 +52,11 @@ pub struct Columns {
 }
 
 impl Columns {
-    /// Returns one constraint for each number of the state: `sbox(this row) = inverse matrix * next row`.
+    /// Returns one constraint for each number of the state: `sbox(this row) = inverse matrix * next
+    /// row`.
     ///
-    /// With the inverse matrix on this side, each S-box occurs once, which keeps the contract small.
+    /// With the inverse matrix on this side, each S-box occurs once, which keeps the contract
+    /// small.
     fn round(&self, cells: &mut VirtualCells<'_, Fr>) -> Vec<Expression<Fr>> {
         let state = self.state.map(|c| cells.query_advice(c, Rotation::cur()));
         let next = self.state.map(|c| cells.query_advice(c, Rotation::next()));
@@ -71,7 +74,8 @@ impl Columns {
                 0 => any.clone() * power,
                 _ => full.clone() * power + (any.clone() - full.clone()) * state[i].clone(),
             };
-            // A column beyond the width of a hash has no row in its matrix, and is constrained to be 0.
+            // A column beyond the width of a hash has no row in its matrix, and is constrained to
+            // be 0.
             let matrices = widths.iter().zip(&inverses).filter(|(_, m)| i < m.len());
             matrices.fold(after_sbox, |rest, (selector, inverse)| {
                 let terms = inverse[i].iter().zip(&next);
@@ -82,7 +86,8 @@ impl Columns {
         (0..COLUMNS).map(constraint).collect()
     }
 
-    /// Returns `s0' = 0` and `(s1' - s0)(s2' - s0)(s3' - s0)(s4' - s0) = 0`, where `'` is the next row. The position needs no cell.
+    /// Returns `s0' = 0` and `(s1' - s0)(s2' - s0)(s3' - s0)(s4' - s0) = 0`, where `'` is the next
+    /// row. The position needs no cell.
     fn link(&self, cells: &mut VirtualCells<'_, Fr>) -> Vec<Expression<Fr>> {
         let node = cells.query_advice(self.state[0], Rotation::cur());
         let [capacity, children @ ..] = self.state.map(|c| cells.query_advice(c, Rotation::next()));
@@ -159,7 +164,8 @@ impl Circuit<Fr> for MembershipCircuit {
     }
 
     fn configure(system: &mut ConstraintSystem<Fr>) -> Columns {
-        // Without this, halo2-axiom silently assumes a degree of at most 5. The mock prover then succeeds, but every proof is invalid.
+        // Without this, halo2-axiom silently assumes a degree of at most 5. The mock prover then
+        // succeeds, but every proof is invalid.
         system.set_minimum_degree(DEGREE);
         let columns = Columns {
             state: [(); COLUMNS].map(|()| system.advice_column()),
@@ -190,7 +196,8 @@ impl Circuit<Fr> for MembershipCircuit {
     }
 }
 
-/// Inverts a matrix by Gauss-Jordan elimination. Every minor of an MDS matrix is invertible, so no pivot is 0.
+/// Inverts a matrix by Gauss-Jordan elimination. Every minor of an MDS matrix is invertible, so no
+/// pivot is 0.
 fn inverse(matrix: &[Vec<ark_bn254::Fr>]) -> Vec<Vec<ark_bn254::Fr>> {
     let size = matrix.len();
     let mut rows = matrix.to_vec();

@@ -1,8 +1,9 @@
 //! The verifier as a Solidity contract, and its call in a local EVM.
 //!
-//! The crate `snark-verifier` generates the assembly code. Its contract reduces all numbers modulo r, so it accepts the same proof for a
-//! nullifier and for this nullifier plus r: an application would count the member twice. [`source`] refuses such numbers, and implements
-//! the interface `IVerifier` of the applications' contracts.
+//! The crate `snark-verifier` generates the assembly code. Its contract reduces all numbers modulo
+//! r, so it accepts the same proof for a nullifier and for this nullifier plus r: an application
+//! would count the member twice. [`source`] refuses such numbers, and implements the interface
+//! `IVerifier` of the applications' contracts.
 
 use std::fs::{self, File};
 use std::process::Command;
@@ -50,7 +51,8 @@ fn selector(signature: &str) -> [u8; SELECTOR] {
     std::array::from_fn(|i| keccak256(signature)[i])
 }
 
-/// Returns the contract as `snark-verifier` generates it. Its calldata are the public inputs followed by the proof.
+/// Returns the contract as `snark-verifier` generates it. Its calldata are the public inputs
+/// followed by the proof.
 fn generate(keys: &Keys) -> Result<String> {
     type Verifier = PlonkVerifier<KzgAs<Bn256, Bdfg21>>;
     let (parameters, inputs) = (&keys.parameters, vec![PUBLIC_INPUTS.len()]);
@@ -66,7 +68,8 @@ fn generate(keys: &Keys) -> Result<String> {
     Ok(loader.solidity_code())
 }
 
-/// Changes generated code so that it reads the arguments of `verify`, and refuses scalars that are not below r.
+/// Changes generated code so that it reads the arguments of `verify`, and refuses scalars that are
+/// not below r.
 fn read_arguments(mut code: String) -> Result<String> {
     let inputs = PUBLIC_INPUTS.len() * WORD;
     for old in (0..inputs + PROOF_BYTES).step_by(WORD) {
@@ -169,7 +172,8 @@ pub struct Deployed {
 }
 
 impl Deployed {
-    /// Deploys the result of [`compile`] on a new chain. The chain refuses code above [`SIZE_LIMIT`].
+    /// Deploys the result of [`compile`] on a new chain. The chain refuses code above
+    /// [`SIZE_LIMIT`].
     pub fn new(creation_code: &[u8]) -> Result<Self> {
         let block = Block {
             number: 1,

@@ -1,6 +1,7 @@
 //! Keys, prover and verifier.
 //!
-//! The commitments are KZG, opened with SHPLONK ([BDFG20], section 4). The transcript uses Keccak, so the contract accepts the same proofs.
+//! The commitments are KZG, opened with SHPLONK ([BDFG20], section 4). The transcript uses Keccak,
+//! so the contract accepts the same proofs.
 //!
 //! [BDFG20]: https://eprint.iacr.org/2020/081
 
@@ -69,7 +70,8 @@ fn circuit(table: Option<Table>) -> MembershipCircuit {
 }
 
 impl Keys {
-    /// Computes the keys from 2^[`K`] powers of tau. This step has no secret: it gives the same keys on every machine.
+    /// Computes the keys from 2^[`K`] powers of tau. This step has no secret: it gives the same
+    /// keys on every machine.
     pub fn new(powers: &Powers) -> Result<Self> {
         Self::of_parameters(parameters(powers), powers.origin())
     }
@@ -106,7 +108,8 @@ impl Keys {
         Ok(keys)
     }
 
-    /// Returns Halo2's hash of the verifying key, which covers the gates, the fixed columns and the copy constraints.
+    /// Returns Halo2's hash of the verifying key, which covers the gates, the fixed columns and the
+    /// copy constraints.
     fn id(&self) -> [u8; 32] {
         self.verifying.transcript_repr().to_repr()
     }
@@ -126,7 +129,8 @@ impl Keys {
         })
     }
 
-    /// Verifies a proof for the [`PUBLIC_INPUTS`]. The error is the reason why the proof is refused.
+    /// Verifies a proof for the [`PUBLIC_INPUTS`]. The error is the reason why the proof is
+    /// refused.
     pub fn verify(&self, public: &[ark_bn254::Fr], proof: &[u8]) -> Result<()> {
         check_sizes(public, proof)?;
         let public: Vec<Fr> = public.iter().copied().map(scalar).collect();
@@ -149,7 +153,8 @@ impl Prover<'_> {
         self.proving.to_bytes(SerdeFormat::RawBytes).len()
     }
 
-    /// Creates a proof and verifies it. If the inputs do not satisfy the statement, the error names the wrong field.
+    /// Creates a proof and verifies it. If the inputs do not satisfy the statement, the error names
+    /// the wrong field.
     pub fn prove(&self, public: &Public, private: &Private) -> Result<Vec<u8>> {
         Membership::check(public, private)?;
         let inputs = Membership::public_inputs(public);
@@ -171,7 +176,8 @@ impl Prover<'_> {
     }
 }
 
-/// Checks the sizes, because Halo2 ignores bytes after the end of a proof, and accepts any number of public inputs.
+/// Checks the sizes, because Halo2 ignores bytes after the end of a proof, and accepts any number
+/// of public inputs.
 fn check_sizes(public: &[ark_bn254::Fr], proof: &[u8]) -> Result<()> {
     ensure!(
         public.len() == PUBLIC_INPUTS.len(),
@@ -187,7 +193,8 @@ fn check_sizes(public: &[ark_bn254::Fr], proof: &[u8]) -> Result<()> {
     Ok(())
 }
 
-/// Converts powers of tau to Halo2's type. Computes the Lagrange basis if `powers` does not contain it.
+/// Converts powers of tau to Halo2's type. Computes the Lagrange basis if `powers` does not contain
+/// it.
 #[must_use]
 pub fn parameters(powers: &Powers) -> ParamsKZG<Bn256> {
     let base = |x| Fq::from_repr(little_endian(x)).expect("both types have the same modulus");
@@ -209,7 +216,8 @@ pub fn parameters(powers: &Powers) -> ParamsKZG<Bn256> {
     unused.from_parts(k, g1, lagrange, G2Affine::generator(), tau_g2)
 }
 
-/// Reorders a Lagrange basis of snarkjs for Halo2. snarkjs and arkworks derive their root of unity from 5, Halo2 from 7.
+/// Reorders a Lagrange basis of snarkjs for Halo2. snarkjs and arkworks derive their root of unity
+/// from 5, Halo2 from 7.
 fn reorder(points: &[G1Affine], k: u32) -> Vec<G1Affine> {
     let theirs = ark_bn254::Fr::get_root_of_unity(1 << k).map(scalar);
     let ours = EvaluationDomain::<Fr>::new(1, k).get_omega();

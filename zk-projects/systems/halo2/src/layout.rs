@@ -1,6 +1,7 @@
 //! The rows of the table, and the values of their advice cells.
 //!
-//! Five advice columns hold the state of Poseidon, one row for each round. One more row holds the result of the hash.
+//! Five advice columns hold the state of Poseidon, one row for each round. One more row holds the
+//! result of the hash.
 //!
 //! ```text
 //! rows          s0     s1      s2     s3  s4
@@ -51,7 +52,8 @@ pub struct Layout {
     pub nullifier: Hash,
 }
 
-/// The values of the advice cells, row by row. A row has as many values as the state of its hash. Contains the secret.
+/// The values of the advice cells, row by row. A row has as many values as the state of its hash.
+/// Contains the secret.
 #[derive(Clone, Default)]
 pub struct Table(pub Vec<Vec<Fr>>);
 

@@ -46,7 +46,8 @@ enum Command {
     /// Create the keys. Without --ptau they are insecure and for development only
     #[command(after_help = "Example:\n  zk-prove halo2 setup --ptau final.ptau --out keys")]
     Setup {
-        /// Powers of tau of size 2^11 or more, from any ceremony. The whole file is verified, so a small one is faster
+        /// Powers of tau of size 2^11 or more, from any ceremony. The whole file is verified, so a
+        /// small one is faster
         #[arg(long, value_name = "FILE")]
         ptau: Option<PathBuf>,
         /// Directory for the keys; must not contain keys yet
@@ -61,7 +62,8 @@ enum Command {
         /// Directory that `setup` wrote
         #[arg(long, value_name = "DIR")]
         keys: PathBuf,
-        /// Input file, in the format of `zk-prove example-input merkle-proof`; - for standard input
+        /// Input file, in the format of `zk-prove example-input merkle-proof`; - for standard
+        /// input
         #[arg(long, value_name = "FILE")]
         input: PathBuf,
         /// Directory for proof.json and public.json
@@ -98,7 +100,8 @@ enum Command {
         #[arg(long, value_name = "FILE")]
         out: PathBuf,
     },
-    /// Prove a random input, verify the proof in another process and in the contract, and try changed proofs
+    /// Prove a random input, verify the proof in another process and in the contract, and try
+    /// changed proofs
     #[command(after_help = "Example:\n  zk-prove halo2 demo")]
     Demo,
 }

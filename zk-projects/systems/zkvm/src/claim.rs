@@ -134,7 +134,8 @@ impl std::fmt::Display for Claim {
     }
 }
 
-/// Encodes the length of a key. Without it, the journal would not show where the key ends and the value begins.
+/// Encodes the length of a key. Without it, the journal would not show where the key ends and the
+/// value begins.
 fn length(key: &[u8]) -> [u8; 4] {
     u32::try_from(key.len()).unwrap_or(u32::MAX).to_le_bytes()
 }

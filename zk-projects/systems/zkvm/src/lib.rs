@@ -1,4 +1,5 @@
-//! Proves that a Rust program ran with a certain result, with the zkVM RISC Zero. The programs are in the directory `guest`.
+//! Proves that a Rust program ran with a certain result, with the zkVM RISC Zero. The programs are
+//! in the directory `guest`.
 
 pub mod claim;
 pub mod receipt;

@@ -61,7 +61,8 @@ enum Command {
         #[arg(long, value_name = "FILE")]
         public: PathBuf,
     },
-    /// Prove a statement for random input, verify the proof in another process, and try changed proofs
+    /// Prove a statement for random input, verify the proof in another process, and try changed
+    /// proofs
     #[command(after_help = "Example:\n  zk-prove zkvm demo last-value")]
     Demo {
         /// The statement to prove

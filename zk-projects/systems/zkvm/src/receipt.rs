@@ -1,6 +1,8 @@
-//! Runs a program in the zkVM, proves the run, and verifies the proof. RISC Zero calls the proof a *receipt*.
+//! Runs a program in the zkVM, proves the run, and verifies the proof. RISC Zero calls the proof a
+//! *receipt*.
 //!
-//! A long run is split into parts, which RISC Zero calls segments. The receipt contains one STARK for each part.
+//! A long run is split into parts, which RISC Zero calls segments. The receipt contains one STARK
+//! for each part.
 
 use std::panic;
 
@@ -20,7 +22,8 @@ use crate::claim::{Claim, Statement};
 
 /// The name of the proof system in `proof.json`.
 pub const PROTOCOL: &str = "risc0";
-/// A part has at most 2 to this power cycles. The prover's memory is proportional to the cycles of one part.
+/// A part has at most 2 to this power cycles. The prover's memory is proportional to the cycles of
+/// one part.
 const PART_CYCLES_LOG2: u32 = 17;
 const MIN_CYCLES_LOG2: u32 = 12;
 /// Maximum size of a decoded proof, in bytes.
@@ -31,7 +34,8 @@ fn binary(statement: Statement) -> Vec<u8> {
     ProgramBinary::new(statement.elf(), V1COMPAT_ELF).encode()
 }
 
-/// Returns the *image id* of a statement: the hash of the zkVM's memory at the start. It takes the place of a verifying key.
+/// Returns the *image id* of a statement: the hash of the zkVM's memory at the start. It takes the
+/// place of a verifying key.
 ///
 /// # Errors
 /// The compiled program is invalid.
@@ -49,7 +53,8 @@ pub fn execute(statement: Statement, input: &[u8]) -> Result<Session> {
         .segment_limit_po2(PART_CYCLES_LOG2)
         .write_slice(input);
     let mut executor = ExecutorImpl::from_elf(environment.build()?, &binary(statement))?;
-    // Keep the parts in memory: they contain the secret input, and `run` would write them to temporary files.
+    // Keep the parts in memory: they contain the secret input, and `run` would write them to
+    // temporary files.
     executor.run_with_callback(|part| Ok(Box::new(SimpleSegmentRef::new(part))))
 }
 
@@ -66,13 +71,15 @@ pub fn prove(mut run: Session) -> Result<Vec<u8>> {
     encode(&receipt.receipt.inner.composite()?.segments)
 }
 
-/// Checks that `proof` shows a complete run of the claim's program that ends with the claim's journal.
+/// Checks that `proof` shows a complete run of the claim's program that ends with the claim's
+/// journal.
 ///
 /// # Errors
 /// The reason why the proof is refused.
 pub fn verify(claim: &Claim, proof: &[u8]) -> Result<()> {
     let parts = decode(proof).context("the proof is damaged")?;
-    // This type has no constructor. It is not read from the proof, because nested assumptions could overflow the stack.
+    // This type has no constructor. It is not read from the proof, because nested assumptions could
+    // overflow the stack.
     let mut composite: CompositeReceipt = serde_json::from_value(json!({
         "segments": [],
         "assumption_receipts": [],
@@ -95,7 +102,8 @@ fn encode(parts: &[SegmentReceipt]) -> Result<Vec<u8>> {
     Ok(bincode::serde::encode_to_vec(parts, format)?)
 }
 
-/// Decodes the parts of a proof. Also checks the bytes that RISC Zero's verifier ignores, so that every changed byte is noticed.
+/// Decodes the parts of a proof. Also checks the bytes that RISC Zero's verifier ignores, so that
+/// every changed byte is noticed.
 fn decode(proof: &[u8]) -> Result<Vec<SegmentReceipt>> {
     let format = bincode::config::legacy().with_limit::<MAX_PROOF_BYTES>();
     let (parts, _): (Vec<SegmentReceipt>, _) = bincode::serde::decode_from_slice(proof, format)?;

@@ -1,7 +1,8 @@
-//! Definitions of the functions that the linker needs from RISC Zero's circuits for recursion and Keccak.
+//! Definitions of the functions that the linker needs from RISC Zero's circuits for recursion and
+//! Keccak.
 //!
-//! `.cargo/config.toml` turns off the compilation of these circuits. The prover calls them only to compress a receipt, or for a program
-//! that asks for Keccak.
+//! `.cargo/config.toml` turns off the compilation of these circuits. The prover calls them only to
+//! compress a receipt, or for a program that asks for Keccak.
 
 macro_rules! abort_if_called {
     ($($name:ident)*) => {$(

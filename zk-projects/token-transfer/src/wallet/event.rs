@@ -8,10 +8,12 @@ use crate::note::{CIPHERTEXT_BYTES, Note};
 /// The public data of a transfer, from the contract's events.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Event {
-    /// Position among all transfers of the contract, counted from 0. Count the events `Moved`: a transfer without new notes has no event `Made`,
-    /// so the `index` in that event is a different number.
+    /// Position among all transfers of the contract, counted from 0. Count the events `Moved`: a
+    /// transfer without new notes has no event `Made`, so the `index` in that event is a
+    /// different number.
     pub index: u64,
-    /// The commitments to the two new notes. Without an event `Made`, both are the commitment of [`Note::EMPTY`].
+    /// The commitments to the two new notes. Without an event `Made`, both are the commitment of
+    /// [`Note::EMPTY`].
     pub commitments: [Fr; 2],
     /// The new notes, encrypted. The contract does not check them.
     pub ciphertexts: [Vec<u8>; 2],
@@ -24,15 +26,17 @@ pub struct Event {
 }
 
 impl Event {
-    /// Returns whether the transfer adds a leaf to the tree. It does, unless both new notes are [`Note::EMPTY`].
+    /// Returns whether the transfer adds a leaf to the tree. It does, unless both new notes are
+    /// [`Note::EMPTY`].
     #[must_use]
     pub fn adds_leaf(&self) -> bool {
         let [first, second] = self.commitments;
         first != second || first != Note::EMPTY.commitment()
     }
 
-    /// Returns the event in its stored form: commitments and nullifiers (32 bytes each), amounts (16 bytes each), and the ciphertexts, each
-    /// after its length (4 bytes). A ciphertext that is too long to be a note is stored as empty, so that a sender cannot fill the disks
+    /// Returns the event in its stored form: commitments and nullifiers (32 bytes each), amounts
+    /// (16 bytes each), and the ciphertexts, each after its length (4 bytes). A ciphertext that
+    /// is too long to be a note is stored as empty, so that a sender cannot fill the disks
     /// of all users.
     pub(super) fn to_bytes(&self) -> Vec<u8> {
         let mut bytes = Vec::new();

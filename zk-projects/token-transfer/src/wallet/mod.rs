@@ -2,22 +2,26 @@
 //!
 //! # What it is
 //!
-//! [`Wallet::scan`] reads the contract's events in order, adds them to the tree, tries to decrypt each new note, and marks notes as spent
-//! whose nullifiers appear. [`Wallet::follow`] also undoes events that the chain has dropped, and compares the tree with the contract's root.
+//! [`Wallet::scan`] reads the contract's events in order, adds them to the tree, tries to decrypt
+//! each new note, and marks notes as spent whose nullifiers appear. [`Wallet::follow`] also undoes
+//! events that the chain has dropped, and compares the tree with the contract's root.
 //! [`Wallet::prepare`] chooses notes and computes what is proved and sent.
 //!
 //! # What it guarantees
 //!
-//! An event is applied completely or not at all. The balance includes a note only if the note matches its commitment in the tree, and only
-//! until its nullifier appears. The order of payment and change is random.
+//! An event is applied completely or not at all. The balance includes a note only if the note
+//! matches its commitment in the tree, and only until its nullifier appears. The order of payment
+//! and change is random.
 //!
 //! # Limits
 //!
-//! The wallet checks only that the events' commitments lead to the root, and only in [`Wallet::follow`]. Wrong events can show notes that do
-//! not exist, and make balance and history wrong.
+//! The wallet checks only that the events' commitments lead to the root, and only in
+//! [`Wallet::follow`]. Wrong events can show notes that do not exist, and make balance and history
+//! wrong.
 //!
-//! The directory holds no keys, but values and blindings of notes: an attacker who reads it learns the history, recognises when
-//! these notes are spent, and cannot spend anything. A transfer spends at most two notes; smaller notes must first be merged by transfers to the wallet's own address.
+//! The directory holds no keys, but values and blindings of notes: an attacker who reads it learns
+//! the history, recognises when these notes are spent, and cannot spend anything. A transfer spends
+//! at most two notes; smaller notes must first be merged by transfers to the wallet's own address.
 //!
 //! # How it works
 //!
@@ -60,7 +64,8 @@ const RESCAN_PIECE: usize = 1024;
 const TREE_NAME: &str = "token/pairs";
 const PAIRS: TreeStore<3> = TreeStore::new(TREE_NAME, TREE);
 
-/// An error from [`Wallet`]. The messages contain no amounts, because they may be written to a log that others can read.
+/// An error from [`Wallet`]. The messages contain no amounts, because they may be written to a log
+/// that others can read.
 #[derive(thiserror::Error)]
 pub enum WalletError {
     /// The store failed.
@@ -84,7 +89,8 @@ pub enum WalletError {
         "the address is for another chain or contract, so its owner would never find the tokens: ask for the address in this pool"
     )]
     ForeignPool,
-    /// The pool is full, or the request asks for no new notes, and the amount is not the value of a note.
+    /// The pool is full, or the request asks for no new notes, and the amount is not the value of a
+    /// note.
     #[error(
         "without room for new notes, the pool can only pay out whole notes: withdraw exactly the value of one note"
     )]
@@ -97,12 +103,14 @@ pub enum WalletError {
         "a note of the earlier transfer is spent: it or another attempt of this payment may have taken effect. Compare the event that spent the note with all attempts, and wait until it is final, before you pay again"
     )]
     ReplacedIsSpent,
-    /// The transfer in [`TransferRequest::replaces`] was a deposit, or the chain has dropped its notes.
+    /// The transfer in [`TransferRequest::replaces`] was a deposit, or the chain has dropped its
+    /// notes.
     #[error(
         "the earlier transfer spends no note that is on the chain now, so it cannot be replaced, and it can still take effect: do not pay again"
     )]
     ReplacedIsUnknown,
-    /// The notes of the transfer in [`TransferRequest::replaces`] are worth less than the new transfer needs.
+    /// The notes of the transfer in [`TransferRequest::replaces`] are worth less than the new
+    /// transfer needs.
     #[error(
         "the notes of the earlier transfer are not enough, and it can still take effect: cancel it first, by replacing it with a transfer to yourself"
     )]
@@ -154,7 +162,8 @@ impl fmt::Debug for WalletError {
     }
 }
 
-/// Returns the message of `error`, unless it may name a record. The name of a record shows which note or transfer is the owner's.
+/// Returns the message of `error`, unless it may name a record. The name of a record shows which
+/// note or transfer is the owner's.
 fn without_keys(error: &StoreError) -> String {
     match error {
         StoreError::Storage(storage::Error::Corrupt { .. })
@@ -181,9 +190,11 @@ impl From<storage::Error> for WalletError {
 /// An unspent note of the wallet's owner.
 #[derive(Clone, PartialEq, Eq)]
 pub struct OwnNote {
-    /// Position of the note: twice the index of its leaf in the tree, plus one for the second note of the leaf.
+    /// Position of the note: twice the index of its leaf in the tree, plus one for the second note
+    /// of the leaf.
     pub position: u64,
-    /// The commitment to the other note in the same leaf. Each leaf of the tree is the hash of two commitments.
+    /// The commitment to the other note in the same leaf. Each leaf of the tree is the hash of two
+    /// commitments.
     pub other: Fr,
     /// Amount, owner and blinding of the note.
     pub note: Note,
@@ -220,7 +231,8 @@ impl<E> fmt::Debug for Wallet<E> {
 }
 
 impl<E: Engine> Wallet<E> {
-    /// Opens the wallet in `engine`, which must be empty or belong to the same keys. Completes a rescan that was interrupted.
+    /// Opens the wallet in `engine`, which must be empty or belong to the same keys. Completes a
+    /// rescan that was interrupted.
     ///
     /// # Errors
     ///
@@ -293,13 +305,14 @@ impl<E: Engine> Wallet<E> {
         Ok(transaction.commit()?)
     }
 
-    /// Updates the wallet. `events` are all transfers of the contract in order, and `root` is the contract's latest root. Undoes stored
-    /// events that differ from `events`, as after a reorganisation of the chain, and applies the new ones.
+    /// Updates the wallet. `events` are all transfers of the contract in order, and `root` is the
+    /// contract's latest root. Undoes stored events that differ from `events`, as after a
+    /// reorganisation of the chain, and applies the new ones.
     ///
     /// # Errors
     ///
-    /// If the events are not numbered from 0, do not lead to `root`, or the store fails. After a wrong root, balance and history are wrong
-    /// until a call with the right events succeeds.
+    /// If the events are not numbered from 0, do not lead to `root`, or the store fails. After a
+    /// wrong root, balance and history are wrong until a call with the right events succeeds.
     pub fn follow(&mut self, events: &[Event], root: Fr) -> Result<(), WalletError> {
         let mut indexes = (0..).zip(events.iter().map(|event| event.index));
         if let Some((expected, found)) = indexes.find(|(expected, found)| expected != found) {
@@ -336,15 +349,17 @@ impl<E: Engine> Wallet<E> {
         }
     }
 
-    /// Deletes the list of notes and builds it again from the stored events. If an event cannot be read, nothing is deleted. If the store
-    /// fails later, the wallet cannot be used until [`Self::open`] or [`Self::follow`] repeats the rescan.
+    /// Deletes the list of notes and builds it again from the stored events. If an event cannot be
+    /// read, nothing is deleted. If the store fails later, the wallet cannot be used until
+    /// [`Self::open`] or [`Self::follow`] repeats the rescan.
     ///
     /// # Errors
     ///
     /// If the store fails.
     pub fn rescan(&mut self) -> Result<(), WalletError> {
         let events = self.scanned()?;
-        // Check that all events can be read, before anything is deleted. Do not keep the events in memory: there may be a million.
+        // Check that all events can be read, before anything is deleted. Do not keep the events in
+        // memory: there may be a million.
         for index in 0..events {
             self.event(index)?;
         }
@@ -362,7 +377,8 @@ impl<E: Engine> Wallet<E> {
                 self.apply_event(&event, leaf, &mut transaction)?;
                 leaf += u64::from(event.adds_leaf());
             }
-            // Write after every piece. Other users can see when a process waits for the disk, and must not learn which events are ours.
+            // Write after every piece. Other users can see when a process waits for the disk, and
+            // must not learn which events are ours.
             transaction.put(RESCAN, Vec::new());
             transaction.commit()?;
         }
@@ -383,7 +399,8 @@ impl<E: Engine> Wallet<E> {
         Ok(event)
     }
 
-    /// Stores the notes that the event creates in the leaf `leaf`, marks spent notes, and adds the transfer to the history.
+    /// Stores the notes that the event creates in the leaf `leaf`, marks spent notes, and adds the
+    /// transfer to the history.
     fn apply_event(
         &self,
         event: &Event,
@@ -433,7 +450,8 @@ impl<E: Engine> Wallet<E> {
         Ok(())
     }
 
-    /// Returns the unspent notes in the order of their positions in the tree, without notes of value 0.
+    /// Returns the unspent notes in the order of their positions in the tree, without notes of
+    /// value 0.
     ///
     /// # Errors
     ///

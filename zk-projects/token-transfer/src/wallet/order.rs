@@ -12,8 +12,8 @@ use crate::keys::Address;
 use crate::note::{Note, amount, encrypt_note};
 use crate::statement::{ExtData, Input, Private, Public, TREE};
 
-/// A transfer that the wallet's owner requests. A deposit sets `amount_in`, a withdrawal sets `amount_out`, and a payment to another wallet
-/// sets `pay`.
+/// A transfer that the wallet's owner requests. A deposit sets `amount_in`, a withdrawal sets
+/// `amount_out`, and a payment to another wallet sets `pay`.
 #[derive(Clone, Default, PartialEq, Eq)]
 pub struct TransferRequest {
     /// Current id of the contract's chain.
@@ -34,10 +34,12 @@ pub struct TransferRequest {
     pub relayer: [u8; 20],
     /// Amount that the relayer gets, in the token's smallest unit.
     pub fee: u128,
-    /// True to withdraw exactly one whole note, without creating new notes. The wallet always does this if the pool is full.
+    /// True to withdraw exactly one whole note, without creating new notes. The wallet always does
+    /// this if the pool is full.
     pub whole_note: bool,
-    /// The nullifiers of an earlier transfer that was sent, but is not on the chain. The new transfer spends the same notes, so that at most one
-    /// of the two takes effect. Set this to repeat or cancel a transfer: a proof never expires.
+    /// The nullifiers of an earlier transfer that was sent, but is not on the chain. The new
+    /// transfer spends the same notes, so that at most one of the two takes effect. Set this
+    /// to repeat or cancel a transfer: a proof never expires.
     pub replaces: Option<[Fr; 2]>,
 }
 
@@ -55,8 +57,9 @@ pub struct PreparedTransfer {
 }
 
 impl<E: Engine> Wallet<E> {
-    /// Chooses notes to spend, creates the notes for recipient and change, and computes the inputs of the proof. Writes nothing: notes
-    /// count as spent when their nullifiers appear in an event.
+    /// Chooses notes to spend, creates the notes for recipient and change, and computes the inputs
+    /// of the proof. Writes nothing: notes count as spent when their nullifiers appear in an
+    /// event.
     ///
     /// # Errors
     ///
@@ -198,7 +201,8 @@ impl<E: Engine> Wallet<E> {
         })
     }
 
-    /// Returns the chosen notes with their paths, in random order. If fewer than two notes were chosen, adds dummies of value 0.
+    /// Returns the chosen notes with their paths, in random order. If fewer than two notes were
+    /// chosen, adds dummies of value 0.
     fn inputs<R: RngCore + CryptoRng>(
         &self,
         chosen: &[OwnNote],
@@ -245,7 +249,8 @@ fn check_payees(order: &TransferRequest) -> Result<(), WalletError> {
     Ok(())
 }
 
-/// Creates an input of value 0, which need not be in the tree. Because of the random blinding, its nullifier looks like any other.
+/// Creates an input of value 0, which need not be in the tree. Because of the random blinding, its
+/// nullifier looks like any other.
 fn dummy<R: RngCore + CryptoRng>(random: &mut R) -> Input {
     Input {
         value: Fr::ZERO,
@@ -262,7 +267,8 @@ pub(super) fn sum(notes: &[OwnNote]) -> u128 {
     values.fold(0, u128::saturating_add)
 }
 
-/// Chooses at most two notes with a sum of at least `needed`: the smallest single note that is enough, or else the two largest notes.
+/// Chooses at most two notes with a sum of at least `needed`: the smallest single note that is
+/// enough, or else the two largest notes.
 fn choose(mut notes: Vec<OwnNote>, needed: u128) -> Result<Vec<OwnNote>, WalletError> {
     if needed == 0 {
         return Ok(Vec::new());

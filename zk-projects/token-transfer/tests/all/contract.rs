@@ -1,4 +1,5 @@
-//! Tests that send proofs of the real circuit to the contract, in the local EVM. Two wallets follow the contract's events.
+//! Tests that send proofs of the real circuit to the contract, in the local EVM. Two wallets follow
+//! the contract's events.
 
 use std::sync::LazyLock;
 
@@ -29,7 +30,8 @@ struct Scene {
     random: StdRng,
 }
 
-/// Creates a token and a shielded pool for this token. Alice's account has 1,000 tokens; the wallets of Ann and Ben are empty.
+/// Creates a token and a shielded pool for this token. Alice's account has 1,000 tokens; the
+/// wallets of Ann and Ben are empty.
 fn scene() -> Scene {
     let mut chain = FIXTURE.chain();
     let token = create(&mut chain, contracts::DEMO_TOKEN, &());
@@ -90,7 +92,8 @@ impl Scene {
         sent.map(drop)
     }
 
-    /// Checks that the contract emitted the event that the wallet predicted, and that both wallets compute the contract's root.
+    /// Checks that the contract emitted the event that the wallet predicted, and that both wallets
+    /// compute the contract's root.
     fn follow(&mut self, prepared: &PreparedTransfer) {
         let event = &prepared.event;
         let made = self.chain.events_of::<Made>(self.contract).last().unwrap();
@@ -124,7 +127,8 @@ impl Scene {
         let call = depositCall { proof, t };
         // The contract takes the tokens from the sender of the transaction, and Bob has no tokens.
         assert_reverts(self.send(BOB, &call), &TransferFailed);
-        // Send the transaction to another shielded pool of the same token. Both pools are empty, so they have the same root.
+        // Send the transaction to another shielded pool of the same token. Both pools are empty, so
+        // they have the same root.
         let arguments = (FIXTURE.verifier(), self.token);
         let other = create(&mut self.chain, contracts::SHIELDED_TOKEN, &arguments);
         let elsewhere = self.chain.call(ALICE, other, U256::ZERO, &call);

@@ -57,7 +57,8 @@ fn is_accepted(root: Fr, private: &Private) -> bool {
     suite::is_accepted::<JoinSplit>(&(private.public(root, &call()), private.clone()))
 }
 
-/// Tests sums that are equal modulo r but not as integers, and the largest amounts (bug Z10 in docs/security.md).
+/// Tests sums that are equal modulo r but not as integers, and the largest amounts (bug Z10 in
+/// docs/security.md).
 #[test]
 fn transfer_cannot_create_tokens() {
     let (Public { root, .. }, honest) = suite::sample::<JoinSplit>(two_notes());
@@ -106,8 +107,8 @@ fn transfer_cannot_create_tokens() {
     }
 }
 
-/// Both inputs are the same note. The constraint that the nullifiers differ needs the inverse of their difference, and 0 has no inverse
-/// (bug Z8 in docs/security.md).
+/// Both inputs are the same note. The constraint that the nullifiers differ needs the inverse of
+/// their difference, and 0 has no inverse (bug Z8 in docs/security.md).
 #[test]
 fn a_note_is_not_spent_twice_in_one_transfer() {
     let (Public { root, .. }, mut private) = suite::sample::<JoinSplit>(two_notes());
@@ -138,7 +139,8 @@ fn note_is_accepted_only_at_its_own_position() {
     }
 }
 
-/// The circuit does not accept commitments in place of nullifiers, because they are hashes of another kind (bug Z15 in docs/security.md).
+/// The circuit does not accept commitments in place of nullifiers, because they are hashes of
+/// another kind (bug Z15 in docs/security.md).
 #[test]
 fn commitments_are_not_accepted_as_nullifiers() {
     let (Public { root, .. }, private) = suite::sample::<JoinSplit>(two_notes());
@@ -148,7 +150,8 @@ fn commitments_are_not_accepted_as_nullifiers() {
     assert!(!suite::is_accepted::<JoinSplit>(&(public, private)));
 }
 
-/// An attacker who copies a proof cannot send it with other arguments (bugs Z5 and Z14 in docs/security.md).
+/// An attacker who copies a proof cannot send it with other arguments (bugs Z5 and Z14 in
+/// docs/security.md).
 #[test]
 fn hash_of_the_transfer_call_depends_on_every_argument() {
     let changes: [fn(&mut ExtData); 9] = [

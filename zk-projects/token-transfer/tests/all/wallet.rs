@@ -123,7 +123,8 @@ fn wallets_deposit_transfer_and_withdraw() {
     let engine = LogEngine::open(dir.path(), Options::small()).unwrap();
     let error = Wallet::open(engine, Keys::from_seed(&[3; 32], POOL)).unwrap_err();
     assert!(matches!(error, WalletError::ForeignKeys), "{error}");
-    // The format of the stored data must not change, because new versions must read existing directories.
+    // The format of the stored data must not change, because new versions must read existing
+    // directories.
     assert_eq!(
         testkit::describe_store(dir.path()),
         "\
@@ -160,7 +161,8 @@ fn wallet_undoes_transfers_that_the_chain_has_dropped() {
     assert!(ann.follow(&events, Fr::from(1)).is_err(), "a wrong root");
 }
 
-/// With equal keys, a sender could create the same note in two pools, and recognise its nullifier (bug Z6 in docs/security.md).
+/// With equal keys, a sender could create the same note in two pools, and recognise its nullifier
+/// (bug Z6 in docs/security.md).
 #[test]
 fn seed_has_other_keys_in_each_pool() {
     let random = &mut StdRng::seed_from_u64(8);
@@ -355,7 +357,8 @@ fn wallet_refuses_transfer_events_out_of_order() {
     assert_eq!(ann.balance().unwrap(), 1);
 }
 
-/// If the order were fixed, an observer would know that the second output always belongs to the sender.
+/// If the order were fixed, an observer would know that the second output always belongs to the
+/// sender.
 #[test]
 fn order_of_payment_and_change_notes_is_random() {
     let random = &mut StdRng::seed_from_u64(5);

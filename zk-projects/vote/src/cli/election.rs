@@ -1,4 +1,5 @@
-//! One vote on the devnet. The chain has all its data, except for the tree of voters, which is in a file.
+//! One vote on the devnet. The chain has all its data, except for the tree of voters, which is in a
+//! file.
 
 use alloy_primitives::{Address, U256};
 use alloy_sol_types::{SolCall, SolValue};
@@ -61,8 +62,9 @@ pub(super) fn locate(chain: &Chain, name: &str) -> Result<(Address, Published)> 
     })
 }
 
-/// Checks that a vote and its verifiers were created from the code and with the trustees' accounts that `open` uses. Otherwise the organiser
-/// could refuse all ballots but one, and read this one in the result.
+/// Checks that a vote and its verifiers were created from the code and with the trustees' accounts
+/// that `open` uses. Otherwise the organiser could refuse all ballots but one, and read this one in
+/// the result.
 pub(super) fn check_genuine(
     reader: &DevnetReader,
     chain: &Chain,
@@ -130,7 +132,8 @@ impl<'d> Election<'d> {
         })
     }
 
-    /// Stores the tree of voters, and deploys the contract. If the same vote exists, only stores the tree again.
+    /// Stores the tree of voters, and deploys the contract. If the same vote exists, only stores
+    /// the tree again.
     pub(super) fn open(devnet: &'d mut Devnet, name: &str, plan: &Plan) -> Result<Self> {
         let (tree, keys) = (tree_of(&plan.leaves)?, &plan.trustees);
         let setup = Vote::Setup {
@@ -254,7 +257,8 @@ impl<'d> Election<'d> {
         Ok((cast_call(ballot, &timed.proof), timed))
     }
 
-    /// Sends a ballot, and returns the gas. All ballots come from the same account, which therefore does not show the voter.
+    /// Sends a ballot, and returns the gas. All ballots come from the same account, which therefore
+    /// does not show the voter.
     pub(super) fn cast(&mut self, call: &Vote::castCall) -> Result<u64> {
         // Without this key, the trustees could not decrypt the total.
         self.devnet.check_key::<Decryption>()?;
@@ -285,8 +289,9 @@ impl<'d> Election<'d> {
         }
     }
 
-    /// Publishes a trustee's share of the decryption, and returns the gas. Returns `None` if the share is already published.
-    /// `approve` gets the checked record before the trustee uses its key.
+    /// Publishes a trustee's share of the decryption, and returns the gas. Returns `None` if the
+    /// share is already published. `approve` gets the checked record before the trustee uses
+    /// its key.
     pub(super) fn share(
         &mut self,
         key: &TrusteeKey,
@@ -309,7 +314,8 @@ impl<'d> Election<'d> {
         self.send(account_of(key.encryption_key()), &call).map(Some)
     }
 
-    /// Publishes the result, and returns the gas. Returns `None` if shares are missing, or if the result is already published.
+    /// Publishes the result, and returns the gas. Returns `None` if shares are missing, or if the
+    /// result is already published.
     pub(super) fn tally(&mut self) -> Result<Option<u64>> {
         let record = &self.published.record;
         if record.shares.len() < record.threshold.into() || !record.counts.is_empty() {

@@ -1,7 +1,8 @@
 //! A trustee's memory of the totals that it has decrypted.
 //!
-//! After a restored backup or a fork of the chain, the same vote can have other ballots. The difference of both results would show these
-//! ballots. So the memory is in the user's state directory, and not beside the key or the chain, with which it would be copied.
+//! After a restored backup or a fork of the chain, the same vote can have other ballots. The
+//! difference of both results would show these ballots. So the memory is in the user's state
+//! directory, and not beside the key or the chain, with which it would be copied.
 
 use std::fs::{self, File};
 use std::io::ErrorKind;
@@ -15,7 +16,8 @@ use gadgets::poseidon::hash;
 use crate::record::Record;
 use crate::trustee::TrusteeKey;
 
-/// Notes that a trustee decrypts the totals of `record`. Fails if it has decrypted other totals of the same vote.
+/// Notes that a trustee decrypts the totals of `record`. Fails if it has decrypted other totals of
+/// the same vote.
 pub(super) fn remember_totals(key: &TrusteeKey, record: &Record) -> Result<()> {
     let totals = hash(record.totals()?[0].map(coordinates).as_flattened()).to_string();
     let ([x, y], directory) = (key.encryption_key(), directory()?);

@@ -43,7 +43,8 @@ Examples:
   zk-prove vote open --trustee-list trustees.txt ...
   zk-prove vote join --trustee tia.key";
 
-/// The variable with a voter's choice. The choice is never an argument, because other users of the machine can see arguments.
+/// The variable with a voter's choice. The choice is never an argument, because other users of the
+/// machine can see arguments.
 const CHOICE: &str = "ZK_PROVE_CHOICE";
 
 /// Private voting: encrypted ballots, whose total several trustees decrypt together
@@ -57,10 +58,12 @@ enum Command {
         #[arg(long, value_name = "FILE")]
         trustee: PathBuf,
     },
-    /// Create a vote. It opens when all trustees have joined. If the command is interrupted, repeat it
+    /// Create a vote. It opens when all trustees have joined. If the command is interrupted, repeat
+    /// it
     #[command(after_help = EXAMPLES)]
     Open(Box<Open>),
-    /// As a trustee: take part in creating the key of a vote. Run it again when all trustees have run it once
+    /// As a trustee: take part in creating the key of a vote. Run it again when all trustees have
+    /// run it once
     #[command(after_help = TRUSTEE_EXAMPLES)]
     Join {
         #[command(flatten)]
@@ -69,7 +72,8 @@ enum Command {
         #[arg(long, value_name = "FILE")]
         trustee: PathBuf,
     },
-    /// Encrypt your choice, and send it with a proof. The choice is read from ZK_PROVE_CHOICE, or from the terminal
+    /// Encrypt your choice, and send it with a proof. The choice is read from ZK_PROVE_CHOICE, or
+    /// from the terminal
     #[command(after_help = EXAMPLES)]
     Cast {
         #[command(flatten)]
@@ -81,7 +85,8 @@ enum Command {
     /// Close a vote whose time is over, or in which all voters have voted
     #[command(after_help = EXAMPLES)]
     Close(VoteArgs),
-    /// As a trustee: publish your share of the decryption. The last share that is needed also publishes the result
+    /// As a trustee: publish your share of the decryption. The last share that is needed also
+    /// publishes the result
     #[command(after_help = EXAMPLES)]
     Tally {
         #[command(flatten)]
@@ -90,12 +95,14 @@ enum Command {
         #[arg(long, value_name = "FILE")]
         trustee: PathBuf,
     },
-    /// Show a vote, and compare its voters and trustees with your lists. Verify its key and its ballots, and after the tally its counts
+    /// Show a vote, and compare its voters and trustees with your lists. Verify its key and its
+    /// ballots, and after the tally its counts
     #[command(after_help = EXAMPLES)]
     Audit {
         #[command(flatten)]
         vote: VoteArgs,
-        /// File to create: a page with the result, which can repeat the audit in a browser without a network
+        /// File to create: a page with the result, which can repeat the audit in a browser without
+        /// a network
         #[arg(long, value_name = "FILE")]
         page: Option<PathBuf>,
         /// File with the voters' leaves. Check that exactly these people could vote

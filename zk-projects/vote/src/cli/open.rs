@@ -34,7 +34,8 @@ pub(super) struct Open {
     /// The question
     #[arg(long, value_name = "TEXT")]
     question: String,
-    /// An answer; repeat it for each one. 9 options allow 4,095 voters, 7 allow 65,535, and 5 allow 1,048,576
+    /// An answer; repeat it for each one. 9 options allow 4,095 voters, 7 allow 65,535, and 5
+    /// allow 1,048,576
     #[arg(long = "option", value_name = "TEXT", required = true)]
     options: Vec<String>,
     /// File with the voters' leaves from `zk-prove merkle new-identity`, one on each line
@@ -43,7 +44,8 @@ pub(super) struct Open {
     /// File with the public keys of 1 to 16 trustees from `new-trustee`, one on each line
     #[arg(long, value_name = "FILE", required_unless_present = "trustees")]
     trustee_list: Option<PathBuf>,
-    /// Instead of --trustee-list, for trying it out: create trustee-1.key to trustee-N.key here, and join with them. You can then decrypt every ballot
+    /// Instead of --trustee-list, for trying it out: create trustee-1.key to trustee-N.key here,
+    /// and join with them. You can then decrypt every ballot
     #[arg(long, value_name = "N", value_parser = value_parser!(u8).range(1..=16), conflicts_with = "trustee_list")]
     trustees: Option<u8>,
     /// Number of trustees that can decrypt together
@@ -121,7 +123,8 @@ impl Open {
         Err(Error::new(problem))
     }
 
-    /// Creates the trustees' key files. Keeps those of an interrupted command, but refuses those of another vote.
+    /// Creates the trustees' key files. Keeps those of an interrupted command, but refuses those of
+    /// another vote.
     fn create_trustees(&self, devnet: &Devnet) -> Result<Vec<TrusteeKey>> {
         let own = election::locate(devnet.chain(), &self.vote.name)
             .ok()

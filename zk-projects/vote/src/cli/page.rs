@@ -1,4 +1,5 @@
-//! The result page: one file with the counts, the whole record, and the program that audits the record.
+//! The result page: one file with the counts, the whole record, and the program that audits the
+//! record.
 
 use alloy_primitives::{Address, hex};
 use application::Result;

@@ -1,4 +1,5 @@
-//! The rules for the question and the options of a vote. Voters must see all characters, or two options could look the same.
+//! The rules for the question and the options of a vote. Voters must see all characters, or two
+//! options could look the same.
 
 use std::collections::BTreeSet;
 
@@ -30,7 +31,8 @@ pub(super) fn check(question: &str, options: &[String]) -> Result<()> {
 fn is_invisible(character: char) -> bool {
     match character {
         '"' | '\'' | '\\' => false,
-        // These fillers and selectors count as letters or accents, but show nothing. The last one is an empty Braille cell.
+        // These fillers and selectors count as letters or accents, but show nothing. The last one
+        // is an empty Braille cell.
         '\u{34f}'
         | '\u{115f}'..='\u{1160}'
         | '\u{17b4}'..='\u{17b5}'
@@ -40,7 +42,8 @@ fn is_invisible(character: char) -> bool {
         | '\u{ffa0}'
         | '\u{e0100}'..='\u{e01ef}'
         | '\u{2800}' => true,
-        // Rust escapes control, format, private and unassigned characters, and all spaces but the blank. After a letter, it keeps accents.
+        // Rust escapes control, format, private and unassigned characters, and all spaces but the
+        // blank. After a letter, it keeps accents.
         _ => format!("a{character}").escape_debug().count() > 2,
     }
 }

@@ -1,4 +1,5 @@
-//! Tests that run one vote with real proofs in the local EVM. Each test attacks a copy of the chain at one stage.
+//! Tests that run one vote with real proofs in the local EVM. Each test attacks a copy of the chain
+//! at one stage.
 
 use std::sync::LazyLock;
 
@@ -264,7 +265,8 @@ fn ballot_counts_once_and_only_as_it_was_proved() {
     assert_reverts(scene.send(ALICE, first), &Vote::AlreadyVoted);
 }
 
-/// The sender of a ballot changes two words so that the payload's evaluation at the old challenge stays the same.
+/// The sender of a ballot changes two words so that the payload's evaluation at the old challenge
+/// stays the same.
 #[test]
 fn contract_hashes_the_words_into_the_challenge() {
     let (mut call, rules) = (

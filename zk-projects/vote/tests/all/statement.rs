@@ -43,7 +43,8 @@ fn ballot_needs_the_secret_of_a_voter() {
     assert!(!suite::is_accepted::<Ballot>(&(private.public(), private)));
 }
 
-/// A voter can choose the randomness so that a total's point A is the identity. This must not block the trustees.
+/// A voter can choose the randomness so that a total's point A is the identity. This must not block
+/// the trustees.
 #[test]
 fn trustee_can_decrypt_a_total_without_randomness() {
     let private = decryption::Private::new(Fr::from(1), [Point::zero(), G], Scalar::from(7));

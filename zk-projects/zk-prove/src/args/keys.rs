@@ -63,7 +63,8 @@ pub(crate) struct Prove {
 
 #[derive(Debug, Args)]
 pub(crate) struct Verify {
-    /// Name of the statement to which the keys must belong, as in `zk-prove list`. Omit it for your own circuit
+    /// Name of the statement to which the keys must belong, as in `zk-prove list`. Omit it for
+    /// your own circuit
     pub(crate) statement: Option<String>,
     /// Directory that `setup` wrote
     #[arg(long, value_name = "DIR")]

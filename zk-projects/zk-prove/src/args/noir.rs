@@ -30,18 +30,21 @@ pub(crate) enum Noir {
     Audit {
         #[command(flatten)]
         program: Artifact,
-        /// Valid inputs, near which the audit searches for a forged proof. Use test values: the report shows values computed from them
+        /// Valid inputs, near which the audit searches for a forged proof. Use test values: the
+        /// report shows values computed from them
         #[arg(long, value_name = "FILE", visible_alias = "witness")]
         input: Option<PathBuf>,
     },
-    /// Audit a program and create its keys. Without --zkey they are insecure and for development only
+    /// Audit a program and create its keys. Without --zkey they are insecure and for development
+    /// only
     #[command(after_help = "Examples:
   zk-prove noir setup target/my.json --out keys
   zk-prove noir setup target/my.json --zkey final.zkey --ptau prepared.ptau --out keys")]
     Setup {
         #[command(flatten)]
         program: Artifact,
-        /// Key from a ceremony, which is verified first. `zk-prove noir r1cs` writes the circuit for the ceremony
+        /// Key from a ceremony, which is verified first. `zk-prove noir r1cs` writes the circuit
+        /// for the ceremony
         #[arg(long, value_name = "FILE", requires = "ptau")]
         zkey: Option<PathBuf>,
         /// Prepared powers of tau of the ceremony that created --zkey
@@ -61,14 +64,16 @@ pub(crate) enum Noir {
         /// Directory that `noir setup` wrote
         #[arg(long, value_name = "DIR")]
         keys: PathBuf,
-        /// Inputs in TOML or JSON, or the witness file of `nargo execute`; - for standard input. Only you may be able to read the file
+        /// Inputs in TOML or JSON, or the witness file of `nargo execute`; - for standard input.
+        /// Only you may be able to read the file
         #[arg(long, value_name = "FILE", visible_alias = "witness")]
         input: PathBuf,
         /// Directory for proof.json and public.json
         #[arg(long, value_name = "DIR")]
         out: PathBuf,
     },
-    /// Verify a proof, and check that the keys belong to the program; exit code 1 if the proof is invalid
+    /// Verify a proof, and check that the keys belong to the program; exit code 1 if the proof is
+    /// invalid
     #[command(after_help = "Example:
   zk-prove noir verify target/my.json --keys keys --proof proof/proof.json --public proof/public.json")]
     Verify {
@@ -109,12 +114,14 @@ pub(crate) enum Noir {
         /// File to write
         out: PathBuf,
     },
-    /// Create a temporary key and a proof, call the verifier contract on a local EVM, and print times and gas
+    /// Create a temporary key and a proof, call the verifier contract on a local EVM, and print
+    /// times and gas
     #[command(after_help = "Examples:
   zk-prove noir demo                                       # membership in a Merkle tree
   zk-prove noir demo target/my.json --input Prover.toml")]
     Demo {
-        /// Compiled program with 1 to 6 public inputs. Default: the statement `merkle-proof`, written in Noir
+        /// Compiled program with 1 to 6 public inputs. Default: the statement `merkle-proof`,
+        /// written in Noir
         #[arg(requires = "input")]
         artifact: Option<PathBuf>,
         /// Inputs of the program, as for `noir prove`

@@ -29,7 +29,8 @@ pub(crate) struct Audit {
     /// Constraints of any circuit, a .r1cs file
     #[arg(long, value_name = "FILE", conflicts_with = "app")]
     r1cs: Option<PathBuf>,
-    /// Valid witness, from which the audit searches for a second one. Use test values: findings show them
+    /// Valid witness, from which the audit searches for a second one. Use test values: findings
+    /// show them
     #[arg(long, value_name = "FILE", requires = "r1cs")]
     wtns: Option<PathBuf>,
     /// Names of the signals, from `circom --sym`. Default: the .sym file beside the .r1cs file
@@ -98,7 +99,8 @@ fn of_files(path: &Path, arguments: &Audit) -> Result<Report, CliError> {
     Ok(report)
 }
 
-/// Returns the template of each wire, or `None` if `sym` or the witness program that circom writes beside `r1cs` cannot be read.
+/// Returns the template of each wire, or `None` if `sym` or the witness program that circom writes
+/// beside `r1cs` cannot be read.
 fn templates(r1cs: &Path, sym: &Path) -> Option<BTreeMap<u32, String>> {
     let name = r1cs.file_stem()?.to_str()?;
     let wasm = paths::map(&r1cs.with_file_name(format!("{name}_js/{name}.wasm"))).ok()?;

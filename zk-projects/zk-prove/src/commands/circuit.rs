@@ -20,7 +20,8 @@ pub(super) fn setup(arguments: &Setup, output: Output) -> Result<Outcome, CliErr
     statement::setup(&circuit, ceremony, &arguments.out, output)
 }
 
-/// Reads a `.r1cs` file. Takes the names of the public inputs from the `.sym` file beside it, if that belongs to the circuit.
+/// Reads a `.r1cs` file. Takes the names of the public inputs from the `.sym` file beside it, if
+/// that belongs to the circuit.
 fn read_circuit(path: &Path) -> Result<Circuit, CliError> {
     let (r1cs, labels) = read_labelled_r1cs(path)?;
     let names = read_names(&path.with_extension("sym"), &labels).unwrap_or_default();

@@ -50,8 +50,9 @@ pub(super) fn run(what: Export, output: Output) -> Result<Outcome, CliError> {
     }
 }
 
-/// Returns the verifier contract for a key file or a key directory. The contract names a ceremony as the key's origin only if the key's
-/// records or its manifest say so. The records are not verified.
+/// Returns the verifier contract for a key file or a key directory. The contract names a ceremony
+/// as the key's origin only if the key's records or its manifest say so. The records are not
+/// verified.
 fn verifier_source(
     path: &Path,
     abi: Abi,

@@ -81,8 +81,8 @@ struct Written {
     public: PathBuf,
 }
 
-/// Writes `proof.json` and `public.json` into the directory `out`, which is created if it does not exist. Replaces existing files, because
-/// a proof can be created again.
+/// Writes `proof.json` and `public.json` into the directory `out`, which is created if it does not
+/// exist. Replaces existing files, because a proof can be created again.
 fn write_proof(out: &Path, proof: &Proof, public: &[ark_bn254::Fr]) -> Result<Written, CliError> {
     paths::create_dir(out)?;
     let written = Written {
@@ -96,8 +96,8 @@ fn write_proof(out: &Path, proof: &Proof, public: &[ark_bn254::Fr]) -> Result<Wr
     Ok(written)
 }
 
-/// Returns the cache of checked keys in the user's cache directory. Returns a disabled cache if there is no such directory, or if
-/// another user could change it.
+/// Returns the cache of checked keys in the user's cache directory. Returns a disabled cache if
+/// there is no such directory, or if another user could change it.
 fn remembered() -> CheckedKeyCache {
     let of_home = || std::env::var_os("HOME").map(|home| PathBuf::from(home).join(".cache"));
     let cache = std::env::var_os("XDG_CACHE_HOME").map(PathBuf::from);

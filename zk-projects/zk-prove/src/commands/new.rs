@@ -18,7 +18,8 @@ Example:
 /// The template's directory in the sources.
 const TEMPLATE: &str = "zk-projects/zk-prove/template";
 
-/// The files of the template. The ending `.template` keeps Cargo from reading the template as a package.
+/// The files of the template. The ending `.template` keeps Cargo from reading the template as a
+/// package.
 const TEMPLATE_FILES: &[&str] = &[
     "Cargo.toml.template",
     "README.md",
@@ -48,10 +49,12 @@ const COPIED_FILES: &[(&str, &str)] = &[
 /// The arguments of `new`.
 #[derive(Debug, clap::Args)]
 pub(crate) struct Arguments {
-    /// Name of the project, of its directory and of its statement: small letters, digits and hyphens
+    /// Name of the project, of its directory and of its statement: small letters, digits and
+    /// hyphens
     #[arg(value_parser = parse_name)]
     name: String,
-    /// Directory with the sources of keyproof, whose crates the project uses. Default: the sources that contain this program
+    /// Directory with the sources of keyproof, whose crates the project uses. Default: the sources
+    /// that contain this program
     #[arg(long, value_name = "DIR")]
     sources: Option<PathBuf>,
 }
@@ -117,7 +120,8 @@ pub(super) fn run(arguments: &Arguments, output: Output) -> Result<Outcome, CliE
 
 /// Returns the absolute path of the sources of keyproof.
 fn find_sources(given: Option<&Path>) -> Result<PathBuf, application::Error> {
-    // Do not search above the current directory: another user could place code there, for example in /tmp.
+    // Do not search above the current directory: another user could place code there, for example
+    // in /tmp.
     let start = given.map_or_else(std::env::current_exe, Path::canonicalize);
     let levels = given.map_or(usize::MAX, |_| 1);
     let mut candidates = start

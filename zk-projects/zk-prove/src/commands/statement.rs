@@ -1,4 +1,5 @@
-//! `list`, `example-input`, `setup`, `prove` and `verify`: the commands for statements and key directories.
+//! `list`, `example-input`, `setup`, `prove` and `verify`: the commands for statements and key
+//! directories.
 
 use std::fmt;
 use std::path::Path;
@@ -95,8 +96,8 @@ impl fmt::Display for Setup<'_> {
     }
 }
 
-/// Writes a key for a circuit into `directory`. `ceremony` contains the paths of a ceremony's .zkey and .ptau files. If it is `None`,
-/// creates a new, insecure key.
+/// Writes a key for a circuit into `directory`. `ceremony` contains the paths of a ceremony's .zkey
+/// and .ptau files. If it is `None`, creates a new, insecure key.
 pub(super) fn setup(
     circuit: &Circuit,
     ceremony: Option<(&Path, &Path)>,
@@ -197,7 +198,8 @@ pub(super) fn read_private_input(path: &Path) -> Result<Zeroizing<Vec<u8>>, CliE
     }))
 }
 
-/// Proves a program for an input document with the key in the directory `keys`, and writes the proof into the directory `out`.
+/// Proves a program for an input document with the key in the directory `keys`, and writes the
+/// proof into the directory `out`.
 pub(super) fn prove(
     program: &dyn Program,
     keys: &Path,
@@ -246,7 +248,8 @@ impl fmt::Display for Verdict<'_> {
     }
 }
 
-/// Verifies a proof and prints the result. `key` is the origin of the verification key, or `None` if it is unknown.
+/// Verifies a proof and prints the result. `key` is the origin of the verification key, or `None`
+/// if it is unknown.
 pub(super) fn print_verdict(
     verifier: &Verifier,
     public: &Path,
@@ -265,7 +268,8 @@ pub(super) fn print_verdict(
     Ok(Outcome::of(accepted))
 }
 
-/// Verifies a proof with the key in the directory `keys`, which must belong to `circuit` if that is given.
+/// Verifies a proof with the key in the directory `keys`, which must belong to `circuit` if that is
+/// given.
 pub(super) fn verify(
     circuit: Option<&Circuit>,
     keys: &Path,

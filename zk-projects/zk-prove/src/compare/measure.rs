@@ -87,7 +87,8 @@ impl<'a> Runner<'a> {
         })
     }
 
-    /// Creates keys and proofs. Fails unless another process accepts the proof, and refuses it for a changed public input.
+    /// Creates keys and proofs. Fails unless another process accepts the proof, and refuses it for
+    /// a changed public input.
     pub(super) fn measure(&self) -> Result<Costs, CliError> {
         let (statement, input) = (self.system.statement, self.system.input_option);
         let (setup, keys) = match self.system.has_keys {
@@ -128,7 +129,8 @@ impl<'a> Runner<'a> {
         match self.system.contract {
             Contract::Groth16 => self.measure_groth16(&mut costs)?,
             Contract::Call => {
-                // Without a Solidity compiler, the command has no result, and the gas remains unknown.
+                // Without a Solidity compiler, the command has no result, and the gas remains
+                // unknown.
                 let call = self.run(&format!("call {files} public.json"))?;
                 if call.result["accepted"] == false {
                     return Err(self.failure("the contract refused a valid proof"));
@@ -266,7 +268,8 @@ fn peak_memory_bytes(process: u32) -> Option<f64> {
     Some(peak.strip_suffix(" kB")?.parse::<f64>().ok()? * 1024.0)
 }
 
-/// Returns the processor time of all child processes that have ended: `cutime` and `cstime` of proc(5), which count in units of 10 ms.
+/// Returns the processor time of all child processes that have ended: `cutime` and `cstime` of
+/// proc(5), which count in units of 10 ms.
 fn children_processor_ms() -> Option<f64> {
     let stat = fs::read_to_string("/proc/self/stat").ok()?;
     let ticks = stat.rsplit_once(") ")?.1.split(' ').skip(13).take(2);

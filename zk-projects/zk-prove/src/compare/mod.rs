@@ -1,4 +1,5 @@
-//! `compare`: proves a statement in every proof system that is built, and writes one page with the costs.
+//! `compare`: proves a statement in every proof system that is built, and writes one page with the
+//! costs.
 
 mod measure;
 mod page;
@@ -33,7 +34,8 @@ pub(crate) struct Compare {
     /// Page to write: Markdown if the name ends with .md, otherwise HTML that contains its plots
     #[arg(long, value_name = "FILE", default_value = "comparison.html")]
     out: PathBuf,
-    /// Maximum number of runs of each command; the page shows the median. A command is not repeated after 10 seconds
+    /// Maximum number of runs of each command; the page shows the median. A command is not
+    /// repeated after 10 seconds
     #[arg(long, value_name = "COUNT", default_value_t = 5, value_parser = clap::value_parser!(u32).range(1..))]
     runs: u32,
     /// Numbers of leaves for folding, separated by commas; each gives one row

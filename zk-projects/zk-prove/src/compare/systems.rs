@@ -55,7 +55,8 @@ pub(super) struct System {
     pub(super) has_keys: bool,
 }
 
-/// Returns the systems that are built, and a remedy for each of the others. `input` is an input document of [`STATEMENT`].
+/// Returns the systems that are built, and a remedy for each of the others. `input` is an input
+/// document of [`STATEMENT`].
 pub(super) fn built(input: &str, leaves: &[u32]) -> Result<(Vec<System>, Vec<String>), CliError> {
     let own = std::env::current_exe().map_err(CliError::io("find", Path::new("zk-prove")))?;
     let mut systems = vec![groth16(own, input)];

@@ -1,4 +1,5 @@
-//! The constraints of the statement. The crate `gadgets` also has Merkle paths, range checks, nullifiers and SHA-256.
+//! The constraints of the statement. The crate `gadgets` also has Merkle paths, range checks,
+//! nullifiers and SHA-256.
 
 use gadgets::circuit::{CircuitBuilder, SynthesisError};
 use gadgets::context::constrain_unused_input;

@@ -112,7 +112,8 @@ struct Contract<'d> {
 }
 
 impl<'d> Contract<'d> {
-    /// Opens the contract. The first call creates an insecure key, and deploys its verifier and the contract.
+    /// Opens the contract. The first call creates an insecure key, and deploys its verifier and the
+    /// contract.
     fn open(devnet: &'d mut Devnet) -> Result<Self> {
         let prover = devnet.load_prover()?;
         let verifier = devnet.verifier(&prover)?;
@@ -124,7 +125,8 @@ impl<'d> Contract<'d> {
         })
     }
 
-    /// Saves a new secret before it sends the reward, so that the reward is not lost if the program stops.
+    /// Saves a new secret before it sends the reward, so that the reward is not lost if the program
+    /// stops.
     fn offer(&mut self, file: &Path) -> Result<Done> {
         let secret = Zeroizing::new(Fr::rand(&mut OsRng));
         application::write_secret(file, &Zeroizing::new(secret.to_string()))?;

@@ -7,7 +7,8 @@
 //! hash = Poseidon(secret)
 //! ```
 //!
-//! `context` is the hash of the contract call. It prevents an attacker from sending a copied proof with another recipient.
+//! `context` is the hash of the contract call. It prevents an attacker from sending a copied proof
+//! with another recipient.
 
 use ark_bn254::Fr;
 use ark_std::UniformRand;

@@ -1,4 +1,5 @@
-//! Tests of `zk-prove noir`. Run them with `cargo test -p zk-prove --features noir --test cli noir`.
+//! Tests of `zk-prove noir`. Run them with `cargo test -p zk-prove --features noir --test cli
+//! noir`.
 
 use super::*;
 

@@ -1,4 +1,5 @@
-//! The commands for other proof systems. These tests do not need the programs in `zk-projects/systems`.
+//! The commands for other proof systems. These tests do not need the programs in
+//! `zk-projects/systems`.
 
 use std::fs;
 use std::os::unix::fs::symlink;
@@ -8,7 +9,8 @@ use tempfile::TempDir;
 
 use super::json;
 
-/// Returns a directory that contains only `zk-prove`, so that the program does not find the systems of the repository.
+/// Returns a directory that contains only `zk-prove`, so that the program does not find the systems
+/// of the repository.
 fn installed() -> TempDir {
     let directory = TempDir::new_in(env!("CARGO_TARGET_TMPDIR")).unwrap();
     let program = directory.path().join("zk-prove");

@@ -6,7 +6,8 @@ use std::process::Command;
 
 use tempfile::TempDir;
 
-/// Beginnings of lines that are not run: the program is already built, circom and npm may be missing, and the demo has its own test.
+/// Beginnings of lines that are not run: the program is already built, circom and npm may be
+/// missing, and the demo has its own test.
 const SKIPPED: [&str; 5] = [
     "cargo build ",
     "export PATH=",
@@ -15,13 +16,15 @@ const SKIPPED: [&str; 5] = [
     "zk-prove demo",
 ];
 
-/// The line that compiles a Noir program, and its replacement, which copies the same program from the samples.
+/// The line that compiles a Noir program, and its replacement, which copies the same program from
+/// the samples.
 const COMPILE_NOIR: [&str; 2] = [
     r#"node "$SOURCES/zk-projects/lib/frontends/noir/compile.cjs""#,
     r#"samples="$SOURCES/zk-projects/lib/frontends/noir/samples"; cmp "$samples/age.nr" src/main.nr; install -D "$samples/age.json" target/age.json"#,
 ];
 
-/// Runs all `sh` blocks of a page as one script. A command must fail if its comment begins with `refused`; all others must succeed.
+/// Runs all `sh` blocks of a page as one script. A command must fail if its comment begins with
+/// `refused`; all others must succeed.
 fn run_page(page: &str) {
     let sources = Path::new(env!("CARGO_MANIFEST_DIR")).join("../..");
     let page = fs::read_to_string(sources.join(page)).unwrap();

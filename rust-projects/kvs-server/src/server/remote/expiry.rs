@@ -1,7 +1,8 @@
 //! Removes expired keys from the cluster.
 //!
-//! A *sweep* scans the expiry entries, and removes their keys in separate, short transactions. Each removed entry leaves a deleted record that
-//! slows down scans. So a frequent sweep reads only the recent expiry times, and a rare sweep finds the keys that were missed or skipped.
+//! A *sweep* scans the expiry entries, and removes their keys in separate, short transactions. Each
+//! removed entry leaves a deleted record that slows down scans. So a frequent sweep reads only the
+//! recent expiry times, and a rare sweep finds the keys that were missed or skipped.
 
 use std::ops::{Bound, Range};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -20,9 +21,11 @@ use super::{GC_AGE, MAX_LOCK_AGE, Server, ServerError, spawn_loop};
 
 /// Pause between two frequent sweeps.
 const PAUSE: Duration = Duration::from_secs(1);
-/// Overlap of two frequent sweeps, in milliseconds. A slow transaction can commit a key after its expiry.
+/// Overlap of two frequent sweeps, in milliseconds. A slow transaction can commit a key after its
+/// expiry.
 const OVERLAP_MS: u64 = 5000;
-/// A range of at most this many milliseconds is not divided further. If its scan times out, it is skipped.
+/// A range of at most this many milliseconds is not divided further. If its scan times out, it is
+/// skipped.
 const MIN_SCAN_MS: u64 = 2000;
 /// Maximum number of entries that one transaction removes.
 const STEP_ENTRIES: usize = 512;
@@ -80,7 +83,8 @@ impl<'a> Sweep<'a> {
         ExpiryList::all().try_for_each(|list| self.sweep(list, 0..max_age_ms))
     }
 
-    /// Removes the keys of `list` with the given ages. Divides the ages if their scan must pass too many deleted records.
+    /// Removes the keys of `list` with the given ages. Divides the ages if their scan must pass too
+    /// many deleted records.
     fn sweep(&mut self, list: ExpiryList, ages_ms: Range<u64>) -> commands::Result<()> {
         let mut rest = list.range(self.now, ages_ms.clone());
         let is_complete = self.remove_range(&mut rest);
@@ -105,7 +109,8 @@ impl<'a> Sweep<'a> {
         self.sweep(list, younger)
     }
 
-    /// Removes the entries in `range`, and moves its start past them. Returns false if a scan has timed out.
+    /// Removes the entries in `range`, and moves its start past them. Returns false if a scan has
+    /// timed out.
     fn remove_range(&mut self, range: &mut KeyRange) -> commands::Result<bool> {
         loop {
             let page = match self.read_page(range) {
@@ -115,7 +120,8 @@ impl<'a> Sweep<'a> {
             let Some(last) = page.last() else {
                 return Ok(true);
             };
-            // All servers find the same entries. In a random order, each one removes a part of them.
+            // All servers find the same entries. In a random order, each one removes a part of
+            // them.
             let mut steps = Vec::from_iter(page.chunks(STEP_ENTRIES));
             steps.shuffle(&mut rand::rng());
             steps.into_iter().try_for_each(|step| self.remove(step))?;
@@ -156,7 +162,8 @@ impl<'a> Sweep<'a> {
         }
     }
 
-    /// Removes `entries` in one transaction. Returns the number of removed keys; `None` if another transaction uses one of them.
+    /// Removes `entries` in one transaction. Returns the number of removed keys; `None` if another
+    /// transaction uses one of them.
     fn try_remove(&self, entries: &[Bytes]) -> commands::Result<Option<usize>> {
         let mut is_repeated = false;
         let result = self.server.engine.transact(|view, _| {
@@ -183,8 +190,8 @@ impl<'a> Sweep<'a> {
     }
 }
 
-/// Divides a range of ages into an older and a younger part; `None` if it is too short. Uses the geometric mean, because most deleted
-/// records are young.
+/// Divides a range of ages into an older and a younger part; `None` if it is too short. Uses the
+/// geometric mean, because most deleted records are young.
 fn divide(ages_ms: Range<u64>) -> Option<[Range<u64>; 2]> {
     let product = u128::from(ages_ms.start.max(MIN_SCAN_MS / 2)) * u128::from(ages_ms.end);
     let middle = product.isqrt() as u64;
@@ -192,7 +199,8 @@ fn divide(ages_ms: Range<u64>) -> Option<[Range<u64>; 2]> {
         .then_some([middle..ages_ms.end, ages_ms.start..middle])
 }
 
-/// Slows down the clients that add keys with an expiry during a long sweep. Otherwise expired keys could pile up without a limit.
+/// Slows down the clients that add keys with an expiry during a long sweep. Otherwise expired keys
+/// could pile up without a limit.
 #[derive(Default)]
 pub(super) struct Backpressure {
     /// One permit for each entry that clients may add; `None` without a long sweep.

@@ -1,4 +1,5 @@
-//! Executes the requests of one connection. Consecutive reads of a pipeline share a transaction, and so do consecutive writes.
+//! Executes the requests of one connection. Consecutive reads of a pipeline share a transaction,
+//! and so do consecutive writes.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -27,7 +28,8 @@ pub(super) struct RemoteHandler {
     steps: VecDeque<Step>,
     watched: Watched,
     watched_bytes: usize,
-    /// True after a WATCH has failed. A client that pipelines its transaction must not run it unguarded.
+    /// True after a WATCH has failed. A client that pipelines its transaction must not run it
+    /// unguarded.
     has_failed_watch: bool,
 }
 
@@ -56,7 +58,8 @@ impl RemoteHandler {
         }
     }
 
-    /// Takes requests as long as they only read or write data. Any other request is the last one, because its result may change the session.
+    /// Takes requests as long as they only read or write data. Any other request is the last one,
+    /// because its result may change the session.
     async fn admit_all(&mut self, requests: &mut Requests) {
         while self.steps.len() < MAX_STEPS
             && let Some(request) = requests.take()
@@ -165,7 +168,8 @@ impl RemoteHandler {
         tasks
     }
 
-    /// Returns the reply to a task, and updates the session. Returns `None` if the connection must be closed.
+    /// Returns the reply to a task, and updates the session. Returns `None` if the connection must
+    /// be closed.
     async fn finish(&mut self, task: &Task, done: Done) -> Option<Reply> {
         if task.watched.is_some() {
             return Some(match done.reply {
@@ -182,11 +186,13 @@ impl RemoteHandler {
         }
     }
 
-    /// Executes the commands about the connection in a committed transaction, and puts their results into `replies`. If the replies become too
-    /// large, refuses a transaction that only reads. In another transaction, refuses only the remaining commands about the connection.
+    /// Executes the commands about the connection in a committed transaction, and puts their
+    /// results into `replies`. If the replies become too large, refuses a transaction that only
+    /// reads. In another transaction, refuses only the remaining commands about the connection.
     async fn finish_exec(&mut self, task: &Task, mut replies: Vec<Reply>) -> Reply {
         let (server, arrived) = (Arc::clone(&self.server), coarse_time());
-        // Hold `slow_command` until the end, because the memory budget counts the new replies only then.
+        // Hold `slow_command` until the end, because the memory budget counts the new replies only
+        // then.
         let mut turn = None;
         let (mut size, mut refusal) = (self.server.exec_size(), None);
         let is_late = || coarse_time() - arrived > MAX_WAIT;
@@ -360,7 +366,8 @@ fn is_slow_locally(command: Command<'_>) -> bool {
     command.flow() == CommandKind::Connection && commands::can_be_slow(&command)
 }
 
-/// Returns the databases that a task empties, if it is FLUSHDB or FLUSHALL outside of a transaction.
+/// Returns the databases that a task empties, if it is FLUSHDB or FLUSHALL outside of a
+/// transaction.
 fn flushed(task: &Task) -> Option<Vec<commands::Database>> {
     match task
         .commands()

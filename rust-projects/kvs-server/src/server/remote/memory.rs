@@ -11,7 +11,8 @@ use super::threads::Threads;
 
 /// Approximate memory for the fetched values and the script of one transaction, in bytes.
 const TRANSACTION_BYTES: usize = 32 << 20;
-/// Maximum number of spare threads. Each region that has failed can occupy four threads. A transaction on a spare thread needs about 1 MiB.
+/// Maximum number of spare threads. Each region that has failed can occupy four threads. A
+/// transaction on a spare thread needs about 1 MiB.
 const SPARE_THREADS: usize = 512;
 /// Approximate memory for the largest reply and its encoded copy, in bytes.
 const PLACE_BYTES: usize = 2 * super::MAX_REPLY_BYTES;
@@ -22,18 +23,21 @@ pub(super) fn start_threads(budget_bytes: usize) -> std::io::Result<Arc<Threads>
     Threads::start(regular, SPARE_THREADS)
 }
 
-/// Limits the number of transactions that read several megabytes. The budget counts a reply only when it is complete.
+/// Limits the number of transactions that read several megabytes. The budget counts a reply only
+/// when it is complete.
 pub(super) struct LargeReads {
     places: Semaphore,
     clients: Arc<Clients>,
     runtime: Handle,
 }
 
-/// A transaction's place for a large read; empty until it needs one. Keep it until the budget counts the replies.
+/// A transaction's place for a large read; empty until it needs one. Keep it until the budget
+/// counts the replies.
 pub(super) type Place<'a> = OnceLock<SemaphorePermit<'a>>;
 
 impl LargeReads {
-    /// Creates the limit for a server whose `clients` may use `budget_bytes`. Call it within the server's runtime.
+    /// Creates the limit for a server whose `clients` may use `budget_bytes`. Call it within the
+    /// server's runtime.
     pub(super) fn new(budget_bytes: usize, clients: Arc<Clients>) -> Self {
         Self {
             places: Semaphore::new((budget_bytes / PLACE_BYTES).max(2)),

@@ -1,5 +1,5 @@
-//! `kvs-server --store tikv://...`: a server without data of its own. Each command runs in a transaction of a TiKV cluster, so any number of
-//! servers can serve the same data.
+//! `kvs-server --store tikv://...`: a server without data of its own. Each command runs in a
+//! transaction of a TiKV cluster, so any number of servers can serve the same data.
 //!
 //! ```text
 //!   handler: requests of a connection --> queues: by region and key --> transaction: all waiting commands at one timestamp --> commit
@@ -31,7 +31,8 @@ use handler::RemoteHandler;
 use memory::LargeReads;
 use queues::Queues;
 
-/// Time after which a request to the cluster gives up. It covers an election, and the lifetime of a dead server's locks.
+/// Time after which a request to the cluster gives up. It covers an election, and the lifetime of a
+/// dead server's locks.
 const PATIENCE: Duration = Duration::from_secs(5);
 /// Maximum size of a reply, in bytes.
 const MAX_REPLY_BYTES: usize = 64 << 20;
@@ -53,10 +54,12 @@ struct Server {
     queues: Queues,
     large_reads: LargeReads,
     backpressure: Backpressure,
-    /// Held during slow commands that need no transaction, such as CLIENT LIST. They run on the threads that serve all connections, so only
-    /// one runs at a time, and other connections are served after it.
+    /// Held during slow commands that need no transaction, such as CLIENT LIST. They run on the
+    /// threads that serve all connections, so only one runs at a time, and other connections
+    /// are served after it.
     slow_command: tokio::sync::Mutex<()>,
-    /// Number of transactions that were started, including those that only read and those that were repeated.
+    /// Number of transactions that were started, including those that only read and those that
+    /// were repeated.
     attempts: Counter,
     /// Number of transactions that have ended.
     transactions: Counter,
@@ -110,8 +113,9 @@ pub(super) fn run(
     served
 }
 
-/// Starts a thread that repeats `work` after each `pause`, until the process ends. Logs the first of several failures in a row.
-/// After a failure, the pause starts at [`PATIENCE`] and doubles, but never exceeds `pause`.
+/// Starts a thread that repeats `work` after each `pause`, until the process ends. Logs the first
+/// of several failures in a row. After a failure, the pause starts at [`PATIENCE`] and doubles, but
+/// never exceeds `pause`.
 fn spawn_loop(
     pause: Duration,
     mut work: impl FnMut() -> commands::Result<()> + Send + 'static,
@@ -137,7 +141,8 @@ fn spawn_loop(
 impl Server {
     fn new(engine: TikvEngine, config: &Config, port: u16) -> std::io::Result<Self> {
         let (limits, test) = (engine.limits(), config.store_test);
-        // The chunks of a value are separate records, so only the size of a transaction limits the value.
+        // The chunks of a value are separate records, so only the size of a transaction limits the
+        // value.
         let value_bytes = config.max_value_bytes.min(limits.batch_bytes / 8 * 7);
         let clients = Arc::new(Clients::new(config.for_connections(port), Arc::default()));
         let budget_bytes = config.clients.client_memory_bytes();
@@ -169,7 +174,8 @@ impl Server {
         ExecSize::new(self.max_reply_bytes, self.limits.batch_bytes)
     }
 
-    /// Returns the time of a transaction that reads `view`. It is the cluster's time, so all servers agree on which keys have expired.
+    /// Returns the time of a transaction that reads `view`. It is the cluster's time, so all
+    /// servers agree on which keys have expired.
     fn time_of(&self, view: &View) -> StoreTime {
         let timestamp = view.timestamp();
         match self.clock {

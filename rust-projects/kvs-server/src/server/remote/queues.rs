@@ -1,10 +1,12 @@
-//! Lets the tasks that arrive during a transaction wait, and executes them together in the next one.
+//! Lets the tasks that arrive during a transaction wait, and executes them together in the next
+//! one.
 //!
-//! A task goes to a queue that depends on its first key. So the writes of one key do not conflict within a server, and the keys of a
-//! transaction usually lie in one region, where it commits in one phase.
+//! A task goes to a queue that depends on its first key. So the writes of one key do not conflict
+//! within a server, and the keys of a transaction usually lie in one region, where it commits in
+//! one phase.
 //!
-//! A task whose key other transactions keep writing or locking would make all tasks of its transaction fail. So it moves to a queue for such tasks.
-//! New tasks with this key follow it.
+//! A task whose key other transactions keep writing or locking would make all tasks of its
+//! transaction fail. So it moves to a queue for such tasks. New tasks with this key follow it.
 
 use std::collections::{HashMap, VecDeque};
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -25,30 +27,35 @@ use super::transaction::{Conflict, Done, Task, execute};
 const QUEUES_PER_REGION: u64 = 2;
 /// Number of tasks at which a transaction takes no further job from its queue.
 const FULL_TASKS: usize = 512;
-/// Time since the arrival of a transaction's first job after which a conflict moves the jobs that have caused it to another queue.
+/// Time since the arrival of a transaction's first job after which a conflict moves the jobs that
+/// have caused it to another queue.
 const MAX_CONFLICT_WAIT: Duration = Duration::from_millis(100);
 
 #[derive(Clone, Copy, PartialEq, Eq, Hash)]
 enum Kind {
     Reads,
     Writes,
-    /// Writes that have caused conflicts. There is one queue for tasks that can be slow, which may never succeed, and one for the others.
+    /// Writes that have caused conflicts. There is one queue for tasks that can be slow, which may
+    /// never succeed, and one for the others.
     Conflicts,
-    /// Reads that wait for an old lock. There is one queue for tasks that can be slow, and one for the others.
+    /// Reads that wait for an old lock. There is one queue for tasks that can be slow, and one for
+    /// the others.
     LockedReads,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Hash)]
 struct QueueId {
     kind: Kind,
-    /// `None` for tasks without keys, for writes of several keys, and for keys whose region is not known yet.
+    /// `None` for tasks without keys, for writes of several keys, and for keys whose region is not
+    /// known yet.
     region: Option<u64>,
     number: u64,
 }
 
 /// Consecutive tasks of one client.
 struct Job {
-    /// The connection owns the tasks. If the server closes it, their memory is freed, and they are not executed.
+    /// The connection owns the tasks. If the server closes it, their memory is freed, and they are
+    /// not executed.
     tasks: Vec<Weak<Task>>,
     client: Weak<Client>,
     queued_at: Instant,
@@ -59,7 +66,8 @@ struct Job {
 
 impl Job {
     fn finish(self, results: Vec<Done>) {
-        // Count the replies at once: the queue may compute replies for many clients before their connections take them.
+        // Count the replies at once: the queue may compute replies for many clients before their
+        // connections take them.
         if let Some(client) = self.client.upgrade() {
             let bytes = results.iter().map(|done| done.reply.memory_bytes()).sum();
             client.set_memory(Memory::Replies, bytes);
@@ -74,7 +82,8 @@ type Contended = HashMap<(QueueId, Bytes), Weak<QueueId>>;
 pub(super) struct Queues {
     /// The queues that have a thread or wait for one, with their waiting jobs.
     jobs: Mutex<HashMap<QueueId, VecDeque<Job>>>,
-    /// Maps a queue and a key to the queue for conflicts to which the jobs with this key have moved.
+    /// Maps a queue and a key to the queue for conflicts to which the jobs with this key have
+    /// moved.
     contended: Mutex<Contended>,
     pub(super) threads: Arc<Threads>,
 }
@@ -98,7 +107,8 @@ impl Queues {
             .unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Returns the queue for conflicts to which jobs have moved from the queue `from`, for one of the keys of `tasks`.
+    /// Returns the queue for conflicts to which jobs have moved from the queue `from`, for one of
+    /// the keys of `tasks`.
     fn contended_queue(&self, from: QueueId, tasks: &[Arc<Task>]) -> Option<Arc<QueueId>> {
         let mut contended = self.contended();
         contended.retain(|_, queue| queue.strong_count() > 0);
@@ -109,7 +119,8 @@ impl Queues {
         keys.find_map(|key| contended.get(&(from, key))?.upgrade())
     }
 
-    /// Returns the queue for the jobs of the queue `from` that conflict in `key`. If they have none yet, `is_slow` chooses it.
+    /// Returns the queue for the jobs of the queue `from` that conflict in `key`. If they have none
+    /// yet, `is_slow` chooses it.
     fn contend(&self, from: QueueId, key: &[u8], is_slow: bool) -> Arc<QueueId> {
         let mut contended = self.contended();
         // Copy the key, because it may be a part of a large reply of the cluster.
@@ -141,7 +152,8 @@ impl Queues {
         jobs
     }
 
-    /// Puts `jobs` back to the front of their queue. Removes the queue and returns false if it is empty.
+    /// Puts `jobs` back to the front of their queue. Removes the queue and returns false if it is
+    /// empty.
     fn put_back(&self, id: QueueId, jobs: Vec<Job>) -> bool {
         let mut queues = self.lock();
         let queue = queues.entry(id).or_default();
@@ -185,7 +197,8 @@ fn enqueue(server: &Arc<Server>, id: QueueId, job: Job) {
     queue.push_back(job);
 }
 
-/// Executes the first of `tasks`, which must exist, and possibly further ones. Returns their results; `None` if the transaction has panicked.
+/// Executes the first of `tasks`, which must exist, and possibly further ones. Returns their
+/// results; `None` if the transaction has panicked.
 pub(super) async fn submit(
     server: &Arc<Server>,
     client: &Arc<Client>,
@@ -209,7 +222,8 @@ pub(super) async fn submit(
     Some(results)
 }
 
-/// Removes the jobs of closed connections. Returns the tasks of the others, each with the time for which it has waited.
+/// Removes the jobs of closed connections. Returns the tasks of the others, each with the time for
+/// which it has waited.
 fn tasks_of(jobs: &mut Vec<Job>) -> Vec<(Arc<Task>, Duration)> {
     let mut tasks = Vec::new();
     jobs.retain(|job| {
@@ -244,7 +258,8 @@ fn serve(server: &Arc<Server>, id: QueueId, thread: Thread) -> Vec<Job> {
         let conflict = match catch_unwind(AssertUnwindSafe(transaction)) {
             Ok(Ok(results)) => break finish(jobs, results),
             Ok(Err(conflict)) => conflict,
-            // A panic must not block the queue for ever. It closes the connections of this transaction.
+            // A panic must not block the queue for ever. It closes the connections of this
+            // transaction.
             Err(_) => break Vec::new(),
         };
         let is_slow = conflict.tasks.iter().any(|&at| tasks[at].0.can_be_slow());
@@ -255,7 +270,8 @@ fn serve(server: &Arc<Server>, id: QueueId, thread: Thread) -> Vec<Job> {
             enqueue(server, *queue, job);
         }
         postponed.splice(..0, divided.not_executed);
-        // Add no jobs to the next attempt. Otherwise a new one could conflict in each attempt, and these would never finish.
+        // Add no jobs to the next attempt. Otherwise a new one could conflict in each attempt, and
+        // these would never finish.
         jobs = divided.repeated;
     };
     remaining.append(&mut postponed);

@@ -1,4 +1,5 @@
-//! The reader of one transaction. It fetches many keys with one request, and remembers the keys that commands have read.
+//! The reader of one transaction. It fetches many keys with one request, and remembers the keys
+//! that commands have read.
 
 use std::collections::{BTreeSet, HashMap};
 use std::sync::{Mutex, MutexGuard, PoisonError};
@@ -13,14 +14,16 @@ use super::{FULL_BYTES, PATIENCE};
 
 /// Maximum number of keys that are fetched together.
 const FETCH_KEYS: usize = 256;
-/// Number of keys that are fetched together if their values may be large. With 64 KiB each, they fill a transaction.
+/// Number of keys that are fetched together if their values may be large. With 64 KiB each, they
+/// fill a transaction.
 const FEW_KEYS: usize = 16;
 /// Number of keys that are fetched together with [`Prefetch::Few`].
 const FEWEST_KEYS: usize = 4;
 /// Size of the fetched values, in bytes, at which the reader forgets them.
 const MAX_CACHED_BYTES: usize = 16 << 20;
-/// Number of requests to the cluster above which a task is long. The time limit of a long task includes its time in the queue. A short
-/// task may always read for [`PATIENCE`], so that it survives an election.
+/// Number of requests to the cluster above which a task is long. The time limit of a long task
+/// includes its time in the queue. A short task may always read for [`PATIENCE`], so that it
+/// survives an election.
 const SHORT_REQUESTS: usize = 256;
 /// Maximum number of requests for a task that has used up its time in the queue.
 pub(super) const CHEAP_REQUESTS: usize = 16;
@@ -28,16 +31,19 @@ pub(super) const CHEAP_REQUESTS: usize = 16;
 const BYTES_PER_REQUEST: usize = 16 << 10;
 /// Number of bytes above which the reads of a task are large.
 const LARGE_READ_BYTES: usize = 4 << 20;
-/// Time after which a transaction takes no further task, if it has sent more than [`SHARED_REQUESTS`].
+/// Time after which a transaction takes no further task, if it has sent more than
+/// [`SHARED_REQUESTS`].
 const FULL_READ_TIME: Duration = Duration::from_millis(500);
-/// Number of requests that fetch the keys of a full transaction. Ending a transaction earlier would only add load to a slow cluster.
+/// Number of requests that fetch the keys of a full transaction. Ending a transaction earlier would
+/// only add load to a slow cluster.
 const SHARED_REQUESTS: usize = 4;
 
 /// How many of the expected keys a reader fetches together.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Prefetch {
     Many,
-    /// For a server that is behind with its tasks: the reader looks at the size of a few values before it fetches many.
+    /// For a server that is behind with its tasks: the reader looks at the size of a few values
+    /// before it fetches many.
     FewAtFirst,
     /// For a transaction that must need little memory.
     Few,
@@ -46,7 +52,8 @@ pub(super) enum Prefetch {
 pub(super) struct TransactionReader<'a> {
     view: &'a View,
     prefetch: Prefetch,
-    /// Waits, at most until a deadline, until a large read may continue. Returns false if it may not.
+    /// Waits, at most until a deadline, until a large read may continue. Returns false if it may
+    /// not.
     admit_large: &'a (dyn Fn(Instant) -> bool + Sync),
     began: Instant,
     state: Mutex<State<'a>>,
@@ -55,11 +62,13 @@ pub(super) struct TransactionReader<'a> {
 struct State<'a> {
     cache: HashMap<Bytes, Option<Bytes>>,
     cached_bytes: usize,
-    /// Keys that commands will probably read next. They are fetched together with the next key that is missing.
+    /// Keys that commands will probably read next. They are fetched together with the next key
+    /// that is missing.
     expected: Box<dyn Iterator<Item = Bytes> + Send + 'a>,
     /// Number of keys for the next fetch.
     fetch_keys: usize,
-    /// The heads that were read. Each change of a key writes its head, so locks on the heads also protect the other records.
+    /// The heads that were read. Each change of a key writes its head, so locks on the heads also
+    /// protect the other records.
     heads: BTreeSet<Bytes>,
     requests: Requests,
     /// Size of all values that were fetched, including the forgotten ones.
@@ -174,7 +183,8 @@ impl<'a> TransactionReader<'a> {
         lock(&self.state).requests = Requests::new(Instant::now(), max_time);
     }
 
-    /// Returns the view for one request of the current task that this reader cannot send. Fails if the task has reached its deadline.
+    /// Returns the view for one request of the current task that this reader cannot send. Fails if
+    /// the task has reached its deadline.
     pub(super) fn request(&self) -> Result<&'a View> {
         lock(&self.state).count_request()?;
         Ok(self.view)
@@ -201,7 +211,8 @@ impl<'a> TransactionReader<'a> {
             || (state.sent_requests > SHARED_REQUESTS && self.began.elapsed() >= FULL_READ_TIME)
     }
 
-    /// Returns the time for which the current task has waited for the large reads of other transactions.
+    /// Returns the time for which the current task has waited for the large reads of other
+    /// transactions.
     pub(super) fn task_waited(&self) -> Duration {
         lock(&self.state).requests.waited
     }
@@ -242,7 +253,8 @@ impl<'a> TransactionReader<'a> {
     }
 }
 
-/// Returns the number of keys to fetch if their values are like `values`. A full transaction would throw the others away.
+/// Returns the number of keys to fetch if their values are like `values`. A full transaction would
+/// throw the others away.
 fn keys_that_fit(values: &[Option<Bytes>]) -> usize {
     let bytes: usize = values.iter().flatten().map(Bytes::len).sum();
     (FULL_BYTES * values.len() / bytes.max(1)).clamp(FEW_KEYS, FETCH_KEYS)

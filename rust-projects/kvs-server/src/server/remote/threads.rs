@@ -1,7 +1,8 @@
-//! The threads that execute transactions. Their number is limited, because each one needs memory outside of the budget for clients.
+//! The threads that execute transactions. Their number is limited, because each one needs memory
+//! outside of the budget for clients.
 //!
-//! A transaction can wait for seconds for a lock or for a failed region. So if all regular threads are busy, spare threads let the tasks
-//! that need little memory pass.
+//! A transaction can wait for seconds for a lock or for a failed region. So if all regular threads
+//! are busy, spare threads let the tasks that need little memory pass.
 
 use std::collections::VecDeque;
 use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
@@ -52,7 +53,8 @@ impl Threads {
         Ok(threads)
     }
 
-    /// Calls `step` until it returns false. After each call, the work that already waits comes first.
+    /// Calls `step` until it returns false. After each call, the work that already waits comes
+    /// first.
     pub(super) fn repeat(self: &Arc<Self>, step: impl FnMut(Thread) -> bool + Send + 'static) {
         let mut state = self.lock();
         state.ready.push_back((Box::new(step), Instant::now()));

@@ -1,7 +1,7 @@
 //! Executes the commands of several clients in one transaction.
 //!
-//! A transaction that writes also locks the keys that it has only read. Under snapshot isolation alone, two transactions could each miss
-//! the write of the other one.
+//! A transaction that writes also locks the keys that it has only read. Under snapshot isolation
+//! alone, two transactions could each miss the write of the other one.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -23,17 +23,20 @@ use super::{FULL_BYTES, GC_AGE, MAX_LOCK_AGE, Server, expiry};
 
 /// Number of keys at which a transaction takes no further task.
 const FULL_KEYS: usize = 1024;
-/// Once scripts and other slow tasks have run this long, a transaction takes no further task. Other tasks do not count: they mostly wait for the
-/// cluster, and smaller transactions would make a slow cluster even slower.
+/// Once scripts and other slow tasks have run this long, a transaction takes no further task. Other
+/// tasks do not count: they mostly wait for the cluster, and smaller transactions would make a slow
+/// cluster even slower.
 const FULL_TIME: Duration = Duration::from_millis(50);
-/// Time in the queue after which even a cheap task is refused. Thousands of cheap tasks together take long too.
+/// Time in the queue after which even a cheap task is refused. Thousands of cheap tasks together
+/// take long too.
 const MAX_CHEAP_WAIT: Duration = Duration::from_secs(8);
 
 thread_local! {
     static SCRIPTS: Interpreter = Interpreter::new(scripting::system_clock);
 }
 
-/// The keys that a client watches, as the engine keys of their heads, each with the time of its WATCH.
+/// The keys that a client watches, as the engine keys of their heads, each with the time of its
+/// WATCH.
 pub(super) type Watched = BTreeMap<Bytes, (Timestamp, StoreTime)>;
 
 /// Work that takes effect as a whole: one command, or the commands of EXEC.
@@ -148,7 +151,8 @@ impl Done {
     }
 }
 
-/// The reason why a transaction was given up: other transactions keep writing or locking one of its keys. No task has taken effect.
+/// The reason why a transaction was given up: other transactions keep writing or locking one of its
+/// keys. No task has taken effect.
 pub(super) struct Conflict {
     pub(super) key: Bytes,
     /// The indexes of the tasks that use the key.
@@ -158,7 +162,8 @@ pub(super) struct Conflict {
 }
 
 impl Conflict {
-    /// Returns the conflict for a locked `key` that was found while the task with the index `current` ran.
+    /// Returns the conflict for a locked `key` that was found while the task with the index
+    /// `current` ran.
     fn of_lock(key: Bytes, tasks: &[(Arc<Task>, Duration)], current: usize) -> Self {
         let uses_key = |at: &usize| tasks[*at].0.heads().any(|head| head == key);
         let mut users: BTreeSet<_> = (current..tasks.len()).filter(uses_key).collect();
@@ -182,9 +187,10 @@ struct Attempt {
     used_keys: Vec<Vec<Bytes>>,
 }
 
-/// Executes the first of `tasks`, and as many of the following ones as fit into one transaction. Returns their results. Each task
-/// comes with the time for which it has waited. From the time `give_up_at` on, returns a conflict instead of repeating the transaction.
-/// With `give_up_at`, a lock that is older than [`MAX_LOCK_AGE`] is a conflict too.
+/// Executes the first of `tasks`, and as many of the following ones as fit into one transaction.
+/// Returns their results. Each task comes with the time for which it has waited. From the time
+/// `give_up_at` on, returns a conflict instead of repeating the transaction. With `give_up_at`, a
+/// lock that is older than [`MAX_LOCK_AGE`] is a conflict too.
 pub(super) fn execute<'a>(
     server: &'a Server,
     tasks: &[(Arc<Task>, Duration)],
@@ -283,7 +289,8 @@ fn attempt(
             Err(commands::Error::Storage(Error::KeyLocked { key })) => {
                 return Ok(Err(Conflict::of_lock(key, tasks, used_keys.len())));
             }
-            // The failed request also had the keys of the other tasks. Each of them would repeat it, and time out too.
+            // The failed request also had the keys of the other tasks. Each of them would repeat
+            // it, and time out too.
             Err(error) if has_timed_out && reader.has_prefetch_failed() => return Err(error),
             Err(error) => Done::failed(&error),
         });
@@ -345,7 +352,8 @@ impl Transaction<'_, '_> {
             || self.changes.writes.len() + self.changes.locks.len() >= FULL_KEYS
     }
 
-    /// Executes a task, and adds its changes. Appends the keys that it writes or locks to `keys`. After an error, the transaction is unchanged.
+    /// Executes a task, and adds its changes. Appends the keys that it writes or locks to `keys`.
+    /// After an error, the transaction is unchanged.
     fn add(
         &mut self,
         task: &Task,
@@ -451,7 +459,8 @@ impl Transaction<'_, '_> {
     fn are_unchanged(&self, watched: &Watched) -> commands::Result<bool> {
         let mut by_time = BTreeMap::<_, Vec<_>>::new();
         for (key, &(since, watched_at)) in watched {
-            // This read also waits for the commits below the timestamp of this transaction, and adds the key to its locks.
+            // This read also waits for the commits below the timestamp of this transaction, and
+            // adds the key to its locks.
             let head = self.overlay.get(key)?;
             let expiry = head
                 .as_ref()
@@ -487,7 +496,8 @@ impl Transaction<'_, '_> {
         Ok(true)
     }
 
-    /// Returns true if an absent key was not written after `since`, except for the removal of a value that had already expired at that time.
+    /// Returns true if an absent key was not written after `since`, except for the removal of a
+    /// value that had already expired at that time.
     fn has_stayed_absent(
         &self,
         key: &[u8],

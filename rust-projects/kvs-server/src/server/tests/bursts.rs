@@ -1,4 +1,5 @@
-//! Tests with requests that arrive together: which changes they see, and how many batches they form.
+//! Tests with requests that arrive together: which changes they see, and how many batches they
+//! form.
 
 use super::*;
 
@@ -140,7 +141,8 @@ fn on_a_full_disk_only_the_set_commands_of_a_pipeline_fail() {
     let (stored, _) = fill_disk(&server, &mut client, &value);
     let full = "-ERR disk full: no space left on the device of /data";
     let set = format!("SET new {value}");
-    // The second SET and the PING are executed before the changes of the DEL are submitted to the engine.
+    // The second SET and the PING are executed before the changes of the DEL are submitted to the
+    // engine.
     let request =
         format!("{set}\r\nPING\r\nDEL key:0\r\n{set}\r\nPING\r\nGET new\r\nDEL key:1\r\n{set}\r\n");
     let stream = server.send(&request);
@@ -247,7 +249,8 @@ fn late_requests_are_executed_only_if_they_are_cheap() {
     for stream in &mut scripts {
         expect(stream, &["PING"], &["+PONG"]);
     }
-    // Block the server's only thread, so that all requests wait in the kernel. Each script takes one second.
+    // Block the server's only thread, so that all requests wait in the kernel. Each script takes
+    // one second.
     let (sent, has_sent) = std::sync::mpsc::channel::<()>();
     let (block, is_blocked) = std::sync::mpsc::channel();
     let wait = move || assert!(block.send(()).is_ok() && has_sent.recv().is_err());

@@ -105,7 +105,8 @@ fn pipelines_that_arrive_together_need_only_one_disk_write() {
         receive(&mut one, "+OK\r\n+OK\r\n");
         receive(&mut two, "+OK\r\n+OK\r\n");
     }
-    // One commit covers both pipelines, so there is one write. Sometimes the system delivers the second pipeline late.
+    // One commit covers both pipelines, so there is one write. Sometimes the system delivers the
+    // second pipeline late.
     let writes = server.disk.count(is_write) - before;
     assert!(writes >= ROUNDS, "{writes} writes");
     assert!(

@@ -2,19 +2,21 @@
 //!
 //! # What it is
 //!
-//! `/metrics` is a page for Prometheus ([`page`]). `/healthz` says whether the node can serve requests, `/livez` whether its process
-//! responds at all. [`metrics`](crate::base::metrics) contains the counters of a node, and `node::events` counts and logs
-//! the changes of its replica.
+//! `/metrics` is a page for Prometheus ([`page`]). `/healthz` says whether the node can serve
+//! requests, `/livez` whether its process responds at all. [`metrics`](crate::base::metrics)
+//! contains the counters of a node, and `node::events` counts and logs the changes of its replica.
 //!
 //! # What it guarantees
 //!
-//! `/metrics` responds even if the node's thread is stuck; the metric `kvs_up` is then 0. The clients of one port cause at most one waiting
-//! request for a report. Simultaneous requests share one result, so a flood of them does not delay heartbeats.
+//! `/metrics` responds even if the node's thread is stuck; the metric `kvs_up` is then 0. The
+//! clients of one port cause at most one waiting request for a report. Simultaneous requests share
+//! one result, so a flood of them does not delay heartbeats.
 //!
 //! # Limits
 //!
-//! The pages need no password, so they contain only numbers: no keys, values or addresses. They are served on the port for other nodes, and
-//! on the address of `--metrics-addr`, which must be a loopback address unless the operator passes `--metrics-public`.
+//! The pages need no password, so they contain only numbers: no keys, values or addresses. They are
+//! served on the port for other nodes, and on the address of `--metrics-addr`, which must be a
+//! loopback address unless the operator passes `--metrics-public`.
 
 mod page;
 
@@ -38,8 +40,9 @@ use crate::node::request_queue::{NodeHandle, NodeRequest, Report};
 
 /// Time after which a node's thread that does not answer is considered stuck.
 const PATIENCE: Duration = Duration::from_secs(1);
-/// Number of election timeouts without a message from the leader after which the node is unhealthy. This limit matters only for learners: a
-/// voter starts an election earlier, and is then unhealthy because it does not know a leader.
+/// Number of election timeouts without a message from the leader after which the node is unhealthy.
+/// This limit matters only for learners: a voter starts an election earlier, and is then unhealthy
+/// because it does not know a leader.
 const MAX_SILENCE: u32 = 4;
 
 /// The state of the service for metrics and health.
@@ -47,7 +50,8 @@ struct Watched {
     inbox: NodeHandle,
     max_silence: Duration,
     patience: Duration,
-    /// The request for a report that the node's thread has not answered yet; `None` if there is none.
+    /// The request for a report that the node's thread has not answered yet; `None` if there is
+    /// none.
     open: Mutex<Option<oneshot::Receiver<Report>>>,
     /// The latest pages, and the time at which they were complete.
     latest: Mutex<Option<(Instant, Pages)>>,
@@ -106,7 +110,8 @@ fn health(report: Option<&Report>, max_silence: Duration) -> Result<(), String> 
 }
 
 impl Watched {
-    /// Returns the pages. Reuses those of another request if they were completed while this request waited.
+    /// Returns the pages. Reuses those of another request if they were completed while this request
+    /// waited.
     async fn pages(&self) -> Pages {
         let arrived = Instant::now();
         let mut latest = self.latest.lock().await;
@@ -118,7 +123,8 @@ impl Watched {
             metrics: page::render(&self.inbox, report.as_ref()).into(),
             health: health(report.as_ref(), self.max_silence),
         };
-        // Heartbeats do not tell a follower how far it is behind. The leader is not asked, so one node stays healthy under any load.
+        // Heartbeats do not tell a follower how far it is behind. The leader is not asked, so one
+        // node stays healthy under any load.
         let follows = report.is_some_and(|report| report.status.role != Role::Leader);
         if follows && pages.health.is_ok() {
             let read = tokio::time::timeout(self.patience, self.inbox.catch_up()).await;
@@ -126,7 +132,8 @@ impl Watched {
                 pages.health = Err("this node does not answer reads in time: it is behind the leader, or overloaded".to_owned());
             }
         }
-        // If the report came at once, no other task has run. Pipelined requests would then render one page each, without a pause.
+        // If the report came at once, no other task has run. Pipelined requests would then render
+        // one page each, without a pause.
         tokio::task::yield_now().await;
         *latest = Some((Instant::now(), pages.clone()));
         pages
@@ -239,7 +246,8 @@ mod tests {
         assert_eq!(found.unwrap().status.leader, Some(2));
     }
 
-    /// Requests both pages at once from a node with `role` that sends one report and answers no reads. Returns the health.
+    /// Requests both pages at once from a node with `role` that sends one report and answers no
+    /// reads. Returns the health.
     async fn health_without_reads(role: Role) -> (StatusCode, String) {
         let (inbox, incoming) = NodeHandle::new();
         assert!(incoming.next(Duration::ZERO).is_none());

@@ -48,7 +48,8 @@ impl ClientHandler {
         }
     }
 
-    /// Returns the state of attestation after all acknowledged writes, or an error if there is no committee.
+    /// Returns the state of attestation after all acknowledged writes, or an error if there is no
+    /// committee.
     async fn attestation(&self) -> Result<Arc<Attestation>, Reply> {
         match self.ask(Vec::new(), Consistency::Read).await {
             Answer::Replies(_) => {}

@@ -43,7 +43,8 @@ impl Failover {
 
     /// Updates the topology.
     pub(super) async fn refresh(&mut self, inbox: &NodeHandle, session: &Session) {
-        // A read waits until a majority has confirmed the leader. So a client that asks during an election gets the new leader, not the dead one.
+        // A read waits until a majority has confirmed the leader. So a client that asks during an
+        // election gets the new leader, not the dead one.
         let topology = match inbox
             .ask(vec![vec!["PING".into()]], Consistency::Read)
             .await
@@ -114,12 +115,13 @@ fn leader(state: &ClusterState, local_ip: IpAddr) -> Option<Endpoint> {
     endpoint(id, state.registry.get(id)?, local_ip)
 }
 
-/// Returns the address at which a client can reach a member, or `None` if the member has not announced an address yet.
+/// Returns the address at which a client can reach a member, or `None` if the member has not
+/// announced an address yet.
 fn endpoint(id: NodeId, member: &Member, local_ip: IpAddr) -> Option<Endpoint> {
     let (host, port) = member.client_addr.rsplit_once(':')?;
     let mut host = host.trim_matches(['[', ']']).to_owned();
-    // A client cannot connect to 0.0.0.0. Such a member also listens on the IP address that the other nodes use. If that is a loopback address, the
-    // member runs on this machine.
+    // A client cannot connect to 0.0.0.0. Such a member also listens on the IP address that the
+    // other nodes use. If that is a loopback address, the member runs on this machine.
     if host.parse().is_ok_and(|ip: IpAddr| ip.is_unspecified()) {
         let peer_ip = member.peer_addr.parse::<SocketAddr>().ok()?.ip();
         let ip = if peer_ip.is_loopback() {

@@ -1,5 +1,5 @@
-//! `BatchCommands`: a stream in which TiKV's Go client sends most of its requests. Each request has an id, and the replies may come in any
-//! order.
+//! `BatchCommands`: a stream in which TiKV's Go client sends most of its requests. Each request has
+//! an id, and the replies may come in any order.
 
 use bytes::Bytes;
 use prost::Message;
@@ -12,9 +12,11 @@ use tonic::{Code, Request, Status, Streaming};
 
 use crate::base::request_memory::{self, Dispatcher};
 
-/// Maximum number of requests of one stream that are in progress or whose replies are not sent yet. Further requests wait.
+/// Maximum number of requests of one stream that are in progress or whose replies are not sent yet.
+/// Further requests wait.
 const MAX_RUNNING: usize = 1024;
-/// Memory of the task of one request. It stays allocated until the reply is collected, also if the request was refused.
+/// Memory of the task of one request. It stays allocated until the reply is collected, also if the
+/// request was refused.
 const TASK_BYTES: usize = 8 << 10;
 /// Size in bytes at which no further reply is added to a message.
 const MESSAGE_BYTES: usize = 64 << 10;
@@ -24,7 +26,8 @@ const COPROCESSOR: usize = 22;
 /// The replies of one stream.
 pub(super) type Responses = ReceiverStream<Result<BatchCommandsResponse, Status>>;
 
-/// Returns the method for the field number of a request (kvproto, `tikvpb.BatchCommandsRequest.Request`).
+/// Returns the method for the field number of a request (kvproto,
+/// `tikvpb.BatchCommandsRequest.Request`).
 fn method(field: usize) -> Option<&'static str> {
     Some(match field {
         1 => "/tikvpb.Tikv/KvGet",
@@ -85,7 +88,8 @@ struct Reply {
     message: Bytes,
 }
 
-/// Executes requests until the client ends the stream. Each request has a task, so that it releases its latches even if the client does not read.
+/// Executes requests until the client ends the stream. Each request has a task, so that it releases
+/// its latches even if the client does not read.
 async fn answer_all(
     dispatcher: &Dispatcher,
     mut messages: Streaming<BatchCommandsRequest>,
@@ -118,7 +122,8 @@ async fn answer_all(
     Ok(())
 }
 
-/// Returns a future that executes one request. Its result keeps `memory`, the reservation for its task.
+/// Returns a future that executes one request. Its result keeps `memory`, the reservation for its
+/// task.
 fn answer<M>(
     dispatcher: &Dispatcher,
     id: u64,
@@ -144,8 +149,8 @@ fn answer<M>(
     })
 }
 
-/// Encodes a failure as a reply with a region error, which is field 1 of all replies except the coprocessor's. A stream has no status for
-/// a single request.
+/// Encodes a failure as a reply with a region error, which is field 1 of all replies except the
+/// coprocessor's. A stream has no status for a single request.
 fn failure(field: usize, status: &Status) -> Bytes {
     if field == COPROCESSOR {
         let mut other_error = Vec::new();
@@ -162,7 +167,8 @@ fn failure(field: usize, status: &Status) -> Bytes {
         region_error: Some(errorpb::Error {
             message: status.message().to_owned(),
             server_is_busy: is_busy.then(errorpb::ServerIsBusy::default),
-            // The Go client passes this kind of region error to the application with its message. After a message alone, it would retry.
+            // The Go client passes this kind of region error to the application with its message.
+            // After a message alone, it would retry.
             raft_entry_too_large: (!is_temporary).then(errorpb::RaftEntryTooLarge::default),
             ..errorpb::Error::default()
         }),
@@ -171,7 +177,8 @@ fn failure(field: usize, status: &Status) -> Bytes {
     reply.encode_to_vec().into()
 }
 
-/// A reply in the format of the stream. It keeps the original reply, which counts towards the memory budget.
+/// A reply in the format of the stream. It keeps the original reply, which counts towards the
+/// memory budget.
 struct Counted {
     encoded: Vec<u8>,
     _original: Bytes,

@@ -1,4 +1,5 @@
-//! Conversion between protobuf messages and values of `percolator`, and access to the errors in a reply.
+//! Conversion between protobuf messages and values of `percolator`, and access to the errors in a
+//! reply.
 
 use std::ops::Bound;
 
@@ -14,7 +15,8 @@ use super::route::MAX_KEY_BYTES;
 
 /// A reply with fields for errors.
 pub(super) trait Reply: Default + prost::Message {
-    /// Sets the error about the region. The client then looks up the region again, or asks another node.
+    /// Sets the error about the region. The client then looks up the region again, or asks another
+    /// node.
     fn set_region(&mut self, error: errorpb::Error);
 
     /// Adds an error about keys.
@@ -125,7 +127,8 @@ pub(super) fn direction(reverse: bool) -> Direction {
     }
 }
 
-/// Returns the lower and the upper bound of a scan. In a request for a reverse scan, the upper bound comes first.
+/// Returns the lower and the upper bound of a scan. In a request for a reverse scan, the upper
+/// bound comes first.
 pub(super) fn ascending(start: Bytes, end: Bytes, reverse: bool) -> (Bytes, Bytes) {
     match reverse {
         false => (start, end),
@@ -145,7 +148,8 @@ pub(super) fn read_at(version: u64, context: Option<&pb::Context>) -> ReadAt {
     }
 }
 
-/// Converts a pair of a scan or a batch. If the key is locked, the pair contains the lock instead of the value.
+/// Converts a pair of a scan or a batch. If the key is locked, the pair contains the lock instead
+/// of the value.
 pub(super) fn pair(pair: Pair) -> pb::KvPair {
     let key = pair.key;
     match pair.value {

@@ -10,11 +10,12 @@ use super::store::Store;
 use crate::base::authentication::{PING_INTERVAL, PING_TIMEOUT};
 use crate::node::cluster_state::{ClusterState, Shared};
 
-/// Maximum number of forwarded requests that wait for the leader's reply. Further requests wait on this node.
+/// Maximum number of forwarded requests that wait for the leader's reply. Further requests wait on
+/// this node.
 const MAX_FORWARDED: usize = 16;
 
-/// The connection to the leader, with the leader's term and address. All forwarded requests share it: with a connection for each request, a
-/// client could use up the file descriptors of this node.
+/// The connection to the leader, with the leader's term and address. All forwarded requests share
+/// it: with a connection for each request, a client could use up the file descriptors of this node.
 #[derive(Default)]
 pub(super) struct LeaderChannel(Mutex<Option<(Term, String, Channel)>>);
 
@@ -30,7 +31,8 @@ impl LeaderChannel {
             return Some(channel.clone());
         }
         let endpoint = view.authenticator.credentials.endpoint(address).ok()?;
-        // A request in the channel's buffer stays there after its client has cancelled it, and no longer counts towards the memory budget.
+        // A request in the channel's buffer stays there after its client has cancelled it, and no
+        // longer counts towards the memory budget.
         let endpoint = endpoint.buffer_size(1).concurrency_limit(MAX_FORWARDED);
         let channel = endpoint
             .http2_keep_alive_interval(PING_INTERVAL)
@@ -51,7 +53,8 @@ pub(super) enum LeaderLocation {
     Nowhere,
 }
 
-/// Returns the location of the leader. If there is none, waits until one is elected, at the latest until `deadline`.
+/// Returns the location of the leader. If there is none, waits until one is elected, at the latest
+/// until `deadline`.
 pub(super) async fn way(store: &Store, deadline: Instant) -> LeaderLocation {
     let shared = store.shared();
     if leader(shared, deadline).await.is_none() {
@@ -65,7 +68,8 @@ pub(super) async fn way(store: &Store, deadline: Instant) -> LeaderLocation {
     channel.map_or(LeaderLocation::Nowhere, LeaderLocation::There)
 }
 
-/// Waits until there is a leader whose address is known, and returns it. Returns `None` if there is none at `deadline`.
+/// Waits until there is a leader whose address is known, and returns it. Returns `None` if there is
+/// none at `deadline`.
 pub(super) async fn leader(shared: &Shared, deadline: Instant) -> Option<raft::NodeId> {
     let known = |view: &ClusterState| {
         let leader = view.standing.leader;

@@ -1,5 +1,5 @@
-//! Small services without which TiKV's Go client does not work: two methods of etcd, which TiKV's placement driver contains, and the health
-//! check of gRPC.
+//! Small services without which TiKV's Go client does not work: two methods of etcd, which TiKV's
+//! placement driver contains, and the health check of gRPC.
 
 use proto::tikv::etcdserverpb::cluster_server::Cluster;
 use proto::tikv::etcdserverpb::kv_server::Kv;
@@ -46,7 +46,8 @@ impl Cluster for PlacementService {
 
 #[tonic::async_trait]
 impl Kv for PlacementService {
-    /// Finds no key. The client asks for the safe point that TiDB stores in etcd, in order to refuse old reads. Here the leader refuses them.
+    /// Finds no key. The client asks for the safe point that TiDB stores in etcd, in order to
+    /// refuse old reads. Here the leader refuses them.
     async fn range(&self, _: Request<etcd::RangeRequest>) -> Done<etcd::RangeResponse> {
         let header = Some(header(&self.store.shared().look()));
         Ok(Response::new(etcd::RangeResponse { header }))

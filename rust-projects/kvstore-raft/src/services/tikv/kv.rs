@@ -25,7 +25,8 @@ impl KvService {
         Self { store }
     }
 
-    /// Turns the result of a request into a reply or a gRPC status. Also returns the outcome for the metrics.
+    /// Turns the result of a request into a reply or a gRPC status. Also returns the outcome for
+    /// the metrics.
     fn reply<T: Reply>(&self, region_id: u64, done: Result<T, Failure>) -> (Outcome, Done<T>) {
         let mut reply = T::default();
         let told = match done {

@@ -1,4 +1,5 @@
-//! Acquires pessimistic locks, and waits while other transactions hold them. An example with the transactions 9, 12, 20 and 30:
+//! Acquires pessimistic locks, and waits while other transactions hold them. An example with the
+//! transactions 9, 12, 20 and 30:
 //!
 //! ```text
 //!   9 holds the lock on k:  12, 20 and 30 wait
@@ -17,13 +18,15 @@ use tokio::time::{Instant, timeout_at};
 use super::store::{Failure, Reads, Store};
 use crate::base::now_ms;
 
-/// The place of a request in a key's queue. After the request was woken, no other request in the queue is woken until this value is dropped.
+/// The place of a request in a key's queue. After the request was woken, no other request in the
+/// queue is woken until this value is dropped.
 struct Permit {
     store: Arc<Store>,
     ticket: Ticket,
     key: Bytes,
     woken: oneshot::Receiver<()>,
-    /// The transaction that held the lock after the last attempt; `None` if it is unknown or the key was free.
+    /// The transaction that held the lock after the last attempt; `None` if it is unknown or the
+    /// key was free.
     holder: Option<Timestamp>,
 }
 
@@ -44,11 +47,11 @@ enum Attempt {
 }
 
 impl Store {
-    /// Acquires pessimistic locks, and returns the values of their keys. If other transactions hold the locks, waits until `deadline`, or
-    /// until the client cancels the request.
+    /// Acquires pessimistic locks, and returns the values of their keys. If other transactions hold
+    /// the locks, waits until `deadline`, or until the client cancels the request.
     ///
-    /// With `takes_newest`, the client continues with the returned values. A commit of the primary after the client's timestamp is then not
-    /// a conflict.
+    /// With `takes_newest`, the client continues with the returned values. A commit of the primary
+    /// after the client's timestamp is then not a conflict.
     ///
     /// # Errors
     /// [`Failure`].
@@ -67,7 +70,8 @@ impl Store {
             {
                 Attempt::Locked(values) => return Ok(values),
                 Attempt::Wait(mut waiting) => {
-                    // If this node loses leadership in the meantime, the next attempt fails, at the latest after the deadline.
+                    // If this node loses leadership in the meantime, the next attempt fails, at the
+                    // latest after the deadline.
                     let _ = timeout_at(deadline, &mut waiting.woken).await;
                     place = Some(waiting);
                 }
@@ -94,8 +98,9 @@ impl Store {
                     && request.keys == std::slice::from_ref(&request.primary)
                     && Instant::now() < deadline =>
                 {
-                    // This may be a late copy of a request whose lock was granted and removed, so that its client has read an older value.
-                    // Only for the primary does the request show how long the lock was safe from removal.
+                    // This may be a late copy of a request whose lock was granted and removed, so
+                    // that its client has read an older value. Only for the
+                    // primary does the request show how long the lock was safe from removal.
                     let now_ms = self.timestamps(&[1]).await?[0].last().physical_ms();
                     if now_ms.saturating_sub(request.start_ts.physical_ms()) >= request.ttl_ms {
                         break (held, term, decided);

@@ -2,23 +2,27 @@
 //!
 //! # What it is
 //!
-//! Entry points: [`kv`] implements the TiKV service with [`transactional`], [`resolving`] and [`raw`], [`placement`] implements the
-//! placement driver, and [`http`] serves its list of regions. [`batch`] and [`go_client`] add what TiKV's Go client needs.
-//! Before a request is executed, [`route`] checks that the request is for this node and for one of the [`regions`].
+//! Entry points: [`kv`] implements the TiKV service with [`transactional`], [`resolving`] and
+//! [`raw`], [`placement`] implements the placement driver, and [`http`] serves its list of regions.
+//! [`batch`] and [`go_client`] add what TiKV's Go client needs. Before a request is executed,
+//! [`route`] checks that the request is for this node and for one of the [`regions`].
 //!
-//! Execution: [`store`] carries requests out, [`locking`] waits for the locks of other transactions, and [`work`] keeps long reads from
-//! blocking other tasks. [`oracle`] issues timestamps, and [`upkeep`] removes old data.
-//! [`values`] defines how raw values are stored; [`convert`] and [`refusal`] convert between messages and values of `percolator`.
+//! Execution: [`store`] carries requests out, [`locking`] waits for the locks of other
+//! transactions, and [`work`] keeps long reads from blocking other tasks. [`oracle`] issues
+//! timestamps, and [`upkeep`] removes old data. [`values`] defines how raw values are stored;
+//! [`convert`] and [`refusal`] convert between messages and values of `percolator`.
 //!
 //! # What it guarantees
 //!
-//! The guarantees of `percolator`, over the replicated log; [`store`] fulfils what `percolator` demands of a server. Only the leader
-//! decides requests. Its decision takes effect only if no other node has led in the meantime.
+//! The guarantees of `percolator`, over the replicated log; [`store`] fulfils what `percolator`
+//! demands of a server. Only the leader decides requests. Its decision takes effect only if no
+//! other node has led in the meantime.
 //!
 //! # Limits
 //!
-//! One Raft group stores all regions. There is one key space, `DEFAULT`; others cannot be created. Requests to the coprocessor,
-//! and requests for change streams, imports and backups, fail with UNIMPLEMENTED.
+//! One Raft group stores all regions. There is one key space, `DEFAULT`; others cannot be created.
+//! Requests to the coprocessor, and requests for change streams, imports and backups, fail with
+//! UNIMPLEMENTED.
 //!
 //! # How it works
 //!

@@ -1,7 +1,9 @@
-//! The timestamp oracle of the leader. It issues timestamps below the end of a window, which is stored in the log.
+//! The timestamp oracle of the leader. It issues timestamps below the end of a window, which is
+//! stored in the log.
 //!
-//! Each term has its own oracle. Before the oracle answers a request, a majority confirms that this node still leads in this term. So no
-//! later leader has issued timestamps yet, and all timestamps of later leaders are above the window.
+//! Each term has its own oracle. Before the oracle answers a request, a majority confirms that this
+//! node still leads in this term. So no later leader has issued timestamps yet, and all timestamps
+//! of later leaders are above the window.
 
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
@@ -14,8 +16,8 @@ use storage::{Batch, Reader};
 
 use super::store::{Failure, Store};
 
-/// The engine key under which the end of the timestamp window is stored, as eight bytes in big-endian order. User keys never begin with
-/// this byte.
+/// The engine key under which the end of the timestamp window is stored, as eight bytes in
+/// big-endian order. User keys never begin with this byte.
 const WINDOW_KEY: &[u8] = b"o";
 
 /// The timestamp oracle of one term.
@@ -29,18 +31,21 @@ struct Given {
 #[derive(Debug, Default)]
 pub(super) struct LeaderOracle {
     given: Mutex<Option<Given>>,
-    /// Held while the window is extended, so that a lower window cannot replace a higher one in the log. A latch of the store cannot be
-    /// used for this, because a request that holds latches may need a timestamp.
+    /// Held while the window is extended, so that a lower window cannot replace a higher one in
+    /// the log. A latch of the store cannot be used for this, because a request that holds
+    /// latches may need a timestamp.
     renewing: tokio::sync::Mutex<()>,
 }
 
 impl LeaderOracle {
     fn given(&self) -> MutexGuard<'_, Option<Given>> {
-        // No code that holds the lock can panic halfway through a change, so the value is consistent.
+        // No code that holds the lock can panic halfway through a change, so the value is
+        // consistent.
         self.given.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Returns the requested number of timestamps for each request, in order. The timestamps are larger than all that were issued before.
+    /// Returns the requested number of timestamps for each request, in order. The timestamps are
+    /// larger than all that were issued before.
     ///
     /// # Errors
     /// [`Failure`]: no timestamps were issued.
@@ -55,7 +60,8 @@ impl LeaderOracle {
         loop {
             match self.allocate(&lead, now_ms, counts, &mut taken)? {
                 Ok(()) => return Ok(taken),
-                // Another request may extend the window while this one waits for the lock, so try again first.
+                // Another request may extend the window while this one waits for the lock, so try
+                // again first.
                 Err(OracleError::NeedsWindow { .. }) if renewing.is_none() => {
                     renewing = Some(self.renewing.lock().await);
                 }
@@ -72,7 +78,8 @@ impl LeaderOracle {
         }
     }
 
-    /// Extends the window if timestamps were issued recently, so that later requests need not wait for a new window.
+    /// Extends the window if timestamps were issued recently, so that later requests need not wait
+    /// for a new window.
     ///
     /// # Errors
     /// [`Failure`]: the window was not extended, or the outcome is unknown.
@@ -80,8 +87,8 @@ impl LeaderOracle {
         let renewal = || {
             let given = self.given();
             let given = given.as_ref()?;
-            // `renewal` uses the time of the last timestamp. If no client requests timestamps, the window stays, and nothing is written to
-            // the log.
+            // `renewal` uses the time of the last timestamp. If no client requests timestamps, the
+            // window stays, and nothing is written to the log.
             Some((given.term, given.oracle.renewal(0)?))
         };
         if renewal().is_none() {
@@ -112,7 +119,8 @@ impl LeaderOracle {
         given.is_some_and(|given| given.oracle.has_given(ts))
     }
 
-    /// Issues timestamps for the requests that have none yet. The inner error is the reason why the oracle has not served all of them.
+    /// Issues timestamps for the requests that have none yet. The inner error is the reason why the
+    /// oracle has not served all of them.
     fn allocate(
         &self,
         lead: &Lead,

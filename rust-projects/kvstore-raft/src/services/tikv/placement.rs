@@ -1,6 +1,7 @@
 //! The placement driver: members, leader, regions, timestamps, safe points and the key space.
 //!
-//! Every node answers from the state that is replicated to it. Only the leader issues timestamps. Other nodes forward changes to it.
+//! Every node answers from the state that is replicated to it. Only the leader issues timestamps.
+//! Other nodes forward changes to it.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -35,8 +36,8 @@ const KEYSPACE: &str = "DEFAULT";
 const VERSION: &str = "8.5.0";
 /// Maximum number of timestamp replies that wait for the network, for one stream.
 const STREAM_QUEUE: usize = 16;
-/// Minimum time between two confirmations of the leadership while several timestamp requests arrive at once: each confirmation costs all
-/// nodes a message.
+/// Minimum time between two confirmations of the leadership while several timestamp requests arrive
+/// at once: each confirmation costs all nodes a message.
 const PACE: Duration = Duration::from_millis(1);
 /// Maximum number of timestamp requests of one stream that are answered together.
 const MAX_TOGETHER: usize = 256;
@@ -78,7 +79,8 @@ impl PlacementService {
         leader.ok_or_else(|| Status::unavailable("no leader was found in time; try again later"))
     }
 
-    /// Returns all regions in the order of their keys, and a function that describes a region and its leader.
+    /// Returns all regions in the order of their keys, and a function that describes a region and
+    /// its leader.
     async fn regions(&self) -> Result<(Vec<Region>, impl Fn(&Region) -> pb::Region), Status> {
         let leader = self.leader().await?;
         let all = regions::all(&self.store.shared().look()).collect();
@@ -89,7 +91,8 @@ impl PlacementService {
         }))
     }
 
-    /// Returns the region that `choose` finds among all regions. `wanted` describes it for the error message.
+    /// Returns the region that `choose` finds among all regions. `wanted` describes it for the
+    /// error message.
     async fn region(
         &self,
         wanted: String,
@@ -112,7 +115,8 @@ impl PlacementService {
         }))
     }
 
-    /// Returns the first `limit` regions that overlap one of `ranges`. A `limit` of 0 means all of them.
+    /// Returns the first `limit` regions that overlap one of `ranges`. A `limit` of 0 means all of
+    /// them.
     async fn regions_in(
         &self,
         ranges: &[pb::KeyRange],
@@ -157,8 +161,8 @@ impl PlacementService {
         })
     }
 
-    /// Returns the connection to the leader, or `None` if this node leads. Marks the request as forwarded, so that it is not forwarded
-    /// again.
+    /// Returns the connection to the leader, or `None` if this node leads. Marks the request as
+    /// forwarded, so that it is not forwarded again.
     async fn leader_of(
         &self,
         header: &mut Option<pb::RequestHeader>,
@@ -174,14 +178,17 @@ impl PlacementService {
     }
 }
 
-/// Returns the cluster's id as TiKV clients expect it: the lower 63 bits of the id that the nodes use.
+/// Returns the cluster's id as TiKV clients expect it: the lower 63 bits of the id that the nodes
+/// use.
 pub(super) fn cluster_id(view: &ClusterState) -> u64 {
     let drawn = view.identity.cluster.unwrap_or_default();
-    // Some clients read the id as a signed number, so it has only 63 bits. It is never 0, because 0 means that there is no id.
+    // Some clients read the id as a signed number, so it has only 63 bits. It is never 0, because 0
+    // means that there is no id.
     (drawn as u64 & i64::MAX as u64).max(1)
 }
 
-/// Refuses a request for another cluster, because the ids of stores and regions are the same in all clusters. A client may send 0 for no id.
+/// Refuses a request for another cluster, because the ids of stores and regions are the same in all
+/// clusters. A client may send 0 for no id.
 pub(super) fn check_cluster(view: &ClusterState, asked: u64) -> Result<(), Failure> {
     let own = cluster_id(view);
     if asked == 0 || asked == own {
@@ -243,7 +250,8 @@ impl Pd for PlacementService {
         let (sender, receiver) = mpsc::channel(STREAM_QUEUE);
         let answers = give_timestamps(self.clone(), request.into_inner(), sender.clone());
         tokio::spawn(async move {
-            // Large requests can wait long for their timestamps, so stop as soon as the client has gone.
+            // Large requests can wait long for their timestamps, so stop as soon as the client has
+            // gone.
             tokio::select! {
                 () = answers => {}
                 () = sender.closed() => {}
@@ -418,7 +426,8 @@ impl Pd for PlacementService {
             return leader.update_gc_safe_point(request).await;
         }
         let wanted = Timestamp(request.safe_point);
-        // The safe point never moves back, and reads below it are refused. So check first that the timestamp was issued.
+        // The safe point never moves back, and reads below it are refused. So check first that the
+        // timestamp was issued.
         self.store.check_given(wanted).await?;
         let now_ms = self.store.leader_now_ms().await?;
         let change = move |points: &mut SafePoints| points.advance(wanted, now_ms);
@@ -451,7 +460,8 @@ impl Pd for PlacementService {
                     .admit(&service, now_ms)
                     .map_err(Status::invalid_argument)?;
             }
-            // An error means that `wanted` is below the safe point. The client sees this from the returned minimum.
+            // An error means that `wanted` is below the safe point. The client sees this from the
+            // returned minimum.
             let _ = points.hold(&service, wanted, ttl_ms, now_ms);
             Ok::<_, Status>(points.lowest(now_ms))
         };
@@ -465,8 +475,8 @@ impl Pd for PlacementService {
     }
 }
 
-/// Answers timestamp requests in order, as long as this node leads. Requests that have arrived in the meantime are answered together, with
-/// a single confirmation of the leadership.
+/// Answers timestamp requests in order, as long as this node leads. Requests that have arrived in
+/// the meantime are answered together, with a single confirmation of the leadership.
 async fn give_timestamps(
     service: PlacementService,
     mut requests: Streaming<pb::TsoRequest>,
@@ -514,8 +524,9 @@ async fn give_timestamps(
     }
 }
 
-/// Waits for a request. Returns the number of timestamps that it asks for, and the numbers of all requests that have already arrived. Keeps
-/// nothing else, because a request may contain long texts. Returns an empty list if the client has closed the stream.
+/// Waits for a request. Returns the number of timestamps that it asks for, and the numbers of all
+/// requests that have already arrived. Keeps nothing else, because a request may contain long
+/// texts. Returns an empty list if the client has closed the stream.
 async fn next_counts(
     service: &PlacementService,
     requests: &mut Streaming<pb::TsoRequest>,
@@ -532,7 +543,8 @@ async fn next_counts(
                 service.check(request.header)?;
                 together.push(u64::from(request.count).clamp(1, MAX_BATCH));
             }
-            // The stream has ended. Return the requests that arrived before; the next call returns an empty list.
+            // The stream has ended. Return the requests that arrived before; the next call returns
+            // an empty list.
             Ok(None) | Err(_) => break,
         }
     }

@@ -1,4 +1,5 @@
-//! Reads and changes the safe points. Garbage collection may remove old versions below a safe point.
+//! Reads and changes the safe points. Garbage collection may remove old versions below a safe
+//! point.
 
 use std::sync::Arc;
 
@@ -29,7 +30,8 @@ impl Store {
         safe_points(self.lead().await?.engine.latest())
     }
 
-    /// Changes the safe points under a lock. Keeps the lock until the write is applied, even if the client cancels the request.
+    /// Changes the safe points under a lock. Keeps the lock until the write is applied, even if the
+    /// client cancels the request.
     ///
     /// # Errors
     /// [`Failure`]: nothing was changed, or the outcome is unknown.

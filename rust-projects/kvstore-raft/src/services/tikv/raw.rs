@@ -56,7 +56,8 @@ fn expiry(now_ms: u64, ttl_s: u64) -> Option<u64> {
     (ttl_s > 0).then(|| now_ms.saturating_add(ttl_s.saturating_mul(1000)))
 }
 
-/// Writes keys in one entry of the log. Each change has a key, a value or `None`, and a time to live in seconds.
+/// Writes keys in one entry of the log. Each change has a key, a value or `None`, and a time to
+/// live in seconds.
 async fn write(
     store: &Arc<Store>,
     epoch: Epoch,
@@ -203,8 +204,9 @@ pub(super) async fn compare_and_swap(
         now_ms,
     };
     let swapped = store.change(swap, epoch).await;
-    // The client must not repeat a swap whose outcome is unknown: the second attempt could find the value that the first one wrote, and
-    // report a failure. So return an error after which clients do not retry.
+    // The client must not repeat a swap whose outcome is unknown: the second attempt could find the
+    // value that the first one wrote, and report a failure. So return an error after which
+    // clients do not retry.
     let (succeed, there) = swapped.map_err(|failure| match failure {
         Failure::Unknown => Failure::Invalid(
             "undetermined: the swap may have been applied, or may be applied later; read the key before you retry".into(),
@@ -271,7 +273,8 @@ impl Pairs {
     }
 }
 
-/// Scans raw keys. A node that does not lead forwards the request once, because tikv-client 0.4.0 does not repeat a raw scan at the new leader.
+/// Scans raw keys. A node that does not lead forwards the request once, because tikv-client 0.4.0
+/// does not repeat a raw scan at the new leader.
 pub(super) async fn scan(
     store: &Arc<Store>,
     mut request: pb::RawScanRequest,

@@ -12,8 +12,8 @@ use super::store::Failure;
 use crate::base::metrics::Outcome;
 use crate::node::cluster_state::ClusterState;
 
-/// Writes an error to the matching field of the reply, and returns the outcome for the metrics. `region_id` is the region of the
-/// request.
+/// Writes an error to the matching field of the reply, and returns the outcome for the metrics.
+/// `region_id` is the region of the request.
 ///
 /// # Errors
 /// A gRPC status, if the reply has no field for the error.
@@ -86,7 +86,8 @@ fn aborted(why: String) -> pb::KeyError {
     }
 }
 
-/// Returns the errors for a refused request about many keys: one error for each locked key, or a single error for any other reason.
+/// Returns the errors for a refused request about many keys: one error for each locked key, or a
+/// single error for any other reason.
 pub(super) fn key_errors(refusal: Refusal) -> Vec<pb::KeyError> {
     match refusal {
         Refusal::Locked(locks) => locks.iter().map(locked).collect(),

@@ -1,7 +1,9 @@
-//! The regions that this node shows to TiKV clients. They are only a view: one Raft group stores all keys.
+//! The regions that this node shows to TiKV clients. They are only a view: one Raft group stores
+//! all keys.
 //!
-//! Normally there are two regions, and the second one contains no key in practice. It exists because tikv-client 0.4.0 never ends a scan of
-//! raw keys in a region without an end, and other clients need a region for every key. The option `--split-at` adds further boundaries.
+//! Normally there are two regions, and the second one contains no key in practice. It exists
+//! because tikv-client 0.4.0 never ends a scan of raw keys in a region without an end, and other
+//! clients need a region for every key. The option `--split-at` adds further boundaries.
 
 use std::sync::LazyLock;
 
@@ -15,7 +17,8 @@ use crate::node::cluster_state::ClusterState;
 static LAST_START: LazyLock<Bytes> =
     LazyLock::new(|| percolator::memcomparable_key(&[0xff; 24]).into());
 
-/// A range of keys as clients see it. The bounds are in memory-comparable form, and are empty if the range is open on that side.
+/// A range of keys as clients see it. The bounds are in memory-comparable form, and are empty if
+/// the range is open on that side.
 pub(super) struct Region {
     pub(super) id: u64,
     pub(super) start: Bytes,
@@ -28,7 +31,8 @@ impl Region {
         self.start <= key && (self.end.is_empty() || key < self.end)
     }
 
-    /// Returns whether the region has a key in `[start, end)`. An empty `end` means that the range has no end.
+    /// Returns whether the region has a key in `[start, end)`. An empty `end` means that the range
+    /// has no end.
     pub(super) fn overlaps(&self, start: &[u8], end: &[u8]) -> bool {
         (end.is_empty() || self.start < end) && (self.end.is_empty() || start < self.end)
     }
@@ -49,7 +53,8 @@ impl Region {
     }
 }
 
-/// Returns the replica of a region on a node, which TiKV calls a peer. It has the same number as the node.
+/// Returns the replica of a region on a node, which TiKV calls a peer. It has the same number as
+/// the node.
 pub(super) fn peer(node: NodeId) -> metapb::Peer {
     metapb::Peer {
         id: node,
@@ -65,7 +70,8 @@ pub(super) fn all(view: &ClusterState) -> impl Iterator<Item = Region> {
         conf_ver: view.standing.epoch.configuration,
         version: view.standing.epoch.version + round.unwrap_or(0),
     };
-    // A region's id depends only on its start, so it stays the same when the region's neighbours split or merge.
+    // A region's id depends only on its start, so it stays the same when the region's neighbours
+    // split or merge.
     let splits = (2..).zip(&view.splits.keys);
     let splits = splits.filter(move |&(id, _)| round.is_none_or(|round| is_split(round, id)));
     let last = (2 + view.splits.keys.len() as u64, &*LAST_START);
@@ -86,7 +92,8 @@ pub(super) fn all(view: &ClusterState) -> impl Iterator<Item = Region> {
     })
 }
 
-/// Returns whether the region `id` exists in a round. This is true for about half of the rounds, and the same on all nodes.
+/// Returns whether the region `id` exists in a round. This is true for about half of the rounds,
+/// and the same on all nodes.
 fn is_split(round: u64, id: u64) -> bool {
     let hash = crc32fast::hash([round, id].map(u64::to_le_bytes).as_flattened());
     hash % 7 < 4

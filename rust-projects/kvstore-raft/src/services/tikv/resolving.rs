@@ -33,8 +33,8 @@ const RESOLVED_TOGETHER: usize = 256;
 #[derive(Clone, Copy)]
 enum Caller {
     Client,
-    /// The transaction is below the safe point, so it cannot lock further keys. A key without a lock then needs no rollback record, which a
-    /// full disk could refuse.
+    /// The transaction is below the safe point, so it cannot lock further keys. A key without a
+    /// lock then needs no rollback record, which a full disk could refuse.
     GarbageCollection,
 }
 
@@ -50,7 +50,8 @@ pub(super) async fn check_status(
         now: Timestamp(request.current_ts),
         rollback_if_unknown: request.rollback_if_not_exist,
         about_pessimistic_lock: request.resolving_pessimistic_lock,
-        // Ignore `force_sync_commit`: `finish` finds out itself whether the transaction has changed to two phases.
+        // Ignore `force_sync_commit`: `finish` finds out itself whether the transaction has changed
+        // to two phases.
         force_two_phases: false,
     };
     store.check_not_in_future(check.highest_ts()).await?;
@@ -86,8 +87,8 @@ pub(super) async fn check_status(
     Ok(response)
 }
 
-/// Rolls back the transaction of an expired primary lock, or returns its commit timestamp. Older clients send this request instead of
-/// `KvCheckTxnStatus`.
+/// Rolls back the transaction of an expired primary lock, or returns its commit timestamp. Older
+/// clients send this request instead of `KvCheckTxnStatus`.
 pub(super) async fn cleanup(
     store: &Arc<Store>,
     request: pb::CleanupRequest,
@@ -116,7 +117,8 @@ pub(super) async fn cleanup(
     })
 }
 
-/// Does nothing: the leader removes old versions by itself, after a client has moved the safe point.
+/// Does nothing: the leader removes old versions by itself, after a client has moved the safe
+/// point.
 pub(super) async fn collect_garbage(
     store: &Arc<Store>,
     request: pb::GcRequest,
@@ -125,8 +127,9 @@ pub(super) async fn collect_garbage(
     Ok(pb::GcResponse::default())
 }
 
-/// Returns the status of a transaction. If its primary key has neither a lock nor a record, looks for other locks of the transaction.
-/// Decides an expired asynchronous commit before it returns the status.
+/// Returns the status of a transaction. If its primary key has neither a lock nor a record, looks
+/// for other locks of the transaction. Decides an expired asynchronous commit before it returns the
+/// status.
 async fn status(
     store: &Arc<Store>,
     check: CheckStatus,
@@ -145,8 +148,8 @@ async fn status(
     }
 }
 
-/// Commits or rolls back the expired `lock`, which another lock names as its primary although `lock` has a different one. Otherwise that other
-/// lock could never be resolved.
+/// Commits or rolls back the expired `lock`, which another lock names as its primary although
+/// `lock` has a different one. Otherwise that other lock could never be resolved.
 async fn resolve_false_primary(
     store: &Arc<Store>,
     lock: &LockInfo,
@@ -168,7 +171,8 @@ async fn resolve_false_primary(
         Ok(_) => return Ok(()),
         Err(Failure::Refused(Refusal::PrimaryMismatch(next))) => match next.kind {
             _ if !next.is_expired(asked.now) => return Ok(()),
-            // This key can still become the primary. Without its lock, the next request rolls it back.
+            // This key can still become the primary. Without its lock, the next request rolls it
+            // back.
             LockKind::Pessimistic => {
                 return release(store, vec![next.key], lock.start_ts, epoch).await;
             }
@@ -184,9 +188,10 @@ async fn resolve_false_primary(
     store.change_unlimited(resolve, epoch).await
 }
 
-/// Returns the status of a transaction whose primary key has neither a lock nor a record, although a client has found another lock of the
-/// transaction. tikv-client 0.4.0 treats the error `TxnNotFound` as final, and never asks for a rollback. So the transaction counts as
-/// alive until the other lock expires, and is then rolled back.
+/// Returns the status of a transaction whose primary key has neither a lock nor a record, although
+/// a client has found another lock of the transaction. tikv-client 0.4.0 treats the error
+/// `TxnNotFound` as final, and never asks for a rollback. So the transaction counts as alive until
+/// the other lock expires, and is then rolled back.
 async fn unknown_at_primary(
     store: &Arc<Store>,
     mut check: CheckStatus,
@@ -216,8 +221,9 @@ async fn unknown_at_primary(
     }
 }
 
-/// Commits or rolls back the lock `primary` of an expired asynchronous commit, depending on the secondary locks.
-/// tikv-client 0.4.0 does not complete such a commit itself, and may even roll back a transaction that is committed.
+/// Commits or rolls back the lock `primary` of an expired asynchronous commit, depending on the
+/// secondary locks. tikv-client 0.4.0 does not complete such a commit itself, and may even roll
+/// back a transaction that is committed.
 async fn finish(
     store: &Arc<Store>,
     primary: LockInfo,
@@ -249,7 +255,8 @@ async fn finish(
             break;
         }
     }
-    // A faulty client may have committed a secondary key at a timestamp that the primary's lock does not allow.
+    // A faulty client may have committed a secondary key at a timestamp that the primary's lock
+    // does not allow.
     let commit_ts = commit_ts.map(|commit_ts| commit_ts.max(primary.min_commit_ts));
     let resolve = Resolve {
         keys: vec![primary.key.clone()],
@@ -257,7 +264,8 @@ async fn finish(
         commit_ts,
     };
     match store.change_unlimited(resolve, epoch).await {
-        // Another client has finished the transaction differently in the meantime. The next request gets the final status.
+        // Another client has finished the transaction differently in the meantime. The next request
+        // gets the final status.
         Err(Failure::Refused(_)) => {
             return Ok(TxnStatus::Alive {
                 lock: primary,
@@ -267,7 +275,8 @@ async fn finish(
         resolved => resolved?,
     }
     match commit_ts {
-        // Ask again, because a client that has changed to two phases may have committed the primary at another timestamp in the meantime.
+        // Ask again, because a client that has changed to two phases may have committed the primary
+        // at another timestamp in the meantime.
         Some(_) => store.change_unlimited(asked, epoch).await,
         None => Ok(TxnStatus::RolledBack(RollbackCause::Expired)),
     }
@@ -350,7 +359,8 @@ async fn resolve_keys(
     fates: &BTreeMap<Timestamp, Option<Timestamp>>,
     epoch: Epoch,
 ) -> Result<()> {
-    // A rollback writes a record for each key, so several transactions would multiply the size of the request.
+    // A rollback writes a record for each key, so several transactions would multiply the size of
+    // the request.
     let (1, Some((&start_ts, &commit_ts))) = (fates.len(), fates.first_key_value()) else {
         let why = "the request names keys and several transactions: send one request for each transaction";
         return Err(Failure::Invalid(why.into()));
@@ -363,8 +373,8 @@ async fn resolve_keys(
     store.change(resolve, epoch).await
 }
 
-/// Commits or rolls back all locks that belong to the transactions in `fates`, in batches. `fates` contains the commit
-/// timestamp of each transaction, or `None` to roll it back.
+/// Commits or rolls back all locks that belong to the transactions in `fates`, in batches. `fates`
+/// contains the commit timestamp of each transaction, or `None` to roll it back.
 async fn resolve_all(
     store: &Arc<Store>,
     fates: &BTreeMap<Timestamp, Option<Timestamp>>,
@@ -403,7 +413,8 @@ async fn resolve_all(
     }
 }
 
-/// Commits the locks on `keys`. Without a commit timestamp, rolls back those locks whose primary key was rolled back.
+/// Commits the locks on `keys`. Without a commit timestamp, rolls back those locks whose primary
+/// key was rolled back.
 async fn finish_keys(
     store: &Arc<Store>,
     keys: Vec<Bytes>,
@@ -427,8 +438,8 @@ async fn finish_keys(
     store.change(resolve, epoch).await
 }
 
-/// Commits or rolls back all transactions that started at or below `safe_point`. They must be unable to lock further keys. Afterwards,
-/// garbage collection can remove their records.
+/// Commits or rolls back all transactions that started at or below `safe_point`. They must be
+/// unable to lock further keys. Afterwards, garbage collection can remove their records.
 pub(super) async fn finish_below(store: &Arc<Store>, safe_point: Timestamp) -> Result<()> {
     // A request that has checked an earlier safe point may not have written its locks yet.
     store.wait_for_changes().await;
@@ -465,8 +476,9 @@ pub(super) async fn finish_below(store: &Arc<Store>, safe_point: Timestamp) -> R
     }
 }
 
-/// Commits or removes the locks on `keys`, which have the same outcome as `lock`. Their transaction started at or below the safe point. This
-/// must succeed for every lock that a client can write, because garbage collection cannot continue until the lock is gone.
+/// Commits or removes the locks on `keys`, which have the same outcome as `lock`. Their transaction
+/// started at or below the safe point. This must succeed for every lock that a client can write,
+/// because garbage collection cannot continue until the lock is gone.
 async fn finish_locks(
     store: &Arc<Store>,
     lock: &LockInfo,
@@ -475,7 +487,8 @@ async fn finish_locks(
 ) -> Result<()> {
     let start_ts = lock.start_ts;
     if lock.kind == LockKind::Pessimistic {
-        // The key was not prewritten, so its value is the same whether the transaction is committed or not.
+        // The key was not prewritten, so its value is the same whether the transaction is committed
+        // or not.
         return release(store, keys, start_ts, epoch).await;
     }
     let check = CheckStatus {
@@ -494,12 +507,15 @@ async fn finish_locks(
         Err(_) => Ok(TxnStatus::RolledBack(RollbackCause::Unknown)),
     };
     let commit_ts = match status {
-        // A faulty client may have committed the primary key at a timestamp that this lock does not allow.
+        // A faulty client may have committed the primary key at a timestamp that this lock does not
+        // allow.
         Ok(TxnStatus::Committed(commit_ts)) => Some(commit_ts.max(lock.min_commit_ts)),
-        // The transaction was rolled back, or the lock's primary was not prewritten as a primary key. It is too late for that prewrite.
+        // The transaction was rolled back, or the lock's primary was not prewritten as a primary
+        // key. It is too late for that prewrite.
         Ok(TxnStatus::RolledBack(_) | TxnStatus::Unknown | TxnStatus::PessimisticLockDropped)
         | Err(Failure::Refused(Refusal::PrimaryMismatch(_))) => None,
-        // A client has finished the transaction at the same time. The next round gets the final status.
+        // A client has finished the transaction at the same time. The next round gets the final
+        // status.
         Ok(_) => return Err(Failure::Busy),
         Err(failure) => return Err(failure),
     };
@@ -558,8 +574,8 @@ pub(super) async fn delete_range(
     Ok(pb::DeleteRangeResponse::default())
 }
 
-/// Deletes a range without transactions. Clients send this request to every store. Here each store contains all data, so the leader deletes
-/// the range for all stores.
+/// Deletes a range without transactions. Clients send this request to every store. Here each store
+/// contains all data, so the leader deletes the range for all stores.
 pub(super) async fn destroy_range(
     store: &Arc<Store>,
     mut request: pb::UnsafeDestroyRangeRequest,
@@ -594,7 +610,8 @@ pub(super) async fn destroy_range(
     }
 }
 
-/// Deletes the range on the leader. With API version 1, deletes raw and transactional keys, as TiKV does.
+/// Deletes the range on the leader. With API version 1, deletes raw and transactional keys, as TiKV
+/// does.
 async fn destroy(store: &Arc<Store>, request: &pb::UnsafeDestroyRangeRequest) -> Result<()> {
     let keys = range(request.start_key.clone(), request.end_key.clone());
     let only = match request.context.as_ref().map(pb::Context::api_version) {

@@ -1,9 +1,10 @@
-//! Checks whether this node may execute a request: the request must be for this node and its region, and its keys must be in the right key
-//! space.
+//! Checks whether this node may execute a request: the request must be for this node and its
+//! region, and its keys must be in the right key space.
 //!
-//! Each request names its API version. In version 2, a key begins with its mode, `r` or `x`, and three bytes for the number of the key space.
-//! In version 1, keys have no prefix. The node stores both as they are. Clients compare the bounds of a region with memory-comparable keys,
-//! except for raw keys of version 1, which they do not encode.
+//! Each request names its API version. In version 2, a key begins with its mode, `r` or `x`, and
+//! three bytes for the number of the key space. In version 1, keys have no prefix. The node stores
+//! both as they are. Clients compare the bounds of a region with memory-comparable keys, except for
+//! raw keys of version 1, which they do not encode.
 
 use bytes::Bytes;
 use proto::tikv::errorpb::{
@@ -22,13 +23,14 @@ use crate::node::cluster_state::ClusterState;
 
 type Result<T> = std::result::Result<T, Failure>;
 
-/// Maximum length of a key, the same as in TiKV (`storage.max-key-size`). The engine allows longer keys, but each lock repeats the primary
-/// key, and each version repeats its key.
+/// Maximum length of a key, the same as in TiKV (`storage.max-key-size`). The engine allows longer
+/// keys, but each lock repeats the primary key, and each version repeats its key.
 pub(super) const MAX_KEY_BYTES: usize = 8 << 10;
 /// Maximum length of a value. A longer one could be written, but would not fit into a reply.
 pub(super) const MAX_VALUE_BYTES: usize = MAX_REPLY_BYTES - 2 * MAX_KEY_BYTES;
 
-/// Maximum number of keys, ranges or transactions in a request. Many more would delay the other TiKV clients for seconds.
+/// Maximum number of keys, ranges or transactions in a request. Many more would delay the other
+/// TiKV clients for seconds.
 const MAX_ITEMS: usize = 100_000;
 
 /// The kind of keys that a request uses.
@@ -63,7 +65,8 @@ pub(super) fn not_leader(view: &ClusterState, region_id: u64) -> errorpb::Error 
     }
 }
 
-/// Returns an error which says that a region has changed. It contains the current state of the region.
+/// Returns an error which says that a region has changed. It contains the current state of the
+/// region.
 pub(super) fn epoch_not_match(view: &ClusterState, region_id: u64) -> errorpb::Error {
     let current = regions::all(view).filter(|region| region.id == region_id);
     errorpb::Error {
@@ -105,7 +108,8 @@ pub(super) fn check_value(value: &[u8]) -> Result<()> {
     }
 }
 
-/// A request that was accepted for the current region. Its methods check keys and ranges of the request.
+/// A request that was accepted for the current region. Its methods check keys and ranges of the
+/// request.
 pub(super) struct Admission {
     version: ApiVersion,
     mode: Mode,
@@ -114,7 +118,8 @@ pub(super) struct Admission {
 }
 
 impl Admission {
-    /// Checks that a request is for this node, and that the client knows the current state of the region.
+    /// Checks that a request is for this node, and that the client knows the current state of the
+    /// region.
     pub(super) fn new(store: &Store, mode: Mode, context: Option<&Context>) -> Result<Self> {
         let view = store.shared().look();
         let context =
@@ -157,7 +162,8 @@ impl Admission {
         })
     }
 
-    /// Checks a request for single keys in the same way as [`Self::new`], and also that the region contains `keys`.
+    /// Checks a request for single keys in the same way as [`Self::new`], and also that the region
+    /// contains `keys`.
     pub(super) fn of_keys<'a>(
         store: &Store,
         mode: Mode,
@@ -177,7 +183,8 @@ impl Admission {
         self.epoch
     }
 
-    /// Returns the part of a scan's range `[start, end)` that is in the region. The region must contain the key at which the scan begins.
+    /// Returns the part of a scan's range `[start, end)` that is in the region. The region must
+    /// contain the key at which the scan begins.
     pub(super) fn scan(
         &self,
         (mut start, mut end): (Bytes, Bytes),
@@ -193,7 +200,8 @@ impl Admission {
             Direction::Reverse => {
                 self.check_mode(&start)?;
                 if !self.contains_end(&end) {
-                    // A client that scans raw keys of version 1 backwards from the last key sends an empty `end` to the first region.
+                    // A client that scans raw keys of version 1 backwards from the last key sends
+                    // an empty `end` to the first region.
                     if self.encodes_keys() || !end.is_empty() {
                         return Err(self.not_in_region(&end));
                     }
@@ -255,7 +263,8 @@ impl Admission {
         }
     }
 
-    /// Decodes a bound of the region, so that it can be compared with the keys in the request. An empty bound stays empty.
+    /// Decodes a bound of the region, so that it can be compared with the keys in the request. An
+    /// empty bound stays empty.
     fn decode(&self, bound: &Bytes) -> Bytes {
         match self.encodes_keys() {
             true => percolator::memcomparable_decoded(bound)
@@ -265,7 +274,8 @@ impl Admission {
         }
     }
 
-    /// Returns whether a range that ends at `end` ends within the region. An empty `end` means that the range has no end.
+    /// Returns whether a range that ends at `end` ends within the region. An empty `end` means that
+    /// the range has no end.
     fn contains_end(&self, end: &[u8]) -> bool {
         let last = &self.region.end;
         last.is_empty() || (!end.is_empty() && self.encode(end) <= *last)

@@ -1,4 +1,5 @@
-//! Executes requests of `percolator` on the replicated state, with the latches and checks that `percolator` demands of a server.
+//! Executes requests of `percolator` on the replicated state, with the latches and checks that
+//! `percolator` demands of a server.
 //!
 //! ```text
 //!   read    announce to InFlight --> does this node lead? --> snapshot --> decide
@@ -7,17 +8,21 @@
 //!                                                              '--> nothing to change: does this node lead? --> reply
 //! ```
 //!
-//! A write does not confirm leadership first. If its changes commit in the term in which they were computed, no other node led in between.
-//! A decision that changes nothing is returned only after a majority has confirmed the leadership.
+//! A write does not confirm leadership first. If its changes commit in the term in which they were
+//! computed, no other node led in between. A decision that changes nothing is returned only after a
+//! majority has confirmed the leadership.
 //!
-//! A read at a timestamp that this node's oracle issued, in this term or earlier, needs no confirmation either. Later leaders issue no
-//! timestamps below it, and commit nothing below their own timestamps. So every two-phase commit below the timestamp was already locked or
-//! committed here when the timestamp was issued. Commits without a second phase are different: while this node leads,
-//! [`ConcurrencyManager`] knows those in progress. So a read is first announced there, and waits for commits that may get a lower
-//! timestamp. Then the node checks again that it leads.
+//! A read at a timestamp that this node's oracle issued, in this term or earlier, needs no
+//! confirmation either. Later leaders issue no timestamps below it, and commit nothing below their
+//! own timestamps. So every two-phase commit below the timestamp was already locked or
+//! committed here when the timestamp was issued. Commits without a second phase are different:
+//! while this node leads, [`ConcurrencyManager`] knows those in progress. So a read is first
+//! announced there, and waits for commits that may get a lower timestamp. Then the node checks
+//! again that it leads.
 //!
-//! Once a change is computed, it continues after its client has disconnected: the latches are held until the change is applied, or until it
-//! is certain that this will never happen. A request that still waits for its latches ends with its client, and frees its memory.
+//! Once a change is computed, it continues after its client has disconnected: the latches are held
+//! until the change is applied, or until it is certain that this will never happen. A request that
+//! still waits for its latches ends with its client, and frees its memory.
 
 use std::collections::{BTreeSet, HashMap};
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
@@ -46,12 +51,13 @@ use crate::node::cluster_state::{Leadership, Shared, TikvClock};
 use crate::node::peers::MAX_MESSAGE_BYTES;
 use crate::node::request_queue::NodeHandle;
 
-/// Maximum time that a request waits for its part of the quota for client requests, or for a leader. The request is not refused at once,
-/// because clients do not retry after such an error.
+/// Maximum time that a request waits for its part of the quota for client requests, or for a
+/// leader. The request is not refused at once, because clients do not retry after such an error.
 pub(super) const PATIENCE: Duration = Duration::from_millis(1500);
 /// Pause before a change that the log did not accept is proposed again.
 const PAUSE: Duration = Duration::from_millis(10);
-/// Approximate maximum size of a request's changes: their entry of the log must fit into a message to the peers.
+/// Approximate maximum size of a request's changes: their entry of the log must fit into a message
+/// to the peers.
 pub(super) const MAX_CHANGE_BYTES: usize = MAX_MESSAGE_BYTES / 4 * 3;
 /// Approximate memory of a change in addition to its bytes.
 const CHANGE_OVERHEAD_BYTES: usize = 64;
@@ -85,8 +91,9 @@ pub(super) enum Failure {
     /// No node has issued this timestamp yet.
     #[error("timestamp {0} was not issued yet: get one from the placement driver")]
     TimestampNotIssued(Timestamp),
-    /// The node is overloaded. Either other requests use too much memory, or this request has waited for [`PATIENCE`] because
-    /// the quota for client requests was exhausted or the log accepted no changes.
+    /// The node is overloaded. Either other requests use too much memory, or this request has
+    /// waited for [`PATIENCE`] because the quota for client requests was exhausted or the log
+    /// accepted no changes.
     #[error("this node is busy; try again later")]
     Busy,
     /// The disks have too little space for the changes.
@@ -124,11 +131,13 @@ impl From<storage::Error> for Failure {
 const MAX_RESOLVING: usize = 32;
 /// Maximum number of long reads that change nothing. Each needs a thread.
 const MAX_LONG_READS: usize = 32;
-/// Maximum number of long reads that wait or run. Each keeps a snapshot, and the engine has room for only about twice as many versions of a key.
+/// Maximum number of long reads that wait or run. Each keeps a snapshot, and the engine has room
+/// for only about twice as many versions of a key.
 const MAX_OPEN_READS: usize = 8192;
 /// Maximum number of changes that read for a long time. Each needs a thread.
 const MAX_LONG_CHANGES: usize = 16;
-/// Maximum number of long reads for resolving locks, garbage collection and expiry. Each needs a thread.
+/// Maximum number of long reads for resolving locks, garbage collection and expiry. Each needs a
+/// thread.
 const MAX_LONG_LOCK_READS: usize = 8;
 /// Number of threads that long reads of all kinds can occupy.
 pub(crate) const LONG_READ_THREADS: usize = MAX_LONG_READS + MAX_LONG_CHANGES + MAX_LONG_LOCK_READS;
@@ -149,11 +158,13 @@ pub(super) struct Store {
     /// The places for long reads without a time limit: see [`MAX_LONG_LOCK_READS`].
     pub(super) long_lock_reads: Semaphore,
     pub(super) to_leader: LeaderChannel,
-    /// The deletion of a range has no latches, so it takes this lock exclusively. Every other change holds the lock in shared mode, from
-    /// the time it takes its snapshot until it is applied.
+    /// The deletion of a range has no latches, so it takes this lock exclusively. Every other
+    /// change holds the lock in shared mode, from the time it takes its snapshot until it is
+    /// applied.
     deleting: Arc<RwLock<()>>,
-    /// Limits the number of requests that check or resolve the locks of other transactions. Each can hold megabytes of keys while it waits.
-    /// Garbage collection needs no permit, because it resolves locks with one request at a time.
+    /// Limits the number of requests that check or resolve the locks of other transactions. Each
+    /// can hold megabytes of keys while it waits. Garbage collection needs no permit, because
+    /// it resolves locks with one request at a time.
     pub(super) resolving: Semaphore,
     /// Held while the safe points change.
     pub(super) changing_points: Arc<tokio::sync::Mutex<()>>,
@@ -165,10 +176,12 @@ pub(super) struct State {
     /// Channels that tell the waiting requests that they hold all of their latches.
     behind: HashMap<Ticket, oneshot::Sender<()>>,
     pub(super) in_flight: ConcurrencyManager,
-    /// The last term in which `in_flight` received an upper bound on the timestamps of reads under earlier leaders.
+    /// The last term in which `in_flight` received an upper bound on the timestamps of reads under
+    /// earlier leaders.
     synced_in: Term,
-    /// The last term in which a majority confirmed this node's leadership, and the engine that contains all commits of earlier leaders. The
-    /// reference to the engine is weak, so that the owner can close the engine.
+    /// The last term in which a majority confirmed this node's leadership, and the engine that
+    /// contains all commits of earlier leaders. The reference to the engine is weak, so that
+    /// the owner can close the engine.
     lead: Option<(Term, Weak<dyn StateEngine>)>,
     pub(super) waiters: Waiters,
 }
@@ -177,8 +190,9 @@ pub(super) struct State {
 #[derive(Clone, Copy)]
 pub(super) enum Reads {
     Limited,
-    /// For the requests that garbage collection needs, which must succeed even if a key has very many versions. Such a request must have
-    /// few keys, each only once, and must not keep the values that it reads.
+    /// For the requests that garbage collection needs, which must succeed even if a key has very
+    /// many versions. Such a request must have few keys, each only once, and must not keep the
+    /// values that it reads.
     Unlimited,
 }
 
@@ -197,7 +211,8 @@ impl Drop for Held {
         state.behind.remove(&self.ticket);
         for ready in state.latches.release(self.ticket) {
             if let Some(waiting) = state.behind.remove(&ready) {
-                // If the waiting request was cancelled, the drop of its [`Held`] releases the latches.
+                // If the waiting request was cancelled, the drop of its [`Held`] releases the
+                // latches.
                 let _ = waiting.send(());
             }
         }
@@ -225,7 +240,8 @@ impl Store {
     }
 
     pub(super) fn state(&self) -> MutexGuard<'_, State> {
-        // No code that holds the lock can panic halfway through a change, so the state is consistent.
+        // No code that holds the lock can panic halfway through a change, so the state is
+        // consistent.
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
@@ -249,8 +265,9 @@ impl Store {
         self.shared.look().standing.clone()
     }
 
-    /// Returns the time for timestamps and TTLs, in milliseconds since 1970. Call it only after this node was confirmed as the leader. At cluster
-    /// version 0.1, the result is the wall clock.
+    /// Returns the time for timestamps and TTLs, in milliseconds since 1970. Call it only after
+    /// this node was confirmed as the leader. At cluster version 0.1, the result is the wall
+    /// clock.
     pub(super) fn now_ms(&self) -> u64 {
         let clock = self.shared.look().standing.clock;
         clock.map_or_else(crate::base::now_ms, TikvClock::now_ms)
@@ -267,7 +284,8 @@ impl Store {
         Ok(self.now_ms())
     }
 
-    /// Returns the requested number of timestamps for each request. The timestamps are larger than all that were issued before.
+    /// Returns the requested number of timestamps for each request. The timestamps are larger than
+    /// all that were issued before.
     ///
     /// # Errors
     /// [`Failure`].
@@ -278,7 +296,8 @@ impl Store {
         self.oracle.take(self, counts).await
     }
 
-    /// Confirms with a majority that this node leads. Returns the term, and the engine, which contains everything that is committed.
+    /// Confirms with a majority that this node leads. Returns the term, and the engine, which
+    /// contains everything that is committed.
     ///
     /// # Errors
     /// [`Failure::NotLeader`].
@@ -292,8 +311,9 @@ impl Store {
         }
     }
 
-    /// Returns the term and the engine without asking a majority, for a decision that is confirmed later. Returns `None` unless a majority
-    /// has already confirmed this node's leadership in the current term.
+    /// Returns the term and the engine without asking a majority, for a decision that is confirmed
+    /// later. Returns `None` unless a majority has already confirmed this node's leadership in
+    /// the current term.
     fn presumed_lead(&self) -> Option<Lead> {
         let (term, engine) = self.state().lead.clone()?;
         let view = self.shared.look();
@@ -302,7 +322,8 @@ impl Store {
         (leads && view.standing.term == term).then_some(Lead { term, engine })
     }
 
-    /// Confirms that no other node led between the start of `term` and now, so that a decision of this term may be returned.
+    /// Confirms that no other node led between the start of `term` and now, so that a decision of
+    /// this term may be returned.
     ///
     /// # Errors
     /// [`Failure::NotLeader`].
@@ -333,7 +354,8 @@ impl Store {
             self.check_given(ts).await?;
         }
         self.announce(&mut request).await?;
-        // Check again that this node leads. Otherwise the next leader may apply a commit below `ts` for which this read has not waited.
+        // Check again that this node leads. Otherwise the next leader may apply a commit below `ts`
+        // for which this read has not waited.
         let leads = |lead: &Lead| {
             self.presumed_lead()
                 .is_some_and(|now| now.term == lead.term)
@@ -353,8 +375,8 @@ impl Store {
             .reply)
     }
 
-    /// Registers a read, so that later commits without a second phase get a higher timestamp than the read. Waits for the commits in
-    /// progress that may get a lower timestamp.
+    /// Registers a read, so that later commits without a second phase get a higher timestamp than
+    /// the read. Waits for the commits in progress that may get a lower timestamp.
     async fn announce(self: &Arc<Self>, request: &mut impl Request) -> Result<(), Failure> {
         let deadline = Instant::now() + PATIENCE;
         loop {
@@ -367,15 +389,17 @@ impl Store {
                 Refusal::Locked(locks) => locks.iter().map(|lock| lock.key.clone()).collect(),
                 _ => return Err(Failure::Refused(refusal)),
             };
-            // A commit in progress holds the latches of its keys until it is applied, so wait for these latches.
+            // A commit in progress holds the latches of its keys until it is applied, so wait for
+            // these latches.
             if timeout_at(deadline, self.latch(in_flight)).await.is_err() {
                 return Err(Failure::Refused(refusal));
             }
         }
     }
 
-    /// Checks that `ts` is not above the newest timestamp. Commits get higher timestamps than all reads, so a read at an invented timestamp
-    /// could force later commits to use timestamps in the future.
+    /// Checks that `ts` is not above the newest timestamp. Commits get higher timestamps than all
+    /// reads, so a read at an invented timestamp could force later commits to use timestamps in
+    /// the future.
     ///
     /// # Errors
     /// [`Failure::TimestampNotIssued`].
@@ -387,7 +411,8 @@ impl Store {
         }
     }
 
-    /// Checks the [`Request::highest_ts`] of a client's request. A commit timestamp may be one above the newest timestamp.
+    /// Checks the [`Request::highest_ts`] of a client's request. A commit timestamp may be one
+    /// above the newest timestamp.
     ///
     /// # Errors
     /// [`Failure::TimestampNotIssued`].
@@ -448,8 +473,9 @@ impl Store {
         self.finish(held, term, epoch, decided).await
     }
 
-    /// Latches the keys of a request, and computes its reply and its changes without applying them. Returns the latches, the term in which
-    /// the changes are valid, and the reply with the changes.
+    /// Latches the keys of a request, and computes its reply and its changes without applying them.
+    /// Returns the latches, the term in which the changes are valid, and the reply with the
+    /// changes.
     pub(super) async fn decide<R: Request>(
         self: &Arc<Self>,
         mut request: R,
@@ -483,7 +509,8 @@ impl Store {
                 read.await.and_then(|(decided, memory)| {
                     // A refusal keeps the memory too, because it may list many locks.
                     let (memory, decided) = (held.memory.insert(memory), decided?);
-                    // The changes and the latches wait for the log, even after the client has disconnected.
+                    // The changes and the latches wait for the log, even after the client has
+                    // disconnected.
                     memory.add(size(&decided.changes) + latch_bytes)?;
                     Ok(decided)
                 })
@@ -492,8 +519,9 @@ impl Store {
         Ok((held, lead.term, decided))
     }
 
-    /// Applies the changes, releases the latches, and wakes requests that waited for removed locks, even if the caller is cancelled. If
-    /// nothing is to be changed, confirms the leadership instead.
+    /// Applies the changes, releases the latches, and wakes requests that waited for removed locks,
+    /// even if the caller is cancelled. If nothing is to be changed, confirms the leadership
+    /// instead.
     pub(super) async fn finish<T>(
         &self,
         mut held: Held,
@@ -549,8 +577,8 @@ impl Store {
         Ok(held)
     }
 
-    /// At the start of a term, issues a new timestamp, and tells `in_flight` that clients may have read up to this timestamp: all reads
-    /// under earlier leaders had lower timestamps.
+    /// At the start of a term, issues a new timestamp, and tells `in_flight` that clients may have
+    /// read up to this timestamp: all reads under earlier leaders had lower timestamps.
     async fn sync(&self, term: Term) -> Result<(), Failure> {
         if self.state().synced_in >= term {
             return Ok(());
@@ -570,8 +598,9 @@ impl Store {
         drop(self.exclude_changes().await);
     }
 
-    /// Waits until no change is in progress, and keeps new ones out. New changes wait behind this call, so it lets them pass after each
-    /// [`PATIENCE`]. Otherwise slow changes that alternate with deletions would run one by one, and delay all others for minutes.
+    /// Waits until no change is in progress, and keeps new ones out. New changes wait behind this
+    /// call, so it lets them pass after each [`PATIENCE`]. Otherwise slow changes that
+    /// alternate with deletions would run one by one, and delay all others for minutes.
     async fn exclude_changes(&self) -> OwnedRwLockWriteGuard<()> {
         loop {
             if let Ok(alone) = timeout(PATIENCE, Arc::clone(&self.deleting).write_owned()).await {
@@ -580,8 +609,9 @@ impl Store {
         }
     }
 
-    /// Applies changes that delete ranges, at a time when no other change has taken its snapshot but not reached the log yet. Otherwise a
-    /// commit could write a record whose value is deleted. Without an `epoch`, the changes do not depend on the region.
+    /// Applies changes that delete ranges, at a time when no other change has taken its snapshot
+    /// but not reached the log yet. Otherwise a commit could write a record whose value is
+    /// deleted. Without an `epoch`, the changes do not depend on the region.
     ///
     /// # Errors
     /// [`Failure`].
@@ -610,7 +640,8 @@ impl Store {
         loop {
             let epoch = self.standing().epoch;
             match self.apply(term, epoch, batch.clone()).await {
-                // Nothing was changed, because the epoch is outdated. Try again with the current epoch.
+                // Nothing was changed, because the epoch is outdated. Try again with the current
+                // epoch.
                 Err(Failure::Stale) => {}
                 other => return other,
             }
@@ -631,7 +662,8 @@ impl Store {
         if bytes > MAX_CHANGE_BYTES {
             return Err(Failure::TooLarge(bytes));
         }
-        // Check the limits here: a batch that the engine refuses would stop every node that applies it.
+        // Check the limits here: a batch that the engine refuses would stop every node that applies
+        // it.
         Limits::default().check(&batch)?;
         let deadline = Instant::now() + PATIENCE;
         let Ok(_place) = timeout_at(deadline, self.inbox.room(bytes)).await else {
@@ -651,8 +683,9 @@ impl Store {
                 Answer::Refused(Refused::DiskFull) => return Err(Failure::DiskFull),
                 Answer::Refused(_) | Answer::NoLeader => return Err(Failure::NotLeader),
                 _ => {
-                    // The node may have stopped for a repair, and may still appear to be the leader. The reads that have waited
-                    // for these changes must not continue without them.
+                    // The node may have stopped for a repair, and may still appear to be the
+                    // leader. The reads that have waited for these changes must
+                    // not continue without them.
                     self.state().lead = None;
                     return Err(Failure::Unknown);
                 }

@@ -23,18 +23,21 @@ use super::store::{Failure, MAX_CHANGE_BYTES, Store};
 
 type Result<T> = std::result::Result<T, Failure>;
 
-/// Maximum time to wait for a lock, even if the client asks for more. Afterwards the client checks whether the lock's owner is still alive.
+/// Maximum time to wait for a lock, even if the client asks for more. Afterwards the client checks
+/// whether the lock's owner is still alive.
 const MAX_WAIT: Duration = Duration::from_secs(1);
 
-/// Maximum time for which a lock stays valid after the request that has set its lifetime, in milliseconds. TiKV's clients ask for no more.
+/// Maximum time for which a lock stays valid after the request that has set its lifetime, in
+/// milliseconds. TiKV's clients ask for no more.
 const MAX_LIFETIME_MS: u64 = 120_000;
 
-/// Maximum number and total size of the secondary keys of an asynchronous commit. Each request that finds the lock on the primary key reads
-/// them all.
+/// Maximum number and total size of the secondary keys of an asynchronous commit. Each request that
+/// finds the lock on the primary key reads them all.
 const MAX_SECONDARIES: usize = 10_000;
 const MAX_SECONDARIES_BYTES: usize = 1 << 20;
 
-/// Checks that a request is for this node, and that the region contains `keys`. Returns the epoch of the region.
+/// Checks that a request is for this node, and that the region contains `keys`. Returns the epoch
+/// of the region.
 pub(super) fn admit<'a>(
     store: &Store,
     context: Option<&pb::Context>,
@@ -108,8 +111,8 @@ pub(super) async fn scan(store: &Arc<Store>, request: pb::ScanRequest) -> Result
     })
 }
 
-/// Collects the pairs or locks for a reply. Fails if they do not fit into one reply: clients reject larger replies, and would treat a part
-/// of the list as the complete result.
+/// Collects the pairs or locks for a reply. Fails if they do not fit into one reply: clients reject
+/// larger replies, and would treat a part of the list as the complete result.
 pub(super) fn bounded<T: prost::Message>(items: impl Iterator<Item = T>) -> Result<Vec<T>> {
     let mut bytes = 0;
     let checked = items.map(|item| {
@@ -121,7 +124,8 @@ pub(super) fn bounded<T: prost::Message>(items: impl Iterator<Item = T>) -> Resu
     checked.collect()
 }
 
-/// Checks a request that locks the keys of `mutations`. Each lock repeats the primary key, so the locks may be much larger than the request.
+/// Checks a request that locks the keys of `mutations`. Each lock repeats the primary key, so the
+/// locks may be much larger than the request.
 fn admit_locks(
     store: &Store,
     context: Option<&pb::Context>,
@@ -138,7 +142,8 @@ fn admit_locks(
     Ok(admission)
 }
 
-/// Shortens the lifetime `ttl_ms` of a lock, which counts from `start_ts`, so that it ends at most [`MAX_LIFETIME_MS`] from now.
+/// Shortens the lifetime `ttl_ms` of a lock, which counts from `start_ts`, so that it ends at most
+/// [`MAX_LIFETIME_MS`] from now.
 async fn lifetime_ms(store: &Store, start_ts: u64, ttl_ms: u64) -> Result<u64> {
     if ttl_ms <= MAX_LIFETIME_MS {
         return Ok(ttl_ms);
@@ -160,7 +165,8 @@ fn check_secondaries(admission: &Admission, keys: &[Bytes]) -> Result<()> {
         .try_for_each(|key| admission.check_key_of_any_region(key))
 }
 
-/// Checks that a prewrite has each key only once. Other requests may repeat a key: tikv-client passes on the keys of the application.
+/// Checks that a prewrite has each key only once. Other requests may repeat a key: tikv-client
+/// passes on the keys of the application.
 fn check_distinct(mutations: &[Mutation]) -> Result<()> {
     let mut seen = HashSet::with_capacity(mutations.len());
     match mutations
@@ -174,7 +180,8 @@ fn check_distinct(mutations: &[Mutation]) -> Result<()> {
     }
 }
 
-/// Removes repeated keys. Each repetition could read all versions of the key again, while the request holds its latch.
+/// Removes repeated keys. Each repetition could read all versions of the key again, while the
+/// request holds its latch.
 pub(super) fn distinct(mut keys: Vec<Bytes>) -> Vec<Bytes> {
     let mut seen = HashSet::with_capacity(keys.len());
     keys.retain(|key| seen.insert(key.clone()));
@@ -262,8 +269,9 @@ pub(super) async fn commit(
     };
     let checked = store.check_not_in_future(commit.highest_ts()).await;
     if let (Err(Failure::TimestampNotIssued(_)), Some(first)) = (&checked, commit.keys.first()) {
-        // This error tells the client that its transaction is aborted, so let the locks expire now. The request has no effect unless
-        // `first` is the primary key of a two-phase commit.
+        // This error tells the client that its transaction is aborted, so let the locks expire now.
+        // The request has no effect unless `first` is the primary key of a two-phase
+        // commit.
         let expire = CheckStatus {
             primary: first.clone(),
             start_ts: Timestamp(request.start_version),
@@ -278,8 +286,9 @@ pub(super) async fn commit(
     checked?;
     let mut committed = store.change(commit.clone(), epoch).await;
     if let Err(Failure::Refused(Refusal::PrimaryNotCommitted { primary, .. })) = &committed {
-        // If tikv-client 0.4.0 does not find the region of the primary key, it commits the other keys without the primary key. So commit
-        // the primary key too, unless the transaction was rolled back in the meantime.
+        // If tikv-client 0.4.0 does not find the region of the primary key, it commits the other
+        // keys without the primary key. So commit the primary key too, unless the
+        // transaction was rolled back in the meantime.
         commit.keys.insert(0, primary.clone());
         committed = store.change(commit, epoch).await;
     }
@@ -303,8 +312,9 @@ pub(super) async fn rollback(
     Ok(pb::BatchRollbackResponse::default())
 }
 
-/// Splits `mutations` into a request for the keys that must be new and one for the others, each with the positions of its keys. The request
-/// with the primary key comes first. If the second fails, the locks of the first stay until the client releases them or they expire.
+/// Splits `mutations` into a request for the keys that must be new and one for the others, each
+/// with the positions of its keys. The request with the primary key comes first. If the second
+/// fails, the locks of the first stay until the client releases them or they expire.
 fn by_assertion(template: &Acquire, mutations: &[pb::Mutation]) -> Vec<(Vec<usize>, Acquire)> {
     let group = |must_be_new| {
         let (positions, keys): (Vec<_>, _) = (mutations.iter().enumerate())
@@ -343,8 +353,9 @@ pub(super) async fn lock(
     store.check_not_in_future(acquire.highest_ts()).await?;
     let deadline = Instant::now() + patience(request.wait_timeout);
     let mut response = pb::PessimisticLockResponse::default();
-    // tikv-client takes a new `for_update_ts` for each call, and reads nothing else at it. The Go client lets the application choose this
-    // timestamp, so it must learn about newer commits. Only the Go client sets `min_commit_ts`.
+    // tikv-client takes a new `for_update_ts` for each call, and reads nothing else at it. The Go
+    // client lets the application choose this timestamp, so it must learn about newer commits.
+    // Only the Go client sets `min_commit_ts`.
     let takes_newest = request.return_values && request.min_commit_ts == 0;
     let lock_all = async {
         let mut values = vec![None; mutations.len()];

@@ -1,5 +1,5 @@
-//! Background tasks of the leader: they extend the timestamp window, and remove expired raw values and the
-//! old versions that no transaction can read.
+//! Background tasks of the leader: they extend the timestamp window, and remove expired raw values
+//! and the old versions that no transaction can read.
 
 use std::ops::Bound;
 use std::sync::Arc;
@@ -18,7 +18,8 @@ use crate::base::run_blocking;
 
 /// Pause between two rounds of garbage collection.
 const PAUSE: Duration = Duration::from_secs(5);
-/// Pause between two searches for expired raw values. Clients never see these values, so their removal is not urgent.
+/// Pause between two searches for expired raw values. Clients never see these values, so their
+/// removal is not urgent.
 const EXPIRY_PAUSE: Duration = Duration::from_secs(60);
 /// Maximum number of bytes of unexpired raw values that this search reads per second.
 const EXPIRY_BYTES_PER_SECOND: f64 = (4 << 20) as f64;
@@ -31,19 +32,22 @@ const PAGE: usize = 256;
 /// Maximum number of requests of one task that run at the same time.
 const MAX_REQUESTS: usize = 16;
 
-/// Extends the timestamp window before it is used up, so that requests for timestamps need not wait for the log. Never returns.
+/// Extends the timestamp window before it is used up, so that requests for timestamps need not wait
+/// for the log. Never returns.
 pub(super) async fn renew_windows(store: Arc<Store>) {
     loop {
         sleep(RENEWAL).await;
         if store.standing().leader == Some(store.node()) {
-            // If this fails, the next request for a timestamp extends the window, or gets the error.
+            // If this fails, the next request for a timestamp extends the window, or gets the
+            // error.
             let _ = store.oracle.renew(&store).await;
         }
     }
 }
 
-/// The latest pass of garbage collection over all keys. After a failure, the next round continues it. Otherwise a pass that takes longer
-/// than the time between two failures would never reach the last keys.
+/// The latest pass of garbage collection over all keys. After a failure, the next round continues
+/// it. Otherwise a pass that takes longer than the time between two failures would never reach the
+/// last keys.
 #[derive(Default)]
 struct Pass {
     safe_point: Timestamp,
@@ -71,7 +75,8 @@ pub(super) async fn run_expiry(store: Arc<Store>) {
     }
 }
 
-/// Logs why a round of garbage collection or expiry has failed, unless leadership was lost. The next round removes what is left.
+/// Logs why a round of garbage collection or expiry has failed, unless leadership was lost. The
+/// next round removes what is left.
 fn log_failure(result: Result<(), Failure>) {
     match result {
         Ok(()) | Err(Failure::NotLeader | Failure::Unknown | Failure::Stale) => {}
@@ -88,15 +93,16 @@ async fn round(store: &Arc<Store>, pass: &mut Pass) -> Result<(), Failure> {
         let rest = Some(KeyRange::all());
         *pass = Pass { safe_point, rest };
     }
-    // A transaction that started exactly at the safe point may still lock keys. So its locks and rollback records must stay.
+    // A transaction that started exactly at the safe point may still lock keys. So its locks and
+    // rollback records must stay.
     match pass.safe_point.previous() {
         Some(below) if pass.rest.is_some() => collect(store, below, &mut pass.rest).await,
         _ => Ok(()),
     }
 }
 
-/// Removes the versions in `rest` that no transaction can read, and shortens `rest` as it proceeds. No transaction that started at or below
-/// `safe_point` may still lock keys.
+/// Removes the versions in `rest` that no transaction can read, and shortens `rest` as it proceeds.
+/// No transaction that started at or below `safe_point` may still lock keys.
 async fn collect(
     store: &Arc<Store>,
     safe_point: Timestamp,
@@ -125,7 +131,8 @@ async fn collect(
     Ok(())
 }
 
-/// Removes the expired raw values in `range`. Afterwards, `range` contains the keys that are left after a failure, or else all keys.
+/// Removes the expired raw values in `range`. Afterwards, `range` contains the keys that are left
+/// after a failure, or else all keys.
 async fn expire(store: &Arc<Store>, range: &mut KeyRange) -> Result<(), Failure> {
     let mut limit = PAGE;
     loop {
@@ -156,8 +163,8 @@ async fn expire(store: &Arc<Store>, range: &mut KeyRange) -> Result<(), Failure>
     }
 }
 
-/// Returns the number of keys to examine next, after `found` of `limit` keys had garbage. With a fixed number, clients could create garbage
-/// faster than it is removed.
+/// Returns the number of keys to examine next, after `found` of `limit` keys had garbage. With a
+/// fixed number, clients could create garbage faster than it is removed.
 fn next_limit(limit: usize, found: usize) -> usize {
     (4 * found).clamp(PAGE, (2 * limit).min(MAX_REQUESTS * PAGE))
 }
@@ -242,7 +249,8 @@ mod tests {
         });
         advance.await.unwrap();
         round(&world.store, &mut pass).await.unwrap();
-        // One version of each key is left. The first key has another one, which is newer than the safe point.
+        // One version of each key is left. The first key has another one, which is newer than the
+        // safe point.
         let after = 2 * PAGE + 1;
         assert_eq!(counts(&world), (after, after));
     }
@@ -263,8 +271,8 @@ mod tests {
             held: KeyRange::all(),
         };
         world.store.change(commit, world.epoch()).await.unwrap();
-        // Only the commit record of the first key says whether the second key is committed. Delete the first key, so that garbage
-        // collection can remove this record.
+        // Only the commit record of the first key says whether the second key is committed. Delete
+        // the first key, so that garbage collection can remove this record.
         let deleted_at = world.timestamp().await;
         let delete = prewrite(
             first.clone(),

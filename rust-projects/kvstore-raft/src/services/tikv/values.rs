@@ -4,7 +4,8 @@
 //!   k key  ->  flags, expiry and value, in the format of the crate `commands`
 //! ```
 //!
-//! A write holds the latches of its keys. So the value cannot change between the comparison and the write of a compare-and-swap.
+//! A write holds the latches of its keys. So the value cannot change between the comparison and the
+//! write of a compare-and-swap.
 
 use std::collections::BTreeSet;
 use std::ops::Bound;
@@ -88,7 +89,8 @@ impl percolator::Request for Write {
     }
 
     fn keys_to_latch(&self) -> BTreeSet<Bytes> {
-        // These latches cannot collide with those of transactions, whose keys begin with another byte.
+        // These latches cannot collide with those of transactions, whose keys begin with another
+        // byte.
         self.changes.iter().map(|(key, ..)| key.clone()).collect()
     }
 }

@@ -1,4 +1,5 @@
-//! Requests that wait for the locks of other transactions: a queue for each key, and a graph that detects deadlocks.
+//! Requests that wait for the locks of other transactions: a queue for each key, and a graph that
+//! detects deadlocks.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -9,14 +10,16 @@ use bytes::Bytes;
 use percolator::{Deadlock, LockInfo, Ticket, Timestamp, WaitFor, WaitGraph, WaitQueues, Waiter};
 use tokio::sync::oneshot;
 
-/// The requests that wait for locks, the owners of these locks, and the channels that wake the requests.
+/// The requests that wait for locks, the owners of these locks, and the channels that wake the
+/// requests.
 #[derive(Default)]
 pub(super) struct Waiters {
     queues: WaitQueues,
     graph: WaitGraph,
     sleeping: HashMap<Ticket, oneshot::Sender<()>>,
-    /// Keys for which a waiting request was woken and has not retried yet. Until this request has retried, no other request in the key's
-    /// queue is woken. The value is true if the key was unlocked again in the meantime.
+    /// Keys for which a waiting request was woken and has not retried yet. Until this request has
+    /// retried, no other request in the key's queue is woken. The value is true if the key was
+    /// unlocked again in the meantime.
     turns: HashMap<Bytes, bool>,
     /// The metric that shows the number of waiting requests.
     shown: Arc<AtomicUsize>,
@@ -28,7 +31,8 @@ impl Waiters {
         self.shown = shown;
     }
 
-    /// Adds a request of the transaction `start_ts` to the queue of a lock. The returned channel wakes the request when it may retry.
+    /// Adds a request of the transaction `start_ts` to the queue of a lock. The returned channel
+    /// wakes the request when it may retry.
     ///
     /// # Errors
     /// [`Deadlock`]: the transaction would wait for itself.
@@ -60,8 +64,8 @@ impl Waiters {
         Ok(receiver)
     }
 
-    /// Handles the removal of a lock: wakes the oldest transaction in the key's queue, unless another one was woken and has not retried
-    /// yet.
+    /// Handles the removal of a lock: wakes the oldest transaction in the key's queue, unless
+    /// another one was woken and has not retried yet.
     pub(super) fn wake(&mut self, key: &[u8]) {
         if let Some(was_unlocked) = self.turns.get_mut(key) {
             *was_unlocked = true;
@@ -74,14 +78,15 @@ impl Waiters {
 
     fn tell(&mut self, ticket: Ticket) {
         if let Some(sleeping) = self.sleeping.remove(&ticket) {
-            // Sending fails if the request was cancelled. The request then calls `leave` when it is dropped.
+            // Sending fails if the request was cancelled. The request then calls `leave` when it is
+            // dropped.
             let _ = sleeping.send(());
         }
         self.shown.store(self.sleeping.len(), Relaxed);
     }
 
-    /// Records that the woken request has retried. `holder` is the transaction that now has the lock on `key`. If the key is not locked,
-    /// wakes the next request in its queue.
+    /// Records that the woken request has retried. `holder` is the transaction that now has the
+    /// lock on `key`. If the key is not locked, wakes the next request in its queue.
     pub(super) fn end_turn(&mut self, key: &[u8], holder: Option<Timestamp>, now_ms: u64) {
         let was_unlocked = self.turns.remove(key).unwrap_or_default();
         let Some(holder) = holder.filter(|_| !was_unlocked) else {
@@ -109,7 +114,8 @@ impl Waiters {
         self.queues.len()
     }
 
-    /// Removes a request that no longer waits. Returns true if the request was woken; the caller must then call [`Self::end_turn`].
+    /// Removes a request that no longer waits. Returns true if the request was woken; the caller
+    /// must then call [`Self::end_turn`].
     #[must_use]
     pub(super) fn leave(&mut self, ticket: Ticket) -> bool {
         let was_woken = self.sleeping.remove(&ticket).is_none();

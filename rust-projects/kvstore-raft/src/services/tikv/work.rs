@@ -1,5 +1,5 @@
-//! Functions that complete a request after its client has disconnected, that keep long reads from blocking other tasks, and that
-//! limit the memory of requests.
+//! Functions that complete a request after its client has disconnected, that keep long reads from
+//! blocking other tasks, and that limit the memory of requests.
 
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::sync::{Arc, OnceLock};
@@ -14,7 +14,8 @@ use super::store::{Failure, Store};
 use crate::base::connections::{client_has_gone, long_read_of_connection};
 use crate::base::run_blocking;
 
-/// Maximum number of records that a request may read on an async thread. A longer read is started again as blocking work.
+/// Maximum number of records that a request may read on an async thread. A longer read is started
+/// again as blocking work.
 const GLANCE: usize = 256;
 /// Maximum time for which a request may read on an async thread.
 const GLANCE_TIME: Duration = Duration::from_millis(5);
@@ -22,16 +23,19 @@ const GLANCE_TIME: Duration = Duration::from_millis(5);
 const MAX_TIME: Duration = Duration::from_secs(10);
 /// For the limit [`GLANCE`], a value counts as `1 + length / RECORD_BYTES` records.
 const RECORD_BYTES: usize = 64 << 10;
-/// Maximum size of the values that the running requests have read, and of their changes and latches. A request may keep all of them in memory.
+/// Maximum size of the values that the running requests have read, and of their changes and
+/// latches. A request may keep all of them in memory.
 const MAX_BYTES: usize = 256 << 20;
-/// Size in bytes up to which requests may together use twice [`MAX_BYTES`], so that large requests do not delay them.
+/// Size in bytes up to which requests may together use twice [`MAX_BYTES`], so that large requests
+/// do not delay them.
 const MEDIUM_BYTES: usize = 1 << 20;
 /// A request may always use this number of bytes, no matter how much the other requests use.
 const MIN_BYTES: usize = 16 << 10;
-/// Each record counts as at least this number of bytes, so that the limit on bytes also limits the time of a request.
+/// Each record counts as at least this number of bytes, so that the limit on bytes also limits the
+/// time of a request.
 const MIN_RECORD_BYTES: usize = 32;
-/// Only the part of a key beyond this length counts towards the read limit. So a scan can skip millions of deleted keys of an ordinary
-/// length.
+/// Only the part of a key beyond this length counts towards the read limit. So a scan can skip
+/// millions of deleted keys of an ordinary length.
 const SHORT_KEY_BYTES: usize = 256;
 
 /// Runs a request to completion, even if the caller is cancelled.
@@ -44,9 +48,10 @@ pub(super) async fn detached<T: Send + 'static>(
     }
 }
 
-/// Runs `work` on this thread with a limit of 256 records and 5 ms. If it needs more, starts it again with [`run_blocking`], so that a long
-/// scan does not hold up other tasks. The number of records is not known in advance: a scan for ten pairs may pass thousands of deleted ones.
-/// A long read first waits for one of `places`. Fails if the client disconnects meanwhile.
+/// Runs `work` on this thread with a limit of 256 records and 5 ms. If it needs more, starts it
+/// again with [`run_blocking`], so that a long scan does not hold up other tasks. The number of
+/// records is not known in advance: a scan for ten pairs may pass thousands of deleted ones. A long
+/// read first waits for one of `places`. Fails if the client disconnects meanwhile.
 pub(super) async fn look<T, E: From<Error>>(
     places: &Semaphore,
     view: &(dyn Reader + Send + Sync),
@@ -66,7 +71,8 @@ pub(super) async fn look<T, E: From<Error>>(
     allowed(!deadline.was_missed(), done)?
 }
 
-/// Runs `work`. Stops it and returns `None` if it reads more than [`GLANCE`] records, or for longer than `max_time`.
+/// Runs `work`. Stops it and returns `None` if it reads more than [`GLANCE`] records, or for longer
+/// than `max_time`.
 fn glance<T, E>(
     view: &dyn Reader,
     max_time: Duration,
@@ -92,7 +98,8 @@ impl Memory {
     /// Adds `bytes` to the memory that this request uses.
     ///
     /// # Errors
-    /// [`Failure::ReplyTooLong`] if the request uses too much, [`Failure::Busy`] if all requests together do.
+    /// [`Failure::ReplyTooLong`] if the request uses too much, [`Failure::Busy`] if all requests
+    /// together do.
     pub(super) fn add(&self, bytes: usize) -> Result<(), Failure> {
         let (own, all) = (add(&self.own_bytes, bytes), add(&self.all_bytes, bytes));
         if own > MAX_BYTES {
@@ -114,11 +121,13 @@ impl Drop for Memory {
     }
 }
 
-/// Runs `work` as [`look`] does, and limits the bytes that it reads and its time. A long read first waits for one of `places`.
+/// Runs `work` as [`look`] does, and limits the bytes that it reads and its time. A long read first
+/// waits for one of `places`.
 ///
 /// # Errors
-/// Errors of [`Memory::add`] and of `work`; [`Failure::ReplyTooLong`] after reading for [`MAX_TIME`]; [`Failure::Busy`] after waiting for
-/// [`MAX_TIME`] behind the reads of other connections.
+/// Errors of [`Memory::add`] and of `work`; [`Failure::ReplyTooLong`] after reading for
+/// [`MAX_TIME`]; [`Failure::Busy`] after waiting for [`MAX_TIME`] behind the reads of other
+/// connections.
 pub(super) async fn look_in_turn<T>(
     store: &Store,
     places: &Semaphore,
@@ -136,7 +145,8 @@ pub(super) async fn look_in_turn<T>(
     run_blocking(|| work(view))
 }
 
-/// Runs `work`, and stops it if it reads too much or for longer than `max_time`. `all_bytes` counts the memory of all running requests.
+/// Runs `work`, and stops it if it reads too much or for longer than `max_time`. `all_bytes` counts
+/// the memory of all running requests.
 fn limited<T>(
     view: &dyn Reader,
     all_bytes: &Arc<AtomicUsize>,
@@ -196,7 +206,8 @@ impl Deadline {
     }
 }
 
-/// A reader that calls `may_read` with the length of each value and of each long key. It fails if the result is false, or after the deadline.
+/// A reader that calls `may_read` with the length of each value and of each long key. It fails if
+/// the result is false, or after the deadline.
 struct LimitedReader<'a, F> {
     view: &'a dyn Reader,
     may_read: F,
@@ -227,7 +238,8 @@ fn allowed<T>(is_allowed: bool, record: T) -> storage::Result<T> {
     is_allowed.then_some(record).ok_or_else(too_much)
 }
 
-/// Returns the error of a refused read. No client sees it: the client has gone, or the function that has set the limit replaces it.
+/// Returns the error of a refused read. No client sees it: the client has gone, or the function
+/// that has set the limit replaces it.
 fn too_much() -> Error {
     Error::Backend {
         engine: EngineKind::Kvs,

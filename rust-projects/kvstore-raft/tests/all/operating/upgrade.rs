@@ -1,4 +1,5 @@
-//! Upgrade of a running cluster. The environment variable `KEYPROOF_OLD_NODE` names a `kvs-node` of release 0.1.
+//! Upgrade of a running cluster. The environment variable `KEYPROOF_OLD_NODE` names a `kvs-node` of
+//! release 0.1.
 
 use std::os::unix::fs::symlink;
 use std::path::Path;
@@ -16,7 +17,8 @@ struct Load {
 }
 
 impl Load {
-    /// Writes through each of `ports` in turn. Returns the keys whose writes were acknowledged. The value of each key is the key itself.
+    /// Writes through each of `ports` in turn. Returns the keys whose writes were acknowledged. The
+    /// value of each key is the key itself.
     fn write(&self, client: usize, ports: [u16; 3]) -> Vec<String> {
         let large = "x".repeat(100_000);
         let mut keys = Vec::new();

@@ -2,8 +2,8 @@
 //!
 //! Each program gets, without code of its own:
 //!
-//! - an environment variable for each option with a value: `KVS_NODE_DATA_DIR` for `--data-dir` of `kvs-node`. An option on the command
-//!   line takes precedence;
+//! - an environment variable for each option with a value: `KVS_NODE_DATA_DIR` for `--data-dir` of
+//!   `kvs-node`. An option on the command line takes precedence;
 //! - `--version` with the commit, in release builds;
 //! - the subcommand `completions SHELL`.
 
@@ -21,8 +21,8 @@ pub use terminal::{print_to_stderr, stdout};
 
 const COMPLETIONS: &str = "completions";
 
-/// Parses the arguments of this process. If the arguments are invalid, or ask for help, the version or completions, prints the text and
-/// exits.
+/// Parses the arguments of this process. If the arguments are invalid, or ask for help, the version
+/// or completions, prints the text and exits.
 #[must_use]
 pub fn parse<A: Parser>() -> A {
     let mut command = complete(A::command());
@@ -70,7 +70,8 @@ fn variable(name: &str) -> String {
     name.replace('-', "_").to_ascii_uppercase()
 }
 
-/// Reads `HOST:PORT`, where the host is an IP address or a name. If a name has several addresses, the first IPv4 address is taken.
+/// Reads `HOST:PORT`, where the host is an IP address or a name. If a name has several addresses,
+/// the first IPv4 address is taken.
 ///
 /// # Errors
 /// A message for the user that says what is wrong with `text`.
@@ -95,8 +96,8 @@ pub fn address(text: &str) -> Result<SocketAddr, String> {
         .ok_or_else(|| format!("`{host}` has no address"))
 }
 
-/// Checks a log filter: levels, or `MODULE=LEVEL`, separated by commas. Without this check, a misspelled level would count as the name of a
-/// module, and nothing would be logged.
+/// Checks a log filter: levels, or `MODULE=LEVEL`, separated by commas. Without this check, a
+/// misspelled level would count as the name of a module, and nothing would be logged.
 ///
 /// # Errors
 /// A message that names the part that is not a level.

@@ -1,5 +1,5 @@
-//! The log of a server. A thread of its own writes the lines, so the server keeps working if standard error blocks, for example on a disk
-//! that hangs.
+//! The log of a server. A thread of its own writes the lines, so the server keeps working if
+//! standard error blocks, for example on a disk that hangs.
 
 use std::fmt::Display;
 use std::io::{self, Write};
@@ -17,7 +17,8 @@ const MAX_WAIT: Duration = Duration::from_millis(250);
 /// The same for the last error, which must not get lost on a busy machine.
 const MAX_LAST_WAIT: Duration = Duration::from_secs(5);
 
-/// A writer that takes one line with each write. A write returns when the output has the line, unless the output is blocked.
+/// A writer that takes one line with each write. A write returns when the output has the line,
+/// unless the output is blocked.
 #[derive(Clone, Debug)]
 pub struct LogWriter {
     /// Each line has a channel that closes when the line is written.
@@ -67,7 +68,8 @@ impl Write for LogWriter {
     }
 }
 
-/// Prints the error with which a server ends to standard error. Waits at most 5 s for a blocked output, so that the server can end.
+/// Prints the error with which a server ends to standard error. Waits at most 5 s for a blocked
+/// output, so that the server can end.
 pub fn print_last_error(error: impl Display) {
     let (text, (sender, printed)) = (error.to_string(), sync_channel::<()>(0));
     let thread = std::thread::Builder::new().spawn(move || {

@@ -1,15 +1,17 @@
-//! Output for a terminal. Keys, values and errors may come from a server or a file, and a terminal would execute the control characters in them.
+//! Output for a terminal. Keys, values and errors may come from a server or a file, and a terminal
+//! would execute the control characters in them.
 
 use std::fmt::Display;
 use std::io::{self, BufWriter, IsTerminal, Write};
 
-/// Prints a line to standard error, with control characters escaped. Unlike `eprintln!`, it does not panic if the write fails, so the program
-/// keeps its exit code.
+/// Prints a line to standard error, with control characters escaped. Unlike `eprintln!`, it does
+/// not panic if the write fails, so the program keeps its exit code.
 pub fn print_to_stderr(line: impl Display) {
     let _ = writeln!(Escaping(BufWriter::new(io::stderr())), "{line}");
 }
 
-/// Returns standard output with a buffer. On a terminal, it escapes control characters; a file or a pipe gets the exact bytes.
+/// Returns standard output with a buffer. On a terminal, it escapes control characters; a file or a
+/// pipe gets the exact bytes.
 #[must_use]
 pub fn stdout() -> Box<dyn Write> {
     let stdout = BufWriter::new(io::stdout().lock());
@@ -19,7 +21,8 @@ pub fn stdout() -> Box<dyn Write> {
     }
 }
 
-/// A writer that replaces control characters by `\u001b` as in JSON, and invalid UTF-8 by `\xff`. Line feeds and tabs stay unchanged.
+/// A writer that replaces control characters by `\u001b` as in JSON, and invalid UTF-8 by `\xff`.
+/// Line feeds and tabs stay unchanged.
 struct Escaping<W>(W);
 
 impl<W: Write> Write for Escaping<W> {

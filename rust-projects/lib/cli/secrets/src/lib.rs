@@ -1,10 +1,12 @@
 //! Secrets in files: passwords, tokens and private keys.
 //!
-//! A file that other users can open is refused, unless it is mounted read-only, as Docker and Kubernetes do with secrets. A new file is
-//! accessible only to its owner from the start, and never replaces an existing one. Comparing a [`Secret`] takes the
-//! same time for every wrong guess, whatever its length, and a secret is never printed.
+//! A file that other users can open is refused, unless it is mounted read-only, as Docker and
+//! Kubernetes do with secrets. A new file is accessible only to its owner from the start, and never
+//! replaces an existing one. Comparing a [`Secret`] takes the same time for every wrong guess,
+//! whatever its length, and a secret is never printed.
 //!
-//! Limits: memory is neither locked nor erased, and a file that changes while the program runs is not read again.
+//! Limits: memory is neither locked nor erased, and a file that changes while the program runs is
+//! not read again.
 
 use std::fmt;
 use std::fs::{self, File, OpenOptions};
@@ -16,13 +18,14 @@ use std::path::{Path, PathBuf};
 use rustix::fs::{CWD, RenameFlags, StatVfsMountFlags, fstatvfs, renameat_with};
 use subtle::ConstantTimeEq;
 
-/// Maximum length of a secret in bytes. A comparison always covers this number of bytes, so that its time does not
-/// reveal the length.
+/// Maximum length of a secret in bytes. A comparison always covers this number of bytes, so that
+/// its time does not reveal the length.
 pub const MAX_BYTES: usize = 512;
 /// Maximum size of a file that is read completely, in bytes.
 const MAX_FILE_BYTES: u64 = 1 << 20;
 
-/// Reasons why a secret file can't be used. The caller adds the purpose of the secret to the error message.
+/// Reasons why a secret file can't be used. The caller adds the purpose of the secret to the error
+/// message.
 #[derive(Debug, thiserror::Error)]
 pub enum SecretError {
     /// The file can't be read.
@@ -78,7 +81,8 @@ pub fn read_private(path: &Path) -> Result<Vec<u8>, SecretError> {
     ) {
         return Err(SecretError::Exposed(path.to_owned()));
     }
-    // Reserve enough for the whole file: a growing vector would leave copies of the secret in memory.
+    // Reserve enough for the whole file: a growing vector would leave copies of the secret in
+    // memory.
     let mut bytes = Vec::with_capacity(metadata.len().min(MAX_FILE_BYTES) as usize + 1);
     let read = file.take(MAX_FILE_BYTES + 1).read_to_end(&mut bytes);
     if read.map_err(read_error)? as u64 > MAX_FILE_BYTES {
@@ -90,7 +94,8 @@ pub fn read_private(path: &Path) -> Result<Vec<u8>, SecretError> {
     Ok(bytes)
 }
 
-/// Returns true if a file with this `mode` must be refused. In a container, the program often cannot own its secrets or change their mode.
+/// Returns true if a file with this `mode` must be refused. In a container, the program often
+/// cannot own its secrets or change their mode.
 fn is_exposed(mode: u32, is_mounted_read_only: bool, is_in_private_directory: bool) -> bool {
     let is_private = mode & 0o077 == 0;
     let is_mounted_secret = is_mounted_read_only && mode & 0o022 == 0;
@@ -102,7 +107,8 @@ fn is_mounted_read_only(file: &File) -> bool {
     fstatvfs(file).is_ok_and(|mount| mount.f_flag.contains(StatVfsMountFlags::RDONLY))
 }
 
-/// Returns true if a directory above the file is accessible only to that directory's owner. Follows symbolic links.
+/// Returns true if a directory above the file is accessible only to that directory's owner. Follows
+/// symbolic links.
 fn is_in_private_directory(path: &Path) -> bool {
     let is_private = |dir: &Path| {
         dir.metadata()
@@ -114,8 +120,8 @@ fn is_in_private_directory(path: &Path) -> bool {
 
 /// Writes and syncs a new file that only its owner can access. Leaves no file if that fails.
 ///
-/// The file gets its name only when its content is on the disk. A process that is killed before can leave a file `NUMBER.unfinished` in
-/// the same directory, which may be removed.
+/// The file gets its name only when its content is on the disk. A process that is killed before can
+/// leave a file `NUMBER.unfinished` in the same directory, which may be removed.
 ///
 /// # Errors
 /// [`SecretError::Exists`]; [`SecretError::Write`].
@@ -155,12 +161,14 @@ fn write_synced(path: &Path, bytes: &[u8]) -> io::Result<()> {
     file.sync_all()
 }
 
-/// Gives the file `from` the name `to`, unless that name exists. The old name may remain: NFS cannot rename in this way, and needs a link.
+/// Gives the file `from` the name `to`, unless that name exists. The old name may remain: NFS
+/// cannot rename in this way, and needs a link.
 fn add_name(from: &Path, to: &Path) -> io::Result<()> {
     renameat_with(CWD, from, CWD, to, RenameFlags::NOREPLACE).or_else(|_| fs::hard_link(from, to))
 }
 
-/// Fails if other users can access a file that was created with mode 0600, as on FAT and on some shared folders.
+/// Fails if other users can access a file that was created with mode 0600, as on FAT and on some
+/// shared folders.
 fn refuse_ignored_mode(file: &File) -> io::Result<()> {
     match file.metadata()?.permissions().mode() & 0o077 {
         0 => Ok(()),
@@ -178,7 +186,8 @@ pub struct Secret {
 }
 
 impl Secret {
-    /// Reads the first line of `path`, which must be accessible to its owner only, or be mounted read-only.
+    /// Reads the first line of `path`, which must be accessible to its owner only, or be mounted
+    /// read-only.
     ///
     /// # Errors
     /// [`SecretError`].
@@ -212,7 +221,8 @@ impl Secret {
         &self.padded[..self.len]
     }
 
-    /// Returns true if `given` equals the secret. The time does not depend on the position of a difference.
+    /// Returns true if `given` equals the secret. The time does not depend on the position of a
+    /// difference.
     #[must_use]
     pub fn matches(&self, given: &[u8]) -> bool {
         let Some(given) = Self::new(given) else {

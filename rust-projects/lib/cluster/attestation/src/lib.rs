@@ -1,7 +1,9 @@
-//! The messages that the nodes of a cluster sign for light clients. Signatures and hashes are those that Ethereum's contracts can check.
+//! The messages that the nodes of a cluster sign for light clients. Signatures and hashes are those
+//! that Ethereum's contracts can check.
 //!
-//! A *committee* is the set of nodes whose signatures count. Its members sign two kinds of messages: a [`Claim`] about the value of a key, and
-//! a [`Handover`] to the next committee. In these formulas, each argument of Keccak-256 has 32 bytes:
+//! A *committee* is the set of nodes whose signatures count. Its members sign two kinds of
+//! messages: a [`Claim`] about the value of a key, and a [`Handover`] to the next committee. In
+//! these formulas, each argument of Keccak-256 has 32 bytes:
 //!
 //! ```text
 //!   committee = keccak(epoch, members in ascending order ...)
@@ -10,7 +12,8 @@
 //!   signed    = keccak(id of the cluster, claim or handover)
 //! ```
 //!
-//! The contract `LightClient.sol` computes the same hashes. `zk-projects/light-client/README.md` describes the whole protocol.
+//! The contract `LightClient.sol` computes the same hashes. `zk-projects/light-client/README.md`
+//! describes the whole protocol.
 
 mod replies;
 mod signature;
@@ -28,8 +31,8 @@ pub type Hash = [u8; 32];
 /// The Ethereum address of a node's signing key.
 pub type Address = [u8; 20];
 
-/// Returns the number of signatures that a committee of this size needs: more than two thirds. With a simple majority, one dishonest leader
-/// could get two different logs signed.
+/// Returns the number of signatures that a committee of this size needs: more than two thirds. With
+/// a simple majority, one dishonest leader could get two different logs signed.
 #[must_use]
 pub const fn quorum(members: usize) -> usize {
     2 * members / 3 + 1
@@ -90,7 +93,8 @@ impl Claim {
     }
 }
 
-/// The members of the next committee, and the signatures with which the previous committee has approved them.
+/// The members of the next committee, and the signatures with which the previous committee has
+/// approved them.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Handover {
     /// The members of the next committee.

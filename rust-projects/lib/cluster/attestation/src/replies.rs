@@ -1,4 +1,5 @@
-//! The replies of the Redis command ATTEST. Each function `from_reply` returns `None` if the reply has another form.
+//! The replies of the Redis command ATTEST. Each function `from_reply` returns `None` if the reply
+//! has another form.
 
 use std::collections::BTreeSet;
 
@@ -48,7 +49,8 @@ pub struct CommitteeStatus {
 }
 
 impl CommitteeStatus {
-    /// Returns the reply to `ATTEST COMMITTEE`: the id of the cluster, epoch, members, and 1 if a handover is pending, else 0.
+    /// Returns the reply to `ATTEST COMMITTEE`: the id of the cluster, epoch, members, and 1 if a
+    /// handover is pending, else 0.
     #[must_use]
     pub fn to_reply(&self) -> Reply {
         let Committee {
@@ -80,7 +82,8 @@ impl CommitteeStatus {
 }
 
 impl Handover {
-    /// Returns the reply to `ATTEST HANDOVER`: the next members, and pairs of a signer and its signature.
+    /// Returns the reply to `ATTEST HANDOVER`: the next members, and pairs of a signer and its
+    /// signature.
     #[must_use]
     pub fn to_reply(&self) -> Reply {
         let pair = |(signer, signature): &(Address, Signature)| {

@@ -25,7 +25,8 @@ impl SigningKey {
         address(self.0.verifying_key())
     }
 
-    /// Signs a message for the cluster with the id `cluster`. The signature is deterministic (RFC 6979).
+    /// Signs a message for the cluster with the id `cluster`. The signature is deterministic (RFC
+    /// 6979).
     ///
     /// # Panics
     /// With a probability of 2^-256: if a half of the signature is 0.
@@ -39,12 +40,14 @@ impl SigningKey {
     }
 }
 
-/// A signature in the format of EIP-2098: r, and then s with the parity of the point's y in its highest bit.
+/// A signature in the format of EIP-2098: r, and then s with the parity of the point's y in its
+/// highest bit.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Signature(pub [u8; 64]);
 
 impl Signature {
-    /// Returns the address of the key for which this is a signature of `message`, if there is such a key.
+    /// Returns the address of the key for which this is a signature of `message`, if there is such
+    /// a key.
     #[must_use]
     pub fn signer(&self, cluster: u128, message: &Hash) -> Option<Address> {
         let mut bytes = self.0;

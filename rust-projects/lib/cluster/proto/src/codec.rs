@@ -8,8 +8,8 @@ use tonic::Status;
 use tonic::codec::{Codec, DecodeBuf, Decoder};
 use tonic_prost::ProstEncoder;
 
-/// A codec that copies each field out of a received message. With tonic's own codec, all fields share the buffer of the message, so a short
-/// key keeps up to 16 MiB in memory.
+/// A codec that copies each field out of a received message. With tonic's own codec, all fields
+/// share the buffer of the message, so a short key keeps up to 16 MiB in memory.
 pub(crate) struct CopyingCodec<T, U>(PhantomData<(T, U)>);
 
 impl<T, U> Default for CopyingCodec<T, U> {

@@ -1,4 +1,5 @@
-//! Generated protobuf code. The crates that send or receive these messages convert them to their own types.
+//! Generated protobuf code. The crates that send or receive these messages convert them to their
+//! own types.
 
 mod codec;
 
@@ -14,7 +15,8 @@ pub mod admin {
     tonic::include_proto!("keyproof.admin.v1");
 }
 
-/// Messages from TiKV clients to a store and its placement driver (`proto/tikv/`), one module per package.
+/// Messages from TiKV clients to a store and its placement driver (`proto/tikv/`), one module per
+/// package.
 #[allow(clippy::all, missing_docs)]
 pub mod tikv {
     pub mod deadlock {

@@ -1,5 +1,5 @@
-//! Measures an append with its sync, and for comparison a plain write and sync of the same bytes: `cargo bench -p
-//! raft-log`.
+//! Measures an append with its sync, and for comparison a plain write and sync of the same bytes:
+//! `cargo bench -p raft-log`.
 
 #![allow(
     missing_docs,
@@ -51,8 +51,8 @@ fn appends(criterion: &mut Criterion) {
     measured.finish();
 }
 
-/// Measures how long it takes to write and sync the bytes of one log entry without the code of the log. An append
-/// cannot be faster than that.
+/// Measures how long it takes to write and sync the bytes of one log entry without the code of the
+/// log. An append cannot be faster than that.
 fn floor(criterion: &mut Criterion) {
     let dir = tempfile::tempdir().unwrap();
     let path = dir.path().join("floor");

@@ -26,8 +26,8 @@ pub enum Error {
         /// Maximum length of a batch in bytes.
         max: usize,
     },
-    /// The group may have lost data that it had acknowledged. Nothing was written. The member must not vote any more:
-    /// replace it by a new one.
+    /// The group may have lost data that it had acknowledged. Nothing was written. The member must
+    /// not vote any more: replace it by a new one.
     #[error(
         "the log of group {group} lost entries on this member ({damage}): replace this member with a new one"
     )]
@@ -37,8 +37,8 @@ pub enum Error {
         /// The damage that affects the group.
         damage: Damage,
     },
-    /// The disk is full. Nothing was written, and earlier batches are not affected. Purge old log entries, or free
-    /// space in other ways, then append again.
+    /// The disk is full. Nothing was written, and earlier batches are not affected. Purge old log
+    /// entries, or free space in other ways, then append again.
     #[error(
         "no space left on the device of {path} for the Raft log: purge old entries or free some space, then append again"
     )]
@@ -46,18 +46,19 @@ pub enum Error {
         /// The directory.
         path: PathBuf,
     },
-    /// A write or sync failed, so the content of the disk is unknown. Do not retry the write. Reopen the log: it
-    /// recovers the data that can still be read.
+    /// A write or sync failed, so the content of the disk is unknown. Do not retry the write.
+    /// Reopen the log: it recovers the data that can still be read.
     #[error("the log stopped after a failure ({cause}): check the disk, then open the log again")]
     Poisoned {
         /// The failure after which the log stopped writing.
         cause: String,
     },
-    /// Data in a file is damaged although it was recorded as durable. No data was deleted. Reopen the log to see which
-    /// Raft groups are affected.
+    /// Data in a file is damaged although it was recorded as durable. No data was deleted. Reopen
+    /// the log to see which Raft groups are affected.
     #[error("{0}: open the log again to see which Raft groups are affected")]
     Damaged(Damage),
-    /// An error of the file layer: the directory is in use, belongs to another owner or a newer version, or I/O failed.
+    /// An error of the file layer: the directory is in use, belongs to another owner or a newer
+    /// version, or I/O failed.
     #[error(transparent)]
     Storage(#[from] storage::Error),
 }

@@ -1,4 +1,5 @@
-//! The state of a group in memory, and the effect of records on it. Appending and opening use the same code.
+//! The state of a group in memory, and the effect of records on it. Appending and opening use the
+//! same code.
 
 use raft::{Entry, HardState, Index, LogId, Payload};
 
@@ -11,8 +12,8 @@ pub(crate) struct Run {
     pub(crate) first: Index,
     pub(crate) last: Index,
     pub(crate) segment: u32,
-    /// Approximate size of the entries in bytes. Used only for statistics and to decide when old entries are copied to
-    /// free disk space.
+    /// Approximate size of the entries in bytes. Used only for statistics and to decide when old
+    /// entries are copied to free disk space.
     pub(crate) bytes: u64,
 }
 
@@ -99,7 +100,8 @@ impl Extent {
     }
 }
 
-/// Checks that the term does not decrease and that the vote does not change within a term (Raft paper, 5.2).
+/// Checks that the term does not decrease and that the vote does not change within a term (Raft
+/// paper, 5.2).
 fn follow(old: HardState, new: HardState) -> Result<HardState, &'static str> {
     if new.term < old.term {
         return Err("the term is lower than the current one");
@@ -123,8 +125,8 @@ impl GroupState {
         self.base.as_ref().map_or(0, |base| base.last.index)
     }
 
-    /// Applies a valid record of batch `seq` in `segment`. For a record that removes the group or its earlier data, the
-    /// caller must first reset this state.
+    /// Applies a valid record of batch `seq` in `segment`. For a record that removes the group or
+    /// its earlier data, the caller must first reset this state.
     pub(crate) fn apply(&mut self, change: &Change<'_>, segment: u32, seq: u64) {
         match change {
             Change::Write {
@@ -188,7 +190,8 @@ impl GroupState {
         }
     }
 
-    /// Records that the entries from `first` to `last` are now in `segment`, where they take about `bytes` bytes.
+    /// Records that the entries from `first` to `last` are now in `segment`, where they take about
+    /// `bytes` bytes.
     fn replace_run(&mut self, first: Index, last: Index, segment: u32, bytes: u64) {
         let mut before = Self {
             runs: self.runs.clone(),
@@ -201,7 +204,8 @@ impl GroupState {
         self.runs = before.runs;
     }
 
-    /// Copies `runs` from `before`, an earlier state of the group, without the entries that the group no longer has.
+    /// Copies `runs` from `before`, an earlier state of the group, without the entries that the
+    /// group no longer has.
     pub(crate) fn adopt_runs(&mut self, before: &Self) {
         self.runs.clone_from(&before.runs);
         self.clip_runs(self.base_index() + 1, self.last.index);

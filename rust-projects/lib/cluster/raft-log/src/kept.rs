@@ -1,4 +1,5 @@
-//! Keeps purged entries on the disk and reads them back, for a follower that catches up after a snapshot. A reopened log does not keep them.
+//! Keeps purged entries on the disk and reads them back, for a follower that catches up after a
+//! snapshot. A reopened log does not keep them.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::ops::RangeInclusive;
@@ -40,7 +41,8 @@ impl Kept {
     }
 }
 
-/// Reads consecutive entries from one segment. It can be used on another thread, while the log is written.
+/// Reads consecutive entries from one segment. It can be used on another thread, while the log is
+/// written.
 #[derive(Debug)]
 pub struct EntryReader {
     files: Arc<dyn FileSystem>,
@@ -63,7 +65,8 @@ impl EntryReader {
         let entries = self.indexes.map(|index| found.remove(&(self.group, index)));
         let (offset, what) = match (entries.collect(), bad) {
             (Some(entries), None) => return Ok(entries),
-            // Do not use the intact entries either, because the damaged bytes may have replaced them.
+            // Do not use the intact entries either, because the damaged bytes may have replaced
+            // them.
             (_, bad) => bad.unwrap_or((0, "entries of the segment are missing".into())),
         };
         let path = self.path;
@@ -72,10 +75,12 @@ impl EntryReader {
 }
 
 impl RaftLog {
-    /// Ensures that the entries of `group` with index `first` or higher stay readable after their purge. `None` keeps no entries.
+    /// Ensures that the entries of `group` with index `first` or higher stay readable after their
+    /// purge. `None` keeps no entries.
     ///
-    /// Returns true if a segment is no longer kept; [`RaftLog::reclaim`] then removes it. A call releases at most one segment, because the
-    /// removal of many files takes long. So call this method regularly.
+    /// Returns true if a segment is no longer kept; [`RaftLog::reclaim`] then removes it. A call
+    /// releases at most one segment, because the removal of many files takes long. So call this
+    /// method regularly.
     pub fn keep_purged(&mut self, group: GroupId, first: Option<Index>) -> bool {
         let kept = self.kept.entry(group).or_default();
         kept.first = first;
@@ -83,8 +88,8 @@ impl RaftLog {
         kept.runs.pop_front_if(is_unneeded).is_some()
     }
 
-    /// Returns a reader for the first entry in the range `indexes`, and for those that follow it in the same segment. Returns `None` if the first
-    /// entry is neither in the log nor kept.
+    /// Returns a reader for the first entry in the range `indexes`, and for those that follow it in
+    /// the same segment. Returns `None` if the first entry is neither in the log nor kept.
     pub fn reader(&self, group: GroupId, indexes: RangeInclusive<Index>) -> Option<EntryReader> {
         let (first, last) = indexes.into_inner();
         let kept = self.kept.get(&group).into_iter();

@@ -28,15 +28,15 @@ const MOST: usize = 1 << 30;
 /// The buffer of a frame is reused for the next frame if it has at most this many bytes.
 const KEEP: usize = 1 << 20;
 
-/// The log of all groups of a node, open for writing. Dropping it has the same effect as killing the process: unsynced
-/// batches may survive or not.
+/// The log of all groups of a node, open for writing. Dropping it has the same effect as killing
+/// the process: unsynced batches may survive or not.
 #[derive(Debug)]
 pub struct RaftLog {
     pub(crate) directory: Directory,
     pub(crate) groups: BTreeMap<GroupId, GroupState>,
     pub(crate) kept: BTreeMap<GroupId, Kept>,
-    /// Damage that may have destroyed all records of groups that are missing in `groups`; `None` if `groups` is
-    /// complete.
+    /// Damage that may have destroyed all records of groups that are missing in `groups`; `None`
+    /// if `groups` is complete.
     pub(crate) unlisted: Option<Place>,
     /// Number of the last batch.
     seq: u64,
@@ -45,7 +45,8 @@ pub struct RaftLog {
     /// The segments before the one to which the log appends.
     pub(crate) closed: Vec<Closed>,
     pub(crate) active: Segment,
-    /// Empty segments created in advance: the next one, and one that keeps room for purges on a full disk.
+    /// Empty segments created in advance: the next one, and one that keeps room for purges on a
+    /// full disk.
     spares: Vec<Segment>,
     next_id: u32,
     poison: Option<String>,
@@ -73,8 +74,9 @@ impl RaftLog {
     /// Opens the log in `dir`, which is created if absent, and returns its content.
     ///
     /// # Errors
-    /// [`storage::Error::Locked`], [`storage::Error::NotRaftLog`], [`storage::Error::NewerFormat`]; I/O errors;
-    /// [`Error::DiskFull`] if there is no room for a first frame. Damage is not an error: see [`Recovered`].
+    /// [`storage::Error::Locked`], [`storage::Error::NotRaftLog`], [`storage::Error::NewerFormat`];
+    /// I/O errors; [`Error::DiskFull`] if there is no room for a first frame. Damage is not an
+    /// error: see [`Recovered`].
     pub fn open(
         files: Arc<dyn FileSystem>,
         dir: &Path,
@@ -112,7 +114,8 @@ impl RaftLog {
             _lock: lock,
         };
         if log.active.is_empty() {
-            // If the disk is full, no space is reserved for this segment, so check whether a first frame fits.
+            // If the disk is full, no space is reserved for this segment, so check whether a first
+            // frame fits.
             let len = FRAME_LEN + log.encode_state().0.len();
             if !log.extend(len)? {
                 return Err(disk_full(dir));
@@ -122,13 +125,15 @@ impl RaftLog {
         Ok((log, outcome.recovered))
     }
 
-    /// Appends the writes of several groups as one batch: after a crash, all of it is there or nothing. A group may
-    /// occur several times; its writes are applied in order. [`Write::number`] is not stored. Returns the number of the
-    /// batch. The batch is durable once [`RaftLog::sync`] has returned this number or a higher one.
+    /// Appends the writes of several groups as one batch: after a crash, all of it is there or
+    /// nothing. A group may occur several times; its writes are applied in order.
+    /// [`Write::number`] is not stored. Returns the number of the batch. The batch is durable
+    /// once [`RaftLog::sync`] has returned this number or a higher one.
     ///
     /// # Errors
-    /// Nothing was written after [`Error::Invalid`], [`Error::GroupDamaged`], [`Error::BatchTooLarge`] and
-    /// [`Error::DiskFull`]. The outcome is unknown after [`Error::Poisoned`].
+    /// Nothing was written after [`Error::Invalid`], [`Error::GroupDamaged`],
+    /// [`Error::BatchTooLarge`] and [`Error::DiskFull`]. The outcome is unknown after
+    /// [`Error::Poisoned`].
     pub fn append(&mut self, batch: &[(GroupId, Write)]) -> Result<u64> {
         let writes = batch.iter().filter(|(_, write)| !write.is_empty());
         let changes: Vec<_> = writes
@@ -137,10 +142,11 @@ impl RaftLog {
         self.commit(&changes)
     }
 
-    /// Drops the first entries of groups. `prefixes` contains for each group the id of the last entry to drop, and the
-    /// members of the group as of this entry. The state machine must have made the effect of this entry durable. Skips
-    /// groups that have already dropped this entry. Returns the number of the batch, like [`RaftLog::append`];
-    /// [`RaftLog::reclaim`] frees the space.
+    /// Drops the first entries of groups. `prefixes` contains for each group the id of the last
+    /// entry to drop, and the members of the group as of this entry. The state machine must
+    /// have made the effect of this entry durable. Skips groups that have already dropped this
+    /// entry. Returns the number of the batch, like [`RaftLog::append`]; [`RaftLog::reclaim`]
+    /// frees the space.
     ///
     /// # Errors
     /// As [`RaftLog::append`]. On a full disk there is room for many purges.
@@ -165,8 +171,8 @@ impl RaftLog {
         self.commit(&changes)
     }
 
-    /// Syncs everything appended so far, with one fdatasync if there is unsynced data. Returns the number of the last
-    /// batch; it and all earlier ones are durable.
+    /// Syncs everything appended so far, with one fdatasync if there is unsynced data. Returns the
+    /// number of the last batch; it and all earlier ones are durable.
     ///
     /// # Errors
     /// [`Error::Poisoned`], after which the content of the disk is unknown.
@@ -207,16 +213,16 @@ impl RaftLog {
         }
     }
 
-    /// Closes the log cleanly: makes everything durable and ends the log with a footer. Later damage is then never
-    /// mistaken for a torn tail.
+    /// Closes the log cleanly: makes everything durable and ends the log with a footer. Later
+    /// damage is then never mistaken for a torn tail.
     ///
     /// # Errors
     /// [`Error::Poisoned`]; batches that were durable before are still safe.
     pub fn close(mut self) -> Result<()> {
         self.check_poison()?;
         let len = FRAME_LEN + self.encode_state().0.len();
-        // Append a list of all groups. It shows at the next open which groups exist, even if earlier frames are damaged
-        // by then.
+        // Append a list of all groups. It shows at the next open which groups exist, even if
+        // earlier frames are damaged by then.
         if !self.active.is_empty() && self.extend(len)? {
             self.write_state()?;
         } else if !self.active.is_empty() && self.spares.is_empty() {
@@ -310,7 +316,8 @@ impl RaftLog {
         Ok(())
     }
 
-    /// Encodes the records of batch `seq` as the payload of a frame. The frame's header is still missing.
+    /// Encodes the records of batch `seq` as the payload of a frame. The frame's header is still
+    /// missing.
     fn encode(&mut self, changes: &[(GroupId, Change<'_>)], seq: u64) -> Vec<u8> {
         let mut frame = begin_frame(std::mem::take(&mut self.buffer));
         let mut latest = BTreeMap::new();
@@ -322,9 +329,9 @@ impl RaftLog {
         frame
     }
 
-    /// Ensures that the active segment has room for a frame of `len` bytes, if necessary by changing to the next
-    /// segment. `grows` is true if the frame adds entries. On a full disk, only frames without entries may use the
-    /// spare segment.
+    /// Ensures that the active segment has room for a frame of `len` bytes, if necessary by
+    /// changing to the next segment. `grows` is true if the frame adds entries. On a full disk,
+    /// only frames without entries may use the spare segment.
     pub(crate) fn make_room(&mut self, len: usize, grows: bool) -> Result<()> {
         match self.extend(len)? {
             true => Ok(()),
@@ -332,7 +339,8 @@ impl RaftLog {
         }
     }
 
-    /// Tries to make room for a frame of `len` bytes in the active segment, and returns whether there is room.
+    /// Tries to make room for a frame of `len` bytes in the active segment, and returns whether
+    /// there is room.
     fn extend(&mut self, len: usize) -> Result<bool> {
         let extended = self
             .active
@@ -361,9 +369,9 @@ impl RaftLog {
         Ok(())
     }
 
-    /// Ensures that the first spare segment has room for `needed` bytes, that there is a second one, and that the
-    /// active segment has room for its footer. If `grows` is false, the second spare segment may be missing on a full
-    /// disk.
+    /// Ensures that the first spare segment has room for `needed` bytes, that there is a second
+    /// one, and that the active segment has room for its footer. If `grows` is false, the
+    /// second spare segment may be missing on a full disk.
     fn prepare_spare(&mut self, needed: u64, grows: bool) -> Result<()> {
         let reserved = self.active.reserve_footer();
         self.or_full(reserved)?;
@@ -392,7 +400,8 @@ impl RaftLog {
         Ok(())
     }
 
-    /// Converts an error of the file layer. A full disk leaves the log usable; all other errors poison it.
+    /// Converts an error of the file layer. A full disk leaves the log usable; all other errors
+    /// poison it.
     fn or_full<T>(&mut self, result: storage::Result<T>) -> Result<T> {
         match result {
             Err(storage::Error::DiskFull { .. }) => Err(disk_full(&self.directory.path)),
@@ -400,8 +409,8 @@ impl RaftLog {
         }
     }
 
-    /// Encodes a list of all groups as the payload of a frame, whose header is still missing. Also returns the number
-    /// of records.
+    /// Encodes a list of all groups as the payload of a frame, whose header is still missing. Also
+    /// returns the number of records.
     fn encode_state(&self) -> (Vec<u8>, u32) {
         let mut frame = begin_frame(Vec::new());
         let count = put_state(&mut frame, self.seq, self.unlisted.as_ref(), &self.groups);
@@ -437,8 +446,8 @@ fn change(write: &Write) -> Change<'_> {
     }
 }
 
-/// Returns true if the change adds entries to the log. On a full disk such changes must leave room for votes and
-/// purges.
+/// Returns true if the change adds entries to the log. On a full disk such changes must leave room
+/// for votes and purges.
 fn grows(change: &Change<'_>) -> bool {
     matches!(change, Change::Write { entries, .. } if !entries.is_empty())
 }

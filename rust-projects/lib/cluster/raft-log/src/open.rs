@@ -1,11 +1,12 @@
 //! Opens a directory: decides which data is valid, and where the log continues.
 //!
-//! 1. Every segment before the last one with frames must be intact and end with a footer. Anything else is damage.
-//! 2. The last segment with frames is first copied to a new file, because its bytes may be in the page cache only. It
-//!    may end in bytes that were never reported as durable; these are cut off.
+//! 1. Every segment before the last one with frames must be intact and end with a footer. Anything
+//!    else is damage.
+//! 2. The last segment with frames is first copied to a new file, because its bytes may be in the
+//!    page cache only. It may end in bytes that were never reported as durable; these are cut off.
 //! 3. If the last segment is damaged, it is sealed as it is, and the log continues in the next one.
-//! 4. If the last file ends with a batch and a footer, the log had continued in another file, which is missing. This is
-//!    damage too. A clean close writes a list of all groups before the footer.
+//! 4. If the last file ends with a batch and a footer, the log had continued in another file, which
+//!    is missing. This is damage too. A clean close writes a list of all groups before the footer.
 
 use std::path::Path;
 
@@ -61,11 +62,13 @@ pub(crate) fn open(directory: &Directory) -> Result<Opened> {
     } = reader;
     let mut outcome = replay.finish(&directory.path);
     outcome.recovered.tail = tail;
-    // If the next segment is missing, record the lost entries in a second footer first. A new segment would hide the loss.
+    // If the next segment is missing, record the lost entries in a second footer first. A new
+    // segment would hide the loss.
     if let Some((segment, _)) = damaged_tail.as_mut().filter(|_| lacks_next) {
         segment.seal(outcome.seq)?;
     }
-    // The next segment must exist before the damaged one gets its footer. Otherwise it would be missing after a crash.
+    // The next segment must exist before the damaged one gets its footer. Otherwise it would be
+    // missing after a crash.
     let active = if writable.is_empty() {
         let created = directory.create(next_id, 0);
         next_id += 1;
@@ -102,7 +105,8 @@ struct Reader<'a> {
     closed: Vec<Closed>,
     /// Segments at the end of the log that can take frames. All except the first are empty.
     writable: Vec<Segment>,
-    /// The last segment with frames if it is damaged, and whether it begins with a list of all groups.
+    /// The last segment with frames if it is damaged, and whether it begins with a list of all
+    /// groups.
     damaged_tail: Option<(Segment, bool)>,
     /// True if the log continued in a segment after the last one that exists.
     lacks_next: bool,
@@ -129,7 +133,8 @@ impl Reader<'_> {
                     self.close(found.id, found.len, false);
                 } else {
                     self.replay.note(place);
-                    // Keep the last file until another one follows it. Otherwise the next open would miss a segment.
+                    // Keep the last file until another one follows it. Otherwise the next open
+                    // would miss a segment.
                     if found.id != self.last_id {
                         self.directory.remove(found.id)?;
                     }
@@ -196,8 +201,8 @@ impl Reader<'_> {
         Ok(())
     }
 
-    /// Processes the frames and the damaged bytes of a segment before offset `end`. Returns whether there are damaged
-    /// bytes, and whether the last frame is a footer.
+    /// Processes the frames and the damaged bytes of a segment before offset `end`. Returns whether
+    /// there are damaged bytes, and whether the last frame is a footer.
     fn follow(&mut self, segment: u32, parts: Vec<Part<'_>>, end: u64) -> (bool, bool) {
         let mut is_damaged = false;
         let mut has_footer = false;
@@ -234,7 +239,8 @@ impl Reader<'_> {
     }
 }
 
-/// Returns whether a segment ends with a batch and a footer, as it does after the log has changed to the next segment.
+/// Returns whether a segment ends with a batch and a footer, as it does after the log has changed
+/// to the next segment.
 fn was_continued(parts: &[Part<'_>]) -> bool {
     let [
         ..,
@@ -249,8 +255,8 @@ fn was_continued(parts: &[Part<'_>]) -> bool {
     matches!((before, last), (Content::Batch(_), Content::Footer))
 }
 
-/// Finds the first invalid bytes that start at or after the offset `durable`. Returns their offset and the reason why
-/// they are invalid.
+/// Finds the first invalid bytes that start at or after the offset `durable`. Returns their offset
+/// and the reason why they are invalid.
 fn torn(parts: &[Part<'_>], durable: u64) -> Option<(u64, String)> {
     parts.iter().find_map(|part| match part {
         Part::Bad { offset, what, .. } if *offset >= durable => Some((*offset, what.clone())),

@@ -5,11 +5,11 @@ use std::hash::{BuildHasher, Hasher, RandomState};
 /// Options for opening a log.
 #[derive(Debug, Clone)]
 pub struct Options {
-    /// Size in bytes at which a segment is full; a larger batch gets a larger segment. Segments are smaller on a
-    /// small disk.
+    /// Size in bytes at which a segment is full; a larger batch gets a larger segment. Segments
+    /// are smaller on a small disk.
     pub segment_bytes: u64,
-    /// Random number that makes the checksums of each segment different, so that bytes in a value are never mistaken
-    /// for a part of the log.
+    /// Random number that makes the checksums of each segment different, so that bytes in a value
+    /// are never mistaken for a part of the log.
     pub entropy: u64,
 }
 

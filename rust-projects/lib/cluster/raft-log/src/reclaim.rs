@@ -1,9 +1,9 @@
 //! Frees disk space.
 //!
-//! Segments are removed in the order in which they were written, so that the remaining ones are consecutive and a
-//! missing one is detected. A segment can be removed once no group has an entry in it. A group that rarely purges would
-//! therefore keep all later segments; to avoid this, its entries in the oldest segment are written again at the end of
-//! the log.
+//! Segments are removed in the order in which they were written, so that the remaining ones are
+//! consecutive and a missing one is detected. A segment can be removed once no group has an entry
+//! in it. A group that rarely purges would therefore keep all later segments; to avoid this, its
+//! entries in the oldest segment are written again at the end of the log.
 
 use std::collections::BTreeMap;
 
@@ -15,26 +15,29 @@ use crate::record::{Change, LAYOUT, Place};
 use crate::segments::{Closed, Content, Part, damage, scan};
 use crate::{Error, GroupId, RaftLog, Result};
 
-/// Old entries are copied to the end of the log if the closed segments take more than this many times the space of all
-/// live entries plus one segment.
+/// Old entries are copied to the end of the log if the closed segments take more than this many
+/// times the space of all live entries plus one segment.
 const EXCESS: u64 = 4;
-/// Minimum size in bytes at which the active segment is ended early, because nearly all of its entries are purged.
+/// Minimum size in bytes at which the active segment is ended early, because nearly all of its
+/// entries are purged.
 const EARLY_END_BYTES: u64 = 512 << 10;
 
 type Entries = BTreeMap<(GroupId, Index), Entry>;
 
 impl RaftLog {
-    /// Syncs, and removes the segments in which no group has entries. If the segments are still four times as large as
-    /// needed, also copies the oldest entries to the end of the log, so that their segments can be removed. Returns the
-    /// number of removed segments. Call this method after purges. Beginning a new segment also syncs and removes
-    /// segments, but does not copy entries.
+    /// Syncs, and removes the segments in which no group has entries. If the segments are still
+    /// four times as large as needed, also copies the oldest entries to the end of the log, so
+    /// that their segments can be removed. Returns the number of removed segments. Call this
+    /// method after purges. Beginning a new segment also syncs and removes segments, but does
+    /// not copy entries.
     ///
     /// # Errors
-    /// [`Error::Damaged`] if an entry that must be copied cannot be read: the entry stays in its segment, and the log
-    /// is still usable. [`Error::DiskFull`]; [`Error::Poisoned`].
+    /// [`Error::Damaged`] if an entry that must be copied cannot be read: the entry stays in its
+    /// segment, and the log is still usable. [`Error::DiskFull`]; [`Error::Poisoned`].
     pub fn reclaim(&mut self) -> Result<usize> {
         let mut removed = self.remove_unneeded()?;
-        // A segment with kept entries would not be removed, and would keep the space that is allocated after its end.
+        // A segment with kept entries would not be removed, and would keep the space that is
+        // allocated after its end.
         let keeps_active = kept::runs(&self.kept).any(|run| run.segment == self.active.id());
         if !keeps_active && self.active.position > EARLY_END_BYTES.max(16 * self.stats().live_bytes)
         {
@@ -44,7 +47,8 @@ impl RaftLog {
         }
         while self.is_excessive() && self.move_oldest()? {
             match self.remove_unneeded()? {
-                // No segment could be removed, because the next one does not begin with an intact list of all groups.
+                // No segment could be removed, because the next one does not begin with an intact
+                // list of all groups.
                 0 => break,
                 count => removed += count,
             }
@@ -52,8 +56,8 @@ impl RaftLog {
         Ok(removed)
     }
 
-    /// Removes the oldest segments, up to the first one in which a group still has an entry. Returns the number of
-    /// removed segments.
+    /// Removes the oldest segments, up to the first one in which a group still has an entry.
+    /// Returns the number of removed segments.
     pub(crate) fn remove_unneeded(&mut self) -> Result<usize> {
         self.check_poison()?;
         let runs = self.groups.values().flat_map(|group| &group.runs);
@@ -63,7 +67,8 @@ impl RaftLog {
         let begins_log = |count: &usize| self.closed.get(*count).is_none_or(|s| s.has_state);
         let count = (0..=count).rev().find(begins_log).unwrap_or(0);
         if count > 0 {
-            // The segments are unneeded only because of later records, so make the later records durable first.
+            // The segments are unneeded only because of later records, so make the later records
+            // durable first.
             self.sync()?;
         }
         for _ in 0..count {
@@ -80,8 +85,8 @@ impl RaftLog {
         closed > most && kept::runs(&self.kept).next().is_none()
     }
 
-    /// Writes the entries of the oldest segment again at the end of the log. Returns `false` and does nothing if a
-    /// damaged group has entries there: its remaining data is kept.
+    /// Writes the entries of the oldest segment again at the end of the log. Returns `false` and
+    /// does nothing if a damaged group has entries there: its remaining data is kept.
     fn move_oldest(&mut self) -> Result<bool> {
         let Some(&Closed { id: oldest, .. }) = self.closed.first() else {
             return Ok(false);
@@ -120,8 +125,8 @@ impl RaftLog {
     }
 }
 
-/// Returns the entries in the bytes of a segment and the location of its first damage. If there are several entries with
-/// the same index, returns only the last one.
+/// Returns the entries in the bytes of a segment and the location of its first damage. If there are
+/// several entries with the same index, returns only the last one.
 pub(crate) fn decode_entries(bytes: &[u8]) -> (Entries, Option<(u64, String)>) {
     let header = match SegmentHeader::decode(bytes, &LAYOUT) {
         Ok(header) => header,

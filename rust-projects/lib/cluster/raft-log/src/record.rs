@@ -33,8 +33,8 @@ pub(crate) const LAYOUT: Layout = Layout {
 /// The change that a record makes to its group.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum Change<'a> {
-    /// Writes the content of [`raft::Write`]; with `anew`, removes the group's earlier data first. Only earlier
-    /// versions wrote records with `anew`.
+    /// Writes the content of [`raft::Write`]; with `anew`, removes the group's earlier data first.
+    /// Only earlier versions wrote records with `anew`.
     Write {
         anew: bool,
         hard_state: Option<HardState>,
@@ -92,8 +92,8 @@ const NOOP: u8 = 0;
 const COMMAND: u8 = 1;
 const CONFIGURATION: u8 = 2;
 
-/// Appends a record of `group` to a batch that will have number `seq`. `previous` is the number of the batch with the
-/// group's previous record, or 0.
+/// Appends a record of `group` to a batch that will have number `seq`. `previous` is the number of
+/// the batch with the group's previous record, or 0.
 pub(crate) fn put_record(
     out: &mut Vec<u8>,
     seq: u64,
@@ -193,7 +193,8 @@ fn take_change(cursor: &mut Cursor<'_>) -> Option<Change<'static>> {
     Some(change)
 }
 
-/// Appends the records of a frame of kind [`STATE`] that follows batch `seq`, and returns their number.
+/// Appends the records of a frame of kind [`STATE`] that follows batch `seq`, and returns their
+/// number.
 pub(crate) fn put_state(
     out: &mut Vec<u8>,
     seq: u64,

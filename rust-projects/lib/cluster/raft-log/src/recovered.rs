@@ -13,12 +13,13 @@ use crate::GroupId;
 pub struct Recovered {
     /// The groups, including damaged ones.
     pub groups: BTreeMap<GroupId, Group>,
-    /// The unsynced bytes that were cut off the end of the log, as after a crash; `None` if nothing was cut off.
+    /// The unsynced bytes that were cut off the end of the log, as after a crash; `None` if
+    /// nothing was cut off.
     pub tail: Option<CutTail>,
     /// Damage to data that was recorded as durable, whether or not it affects a group.
     pub damage: Vec<Damage>,
-    /// Health of the groups that are not in `groups`. If this value reports damage, a group that is missing from
-    /// `groups` may have existed and voted.
+    /// Health of the groups that are not in `groups`. If this value reports damage, a group that
+    /// is missing from `groups` may have existed and voted.
     pub unlisted: Health,
 }
 
@@ -36,8 +37,8 @@ impl Recovered {
 pub struct Group {
     /// Term and vote; for a damaged group the latest ones that could be read.
     pub hard_state: HardState,
-    /// The last entry that is not in the log any more. `None` if nothing was purged or replaced by a snapshot: then the
-    /// log begins at index 1.
+    /// The last entry that is not in the log any more. `None` if nothing was purged or replaced by
+    /// a snapshot: then the log begins at index 1.
     pub base: Option<Base>,
     /// The entries after `base`, in order; for a damaged group only those before the damage.
     pub entries: Vec<Entry>,
@@ -62,8 +63,9 @@ pub enum Health {
     /// No synced data of the group is lost.
     #[default]
     Intact,
-    /// Durable data is lost, perhaps a vote or an acknowledged entry of this group. The member must not vote any more,
-    /// and must not count as having acknowledged any entry: replace it by a new one.
+    /// Durable data is lost, perhaps a vote or an acknowledged entry of this group. The member must
+    /// not vote any more, and must not count as having acknowledged any entry: replace it by a
+    /// new one.
     Damaged(Damage),
 }
 

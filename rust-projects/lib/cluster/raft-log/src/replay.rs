@@ -1,12 +1,13 @@
 //! Reconstructs the groups from the frames, and finds out which groups may have lost data.
 //!
-//! Batches are numbered without gaps, and each record contains the number of the batch with the group's previous
-//! record. So lost batches appear as a gap in the numbers, and the next record of each group shows whether one of its
-//! records was lost. A group may have lost data if it has no record after the gap and is not in a later
-//! [`STATE`](crate::record::STATE) frame.
+//! Batches are numbered without gaps, and each record contains the number of the batch with the
+//! group's previous record. So lost batches appear as a gap in the numbers, and the next record of
+//! each group shows whether one of its records was lost. A group may have lost data if it has no
+//! record after the gap and is not in a later [`STATE`](crate::record::STATE) frame.
 //!
-//! A group that lost records becomes intact again if later records contain everything that the lost ones could have
-//! contained: the hard state, the first and last index of the log, and every entry in between.
+//! A group that lost records becomes intact again if later records contain everything that the lost
+//! ones could have contained: the hard state, the first and last index of the log, and every entry
+//! in between.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -50,7 +51,8 @@ struct Gap {
 struct Member {
     state: GroupState,
     entries: BTreeMap<Index, Entry>,
-    /// Number of the last batch that was checked for lost records of this group. Any loss up to this batch is known.
+    /// Number of the last batch that was checked for lost records of this group. Any loss up to
+    /// this batch is known.
     confirmed: u64,
     lost: Option<Lost>,
 }
@@ -106,8 +108,8 @@ impl Replay {
         self.oldest.get_or_insert(segment);
         let expected = match content {
             Content::Batch(_) => self.seq + 1,
-            // The log begins with this frame, because earlier files were removed. The frame contains the state of the
-            // groups at the end of the removed files.
+            // The log begins with this frame, because earlier files were removed. The frame
+            // contains the state of the groups at the end of the removed files.
             Content::State(_) if is_first && self.pending.is_none() => seq,
             Content::State(_) | Content::Footer => self.seq,
         };
@@ -164,8 +166,8 @@ impl Replay {
         let seq = self.seq;
         let member = self.groups.entry(group).or_default();
         if previous == 0 && latest != 0 {
-            // This record is the first one of a new group, so a lost record must have removed the old group with this
-            // id.
+            // This record is the first one of a new group, so a lost record must have removed the
+            // old group with this id.
             *member = Member::default();
         }
         if let Some(place) = lost {
@@ -213,8 +215,8 @@ impl Replay {
     /// Determines the health of each group and returns the result.
     pub(crate) fn finish(mut self, dir: &Path) -> Outcome {
         if let Some(place) = self.pending.take() {
-            // The number of batches in the invalid bytes is unknown, so skip more batch numbers than they can have
-            // used.
+            // The number of batches in the invalid bytes is unknown, so skip more batch numbers
+            // than they can have used.
             let last = self.seq + (1 << 32);
             self.gaps.push(Gap { last, place });
             self.seq = last;
@@ -257,7 +259,8 @@ impl Replay {
         }
     }
 
-    /// Returns the damage that destroyed the first lost batch after batch `seq`; `None` if no later batch is lost.
+    /// Returns the damage that destroyed the first lost batch after batch `seq`; `None` if no later
+    /// batch is lost.
     fn gap_after(&self, seq: u64) -> Option<Place> {
         let gap = self.gaps.iter().find(|gap| gap.last > seq);
         gap.map(|gap| gap.place.clone())
@@ -266,8 +269,8 @@ impl Replay {
 
 impl Member {
     fn change(&mut self, change: Change<'static>, segment: u32, offset: u64, seq: u64) {
-        // An invalid change is damage, except after a loss of records: then the known state of the group is incomplete,
-        // and the change may be valid.
+        // An invalid change is damage, except after a loss of records: then the known state of the
+        // group is incomplete, and the change may be valid.
         let fits = self.state.extent().after(&change);
         if let (Err(what), None) = (fits, &self.lost) {
             self.state.damage = Some(Place {
@@ -324,8 +327,9 @@ impl Member {
         self.entries.extend(entries);
     }
 
-    /// Corrects this state of a Raft group after damage to the log. `listed` is the group's state according to a frame
-    /// after the damage. Log entries from before the damage may be outdated: the lost bytes may have replaced them.
+    /// Corrects this state of a Raft group after damage to the log. `listed` is the group's state
+    /// according to a frame after the damage. Log entries from before the damage may be
+    /// outdated: the lost bytes may have replaced them.
     fn correct(mut self, mut listed: GroupState, place: Place) -> Self {
         let lost = Lost {
             place,
@@ -374,7 +378,8 @@ impl Member {
     }
 }
 
-/// Tests of records that only earlier versions wrote. Such a record removes a group, or removes its earlier data.
+/// Tests of records that only earlier versions wrote. Such a record removes a group, or removes its
+/// earlier data.
 #[cfg(test)]
 mod tests {
     use raft::HardState;
@@ -389,8 +394,9 @@ mod tests {
         }
     }
 
-    /// Returns a batch that sets the term of group 1 to `term`; with `anew`, it first removes the group's earlier data.
-    /// `previous` is the number of the batch with the group's previous record.
+    /// Returns a batch that sets the term of group 1 to `term`; with `anew`, it first removes the
+    /// group's earlier data. `previous` is the number of the batch with the group's previous
+    /// record.
     fn batch(previous: u64, anew: bool, term: u64) -> Content {
         let change = Change::Write {
             anew,

@@ -37,8 +37,8 @@ impl Directory {
         self.options.segment_bytes.min(64 << 10)
     }
 
-    /// Creates a segment file with room for at least `needed` bytes. The file survives a power failure once this function has
-    /// returned.
+    /// Creates a segment file with room for at least `needed` bytes. The file survives a power
+    /// failure once this function has returned.
     pub(crate) fn create(&self, id: u32, needed: u64) -> storage::Result<Segment> {
         let capacity = needed.max(self.initial_bytes());
         let header = SegmentHeader {
@@ -50,8 +50,8 @@ impl Directory {
         Ok(Segment::new(header, file, HEADER_LEN as u64, capacity))
     }
 
-    /// Removes the temporary files that remain when the creation of a segment is interrupted. Returns the segments,
-    /// sorted by id.
+    /// Removes the temporary files that remain when the creation of a segment is interrupted.
+    /// Returns the segments, sorted by id.
     pub(crate) fn list(&self) -> Result<Vec<Found>> {
         let mut found = Vec::new();
         for path in self.files.list(&self.path)? {
@@ -61,8 +61,8 @@ impl Directory {
                 found.push(self.find(id, path)?);
             }
         }
-        // Sync the directory, because an earlier process may have created files and ended before it synced the
-        // directory.
+        // Sync the directory, because an earlier process may have created files and ended before it
+        // synced the directory.
         self.files.sync_dir(&self.path)?;
         found.sort_by_key(|segment| segment.id);
         Ok(found)
@@ -95,8 +95,8 @@ impl Directory {
         segment_path(&self.path, id)
     }
 
-    /// Removes a segment and makes the removal durable. If removals reached the disk out of order, a missing segment
-    /// would look like damage.
+    /// Removes a segment and makes the removal durable. If removals reached the disk out of order,
+    /// a missing segment would look like damage.
     pub(crate) fn remove(&self, id: u32) -> storage::Result<()> {
         self.files.remove(&self.segment_path(id))?;
         self.files.sync_dir(&self.path)
@@ -108,7 +108,8 @@ impl Directory {
 pub(crate) struct Closed {
     pub(crate) id: u32,
     pub(crate) len: u64,
-    /// True if it begins with an intact frame that lists all groups, so that all earlier segments can be removed.
+    /// True if it begins with an intact frame that lists all groups, so that all earlier segments
+    /// can be removed.
     pub(crate) has_state: bool,
 }
 
@@ -184,8 +185,8 @@ impl Segment {
         Ok(())
     }
 
-    /// Reserves room for a frame of `len` bytes. Returns false if the segment would exceed `segment_bytes`, or if the
-    /// disk is full.
+    /// Reserves room for a frame of `len` bytes. Returns false if the segment would exceed
+    /// `segment_bytes`, or if the disk is full.
     pub(crate) fn extend(&mut self, len: usize, segment_bytes: u64) -> storage::Result<bool> {
         let needed = self.position + (len + FRAME_LEN) as u64;
         if self.capacity < needed && needed <= segment_bytes {
@@ -244,7 +245,8 @@ pub(crate) enum Content {
 /// A part of a segment: an intact frame, or damaged bytes.
 pub(crate) type Part<'a> = Piece<'a, Content>;
 
-/// Decodes the parts of a segment. Also returns the highest offset that one of its frames records as durable.
+/// Decodes the parts of a segment. Also returns the highest offset that one of its frames records
+/// as durable.
 pub(crate) fn scan(bytes: &[u8], salt: u64) -> (Vec<Part<'_>>, u64) {
     let parts: Vec<_> = Pieces::new(bytes, &LAYOUT, salt, decode).collect();
     let durable = parts.iter().map(|part| match part {

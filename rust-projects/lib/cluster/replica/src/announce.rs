@@ -1,4 +1,5 @@
-//! Announces this server's address and version to the cluster. Repeats the announcement until the replicated list of members contains both.
+//! Announces this server's address and version to the cluster. Repeats the announcement until the
+//! replicated list of members contains both.
 
 use raft::{NodeId, Time};
 
@@ -8,7 +9,8 @@ use crate::record::Body;
 use crate::registry::Member;
 use crate::replica::Replica;
 
-/// The time at which this server next announces its address and version. Nothing is sent if the members already know the current values.
+/// The time at which this server next announces its address and version. Nothing is sent if the
+/// members already know the current values.
 #[derive(Debug)]
 pub(crate) struct Announcement {
     next_try: Time,
@@ -26,10 +28,11 @@ impl Announcement {
 }
 
 impl Replica {
-    /// Returns the address and version that this server still has to announce. Returns `None` if the members already know both, or if the server was
-    /// removed.
+    /// Returns the address and version that this server still has to announce. Returns `None` if
+    /// the members already know both, or if the server was removed.
     ///
-    /// A learner without a leader repeats its announcement. It sends no other message, so it could not learn otherwise that it was removed.
+    /// A learner without a leader repeats its announcement. It sends no other message, so it could
+    /// not learn otherwise that it was removed.
     fn unannounced(&self) -> Option<&Member> {
         let registry = self.machine.registry();
         let id = self.core.id();
@@ -43,8 +46,9 @@ impl Replica {
         self.unannounced().map(|_| self.announcement.next_try)
     }
 
-    /// Sends the announcement to the leader, or to all members if this server does not know the leader. A member that does not know this server's
-    /// address cannot send it any messages, so the server may not learn of the leader otherwise.
+    /// Sends the announcement to the leader, or to all members if this server does not know the
+    /// leader. A member that does not know this server's address cannot send it any messages,
+    /// so the server may not learn of the leader otherwise.
     pub(crate) fn retry_announcement(&mut self) -> Result<(), MachineError> {
         let now = self.now.time;
         let Some(own) = self
@@ -71,7 +75,8 @@ impl Replica {
         Ok(())
     }
 
-    /// Handles the address and version that a member has announced. If one of them is new, the leader proposes a log entry with both.
+    /// Handles the address and version that a member has announced. If one of them is new, the
+    /// leader proposes a log entry with both.
     pub(crate) fn announced(&mut self, from: NodeId, member: Member) -> Result<(), MachineError> {
         let registry = self.machine.registry();
         let is_news = registry.get(from) != Some(&member) && registry.admits(from, &member).is_ok();

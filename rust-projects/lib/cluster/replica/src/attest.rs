@@ -1,12 +1,14 @@
-//! Attestation for light clients: the replicated state that decides what the servers sign. The crate `attestation` defines the messages, and
-//! the caller has the signing key.
+//! Attestation for light clients: the replicated state that decides what the servers sign. The
+//! crate `attestation` defines the messages, and the caller has the signing key.
 //!
-//! A client's request for a claim is a log entry. So all servers read the same value at the same index, and sign the same message.
+//! A client's request for a claim is a log entry. So all servers read the same value at the same
+//! index, and sign the same message.
 //!
-//! The committee follows the voters. Each server registers the address of its key once. When the voters differ from the committee, the state
-//! fixes a handover to them, and the members send their signatures to the log. The new committee takes over when a quorum has signed. The
-//! signatures stay in the state, so a contract can catch up even after all signers were replaced. A handover never changes, so no member signs
-//! two successors of one committee.
+//! The committee follows the voters. Each server registers the address of its key once. When the
+//! voters differ from the committee, the state fixes a handover to them, and the members send their
+//! signatures to the log. The new committee takes over when a quorum has signed. The signatures
+//! stay in the state, so a contract can catch up even after all signers were replaced. A handover
+//! never changes, so no member signs two successors of one committee.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
@@ -26,7 +28,8 @@ use crate::replica::Replica;
 
 /// The key under which the state is stored. No user's key begins with this byte.
 pub(crate) const STATE_KEY: &[u8] = b"c";
-/// Maximum length of an attested key, and of an attested value, in bytes. A contract gets both as arguments.
+/// Maximum length of an attested key, and of an attested value, in bytes. A contract gets both as
+/// arguments.
 pub const MAX_ATTESTED_BYTES: usize = 16 << 10;
 /// Number of recent claims that a server can sign.
 const KEPT_CLAIMS: usize = 16_384;
@@ -36,16 +39,19 @@ const KEPT_CLAIMS: usize = 16_384;
 pub enum AttestRequest {
     /// Creates a claim about this key. The reply is [`Claim::to_reply`].
     Claim(Bytes),
-    /// Says that the sending server can sign with the key at this address. A server can never register another key.
+    /// Says that the sending server can sign with the key at this address. A server can never
+    /// register another key.
     Register(Address),
     /// Says that the sending server cannot read its registered key.
     KeyLost,
-    /// Adds the sending server's signature to the handover from the committee with this epoch. An invalid signature is ignored.
+    /// Adds the sending server's signature to the handover from the committee with this epoch. An
+    /// invalid signature is ignored.
     Approve(u64, Signature),
 }
 
 impl AttestRequest {
-    /// Returns the request for [`crate::Event::Write`]. It is not a valid Redis command, so clients cannot send it.
+    /// Returns the request for [`crate::Event::Write`]. It is not a valid Redis command, so clients
+    /// cannot send it.
     #[must_use]
     pub fn encode(&self) -> Request {
         let (name, argument) = match self {
@@ -84,7 +90,8 @@ impl AttestRequest {
 /// The replicated state of attestation.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Attestation {
-    /// The servers sign claims about the keys that begin with these bytes. `None` while attestation is off.
+    /// The servers sign claims about the keys that begin with these bytes. `None` while
+    /// attestation is off.
     pub prefix: Option<Bytes>,
     /// The id of the cluster, which each signature covers.
     pub cluster: u128,
@@ -131,8 +138,9 @@ impl Attestation {
             .filter(|_| !self.lost_keys.contains(&node))
     }
 
-    /// Returns whether the committee, and each committee that may follow it, could still sign after the removal of a voter. `voters` is their
-    /// number before the removal, and `responding` are the remaining ones that answer the leader.
+    /// Returns whether the committee, and each committee that may follow it, could still sign after
+    /// the removal of a voter. `voters` is their number before the removal, and `responding`
+    /// are the remaining ones that answer the leader.
     pub(crate) fn survives_removal(&self, voters: usize, responding: &BTreeSet<NodeId>) -> bool {
         let able = || responding.iter().filter_map(|&node| self.key_of(node));
         let pending = self.pending.iter().map(|handover| &handover.members);
@@ -278,7 +286,8 @@ fn handover(decoder: &mut Decoder) -> Result<Handover, Malformed> {
     })
 }
 
-/// The messages of the latest claims, each with its log index, in ascending order. They are lost when the server restarts.
+/// The messages of the latest claims, each with its log index, in ascending order. They are lost
+/// when the server restarts.
 pub(crate) type RecentClaims = VecDeque<(Index, Hash)>;
 
 impl Machine {
@@ -288,7 +297,8 @@ impl Machine {
         &self.attestation
     }
 
-    /// Returns the message of the claim that the log entry `index` has created, if this server still knows it.
+    /// Returns the message of the claim that the log entry `index` has created, if this server
+    /// still knows it.
     #[must_use]
     pub fn claim_message(&self, index: Index) -> Option<Hash> {
         let position = self.claims.binary_search_by_key(&index, |claim| claim.0);
@@ -404,8 +414,9 @@ impl Machine {
 }
 
 impl Replica {
-    /// Returns a log entry's payload that turns attestation off, unless it is certainly off. A cluster that gets a new id needs this entry,
-    /// because the state contains the old id. `members` are the members at the entry.
+    /// Returns a log entry's payload that turns attestation off, unless it is certainly off. A
+    /// cluster that gets a new id needs this entry, because the state contains the old id.
+    /// `members` are the members at the entry.
     #[must_use]
     pub fn end_of_attestation(&self, members: Configuration) -> Option<Payload> {
         let switches = |entry: &Entry| match &entry.payload {

@@ -1,4 +1,5 @@
-//! A hash of all changes to the state so far. Servers compare their hashes to detect that their data differs.
+//! A hash of all changes to the state so far. Servers compare their hashes to detect that their
+//! data differs.
 
 use std::ops::Bound;
 
@@ -6,9 +7,11 @@ use bytes::Bytes;
 use raft::LogId;
 use storage::Op;
 
-/// Returns the hash of all changes up to entry `id`. `before` is the hash up to the previous entry, and `changes` are those of entry `id`.
+/// Returns the hash of all changes up to entry `id`. `before` is the hash up to the previous entry,
+/// and `changes` are those of entry `id`.
 pub(crate) fn chain(before: u64, id: LogId, changes: &[Op]) -> u64 {
-    // Combine two 32-bit checksums with different starting values. They detect accidental differences, but not deliberate ones.
+    // Combine two 32-bit checksums with different starting values. They detect accidental
+    // differences, but not deliberate ones.
     let mut low = crc32fast::Hasher::new();
     let mut high = crc32fast::Hasher::new_with_initial(0x6b70_7266);
     for hasher in [&mut low, &mut high] {
@@ -40,7 +43,8 @@ fn update(hasher: &mut crc32fast::Hasher, kind: &[u8], parts: &[&Bytes]) {
     }
 }
 
-/// Adds one end of a range, as the text that release 0.1 uses. That release takes it from `Debug`, whose output may change with any library.
+/// Adds one end of a range, as the text that release 0.1 uses. That release takes it from `Debug`,
+/// whose output may change with any library.
 fn update_bound(hasher: &mut crc32fast::Hasher, bound: &Bound<Bytes>) {
     let (kind, key) = match bound {
         Bound::Included(key) => (b"Included(b\"", key),

@@ -1,8 +1,10 @@
-//! Changes that a caller computed outside of the state machine, from the state that the leader had applied. The transactions of TiKV clients are
-//! executed in this way. The caller prevents conflicts between concurrent transactions with its own latches.
+//! Changes that a caller computed outside of the state machine, from the state that the leader had
+//! applied. The transactions of TiKV clients are executed in this way. The caller prevents
+//! conflicts between concurrent transactions with its own latches.
 //!
-//! The changes are valid only while the same server leads in the same term, and only if the region has not changed. So [`Changes`] contain the term
-//! and the region's epoch. Only the leader of this term proposes them, and they are applied only if the region still has this epoch. Otherwise they
+//! The changes are valid only while the same server leads in the same term, and only if the region
+//! has not changed. So [`Changes`] contain the term and the region's epoch. Only the leader of this
+//! term proposes them, and they are applied only if the region still has this epoch. Otherwise they
 //! are refused, and the caller computes new changes from the new state.
 //!
 //! ```text
@@ -16,8 +18,8 @@
 //!                   -->  Answer::Unknown    leadership ended after the changes were proposed: the next leader may still apply them
 //! ```
 //!
-//! A leader confirms its leadership only after it has applied all entries of earlier terms. So its first changes take the changes of earlier leaders
-//! into account.
+//! A leader confirms its leadership only after it has applied all entries of earlier terms. So its
+//! first changes take the changes of earlier leaders into account.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -47,7 +49,8 @@ pub struct Changes {
 pub struct Lead {
     /// The term in which the server is the leader.
     pub term: Term,
-    /// The leader's engine. It contains everything that was committed before the caller passed [`crate::Event::Lead`].
+    /// The leader's engine. It contains everything that was committed before the caller passed
+    /// [`crate::Event::Lead`].
     pub engine: Arc<dyn StateEngine>,
 }
 
@@ -128,8 +131,8 @@ impl Replica {
         Ok(())
     }
 
-    /// Answers the client whose changes are in entry `id`. `were_applied` is false if the changes were skipped because the region's epoch had
-    /// changed.
+    /// Answers the client whose changes are in entry `id`. `were_applied` is false if the changes
+    /// were skipped because the region's epoch had changed.
     pub(crate) fn decided_applied(&mut self, id: LogId, were_applied: bool) {
         if id.term != self.decided.term {
             return;
@@ -143,8 +146,8 @@ impl Replica {
         }
     }
 
-    /// Answers all waiting clients with [`Answer::Unknown`] if this server is no longer the leader. It cannot find out whether their changes will be
-    /// committed.
+    /// Answers all waiting clients with [`Answer::Unknown`] if this server is no longer the leader.
+    /// It cannot find out whether their changes will be committed.
     pub(crate) fn retry_changes(&mut self) {
         if !self.decided.is_empty() && !self.leads_in(self.decided.term) {
             let pending = std::mem::take(&mut self.decided.pending);

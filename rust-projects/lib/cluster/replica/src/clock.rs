@@ -1,14 +1,19 @@
-//! Keeps the time of the cluster on all servers. [`commands::clock`] defines the steady time and the Unix time.
+//! Keeps the time of the cluster on all servers. [`commands::clock`] defines the steady time and
+//! the Unix time.
 //!
 //! Each server regularly asks the voters for their clocks, and uses the replies as follows:
 //!
-//! - It sets its steady clock to the median of all steady clocks. So a new leader continues the time of the former leader, and one clock that runs
-//!   too fast or too slowly does not change the duration of TTLs.
-//! - After all servers were stopped, none knows the steady time. The leader then computes it from the wall clocks of a majority.
-//! - If the wall clocks of a majority have jumped together, the leader proposes a new offset for the Unix time.
+//! - It sets its steady clock to the median of all steady clocks. So a new leader continues the
+//!   time of the former leader, and one clock that runs too fast or too slowly does not change the
+//!   duration of TTLs.
+//! - After all servers were stopped, none knows the steady time. The leader then computes it from
+//!   the wall clocks of a majority.
+//! - If the wall clocks of a majority have jumped together, the leader proposes a new offset for
+//!   the Unix time.
 //! - If only the leader's wall clock is wrong, the leader transfers its leadership.
 //!
-//! At cluster version 0.1, servers exchange no clocks, and log entries contain the wall clock of the leader.
+//! At cluster version 0.1, servers exchange no clocks, and log entries contain the wall clock of
+//! the leader.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -51,7 +56,8 @@ pub enum ClockMessage {
     Expire,
 }
 
-/// A request for another server's clocks. The reply contains a copy of it, so that the requesting server can recognise replies that are too old.
+/// A request for another server's clocks. The reply contains a copy of it, so that the requesting
+/// server can recognise replies that are too old.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ClockRequest {
     /// Number of times that the requesting server has started.
@@ -60,12 +66,14 @@ pub struct ClockRequest {
     pub sent: Time,
 }
 
-/// The clocks that another server reported in its latest reply. This server advances them by the time that has passed since then.
+/// The clocks that another server reported in its latest reply. This server advances them by the
+/// time that has passed since then.
 #[derive(Debug)]
 struct Report {
     received: Time,
     wall: SteadyClock,
-    /// A lower and an upper bound of the server's steady time. They differ by the round trip of the request.
+    /// A lower and an upper bound of the server's steady time. They differ by the round trip of
+    /// the request.
     steady: Option<[SteadyClock; 2]>,
 }
 
@@ -74,11 +82,12 @@ struct Report {
 pub(crate) struct Clocks {
     steady: Option<SteadyClock>,
     reports: BTreeMap<NodeId, Report>,
-    /// For each server: the time of its latest reply, even if the reply came too late for `reports`.
+    /// For each server: the time of its latest reply, even if the reply came too late for
+    /// `reports`.
     last_replies: BTreeMap<NodeId, Time>,
     next_request: Time,
-    /// The time at which this leader began to wait for the wall clocks of a majority to agree. It waits for that before it starts the steady
-    /// clock.
+    /// The time at which this leader began to wait for the wall clocks of a majority to agree. It
+    /// waits for that before it starts the steady clock.
     waiting_since: Option<Time>,
     majority_jump: JumpDetector,
     /// The time since which this server has been the leader although its wall clock is wrong.
@@ -88,7 +97,8 @@ pub(crate) struct Clocks {
 }
 
 impl Replica {
-    /// Returns the current time of the cluster. Returns `None` for a short time after a start; requests of clients then wait.
+    /// Returns the current time of the cluster. Returns `None` for a short time after a start;
+    /// requests of clients then wait.
     #[must_use]
     pub fn time(&self) -> Option<StoreTime> {
         let applied = self.machine.time();
@@ -102,20 +112,23 @@ impl Replica {
         })
     }
 
-    /// Returns this server's steady clock; `None` at cluster version 0.1, and for a short time after a start.
+    /// Returns this server's steady clock; `None` at cluster version 0.1, and for a short time
+    /// after a start.
     #[must_use]
     pub fn steady_clock(&self) -> Option<SteadyClock> {
         self.clocks.steady
     }
 
-    /// Returns by how many milliseconds this server's wall clock is ahead of the cluster's Unix time; `None` without a steady clock.
+    /// Returns by how many milliseconds this server's wall clock is ahead of the cluster's Unix
+    /// time; `None` without a steady clock.
     #[must_use]
     pub fn clock_skew_ms(&self) -> Option<i64> {
         let time = self.clocks.steady.and(self.time())?;
         Some(time.skew_ms(self.now.wall_ms))
     }
 
-    /// Returns the other members that have not reported their clocks for some seconds. These include the learners, because only voters are asked.
+    /// Returns the other members that have not reported their clocks for some seconds. These
+    /// include the learners, because only voters are asked.
     pub fn silent_members(&self) -> impl Iterator<Item = NodeId> {
         let members = self.machine.registry().members().map(|(node, _)| node);
         members.filter(|node| {
@@ -142,7 +155,8 @@ impl Replica {
                     && self.machine.time_after(self.core.entries()).0 == Version::V0_1)
     }
 
-    /// Returns true if this leader has no space to apply its log. It needs the time nevertheless, to propose deletions.
+    /// Returns true if this leader has no space to apply its log. It needs the time nevertheless,
+    /// to propose deletions.
     fn leads_on_full_disk(&self) -> bool {
         self.is_leader() && self.disks.apply_again.is_some()
     }
@@ -203,8 +217,8 @@ impl Replica {
         }
     }
 
-    /// Sets the steady clock to `own`, limited to the lower and upper bound of the median of the voters' clocks. With an even number of clocks,
-    /// the leader's clock breaks the tie.
+    /// Sets the steady clock to `own`, limited to the lower and upper bound of the median of the
+    /// voters' clocks. With an even number of clocks, the leader's clock breaks the tie.
     fn follow_steady_clocks(&mut self, own: SteadyClock) {
         let (id, now) = (self.core.id(), self.now.time);
         let bounds = |node| match node == id {
@@ -247,7 +261,8 @@ impl Replica {
         let now = self.now.time;
         let applied_ms = self.machine.time().steady_ms;
         match self.clocks.steady {
-            // The time of the log never goes back. If it is far ahead, continue from it, because TTLs would stand still otherwise.
+            // The time of the log never goes back. If it is far ahead, continue from it, because
+            // TTLs would stand still otherwise.
             Some(clock) if clock.read(now) + MAX_SKEW_MS < applied_ms => {
                 self.clocks.steady = Some(SteadyClock::new(now, applied_ms));
             }
@@ -285,7 +300,8 @@ impl Replica {
             .extend(others.map(|node| (node, request.clone())));
     }
 
-    /// Starts the steady clock if this server is the leader, and a majority has replied that it does not know the steady time either.
+    /// Starts the steady clock if this server is the leader, and a majority has replied that it
+    /// does not know the steady time either.
     fn start_steady_clock(&mut self) -> Result<(), MachineError> {
         let may_start = self.is_leader()
             && self.machine.version() >= Version::V0_2
@@ -307,8 +323,8 @@ impl Replica {
         Ok(())
     }
 
-    /// On the leader, handles wall clocks that have differed from the cluster's Unix time for [`JUMP_DELAY`]: the clocks of a majority, or the
-    /// leader's own clock.
+    /// On the leader, handles wall clocks that have differed from the cluster's Unix time for
+    /// [`JUMP_DELAY`]: the clocks of a majority, or the leader's own clock.
     fn compare_wall_clocks(&mut self) -> Result<(), MachineError> {
         let agreed = self.median_wall_ms().filter(|&ms| self.majority_shows(ms));
         let (Some(wall_ms), Some(time), true) = (agreed, self.time(), self.is_leader()) else {
@@ -337,8 +353,9 @@ impl Replica {
     }
 
     fn propose_offset(&mut self, time: StoreTime) -> Result<(), MachineError> {
-        // If the time goes back, expired keys that are still stored would exist again. So `Advance` must remove all of them first.
-        // On a full disk, the applied state does not show which keys these are.
+        // If the time goes back, expired keys that are still stored would exist again. So `Advance`
+        // must remove all of them first. On a full disk, the applied state does not show
+        // which keys these are.
         let offset_ms = self.machine.time().offset_ms;
         if self.leads_on_full_disk()
             || time.offset_ms < offset_ms
@@ -353,7 +370,8 @@ impl Replica {
             .map(drop)
     }
 
-    /// Returns the current time of a server's wall clock, or `None` if the server has not reported it recently.
+    /// Returns the current time of a server's wall clock, or `None` if the server has not reported
+    /// it recently.
     fn wall_ms_of(&self, node: NodeId) -> Option<u64> {
         if node == self.core.id() {
             return Some(self.now.wall_ms.min(MAX_TIME_MS));
@@ -361,7 +379,8 @@ impl Replica {
         Some(self.clocks.reports.get(&node)?.wall.read(self.now.time))
     }
 
-    /// Returns the latest time that the wall clocks of a majority have reached. A minority cannot move this time into the future.
+    /// Returns the latest time that the wall clocks of a majority have reached. A minority cannot
+    /// move this time into the future.
     fn median_wall_ms(&self) -> Option<u64> {
         self.core
             .configuration()

@@ -1,5 +1,6 @@
-//! Encoding of log entries, of the state machine's own values and of snapshots. Numbers are little-endian, and each part of variable length follows
-//! its length. Decoding never panics, and never allocates more memory than the size of the input.
+//! Encoding of log entries, of the state machine's own values and of snapshots. Numbers are
+//! little-endian, and each part of variable length follows its length. Decoding never panics, and
+//! never allocates more memory than the size of the input.
 
 use bytes::{Buf, BufMut, Bytes};
 use raft::Configuration;

@@ -1,12 +1,15 @@
-//! Executes the commands of one request in order. Each command sees the effects of the commands before it.
+//! Executes the commands of one request in order. Each command sees the effects of the commands
+//! before it.
 //!
-//! Every server executes each request in the log. So a request that takes too long or needs too much memory would stop all servers, and would stop
-//! them again after each restart. These rules prevent that:
+//! Every server executes each request in the log. So a request that takes too long or needs too
+//! much memory would stop all servers, and would stop them again after each restart. These rules
+//! prevent that:
 //!
-//! - The amount of data that the writing commands of a request read and change is limited. A command that exceeds a limit gets an error reply.
-//!   The limits are the same on all servers, because a refusal changes the state.
-//! - Commands that only read do not change the state. Only the server that answers the client executes them, and it does not repeat them after a
-//!   restart.
+//! - The amount of data that the writing commands of a request read and change is limited. A
+//!   command that exceeds a limit gets an error reply. The limits are the same on all servers,
+//!   because a refusal changes the state.
+//! - Commands that only read do not change the state. Only the server that answers the client
+//!   executes them, and it does not repeat them after a restart.
 //! - The module `backlog` limits the work of all requests that wait in the log together.
 
 use std::ops::Bound;
@@ -24,39 +27,50 @@ use crate::backlog::work_for_items;
 use crate::machine::MachineError;
 use crate::record::Request;
 
-/// Maximum size of a reply in bytes. It limits the memory, and must be equal on all servers: if a reply is too large, the command is refused, which
-/// affects the state.
+/// Maximum size of a reply in bytes. It limits the memory, and must be equal on all servers: if a
+/// reply is too large, the command is refused, which affects the state.
 const MAX_REPLY_BYTES: usize = 256 << 20;
-/// A read request ends early, without executing its last commands, when its replies reach this many bytes, or half of [`Bounds::read_replies`].
+/// A read request ends early, without executing its last commands, when its replies reach this many
+/// bytes, or half of [`Bounds::read_replies`].
 const MAX_REPLIES_BYTES: usize = 64 << 20;
-/// Number of bytes that are added to the size of each record when the limits on reads are checked, because reading even a small record takes time.
+/// Number of bytes that are added to the size of each record when the limits on reads are checked,
+/// because reading even a small record takes time.
 const RECORD_BYTES: usize = 256;
-/// Length up to which a pattern of KEYS or SCAN does not count towards the limit on reads. Each further byte counts like a record.
+/// Length up to which a pattern of KEYS or SCAN does not count towards the limit on reads. Each
+/// further byte counts like a record.
 const FREE_PATTERN_BYTES: usize = 64;
-/// Number of scanning commands that use up the limit on reads, even if they find nothing. The engine may skip many deleted keys for each of them.
+/// Number of scanning commands that use up the limit on reads, even if they find nothing. The
+/// engine may skip many deleted keys for each of them.
 const MAX_SCANS: usize = 2048;
 
-/// The limits on one request, in bytes. A command that exceeds a limit is refused. The limits on writing commands must be equal on all servers.
+/// The limits on one request, in bytes. A command that exceeds a limit is refused. The limits on
+/// writing commands must be equal on all servers.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Bounds {
-    /// Limit on the total size of the request's changes, and a separate limit of the same size on the replies of its writing commands. The changes
-    /// and the replies are kept in memory until the whole request is executed.
+    /// Limit on the total size of the request's changes, and a separate limit of the same size on
+    /// the replies of its writing commands. The changes and the replies are kept in memory
+    /// until the whole request is executed.
     pub(crate) written: usize,
-    /// Once the request's changes have reached this size, further writing commands are refused without being executed. Applies since version 0.2.
+    /// Once the request's changes have reached this size, further writing commands are refused
+    /// without being executed. Applies since version 0.2.
     pub(crate) written_before_command: usize,
     /// Limit on the data that the writing commands read, in bytes.
     pub(crate) read_by_writes: usize,
-    /// Limit on the data that the reading commands read, in bytes. The server cannot do anything else while they run.
+    /// Limit on the data that the reading commands read, in bytes. The server cannot do anything
+    /// else while they run.
     pub(crate) read_by_reads: usize,
-    /// Limit on the size of the values that one command reads, in bytes. Applies to requests that are not in the log.
+    /// Limit on the size of the values that one command reads, in bytes. Applies to requests that
+    /// are not in the log.
     pub(crate) read_by_one_read: usize,
-    /// Limit on the reply to one reading command, in bytes. In a request that writes, the limit applies to all such replies together. It may differ
-    /// between servers.
+    /// Limit on the reply to one reading command, in bytes. In a request that writes, the limit
+    /// applies to all such replies together. It may differ between servers.
     pub(crate) read_replies: usize,
-    /// If true, a value with chunks counts as read as soon as a command finds it, so that the command cannot build a long reply first.
+    /// If true, a value with chunks counts as read as soon as a command finds it, so that the
+    /// command cannot build a long reply first.
     pub(crate) counts_whole_values: bool,
-    /// If true, blind writes always read the old value, and this counts as read. A request that may be discarded needs this limit: the old values
-    /// stay, so any number of requests could read them again.
+    /// If true, blind writes always read the old value, and this counts as read. A request that
+    /// may be discarded needs this limit: the old values stay, so any number of requests could
+    /// read them again.
     pub(crate) counts_blind_writes: bool,
 }
 
@@ -66,7 +80,8 @@ impl Default for Bounds {
             // 512 MiB for the longest possible value, and 64 MiB for the rest of the request.
             written: (512 + 64) << 20,
             written_before_command: 96 << 20,
-            // This limit is larger than `written`, because DEL reads the values that it deletes, unless they have chunks.
+            // This limit is larger than `written`, because DEL reads the values that it deletes,
+            // unless they have chunks.
             read_by_writes: 3 << 30,
             read_by_reads: 256 << 20,
             // GET must be able to read the longest possible value.
@@ -78,7 +93,8 @@ impl Default for Bounds {
     }
 }
 
-/// The cluster version, the current time and the server's local state, which commands need besides the data.
+/// The cluster version, the current time and the server's local state, which commands need besides
+/// the data.
 #[derive(Clone, Copy)]
 pub(crate) struct Moment<'a> {
     pub(crate) version: Version,
@@ -87,7 +103,8 @@ pub(crate) struct Moment<'a> {
     pub(crate) local: &'a LocalState,
     /// Present only when the leader executes a request before it is in the log.
     pub(crate) scripts: Option<&'a dyn commands::Scripts>,
-    /// Present together with `scripts`. The leader drops its reference when it no longer needs the result.
+    /// Present together with `scripts`. The leader drops its reference when it no longer needs the
+    /// result.
     pub(crate) demand: Option<&'a Weak<()>>,
 }
 
@@ -121,14 +138,17 @@ impl<'a> Moment<'a> {
 pub(crate) struct Decided {
     pub(crate) replies: Vec<Reply>,
     pub(crate) read_bytes: usize,
-    /// For a request in the log: the number of bytes that every server reads and writes for it. It is equal on all servers.
+    /// For a request in the log: the number of bytes that every server reads and writes for it. It
+    /// is equal on all servers.
     pub(crate) work: usize,
-    /// For a read that is not in the log: the steady time at which the last of the expired keys that it found has expired. 0 if it found none.
+    /// For a read that is not in the log: the steady time at which the last of the expired keys
+    /// that it found has expired. 0 if it found none.
     pub(crate) expired_from_ms: u64,
 }
 
-/// Executes a request that only reads and is not in the log. Stops early when the commands have read `bounds.read_by_reads` bytes, or when the
-/// replies are [large](MAX_REPLIES_BYTES). Then there are fewer replies than commands, but always at least one.
+/// Executes a request that only reads and is not in the log. Stops early when the commands have
+/// read `bounds.read_by_reads` bytes, or when the replies are [large](MAX_REPLIES_BYTES). Then
+/// there are fewer replies than commands, but always at least one.
 ///
 /// # Errors
 /// Errors of the engine.
@@ -220,8 +240,9 @@ fn write_reply_bytes(command: &Command<'_>, reply: &Reply, moment: Moment<'_>) -
     }
 }
 
-/// Executes a request from the log, and appends its changes to `batch`. If `is_answered` is true, returns a reply for each command. Otherwise no
-/// client waits for the replies, and commands that only read are skipped.
+/// Executes a request from the log, and appends its changes to `batch`. If `is_answered` is true,
+/// returns a reply for each command. Otherwise no client waits for the replies, and commands that
+/// only read are skipped.
 ///
 /// # Errors
 /// Errors of the engine.
@@ -261,8 +282,9 @@ pub(crate) fn apply(
             replies.push(too_large("write", bounds.written_before_command));
             continue;
         }
-        // After one blind write (plain SET or MSET) was too large, refuse later ones without executing them. Their reads have no limit, so they could
-        // read the same old value again and again.
+        // After one blind write (plain SET or MSET) was too large, refuse later ones without
+        // executing them. Their reads have no limit, so they could read the same old value
+        // again and again.
         if refuses_blind && command.is_blind() {
             replies.push(too_large("write", bounds.written));
             continue;
@@ -307,8 +329,8 @@ pub(crate) fn apply(
     })
 }
 
-/// Returns the reply to a writing command if its values fit into `room` bytes, and an error otherwise. Release 0.1 has no limit on these
-/// replies, so the command must take effect anyway.
+/// Returns the reply to a writing command if its values fit into `room` bytes, and an error
+/// otherwise. Release 0.1 has no limit on these replies, so the command must take effect anyway.
 fn keep_if_it_fits(reply: Reply, room: usize) -> Reply {
     match reply_bytes(&reply) <= room {
         true => reply,
@@ -318,7 +340,8 @@ fn keep_if_it_fits(reply: Reply, room: usize) -> Reply {
     }
 }
 
-/// Subtracts the size of `reply` from `room`, the memory for further replies in bytes. Returns an error instead if no room was left.
+/// Subtracts the size of `reply` from `room`, the memory for further replies in bytes. Returns an
+/// error instead if no room was left.
 fn take_room(reply: Reply, room: &mut usize) -> Reply {
     // SELECT has taken effect, so its reply must remain.
     if *room == 0 && reply != Reply::OK {
@@ -336,8 +359,8 @@ fn execute(
     changes: &mut Batch,
 ) -> commands::Result<Reply> {
     budget.check()?;
-    // Servers differ in the old values that a blind write reads, but they must refuse the same commands. So these reads either do not count, or
-    // all servers make all of them.
+    // Servers differ in the old values that a blind write reads, but they must refuse the same
+    // commands. So these reads either do not count, or all servers make all of them.
     let local = match command.is_blind() {
         true if budget.counts_blind_writes => &LocalState::default(),
         true => return commands::execute(command, &context, changes),
@@ -362,10 +385,12 @@ fn execute(
     Ok(reply)
 }
 
-/// Executes a request from the log if it is WATCH, possibly after SELECT. `add` gets the keys, and returns the reply.
+/// Executes a request from the log if it is WATCH, possibly after SELECT. `add` gets the keys, and
+/// returns the reply.
 ///
 /// # Errors
-/// Errors of the engine. They must not become a reply, because [`Decided::work`] would then differ between the servers.
+/// Errors of the engine. They must not become a reply, because [`Decided::work`] would then differ
+/// between the servers.
 pub(crate) fn watch(
     request: &Request,
     reader: &dyn Reader,
@@ -464,7 +489,8 @@ impl Budget {
     /// Returns an error if the commands have read more bytes than the limit allows.
     fn check(&self) -> storage::Result<()> {
         match self.is_exceeded() {
-            // This error ends the command, but the client does not see it: `too_large` creates the error reply for the client.
+            // This error ends the command, but the client does not see it: `too_large` creates the
+            // error reply for the client.
             true => Err(Error::Backend {
                 engine: EngineKind::Kvs,
                 message: "the commands of one request read too much data".into(),
@@ -473,8 +499,9 @@ impl Budget {
         }
     }
 
-    /// Counts the work of a command that scans all keys while `unwritten` changes are in memory. The scan may have to skip each of these changes,
-    /// and [`Metered`] sees only the keys that it returns. Also counts the work for a long pattern, which grows with its length.
+    /// Counts the work of a command that scans all keys while `unwritten` changes are in memory.
+    /// The scan may have to skip each of these changes, and [`Metered`] sees only the keys that
+    /// it returns. Also counts the work for a long pattern, which grows with its length.
     fn charge_scan(&self, command: &Command<'_>, arguments: &[Bytes], unwritten: usize) {
         let bytes_per_change = match command.name() {
             "DBSIZE" | "KEYS" | "SCAN" => RECORD_BYTES / 4,
@@ -490,9 +517,10 @@ impl Budget {
         );
     }
 
-    /// Raises the count of read bytes to at least `before` plus the size of `reply`. `before` is the count before the command. The reply counts
-    /// because gaps in a large value need memory and time, although they are not read from the engine. A failed MGET counts as a reply of the maximum
-    /// size, because MGET builds its reply before it fails.
+    /// Raises the count of read bytes to at least `before` plus the size of `reply`. `before` is
+    /// the count before the command. The reply counts because gaps in a large value need memory
+    /// and time, although they are not read from the engine. A failed MGET counts as a reply of the
+    /// maximum size, because MGET builds its reply before it fails.
     fn charge_reply(&self, command: &Command<'_>, reply: &Reply, before: usize) {
         let built = match reply {
             Reply::Error(_) if command.name() == "MGET" => MAX_REPLY_BYTES,
@@ -513,7 +541,8 @@ impl Budget {
 struct Metered<'a> {
     reader: &'a dyn Reader,
     budget: &'a Budget,
-    /// If present, scans of keys are added to this counter instead of `budget`. They then have no limit, so that KEYS works with many keys.
+    /// If present, scans of keys are added to this counter instead of `budget`. They then have no
+    /// limit, so that KEYS works with many keys.
     scanned: Option<&'a AtomicUsize>,
     /// If present: the time of the read, and the value for [`Decided::expired_from_ms`].
     expired: Option<(StoreTime, &'a AtomicU64)>,
@@ -522,7 +551,8 @@ struct Metered<'a> {
 impl Reader for Metered<'_> {
     fn get(&self, key: &[u8]) -> storage::Result<Option<Bytes>> {
         self.budget.check()?;
-        // Release 0.1 stored even the largest value in one record. Refuse it before reading it, with the same count as below.
+        // Release 0.1 stored even the largest value in one record. Refuse it before reading it,
+        // with the same count as below.
         if self.budget.counts_whole_values
             && let Some(len) = self.reader.known_len(key)
             && len > self.budget.max_bytes

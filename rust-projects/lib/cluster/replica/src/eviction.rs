@@ -1,5 +1,6 @@
-//! The memory limit in a cluster. The leader chooses the keys to evict, and a log entry removes them on all servers. The same entry says whether
-//! commands that add data are refused from now on. Followers tell the leader which keys their clients read.
+//! The memory limit in a cluster. The leader chooses the keys to evict, and a log entry removes
+//! them on all servers. The same entry says whether commands that add data are refused from now on.
+//! Followers tell the leader which keys their clients read.
 
 use bytes::Bytes;
 use commands::Version;
@@ -12,7 +13,8 @@ use crate::record::Body;
 use crate::replica::Replica;
 
 impl Replica {
-    /// Passes the memory limit to the state machine, which loses it with each snapshot. On a follower, reports the latest reads to the leader.
+    /// Passes the memory limit to the state machine, which loses it with each snapshot. On a
+    /// follower, reports the latest reads to the leader.
     pub(crate) fn track_memory(&mut self) {
         let Some(limit) = self.settings.memory_limit else {
             return;
@@ -48,7 +50,8 @@ impl Machine {
         self.evicted_keys
     }
 
-    /// Returns the log entry that the leader must propose because of its memory limit, if there is one.
+    /// Returns the log entry that the leader must propose because of its memory limit, if there is
+    /// one.
     pub(crate) fn next_eviction(&self) -> Result<Option<Body>, MachineError> {
         if self.version() == Version::V0_1 {
             return Ok(None);

@@ -1,4 +1,5 @@
-//! Executes scripts and watched transactions on a snapshot of the leader's state. The module `scripts` decides when they run.
+//! Executes scripts and watched transactions on a snapshot of the leader's state. The module
+//! `scripts` decides when they run.
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::{Arc, Weak};
@@ -15,20 +16,24 @@ use crate::machine::{Machine, MachineError, MachineMetadata};
 use crate::record::{Request, RequestId};
 use crate::watches::{self, KnownWatches};
 
-/// Maximum size of the changes and replies of one request. They are one log entry, which must fit into one message between servers.
+/// Maximum size of the changes and replies of one request. They are one log entry, which must fit
+/// into one message between servers.
 const MAX_ENTRY_BYTES: usize = 32 << 20;
 /// Maximum size of a change in a log entry, without its key and value.
 const OP_OVERHEAD_BYTES: usize = 11;
-/// When a job has run scripts for this long, it leaves its remaining requests to the next job, so that the waiting writes can continue.
+/// When a job has run scripts for this long, it leaves its remaining requests to the next job, so
+/// that the waiting writes can continue.
 const JOB_TIME: Duration = Duration::from_millis(20);
-/// When a job has read and written this many bytes, it leaves its remaining requests to the next job.
+/// When a job has read and written this many bytes, it leaves its remaining requests to the next
+/// job.
 const JOB_BYTES: usize = 8 << 20;
 
 /// The result of a request that the leader has executed, as it is stored in the log.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Executed {
     pub(crate) batch: Batch,
-    /// An array with the reply to each command, in RESP3. If the request was not executed, one reply that is valid for all its commands.
+    /// An array with the reply to each command, in RESP3. If the request was not executed, one
+    /// reply that is valid for all its commands.
     pub(crate) replies: Bytes,
     /// The log indexes of the WATCH commands that this request ends.
     pub(crate) watches: Vec<Index>,
@@ -62,7 +67,8 @@ impl std::fmt::Debug for Job {
 pub struct JobResult {
     /// The last log entry in the state on which the requests were executed.
     pub(crate) base: LogId,
-    /// The time at which the requests were executed. Their log entries must have this time: otherwise a key could expire between two requests.
+    /// The time at which the requests were executed. Their log entries must have this time:
+    /// otherwise a key could expire between two requests.
     pub(crate) stamp_ms: u64,
     /// The results of the first requests of the job, at least one.
     pub(crate) executed: Vec<Option<Executed>>,
@@ -75,7 +81,8 @@ impl Job {
         requests: impl Iterator<Item = (RequestId, &'a Request)>,
         demand: Weak<()>,
     ) -> Result<Self, MachineError> {
-        // Skip exactly the requests that the state machine would skip, because later requests see the changes of earlier ones.
+        // Skip exactly the requests that the state machine would skip, because later requests see
+        // the changes of earlier ones.
         let mut own = machine.own.clone();
         let requests: Vec<_> = requests
             .map(|(origin, request)| own.sessions.admit(&origin).then(|| request.clone()))
@@ -136,7 +143,8 @@ impl Job {
     }
 }
 
-/// Returns the changes and the encoded replies of a request, or an error reply for the whole request. Adds the bytes read and written to `work`.
+/// Returns the changes and the encoded replies of a request, or an error reply for the whole
+/// request. Adds the bytes read and written to `work`.
 fn execute(
     request: &Request,
     reader: &dyn Reader,

@@ -1,25 +1,30 @@
-//! One replica of the replicated key-value store. This crate makes all decisions, and the caller does the input and output.
+//! One replica of the replicated key-value store. This crate makes all decisions, and the caller
+//! does the input and output.
 //!
 //! # What it is
 //!
-//! [`Replica`] joins the consensus core ([`raft`]), the state machine (`commands` over a storage engine), sessions and the queue of reads.
-//! [`Replica::step`] takes an event and returns the actions to carry out. It is synchronous and has no thread, clock, socket or log file. The caller,
-//! which is a server or a simulator, never makes a decision that depends on Raft's state.
+//! [`Replica`] joins the consensus core ([`raft`]), the state machine (`commands` over a storage
+//! engine), sessions and the queue of reads. [`Replica::step`] takes an event and returns the
+//! actions to carry out. It is synchronous and has no thread, clock, socket or log file. The
+//! caller, which is a server or a simulator, never makes a decision that depends on Raft's state.
 //!
 //! # The papers
 //!
-//! Raft, section 8, and Ongaro's thesis, chapter 6, for clients: each request is applied once, reads are linearizable.
+//! Raft, section 8, and Ongaro's thesis, chapter 6, for clients: each request is applied once,
+//! reads are linearizable.
 //!
 //! # What it guarantees
 //!
-//! A request that was answered is in the logs of a majority and is applied exactly once. A read sees every request answered before it began. Two
-//! replicas that applied the same entries hold the same bytes, and regularly compare hashes to check it. If this server cannot know whether a
+//! A request that was answered is in the logs of a majority and is applied exactly once. A read
+//! sees every request answered before it began. Two replicas that applied the same entries hold the
+//! same bytes, and regularly compare hashes to check it. If this server cannot know whether a
 //! request was applied, it tells the client so.
 //!
 //! # Limits
 //!
-//! A client that lost its connection to a server does not learn whether its last request was applied. If it sends the request again, it may be
-//! applied twice: only retries by servers are recognised, not those by clients.
+//! A client that lost its connection to a server does not learn whether its last request was
+//! applied. If it sends the request again, it may be applied twice: only retries by servers are
+//! recognised, not those by clients.
 //!
 //! # How it works
 //!
@@ -34,14 +39,19 @@
 //! ```
 //!
 //! - `machine` applies the log, and `decide` computes the effects of a request's commands.
-//! - `requests` and `reads` are the two paths above; `sessions` recognises requests that were already applied.
-//! - `changes` are computed by callers outside of this crate, and applied only if the same leader still leads. `region` stores the epoch that
-//!   they are for.
-//! - `scripts` and `job` execute scripts and watched transactions on the leader; `watches` knows which watched keys have changed.
+//! - `requests` and `reads` are the two paths above; `sessions` recognises requests that were
+//!   already applied.
+//! - `changes` are computed by callers outside of this crate, and applied only if the same leader
+//!   still leads. `region` stores the epoch that they are for.
+//! - `scripts` and `job` execute scripts and watched transactions on the leader; `watches` knows
+//!   which watched keys have changed.
 //! - `clock` keeps the time by which keys expire.
-//! - `upkeep` expires keys, flushes the engine, compacts the log and compares hashes. `space` handles full disks.
-//! - `snapshot` is the whole state for another server or a backup, `stream` its encoding, and `staging` receives it.
-//! - `registry` holds the members' addresses, and `announce` keeps them current. `upgrade` raises the cluster version.
+//! - `upkeep` expires keys, flushes the engine, compacts the log and compares hashes. `space`
+//!   handles full disks.
+//! - `snapshot` is the whole state for another server or a backup, `stream` its encoding, and
+//!   `staging` receives it.
+//! - `registry` holds the members' addresses, and `announce` keeps them current. `upgrade` raises
+//!   the cluster version.
 //! - `attest` decides what the servers sign for light clients.
 //! - `orders` handles the commands of operators, and `stopping` a graceful stop.
 

@@ -2,13 +2,15 @@
 //!
 //! # What it guarantees
 //!
-//! Two machines that apply the same log hold the same bytes after each entry: commands are pure, time comes with the entries, and
-//! limits are fixed. The data, the last applied entry, the sessions, the time, the configuration and a hash of all changes go
-//! into the engine in one batch, so they are consistent with each other after a crash.
+//! Two machines that apply the same log hold the same bytes after each entry: commands are pure,
+//! time comes with the entries, and limits are fixed. The data, the last applied entry, the
+//! sessions, the time, the configuration and a hash of all changes go into the engine in one batch,
+//! so they are consistent with each other after a crash.
 //!
 //! # Limits
 //!
-//! The state machine does not sync the engine, because the log is durable. The caller must sync the engine before it deletes entries from the log.
+//! The state machine does not sync the engine, because the log is durable. The caller must sync the
+//! engine before it deletes entries from the log.
 
 use std::sync::Arc;
 
@@ -35,31 +37,38 @@ use crate::stream::StreamError;
 use crate::upgrade::{decode_version, version_byte};
 use crate::watches::KnownWatches;
 
-/// A storage engine that can hold the replicated state. It accepts writes before they are durable, and offers snapshots for readers.
+/// A storage engine that can hold the replicated state. It accepts writes before they are durable,
+/// and offers snapshots for readers.
 pub trait StateEngine: Durability + Snapshots {}
 
 impl<T: Durability + Snapshots> StateEngine for T {}
 
 /// Number of bytes that even a long request may read and still count as cheap.
 const MAX_CHEAP_READ_BYTES: usize = 1 << 20;
-/// Number of bytes that the reading commands of waiting log entries may read together. Further expensive ones get an error.
+/// Number of bytes that the reading commands of waiting log entries may read together. Further
+/// expensive ones get an error.
 const MAX_READ_FOR_REPLIES: usize = 64 << 20;
-/// The key under which the state machine stores its own values. No user's key begins with this byte.
+/// The key under which the state machine stores its own values. No user's key begins with this
+/// byte.
 pub(crate) const OWN_KEY: &[u8] = b"m";
-/// Number of the basic encoding of log entries and snapshots. Servers with different numbers cannot be members of the same cluster. Additions to the
-/// encoding do not change this number: they depend on [`Machine::version`].
+/// Number of the basic encoding of log entries and snapshots. Servers with different numbers cannot
+/// be members of the same cluster. Additions to the encoding do not change this number: they depend
+/// on [`Machine::version`].
 pub const FORMAT: u8 = 3;
 
 /// Maximum number of milliseconds by which one log entry advances the time at cluster version 0.1.
 const MAX_TIME_STEP_MS: u64 = 600_000;
 /// Maximum number of expired keys that one log entry removes.
 const MAX_EXPIRED: usize = 1000;
-/// Estimate of the bytes that the removal of [`MAX_EXPIRED`] keys reads. It limits the number of such entries in one step.
+/// Estimate of the bytes that the removal of [`MAX_EXPIRED`] keys reads. It limits the number of
+/// such entries in one step.
 const EXPIRY_READ_BYTES: usize = 8 << 20;
-/// Number of bytes that a range deletion of a TiKV client counts towards the size of a step. All other reads and changes in the step are compared
-/// with each deleted range, so the time of a step grows with the square of their number.
+/// Number of bytes that a range deletion of a TiKV client counts towards the size of a step. All
+/// other reads and changes in the step are compared with each deleted range, so the time of a step
+/// grows with the square of their number.
 const RANGE_DELETION_BYTES: usize = 1 << 20;
-/// Number of bytes that a request about attestation counts towards the size of a step. Hashing a byte takes longer than reading it.
+/// Number of bytes that a request about attestation counts towards the size of a step. Hashing a
+/// byte takes longer than reading it.
 const ATTESTATION_BYTES: usize = 8 * MAX_ATTESTED_BYTES;
 
 /// The state machine has failed, so this server must stop.
@@ -109,7 +118,8 @@ pub(crate) struct Applied {
 pub(crate) struct Effects {
     /// The results of requests that this server's clients sent.
     pub(crate) requests: Vec<Applied>,
-    /// The sequence numbers and encoded replies of this server's requests that the leader has executed.
+    /// The sequence numbers and encoded replies of this server's requests that the leader has
+    /// executed.
     pub(crate) executed: Vec<(u64, Bytes)>,
     /// The sequence numbers of this server's requests that were refused because of the backlog.
     pub(crate) refused: Vec<u64>,
@@ -122,7 +132,8 @@ pub(crate) struct Effects {
 }
 
 impl Effects {
-    /// Adds the result of a request about attestation. `awaited` is its id if a client of this server waits for the reply.
+    /// Adds the result of a request about attestation. `awaited` is its id if a client of this
+    /// server waits for the reply.
     fn attested(&mut self, awaited: Option<RequestId>, reply: Reply) {
         self.read_bytes += ATTESTATION_BYTES;
         let replies = vec![reply];
@@ -145,7 +156,8 @@ pub(crate) struct MachineMetadata {
     ahead_at_upgrade_ms: u64,
     /// Hash of all changes to the state so far.
     hash: u64,
-    /// Index of the last applied log entry that compares the servers' hashes ([`Body::Check`]), and the value of `hash` at this entry.
+    /// Index of the last applied log entry that compares the servers' hashes ([`Body::Check`]),
+    /// and the value of `hash` at this entry.
     noted: (Index, u64),
     pub(crate) sessions: Sessions,
     /// True while commands that add data are refused because of the memory limit.
@@ -172,7 +184,8 @@ pub struct Machine {
     /// The lowest sequence number of this server's requests for which a client may still wait.
     pub(crate) first_awaited: u64,
     pub(crate) bounds: Bounds,
-    /// Bytes that the reading commands of log entries have read, since no committed entry was left to apply.
+    /// Bytes that the reading commands of log entries have read, since no committed entry was left
+    /// to apply.
     read_for_replies: usize,
 }
 
@@ -185,7 +198,8 @@ impl std::fmt::Debug for Machine {
 }
 
 impl Machine {
-    /// Opens the state machine that is stored in `engine`. If the engine is empty, the members are `founders`, the initial members of the cluster.
+    /// Opens the state machine that is stored in `engine`. If the engine is empty, the members are
+    /// `founders`, the initial members of the cluster.
     ///
     /// # Errors
     /// Errors of the engine, and data of a version that cannot be read.
@@ -233,7 +247,8 @@ impl Machine {
         self.own.applied
     }
 
-    /// Returns the cluster version at the last applied entry. A server must not use log entries, messages or storage formats of a newer version.
+    /// Returns the cluster version at the last applied entry. A server must not use log entries,
+    /// messages or storage formats of a newer version.
     #[must_use]
     pub fn version(&self) -> Version {
         self.own.version
@@ -257,26 +272,30 @@ impl Machine {
         self.region.epoch
     }
 
-    /// Returns the time at the last applied entry. Keys whose expiry time is earlier do not exist any more.
+    /// Returns the time at the last applied entry. Keys whose expiry time is earlier do not exist
+    /// any more.
     #[must_use]
     pub fn time(&self) -> StoreTime {
         self.own.time
     }
 
-    /// Returns by how many milliseconds the time of the state was ahead of the leader's wall clock when the cluster left version 0.1. That version
-    /// used the wall clock for TiKV's clients, so their time continues as the steady time minus this number.
+    /// Returns by how many milliseconds the time of the state was ahead of the leader's wall clock
+    /// when the cluster left version 0.1. That version used the wall clock for TiKV's clients,
+    /// so their time continues as the steady time minus this number.
     #[must_use]
     pub fn ahead_at_upgrade_ms(&self) -> u64 {
         self.own.ahead_at_upgrade_ms
     }
 
-    /// Returns a hash of all changes to the state so far. It is equal on all servers that have applied the same entries.
+    /// Returns a hash of all changes to the state so far. It is equal on all servers that have
+    /// applied the same entries.
     #[must_use]
     pub fn hash(&self) -> u64 {
         self.own.hash
     }
 
-    /// Returns the index of the last applied log entry that compares the servers' hashes ([`Body::Check`]), and the state's hash at this entry.
+    /// Returns the index of the last applied log entry that compares the servers' hashes
+    /// ([`Body::Check`]), and the state's hash at this entry.
     pub(crate) fn noted(&self) -> (Index, u64) {
         self.own.noted
     }
@@ -293,13 +312,15 @@ impl Machine {
         Ok(keyspace::next_expiry(self.engine.latest(), self.own.time)?)
     }
 
-    /// Returns true if so many keys are expired at the time `now` that one [`Body::Advance`] would not remove all of them. This is as much work
-    /// as the removal, because the number of chunks of each value counts.
+    /// Returns true if so many keys are expired at the time `now` that one [`Body::Advance`] would
+    /// not remove all of them. This is as much work as the removal, because the number of
+    /// chunks of each value counts.
     pub(crate) fn has_many_expired(&self, now: StoreTime) -> Result<bool, MachineError> {
         self.expire(self.engine.latest(), now, &mut Batch::new())
     }
 
-    /// Appends the deletions of one [`Body::Advance`] at the time `now` to `batch`. Returns true if further keys are expired.
+    /// Appends the deletions of one [`Body::Advance`] at the time `now` to `batch`. Returns true if
+    /// further keys are expired.
     pub(crate) fn expire(
         &self,
         reader: &dyn Reader,
@@ -313,12 +334,15 @@ impl Machine {
         Ok(keyspace::expire_due(reader, now, MAX_EXPIRED, max_bytes, batch)?.has_more)
     }
 
-    /// Applies committed entries, of which the first must follow the last applied entry. Stops early once the commands have read and written
-    /// `batch_bytes` bytes. Returns the number of applied entries, and their results for clients. The results contain replies only to requests that
-    /// clients have sent to server `node` since its latest start, which has the number `boot`.
+    /// Applies committed entries, of which the first must follow the last applied entry. Stops
+    /// early once the commands have read and written `batch_bytes` bytes. Returns the number of
+    /// applied entries, and their results for clients. The results contain replies only to requests
+    /// that clients have sent to server `node` since its latest start, which has the number
+    /// `boot`.
     ///
     /// # Errors
-    /// After an error, no entry was applied, and the state machine must not be used before [`Machine::reload`].
+    /// After an error, no entry was applied, and the state machine must not be used before
+    /// [`Machine::reload`].
     pub(crate) fn apply(
         &mut self,
         entries: &[Entry],
@@ -366,8 +390,8 @@ impl Machine {
         Ok(())
     }
 
-    /// Returns the changes that `request` would make if it were applied now, and its work in bytes. With an `allowance`, stops soon after that
-    /// much work.
+    /// Returns the changes that `request` would make if it were applied now, and its work in bytes.
+    /// With an `allowance`, stops soon after that much work.
     pub(crate) fn dry_run(&self, request: &Request, allowance: Option<usize>) -> (Batch, usize) {
         let (reader, mut batch) = (self.engine.latest(), Batch::new());
         let mut bounds = allowance.map_or(self.bounds, |bytes| self.bounds.within(bytes));
@@ -469,7 +493,8 @@ impl Machine {
         Ok(())
     }
 
-    /// Applies a [`Body::Changes`] in the entry `id`, unless the leader or the region has changed since the changes were computed.
+    /// Applies a [`Body::Changes`] in the entry `id`, unless the leader or the region has changed
+    /// since the changes were computed.
     fn change(
         &mut self,
         id: LogId,
@@ -511,7 +536,8 @@ impl Machine {
         self.change_attestation(batch, |_| {});
     }
 
-    /// Executes the request in `entry`. `awaited` is its id if a client of this server waits for the replies.
+    /// Executes the request in `entry`. `awaited` is its id if a client of this server waits for
+    /// the replies.
     fn request(
         &mut self,
         entry: &Entry,
@@ -532,7 +558,8 @@ impl Machine {
             true => self.bounds.within(allowance),
             false => self.bounds,
         };
-        // Only this server executes the reading commands, so they are not part of the backlog, and need a limit of their own.
+        // Only this server executes the reading commands, so they are not part of the backlog, and
+        // need a limit of their own.
         if self.read_for_replies >= MAX_READ_FOR_REPLIES {
             bounds.read_by_reads = bounds.read_by_reads.min(allowance);
         }
@@ -562,7 +589,8 @@ impl Machine {
         Ok(())
     }
 
-    /// Executes a request that only reads, on the applied state at the time `now`. A large request gets only the replies to its first commands.
+    /// Executes a request that only reads, on the applied state at the time `now`. A large request
+    /// gets only the replies to its first commands.
     ///
     /// # Errors
     /// Errors of the engine.
@@ -574,7 +602,8 @@ impl Machine {
         decide::read(request, self.engine.latest(), moment, self.bounds)
     }
 
-    /// Like [`Self::read`], but returns `None` if the request scans keys, or reads more than [`backlog::allowance`] for its size.
+    /// Like [`Self::read`], but returns `None` if the request scans keys, or reads more than
+    /// [`backlog::allowance`] for its size.
     pub(crate) fn read_if_cheap(
         &self,
         request: &Request,

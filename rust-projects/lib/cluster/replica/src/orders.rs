@@ -1,5 +1,5 @@
-//! Commands of operators: change the members of the cluster, or transfer leadership. Only the leader carries them out, and answers when they are
-//! complete.
+//! Commands of operators: change the members of the cluster, or transfer leadership. Only the
+//! leader carries them out, and answers when they are complete.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -14,14 +14,15 @@ use crate::record::Body;
 use crate::registry::Member;
 use crate::replica::Replica;
 
-/// Maximum number of log entries that a learner may lack when it becomes a voter. This is less than a second of writes, so the new voter does not
-/// delay the cluster.
+/// Maximum number of log entries that a learner may lack when it becomes a voter. This is less than
+/// a second of writes, so the new voter does not delay the cluster.
 pub const MAX_PROMOTION_LAG: Index = 1000;
 
 /// A command of an operator, or of a server that joins the cluster. Only the leader carries it out.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Order {
-    /// Adds a server as a learner, which receives the log but has no vote. The command can be repeated.
+    /// Adds a server as a learner, which receives the log but has no vote. The command can be
+    /// repeated.
     Add(NodeId, Member),
     /// Makes a learner a voter. The learner must have caught up with the log.
     Promote(NodeId),
@@ -29,8 +30,9 @@ pub enum Order {
     Remove(NodeId),
     /// Transfers leadership to this voter, or to the most suitable one if `None`.
     Transfer(Option<NodeId>),
-    /// Lets the servers sign the values of the keys with this prefix for light clients. With `None`, they sign nothing. The number is
-    /// the id of the cluster, which each signature covers.
+    /// Lets the servers sign the values of the keys with this prefix for light clients. With
+    /// `None`, they sign nothing. The number is the id of the cluster, which each signature
+    /// covers.
     Attest(Option<Bytes>, u128),
 }
 
@@ -72,17 +74,20 @@ pub enum MembershipError {
         /// Number of log entries that the learner lacks, as far as the leader knows.
         behind: Index,
     },
-    /// After the change, the cluster would have no majority of responding voters. It would stop working, and no command could undo the change.
+    /// After the change, the cluster would have no majority of responding voters. It would stop
+    /// working, and no command could undo the change.
     #[error(
         "this change would leave the cluster without a majority: only {responding} of {voters} voting nodes would respond and be up to date; first start the nodes that are down and wait until they have caught up, or remove a node that is down instead"
     )]
     NoMajority {
         /// Number of voters after the change.
         voters: usize,
-        /// Number of these voters from which the leader has heard within the last election timeout, and which lack at most [`MAX_PROMOTION_LAG`] entries.
+        /// Number of these voters from which the leader has heard within the last election
+        /// timeout, and which lack at most [`MAX_PROMOTION_LAG`] entries.
         responding: usize,
     },
-    /// After the removal of this voter, too few members of the signing committee would be left to hand over to the next committee.
+    /// After the removal of this voter, too few members of the signing committee would be left to
+    /// hand over to the next committee.
     #[error(
         "without node {0}, too few nodes could sign the handover for light clients: more than two thirds of the old voters must remain and be running. Start the nodes that are down, or add a voter first. If nodes are lost for good, run `kvs-admin cluster attest --off`; you then need a new contract"
     )]
@@ -113,12 +118,13 @@ pub enum MembershipError {
 enum Goal {
     /// This entry is applied, and no membership change is in progress.
     Applied(LogId),
-    /// This entry, which announces a new server, is applied. It has no effect if an earlier entry has given the number to another server.
+    /// This entry, which announces a new server, is applied. It has no effect if an earlier entry
+    /// has given the number to another server.
     Added(LogId, NodeId, Member),
     /// The server with this id is the leader.
     Leads(NodeId),
-    /// Enough servers have answered a round of heartbeats after the given round. The change is proposed only then, because a server that answered
-    /// earlier may have died since.
+    /// Enough servers have answered a round of heartbeats after the given round. The change is
+    /// proposed only then, because a server that answered earlier may have died since.
     Answered(Change, u64),
 }
 
@@ -144,7 +150,8 @@ impl Pending {
 }
 
 impl Replica {
-    /// Passes `input`, which appends an entry to the log, to the consensus core. The client gets its answer once the entry is applied.
+    /// Passes `input`, which appends an entry to the log, to the consensus core. The client gets
+    /// its answer once the entry is applied.
     pub(crate) fn order(&mut self, client: Client, input: Input) -> Result<(), MachineError> {
         match self.propose(input)? {
             Ok(id) => self.wait_for(client, Goal::Applied(id), self.settings.give_up),
@@ -199,7 +206,8 @@ impl Replica {
         prefix: Option<Bytes>,
         cluster: u128,
     ) -> Result<(), MachineError> {
-        // An upgrade that this leader has proposed in its current term is in the log before the new entry.
+        // An upgrade that this leader has proposed in its current term is in the log before the new
+        // entry.
         let is_upgrading = self.proposed_version.0 == self.core.hard_state().term;
         if self.machine.version() < Version::V0_2 && !is_upgrading {
             self.decline(client, MembershipError::NeedsVersion(Version::V0_2));
@@ -213,7 +221,8 @@ impl Replica {
         Ok(())
     }
 
-    /// Adds a server to the cluster. Proposes the membership first and the address second, because addresses are stored only for members.
+    /// Adds a server to the cluster. Proposes the membership first and the address second, because
+    /// addresses are stored only for members.
     fn add(&mut self, client: Client, node: NodeId, member: Member) -> Result<(), MachineError> {
         let registry = self.machine.registry();
         if let Err(why) = registry.admits(node, &member) {
@@ -231,7 +240,8 @@ impl Replica {
             .is_some_and(|known| known.incarnation != 0);
         let (voters, mut learners) = self.members();
         if voters.contains(&node) && !is_known {
-            // This initial member has never announced its data directory, so it is unknown whether the member has lost its data.
+            // This initial member has never announced its data directory, so it is unknown whether
+            // the member has lost its data.
             self.decline(client, MembershipError::OtherData(node));
             return Ok(());
         }
@@ -249,7 +259,8 @@ impl Replica {
         Ok(())
     }
 
-    /// Returns the current voters and learners. While a membership change is in progress, returns the new ones.
+    /// Returns the current voters and learners. While a membership change is in progress, returns
+    /// the new ones.
     fn members(&self) -> (BTreeSet<NodeId>, BTreeSet<NodeId>) {
         let Configuration {
             voters, learners, ..
@@ -282,8 +293,9 @@ impl Replica {
         Ok(Input::Change { voters, learners })
     }
 
-    /// Returns those of `voters`, the voters after a change, that respond to the leader and have nearly all of its log. Only answers to
-    /// heartbeats after `round` count. Returns an error if they are not a majority: then no further entry could be committed, not even one
+    /// Returns those of `voters`, the voters after a change, that respond to the leader and have
+    /// nearly all of its log. Only answers to heartbeats after `round` count. Returns an error
+    /// if they are not a majority: then no further entry could be committed, not even one
     /// that undoes the change.
     fn check_majority(
         &self,
@@ -308,19 +320,22 @@ impl Replica {
         })
     }
 
-    /// Returns false if `peer` lacks many entries, or needs a snapshot because the leader's log no longer contains the missing entries.
+    /// Returns false if `peer` lacks many entries, or needs a snapshot because the leader's log no
+    /// longer contains the missing entries.
     fn has_nearly_all_entries(&self, peer: &PeerProgress) -> bool {
         self.lag(peer.matched) <= MAX_PROMOTION_LAG && peer.matched >= self.core.compacted().index
     }
 
-    /// Returns the number of entries that a server lacks if its log equals the leader's up to `matched`.
+    /// Returns the number of entries that a server lacks if its log equals the leader's up to
+    /// `matched`.
     fn lag(&self, matched: Index) -> Index {
         self.core.committed().saturating_sub(matched)
     }
 
     /// Returns whether this leader got an answer from `peer` within the last election timeout.
     fn responds(&self, peer: &PeerProgress) -> bool {
-        // For a new leader, `heard` is the time of its election. Only `matched` shows that the peer has answered.
+        // For a new leader, `heard` is the time of its election. Only `matched` shows that the peer
+        // has answered.
         let silence = self.now.time.saturating_sub(peer.heard);
         peer.matched > 0 && silence < self.settings.raft.election_timeout
     }
@@ -345,8 +360,9 @@ impl Replica {
         Ok(Input::Change { voters, learners })
     }
 
-    /// Proposes or refuses `change`. Keeps it waiting while too few voters have answered a heartbeat that is newer than `round`, or while
-    /// the signing committee may still hand over.
+    /// Proposes or refuses `change`. Keeps it waiting while too few voters have answered a
+    /// heartbeat that is newer than `round`, or while the signing committee may still hand
+    /// over.
     fn continue_change(
         &mut self,
         order: Pending,
@@ -379,7 +395,8 @@ impl Replica {
     }
 
     fn remove(&mut self, client: Client, node: NodeId, change: Input) -> Result<(), MachineError> {
-        // The registry remembers a removed number only if it had an entry for it. So add an empty entry for a server that has not announced itself.
+        // The registry remembers a removed number only if it had an entry for it. So add an empty
+        // entry for a server that has not announced itself.
         let uses_registry = self.settings.member.is_some();
         if uses_registry
             && self.machine.registry().get(node).is_none()
@@ -402,8 +419,8 @@ impl Replica {
             return Ok(());
         };
         match self.propose(Input::Transfer(to))? {
-            // Wait for four election timeouts: the core cancels the transfer after one of them, and the others leave time for the election of the new
-            // leader.
+            // Wait for four election timeouts: the core cancels the transfer after one of them, and
+            // the others leave time for the election of the new leader.
             Ok(_) => self.wait_for(
                 client,
                 Goal::Leads(to),
@@ -414,12 +431,14 @@ impl Replica {
         Ok(())
     }
 
-    /// Returns the most suitable next leader: the voter with the longest log among those that responded recently.
+    /// Returns the most suitable next leader: the voter with the longest log among those that
+    /// responded recently.
     pub(crate) fn successor(&self) -> Option<NodeId> {
         self.successor_among(|_| true)
     }
 
-    /// Returns the most suitable next leader among the servers for which `is_candidate` returns true.
+    /// Returns the most suitable next leader among the servers for which `is_candidate` returns
+    /// true.
     pub(crate) fn successor_among(&self, is_candidate: impl Fn(NodeId) -> bool) -> Option<NodeId> {
         let (voters, _) = self.members();
         let others = self.core.progress().filter(|peer| {
@@ -444,8 +463,8 @@ impl Replica {
         Ok(())
     }
 
-    /// Returns the answer to an operator's command, or `None` if the command is still in progress. After its deadline, the answer may be that the
-    /// outcome is unknown.
+    /// Returns the answer to an operator's command, or `None` if the command is still in progress.
+    /// After its deadline, the answer may be that the outcome is unknown.
     fn outcome(&self, order: &Pending) -> Option<Answer> {
         let is_late = order.given_up <= self.now.time;
         match order.goal {
@@ -479,7 +498,8 @@ impl Replica {
             Some(term) if term == id.term => {
                 (!self.machine.configuration().is_joint()).then_some(Answer::Done(id))
             }
-            // The entry at this index belongs to another leader, so the entry of this command was lost.
+            // The entry at this index belongs to another leader, so the entry of this command was
+            // lost.
             Some(_) => Some(Answer::Refused(Refused::NotLeader(self.core.leader()))),
             None => Some(Answer::Unknown),
         }

@@ -1,20 +1,24 @@
-//! Linearizable reads. A server asks the leader for the commit index, and answers a read once it has applied the entry at this index. One question
-//! serves all reads that wait.
+//! Linearizable reads. A server asks the leader for the commit index, and answers a read once it
+//! has applied the entry at this index. One question serves all reads that wait.
 //!
 //! ```text
 //!   waiting --ask, index--> ready --applied--> answered
 //! ```
 //!
-//! A step answers reads until their commands have read [`crate::Settings::apply_bytes`] in total. The next step answers the remaining reads, so that
-//! many reads do not delay heartbeats. If such a step was slow, expensive reads then pause for as long as it took, so that all other events
+//! A step answers reads until their commands have read [`crate::Settings::apply_bytes`] in total.
+//! The next step answers the remaining reads, so that many reads do not delay heartbeats. If such a
+//! step was slow, expensive reads then pause for as long as it took, so that all other events
 //! together get at least half of the time.
 //!
-//! A read that arrives while a question is open waits for the next question, because the answer may be older than the read. If an answer is
-//! late, the server asks again, but still uses the late answer.
-//! A stale read does not ask the leader. If it is expensive, it pauses like the other reads.
+//! A read that arrives while a question is open waits for the next question, because the answer may
+//! be older than the read. If an answer is late, the server asks again, but still uses the late
+//! answer. A stale read does not ask the leader. If it is expensive, it pauses like the other
+//! reads.
 //!
-//! A read uses the current time, which is later than the time of the last applied entry. If it finds a key that has expired in between, it waits
-//! for an entry with a later time. Otherwise a server whose clock is slightly behind, or an entry that is not committed yet, could still see the key.
+//! A read uses the current time, which is later than the time of the last applied entry. If it
+//! finds a key that has expired in between, it waits for an entry with a later time. Otherwise a
+//! server whose clock is slightly behind, or an entry that is not committed yet, could still see
+//! the key.
 
 use std::cell::Cell;
 use std::sync::Arc;
@@ -51,11 +55,12 @@ enum Question {
 struct Waiting {
     client: Client,
     question: Question,
-    /// Id of the first question to the leader after the read arrived. The answer to this or any later question serves the read.
+    /// Id of the first question to the leader after the read arrived. The answer to this or any
+    /// later question serves the read.
     first_id: u64,
     given_up: Time,
-    /// The steady time at which the read was first executed. A retry uses the same time, so that it does not have to wait for the removal of keys
-    /// that have expired since then.
+    /// The steady time at which the read was first executed. A retry uses the same time, so that
+    /// it does not have to wait for the removal of keys that have expired since then.
     executed_ms: Option<u64>,
     /// True if the read was too expensive to be answered during a pause.
     is_expensive: bool,
@@ -73,11 +78,13 @@ pub(crate) struct Reads {
     last_id: u64,
     waiting: Vec<Waiting>,
     asked: Option<Asked>,
-    /// Reads for which the leader has returned a commit index. Each read waits until the entry at this index is applied.
+    /// Reads for which the leader has returned a commit index. Each read waits until the entry at
+    /// this index is applied.
     ready: Vec<(Index, Waiting)>,
     /// The earliest time at which this server can ask the leader for the commit index again.
     not_before: Time,
-    /// The beginning of the previous step, if its reads have reached the limit. The next step knows how long it took.
+    /// The beginning of the previous step, if its reads have reached the limit. The next step
+    /// knows how long it took.
     full_step: Option<Time>,
     /// The end of the current pause for expensive reads.
     paused_until: Option<Time>,
@@ -86,7 +93,8 @@ pub(crate) struct Reads {
 impl Reads {
     pub(crate) fn new(boot: u64) -> Self {
         Self {
-            // Ids of questions to the leader must differ from those before the restart, because answers to old questions may still arrive.
+            // Ids of questions to the leader must differ from those before the restart, because
+            // answers to old questions may still arrive.
             last_id: boot << 40,
             waiting: Vec::new(),
             asked: None,
@@ -117,7 +125,8 @@ impl Reads {
         all.into_iter().flatten().min()
     }
 
-    /// Returns whether at least one read can be answered once the entries up to `applied` are applied.
+    /// Returns whether at least one read can be answered once the entries up to `applied` are
+    /// applied.
     pub(crate) fn is_ready(&self, applied: Index) -> bool {
         let mut ready = self.ready.iter();
         ready.any(|(index, waiting)| *index <= applied && !self.is_paused(waiting))
@@ -153,7 +162,8 @@ impl Replica {
         }
     }
 
-    /// Queues a client's question whether this server is still the leader. A majority must confirm it.
+    /// Queues a client's question whether this server is still the leader. A majority must confirm
+    /// it.
     pub(crate) fn confirm_leadership(&mut self, client: Client) {
         self.wait(client, Question::Lead(self.core.hard_state().term));
     }
@@ -174,12 +184,14 @@ impl Replica {
         }
     }
 
-    /// Answers no expensive read before the time `until`, for example because the replies to earlier ones still take too much memory.
+    /// Answers no expensive read before the time `until`, for example because the replies to
+    /// earlier ones still take too much memory.
     pub fn pause_expensive_reads(&mut self, until: Time) {
         self.reads.paused_until = self.reads.paused_until.max(Some(until));
     }
 
-    /// Like [`Self::read_stale`], but returns `None` if the request is expensive. Pass it to [`Self::queue_stale_read`] then.
+    /// Like [`Self::read_stale`], but returns `None` if the request is expensive. Pass it to
+    /// [`Self::queue_stale_read`] then.
     ///
     /// # Errors
     /// After a [`MachineError`], this server must stop.
@@ -201,9 +213,11 @@ impl Replica {
         self.reads.ready.push((0, waiting));
     }
 
-    /// Executes a request that only reads, at once and without asking the leader. The replies show the state that this server has applied, which may
-    /// be outdated by any amount of time. Later calls never see an older state. A client sees each write that it sent to this server as soon as the
-    /// write is answered. Keys expire by this server's steady clock, even if the leader has extended their TTL in the meantime.
+    /// Executes a request that only reads, at once and without asking the leader. The replies show
+    /// the state that this server has applied, which may be outdated by any amount of time.
+    /// Later calls never see an older state. A client sees each write that it sent to this server
+    /// as soon as the write is answered. Keys expire by this server's steady clock, even if the
+    /// leader has extended their TTL in the meantime.
     ///
     /// A large request gets only the replies to its first commands, as in [`Answer::Replies`].
     ///
@@ -228,7 +242,8 @@ impl Replica {
         }
     }
 
-    /// Asks the leader for the commit index if new reads need it, answers the reads that are ready, and fails those that have waited too long.
+    /// Asks the leader for the commit index if new reads need it, answers the reads that are ready,
+    /// and fails those that have waited too long.
     pub(crate) fn retry_reads(&mut self) -> Result<(), MachineError> {
         let now = self.now.time;
         self.refuse_to_lead();
@@ -247,7 +262,8 @@ impl Replica {
         Ok(())
     }
 
-    /// Refuses all questions about leadership in a term in which this server is no longer the leader.
+    /// Refuses all questions about leadership in a term in which this server is no longer the
+    /// leader.
     fn refuse_to_lead(&mut self) {
         let term = self.core.hard_state().term;
         let leads = self.is_leader().then_some(term);
@@ -308,7 +324,8 @@ impl Replica {
                     read_bytes.update(|before| before + decided.read_bytes);
                     Answer::Replies(decided.replies)
                 }
-                // The server is the leader in this `term`: `refuse_to_lead` has removed the questions about other terms.
+                // The server is the leader in this `term`: `refuse_to_lead` has removed the
+                // questions about other terms.
                 Question::Lead(term) => Answer::Leads(Lead {
                     term,
                     engine: Arc::clone(self.machine.engine()),

@@ -17,7 +17,8 @@ use crate::region::Epoch;
 use crate::registry::Member;
 use crate::upgrade::{decode_version, version_byte};
 
-/// The identity of a client's request. The log may contain the request several times, but it is applied only once.
+/// The identity of a client's request. The log may contain the request several times, but it is
+/// applied only once.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct RequestId {
     /// The server that received the request from the client.
@@ -26,30 +27,34 @@ pub struct RequestId {
     pub boot: u64,
     /// Number of the request since the server's start, from 1.
     pub sequence: u64,
-    /// Number of the server's oldest request that is not answered yet. All requests with lower numbers are complete and will not be sent again.
+    /// Number of the server's oldest request that is not answered yet. All requests with lower
+    /// numbers are complete and will not be sent again.
     pub oldest: u64,
 }
 
-/// One request of a client. Its commands are applied together, without other commands in between. Each command is a list of arguments, of which the
-/// first is its name. A request starts in database 0, and can contain SELECT.
+/// One request of a client. Its commands are applied together, without other commands in between.
+/// Each command is a list of arguments, of which the first is its name. A request starts in
+/// database 0, and can contain SELECT.
 pub type Request = Vec<Vec<Bytes>>;
 
 /// The command in a log entry, with its time.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Record {
-    /// The leader's steady time when it proposed this entry, in milliseconds; 0 if it did not know the time. At cluster version 0.1, its wall clock.
+    /// The leader's steady time when it proposed this entry, in milliseconds; 0 if it did not know
+    /// the time. At cluster version 0.1, its wall clock.
     pub(crate) stamp_ms: u64,
     pub(crate) body: Body,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Body {
-    /// Advances the time that is stored in the replicated state, so that keys expire. Also resets the backlog: see the module `backlog`.
+    /// Advances the time that is stored in the replicated state, so that keys expire. Also resets
+    /// the backlog: see the module `backlog`.
     Advance,
     /// A client's request.
     Request(RequestId, Request),
-    /// Checks that all replicas have the same state. Compares the state's hash at an earlier check with the leader's hash at that check, and records
-    /// the current hash for the next one.
+    /// Checks that all replicas have the same state. Compares the state's hash at an earlier check
+    /// with the leader's hash at that check, and records the current hash for the next one.
     Check {
         /// Index of the last check that the leader had applied; 0 if there was none.
         at: Index,
@@ -62,14 +67,16 @@ pub(crate) enum Body {
     Changes(Changes),
     /// Removes the keys that the leader has chosen because of the memory limit. Since version 0.2.
     Evict(Eviction),
-    /// Sets the difference between the Unix time and the steady time of the cluster, in milliseconds.
+    /// Sets the difference between the Unix time and the steady time of the cluster, in
+    /// milliseconds.
     ClockOffset(i64),
     /// Applies the result of a client's request that the leader has executed.
     Executed(RequestId, Executed),
     /// Raises the cluster version.
     Upgrade(Version),
-    /// Turns attestation on for the keys with this prefix, or off. Since version 0.2. The entry also contains the cluster's id and the
-    /// members: the committee depends on both, and a server that joins later finds neither in the log.
+    /// Turns attestation on for the keys with this prefix, or off. Since version 0.2. The entry
+    /// also contains the cluster's id and the members: the committee depends on both, and a
+    /// server that joins later finds neither in the log.
     Attest(Option<Bytes>, u128, Configuration),
 }
 
@@ -186,7 +193,8 @@ fn origin(decoder: &mut Decoder) -> Result<RequestId, Malformed> {
     })
 }
 
-/// Returns the id of the client's request in an encoded log entry, or `None` if the entry has no request. For tests and tools that read a log.
+/// Returns the id of the client's request in an encoded log entry, or `None` if the entry has no
+/// request. For tests and tools that read a log.
 #[must_use]
 pub fn origin_of(command: &Bytes) -> Option<RequestId> {
     match Record::decode(command).ok()?.body {

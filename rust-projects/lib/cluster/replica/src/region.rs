@@ -1,7 +1,8 @@
 //! The epoch of the region that this cluster serves. TiKV clients need it.
 //!
-//! Clients cache regions and send the region's epoch with each request. A request with an old epoch is refused, because the region's members
-//! have changed. `kvstore-raft` chooses the bounds of the regions that clients see.
+//! Clients cache regions and send the region's epoch with each request. A request with an old epoch
+//! is refused, because the region's members have changed. `kvstore-raft` chooses the bounds of the
+//! regions that clients see.
 
 use bytes::{BufMut, Bytes};
 use storage::{Batch, Op, Reader};
@@ -38,7 +39,8 @@ impl Default for Epoch {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Region {
     pub(crate) epoch: Epoch,
-    /// The start and the end of the region. Only release 0.1 uses them, but all nodes of a cluster must store the same bytes.
+    /// The start and the end of the region. Only release 0.1 uses them, but all nodes of a cluster
+    /// must store the same bytes.
     bounds: [Bytes; 2],
 }
 
@@ -54,7 +56,8 @@ impl Region {
         }
     }
 
-    /// Takes over the region that `op` stores, if any. Release 0.1 replaced the region when it created a cluster with version 1 of TiKV's API.
+    /// Takes over the region that `op` stores, if any. Release 0.1 replaced the region when it
+    /// created a cluster with version 1 of TiKV's API.
     pub(crate) fn follow(&mut self, op: &Op) -> Result<(), MachineError> {
         if let Op::Put { key, value } = op
             && key == REGION_KEY

@@ -1,7 +1,8 @@
 //! Addresses and versions of the members, as a part of the replicated state.
 //!
-//! A server announces its address and version through the log. So all servers have the same registry after the same entry, and a snapshot contains
-//! it. The registry also keeps the numbers of removed members, because numbers are never reused.
+//! A server announces its address and version through the log. So all servers have the same
+//! registry after the same entry, and a snapshot contains it. The registry also keeps the numbers
+//! of removed members, because numbers are never reused.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -13,7 +14,8 @@ use crate::codec::{Decoder, Malformed, put_bytes};
 use crate::machine::{FORMAT, MachineError, malformed};
 use crate::orders::MembershipError;
 
-/// First byte of the engine keys under which the members' addresses are stored. No user's key begins with this byte.
+/// First byte of the engine keys under which the members' addresses are stored. No user's key
+/// begins with this byte.
 const COLUMN: u8 = b'n';
 const REMOVED: u8 = 0;
 const MEMBER: u8 = 1;
@@ -29,7 +31,8 @@ pub struct Member {
     pub version: String,
     /// The [`FORMAT`] of the server's data.
     pub format: u8,
-    /// Random id of the server's data directory, chosen when the directory was created. 0 until the server has announced itself.
+    /// Random id of the server's data directory, chosen when the directory was created. 0 until
+    /// the server has announced itself.
     pub incarnation: u128,
 }
 
@@ -89,7 +92,8 @@ impl Registry {
         decoder.end()
     }
 
-    /// Returns the address and version of a member, or `None` if the registry does not contain the member.
+    /// Returns the address and version of a member, or `None` if the registry does not contain the
+    /// member.
     #[must_use]
     pub fn get(&self, node: NodeId) -> Option<&Member> {
         self.members.get(&node)
@@ -106,8 +110,8 @@ impl Registry {
         self.removed.contains(&node)
     }
 
-    /// Checks whether a server can join the cluster or stay in it. `node` is the server's number, and `member` contains its data format and its data
-    /// directory.
+    /// Checks whether a server can join the cluster or stay in it. `node` is the server's number,
+    /// and `member` contains its data format and its data directory.
     ///
     /// # Errors
     /// Returns the reason if the server cannot.
@@ -127,8 +131,8 @@ impl Registry {
         }
     }
 
-    /// Stores the address and version that a server has announced. Ignores the announcement if the server was removed, or if the number belongs to
-    /// another data directory.
+    /// Stores the address and version that a server has announced. Ignores the announcement if the
+    /// server was removed, or if the number belongs to another data directory.
     pub(crate) fn announce(&mut self, node: NodeId, member: Member, batch: &mut Batch) {
         let known = self.members.get(&node);
         if self.is_removed(node) || known.is_some_and(|known| !known.is_same(&member)) {
@@ -140,7 +144,8 @@ impl Registry {
         self.members.insert(node, member);
     }
 
-    /// Removes all servers that are not in `configuration`, and remembers the numbers of these servers.
+    /// Removes all servers that are not in `configuration`, and remembers the numbers of these
+    /// servers.
     pub(crate) fn retain(&mut self, configuration: &Configuration, batch: &mut Batch) {
         let members: BTreeSet<_> = configuration.members().collect();
         let gone: Vec<_> = self.members.keys().copied().collect();
@@ -166,7 +171,8 @@ impl FromIterator<(NodeId, Member)> for Registry {
 }
 
 impl Member {
-    /// Returns whether `other` names the same data directory as this entry. Always true if the data directory of this entry is not known yet.
+    /// Returns whether `other` names the same data directory as this entry. Always true if the data
+    /// directory of this entry is not known yet.
     fn is_same(&self, other: &Self) -> bool {
         self.incarnation == 0 || self.incarnation == other.incarnation
     }

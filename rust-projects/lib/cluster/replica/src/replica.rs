@@ -35,7 +35,8 @@ pub struct Recovered {
     pub hard_state: HardState,
     /// The last entry that was deleted from the front of the log; 0 if there is none.
     pub compacted: LogId,
-    /// The members at entry `compacted`. If nothing was deleted, these are the initial members of the cluster.
+    /// The members at entry `compacted`. If nothing was deleted, these are the initial members of
+    /// the cluster.
     pub configuration: Configuration,
     /// The entries after `compacted`.
     pub entries: Vec<Entry>,
@@ -59,7 +60,8 @@ pub enum OpenError {
     },
 }
 
-/// One replica of the store, without network, disk and clock: it processes events, and returns the work for the caller.
+/// One replica of the store, without network, disk and clock: it processes events, and returns the
+/// work for the caller.
 #[derive(Debug)]
 pub struct Replica {
     pub(crate) settings: Settings,
@@ -69,7 +71,8 @@ pub struct Replica {
     pub(crate) machine: Machine,
     /// Number of times that this server has started, including the current start.
     pub(crate) boot: u64,
-    /// The server's term when it started. After a restart, the server does not know which requests it proposed in this term or earlier ones.
+    /// The server's term when it started. After a restart, the server does not know which requests
+    /// it proposed in this term or earlier ones.
     pub(crate) started_in: Term,
     /// Messages that are sent only when a write to the log on disk is durable.
     held: Vec<Outgoing>,
@@ -100,11 +103,13 @@ pub struct Replica {
 }
 
 impl Replica {
-    /// Starts a replica. `boot` is the number of this start. It must be greater than at all earlier starts of this server, and less than 2^24. `seed`
-    /// determines the random election timeouts.
+    /// Starts a replica. `boot` is the number of this start. It must be greater than at all earlier
+    /// starts of this server, and less than 2^24. `seed` determines the random election
+    /// timeouts.
     ///
-    /// If the server crashed while it installed a snapshot, the log may not match the state machine. Then the snapshot's metadata is returned too. Before
-    /// any other work, the caller must replace the log on disk by an empty log that begins after the snapshot.
+    /// If the server crashed while it installed a snapshot, the log may not match the state
+    /// machine. Then the snapshot's metadata is returned too. Before any other work, the caller
+    /// must replace the log on disk by an empty log that begins after the snapshot.
     ///
     /// # Errors
     /// [`OpenError`]: the log and the state machine do not match, or the state machine cannot be read.
@@ -174,7 +179,8 @@ impl Replica {
     /// Processes an event and returns the work for the caller.
     ///
     /// # Errors
-    /// After a [`MachineError`], this server must stop. No action of this step was or will be carried out.
+    /// After a [`MachineError`], this server must stop. No action of this step was or will be
+    /// carried out.
     pub fn step(&mut self, now: Now, event: Event) -> Result<Actions, MachineError> {
         self.now.time = self.now.time.max(now.time);
         self.now.wall_ms = now.wall_ms;
@@ -229,7 +235,8 @@ impl Replica {
 
     fn peer(&mut self, from: NodeId, message: PeerMessage) -> Result<(), MachineError> {
         match message {
-            // Ignore this message, because the snapshot's data has not arrived. A complete snapshot arrives as `Event::Snapshot`.
+            // Ignore this message, because the snapshot's data has not arrived. A complete snapshot
+            // arrives as `Event::Snapshot`.
             PeerMessage::Raft(Envelope {
                 message: Message::InstallSnapshot { .. },
                 ..
@@ -259,7 +266,8 @@ impl Replica {
         Ok(())
     }
 
-    /// Returns the time at which the caller must pass [`Event::Tick`] if no other event happens before.
+    /// Returns the time at which the caller must pass [`Event::Tick`] if no other event happens
+    /// before.
     #[must_use]
     pub fn deadline(&self) -> Option<Time> {
         let applied = self.machine.applied().index;
@@ -314,8 +322,9 @@ impl Replica {
         Ok(())
     }
 
-    /// Adds the list of members and their addresses to the actions of this step if it has changed. The leader also notifies removed servers, because
-    /// the consensus core no longer sends messages to them.
+    /// Adds the list of members and their addresses to the actions of this step if it has changed.
+    /// The leader also notifies removed servers, because the consensus core no longer sends
+    /// messages to them.
     fn tell_registry(&mut self) {
         let registry = self.machine.registry();
         if Arc::ptr_eq(&self.told_registry, registry) {
@@ -337,7 +346,8 @@ impl Replica {
         self.carry_out(out)
     }
 
-    /// Passes a proposal to the consensus core, and carries out its outputs. Returns the id of the new entry, or the reason for a refusal.
+    /// Passes a proposal to the consensus core, and carries out its outputs. Returns the id of the
+    /// new entry, or the reason for a refusal.
     pub(crate) fn propose(&mut self, input: Input) -> Result<Result<LogId, Refused>, MachineError> {
         let mut out = self.core.step(self.now.time, input);
         let proposed = out.proposed.take();
@@ -375,7 +385,8 @@ impl Replica {
         Ok(())
     }
 
-    /// Applies one batch of committed entries. The next step applies more of them, so that many entries do not delay heartbeats and votes.
+    /// Applies one batch of committed entries. The next step applies more of them, so that many
+    /// entries do not delay heartbeats and votes.
     fn apply_committed(&mut self) -> Result<(), MachineError> {
         let Some((applied, effects)) = self.apply_if_space()? else {
             return Ok(());
@@ -408,7 +419,8 @@ impl Replica {
         Ok(())
     }
 
-    /// Merges a write into the earlier writes of this step. Its entries replace earlier ones with the same index.
+    /// Merges a write into the earlier writes of this step. Its entries replace earlier ones with
+    /// the same index.
     fn join_write(&mut self, write: raft::Write) {
         let Some(before) = &mut self.actions.write else {
             self.actions.write = Some(write);
@@ -448,7 +460,8 @@ impl Replica {
         }
     }
 
-    /// Passes a received snapshot to the consensus core. The snapshot is deleted unless the core decides to install it.
+    /// Passes a received snapshot to the consensus core. The snapshot is deleted unless the core
+    /// decides to install it.
     fn receive_snapshot(
         &mut self,
         envelope: Envelope,
@@ -460,7 +473,8 @@ impl Replica {
         driven
     }
 
-    /// Replaces the state machine's state by a received snapshot. The new state is durable before the log is changed.
+    /// Replaces the state machine's state by a received snapshot. The new state is durable before
+    /// the log is changed.
     fn install(&mut self, meta: &SnapshotMeta) -> Result<(), MachineError> {
         let staged = self.staged.take();
         let staged = staged.filter(|staged| staged.last() == meta.last);
@@ -489,8 +503,9 @@ impl Replica {
         self.drive(Input::SnapshotTaken(meta))
     }
 
-    /// Returns the snapshot with this id, whose data must be sent together with the `InstallSnapshot` message. Returns `None` if a newer snapshot has
-    /// replaced it. The caller must then report that the message was not delivered.
+    /// Returns the snapshot with this id, whose data must be sent together with the
+    /// `InstallSnapshot` message. Returns `None` if a newer snapshot has replaced it. The
+    /// caller must then report that the message was not delivered.
     #[must_use]
     pub fn snapshot(&self, id: u64) -> Option<&Snapshot> {
         self.snapshot

@@ -1,8 +1,11 @@
-//! Write requests: those of this server's clients until they are applied, and those that other servers forward to the leader.
+//! Write requests: those of this server's clients until they are applied, and those that other
+//! servers forward to the leader.
 //!
-//! A leader proposes the requests of its clients. A follower forwards them to the leader. Both try again when the leader changes, or when a request
-//! is not answered in time. So the log may contain a request once for each term; sessions ensure that it is applied once. The server that received the
-//! request applies it like all others and computes the reply itself, so replies are not sent between servers. The module `scripts` describes the exception.
+//! A leader proposes the requests of its clients. A follower forwards them to the leader. Both try
+//! again when the leader changes, or when a request is not answered in time. So the log may contain
+//! a request once for each term; sessions ensure that it is applied once. The server that received
+//! the request applies it like all others and computes the reply itself, so replies are not sent
+//! between servers. The module `scripts` describes the exception.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -15,8 +18,9 @@ use crate::replica::{MAX_BOOT, Replica};
 use crate::scripts::memory_bytes;
 use crate::sessions::WINDOW;
 
-/// Size of unanswered requests, in bytes, for which a server waits one more [`crate::Settings::retry`] before it repeats
-/// a request. On a slow network, copies would otherwise delay the requests, and cause further copies.
+/// Size of unanswered requests, in bytes, for which a server waits one more
+/// [`crate::Settings::retry`] before it repeats a request. On a slow network, copies would
+/// otherwise delay the requests, and cause further copies.
 const BYTES_PER_RETRY: usize = 256 << 10;
 
 #[derive(Debug)]
@@ -24,9 +28,11 @@ struct Pending {
     client: Client,
     request: Request,
     bytes: usize,
-    /// Numbers of this request's attempts that have an unknown outcome. Each of these attempts may be in the log now or later.
+    /// Numbers of this request's attempts that have an unknown outcome. Each of these attempts may
+    /// be in the log now or later.
     open: BTreeSet<u64>,
-    /// Term and leader of the last attempt; `None` before the first attempt, and after a refused attempt.
+    /// Term and leader of the last attempt; `None` before the first attempt, and after a refused
+    /// attempt.
     given: Option<(Term, NodeId)>,
     next_try: Time,
     given_up: Time,
@@ -46,9 +52,11 @@ pub(crate) struct Requests {
     last_sequence: u64,
     /// Number of attempts to send a request since this server's start, over all requests.
     attempts: u64,
-    /// The latest forwarded attempt from each server, as a pair: how many times that server has started, and the number of the attempt.
+    /// The latest forwarded attempt from each server, as a pair: how many times that server has
+    /// started, and the number of the attempt.
     seen: BTreeMap<NodeId, (u64, u64)>,
-    /// For each other server, its unanswered requests that this leader has accepted: the number of the attempt, by term, boot and sequence number.
+    /// For each other server, its unanswered requests that this leader has accepted: the number of
+    /// the attempt, by term, boot and sequence number.
     accepted: BTreeMap<NodeId, BTreeMap<(Term, u64, u64), u64>>,
 }
 
@@ -84,8 +92,8 @@ impl Requests {
         Some((pending.client, answer))
     }
 
-    /// Removes the requests that an installed snapshot contains, and returns their clients. This server has no replies for them, because it did not
-    /// execute these requests itself.
+    /// Removes the requests that an installed snapshot contains, and returns their clients. This
+    /// server has no replies for them, because it did not execute these requests itself.
     pub(crate) fn applied_unseen(
         &mut self,
         was_applied: impl Fn(u64) -> bool,
@@ -102,7 +110,8 @@ impl Requests {
         self.oldest(self.last_sequence + 1)
     }
 
-    /// Records that the leader of `term` accepts a forwarded attempt. Returns false if it has already accepted another attempt of the request.
+    /// Records that the leader of `term` accepts a forwarded attempt. Returns false if it has
+    /// already accepted another attempt of the request.
     fn accept_once(&mut self, term: Term, Attempt { origin, number }: Attempt) -> bool {
         let accepted = self.accepted.entry(origin.node).or_default();
         while let Some(first) = accepted.first_entry()
@@ -139,7 +148,8 @@ impl Requests {
 }
 
 impl Replica {
-    /// Accepts new requests of clients, and passes them to the leader. Refuses them if too many requests are waiting.
+    /// Accepts new requests of clients, and passes them to the leader. Refuses them if too many
+    /// requests are waiting.
     pub(crate) fn propose_requests(
         &mut self,
         requests: Vec<(Client, Request)>,
@@ -176,7 +186,8 @@ impl Replica {
         self.give(&taken)
     }
 
-    /// Returns whether too many committed entries wait to be applied on this server. It then refuses new requests.
+    /// Returns whether too many committed entries wait to be applied on this server. It then
+    /// refuses new requests.
     pub(crate) fn is_behind(&self) -> bool {
         let waiting = || self.core.unapplied().chain(&self.to_apply);
         let entries = waiting().count() as u64;
@@ -184,8 +195,8 @@ impl Replica {
         entries > self.settings.max_unapplied_entries || bytes() > self.settings.max_unapplied_bytes
     }
 
-    /// Proposes the requests with these sequence numbers if this server is the leader, or forwards them to the leader. Without a leader, the requests
-    /// wait.
+    /// Proposes the requests with these sequence numbers if this server is the leader, or forwards
+    /// them to the leader. Without a leader, the requests wait.
     fn give(&mut self, sequences: &[u64]) -> Result<(), MachineError> {
         let Some(leader) = self.core.leader() else {
             for sequence in sequences {
@@ -203,8 +214,8 @@ impl Replica {
             let Some(pending) = self.requests.pending.get_mut(&sequence) else {
                 continue;
             };
-            // Do not propose the request again: as long as this server is the leader, the entry that it has appended for this request stays in its
-            // log.
+            // Do not propose the request again: as long as this server is the leader, the entry
+            // that it has appended for this request stays in its log.
             if self.core.id() == leader && pending.given == Some((term, leader)) {
                 pending.next_try = pending.given_up;
                 continue;
@@ -285,8 +296,9 @@ impl Replica {
         }
     }
 
-    /// Proposes a log entry for each element of `bodies`. The entries contain the current time. While this server does not know the time,
-    /// it refuses entries whose effect can depend on it.
+    /// Proposes a log entry for each element of `bodies`. The entries contain the current time.
+    /// While this server does not know the time, it refuses entries whose effect can depend on
+    /// it.
     pub(crate) fn propose_records(
         &mut self,
         bodies: Vec<Body>,
@@ -303,9 +315,11 @@ impl Replica {
         self.propose(Input::Propose(commands.collect()))
     }
 
-    /// Handles a request that another server forwarded. If the request is refused, the sender gets `NotProposed`, which promises that this attempt
-    /// will never be in the log. So each attempt is handled only once, even if the network duplicates it, and only in the term in which the sender
-    /// knew this server as the leader. Attempts from before this server's restart get no answer.
+    /// Handles a request that another server forwarded. If the request is refused, the sender gets
+    /// `NotProposed`, which promises that this attempt will never be in the log. So each
+    /// attempt is handled only once, even if the network duplicates it, and only in the term in
+    /// which the sender knew this server as the leader. Attempts from before this server's
+    /// restart get no answer.
     pub(crate) fn forwarded(
         &mut self,
         from: NodeId,
@@ -314,7 +328,8 @@ impl Replica {
         attempt: u64,
         request: Request,
     ) -> Result<(), MachineError> {
-        // Ignore invalid ids. Sessions would store them forever, and might then ignore valid requests of the same server.
+        // Ignore invalid ids. Sessions would store them forever, and might then ignore valid
+        // requests of the same server.
         if origin.node != from || origin.boot >= MAX_BOOT || origin.oldest > origin.sequence {
             return Ok(());
         }
@@ -334,8 +349,9 @@ impl Replica {
             || (self.is_behind() && !self.makes_room(&request))
             || !self.requests.accept_once(term, attempt)
         {
-            // A repeated attempt is refused too, because copies would make a slow log even slower. The client does not see this refusal,
-            // because the first attempt is still open.
+            // A repeated attempt is refused too, because copies would make a slow log even slower.
+            // The client does not see this refusal, because the first attempt is still
+            // open.
             Refused::Busy
         } else if let Err(why) = self.admit_request(&request) {
             // Servers of version 0.1 do not know the reason `DiskFull`.
@@ -348,8 +364,9 @@ impl Replica {
         Ok(())
     }
 
-    /// Handles a `NotProposed` message: the receiver of a forwarded request did not propose it. Passes the refusal to the client if the leader was
-    /// busy or had no disk space, and no other attempt of the request can be in the log.
+    /// Handles a `NotProposed` message: the receiver of a forwarded request did not propose it.
+    /// Passes the refusal to the client if the leader was busy or had no disk space, and no
+    /// other attempt of the request can be in the log.
     pub(crate) fn not_proposed(&mut self, boot: u64, sequence: u64, attempt: u64, why: Refused) {
         let Some(pending) = self
             .requests
@@ -408,7 +425,8 @@ impl Replica {
         self.give(&due)
     }
 
-    /// Returns false, and postpones the request, if this leader would propose it although the disks no longer have room for it.
+    /// Returns false, and postpones the request, if this leader would propose it although the disks
+    /// no longer have room for it.
     fn admit_again(&mut self, sequence: u64) -> bool {
         let pending = &self.requests.pending[&sequence];
         let is_proposed = pending.given == Some((self.core.hard_state().term, self.core.id()));

@@ -1,7 +1,9 @@
-//! Requests that only the leader executes: those with scripts, and transactions after WATCH. Here, both are called *scripts*.
+//! Requests that only the leader executes: those with scripts, and transactions after WATCH. Here,
+//! both are called *scripts*.
 //!
-//! A script can give a different result on each server, and it can take longer than an election timeout. So the leader executes it on another thread,
-//! and the log contains only its changes and its replies.
+//! A script can give a different result on each server, and it can take longer than an election
+//! timeout. So the leader executes it on another thread, and the log contains only its changes and
+//! its replies.
 //!
 //! ```text
 //!   Open ---- a script waits ----> Draining ---- whole log applied ----> Running(last entry)
@@ -9,13 +11,16 @@
 //!    '---- propose the results, then the other writes <---- Event::Executed ----'
 //! ```
 //!
-//! The results are proposed only if the log still ends with the same entry. By Raft's log matching property, every server then applies them to exactly
-//! the state from which they were computed. If the log has grown, for example by a membership change, the scripts run again.
+//! The results are proposed only if the log still ends with the same entry. By Raft's log matching
+//! property, every server then applies them to exactly the state from which they were computed. If
+//! the log has grown, for example by a membership change, the scripts run again.
 //!
-//! A single Lua operation cannot be interrupted, and can take minutes. So the leader abandons a job that is not finished in time: the other writes
-//! continue, and all scripts are refused until the job has finished its current command.
+//! A single Lua operation cannot be interrupted, and can take minutes. So the leader abandons a job
+//! that is not finished in time: the other writes continue, and all scripts are refused until the
+//! job has finished its current command.
 //!
-//! Scripts never conflict with each other or with other writes, and one round of replication serves all that wait. Reads do not wait.
+//! Scripts never conflict with each other or with other writes, and one round of replication serves
+//! all that wait. Reads do not wait.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -36,7 +41,8 @@ use crate::watches;
 
 /// Maximum number of scripts in one job.
 const MAX_JOB_REQUESTS: usize = 1024;
-/// Memory limit in bytes for each of the two queues: waiting scripts and waiting writes. A full queue refuses further requests.
+/// Memory limit in bytes for each of the two queues: waiting scripts and waiting writes. A full
+/// queue refuses further requests.
 const MAX_QUEUE_BYTES: usize = 64 << 20;
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -44,7 +50,8 @@ enum Phase {
     #[default]
     Open,
     Draining,
-    /// A job is running. The fields are the last log entry of the state that it reads, and its start time.
+    /// A job is running. The fields are the last log entry of the state that it reads, and its
+    /// start time.
     Running(LogId, Time),
     /// A job still runs on the state after this entry, but its result will be dropped.
     Abandoned(LogId),
@@ -107,7 +114,8 @@ pub(crate) fn memory_bytes(request: &Request) -> usize {
     })
 }
 
-/// Returns whether the leader must execute the request. With little disk space this includes COPY, whose size depends on all earlier writes.
+/// Returns whether the leader must execute the request. With little disk space this includes COPY,
+/// whose size depends on all earlier writes.
 fn needs_leader(request: &Request, has_little_room: bool) -> bool {
     let is_script = |args: &Vec<Bytes>| {
         Command::parse(args).is_ok_and(|command| {
@@ -118,8 +126,9 @@ fn needs_leader(request: &Request, has_little_room: bool) -> bool {
 }
 
 impl Replica {
-    /// Returns scripts that the caller must execute with [`Job::run`], preferably on another thread. Call it after each step. The leader proposes no
-    /// writes until it gets the result in [`crate::Event::Executed`].
+    /// Returns scripts that the caller must execute with [`Job::run`], preferably on another
+    /// thread. Call it after each step. The leader proposes no writes until it gets the result
+    /// in [`crate::Event::Executed`].
     pub fn take_job(&mut self) -> Option<Job> {
         self.scripts.job.take()
     }
@@ -148,7 +157,8 @@ impl Replica {
         self.propose_commands(requests)
     }
 
-    /// Refuses all waiting requests if the leadership in which they were accepted has ended. Their servers then send them to the next leader.
+    /// Refuses all waiting requests if the leadership in which they were accepted has ended. Their
+    /// servers then send them to the next leader.
     fn drop_former_term(&mut self) -> Result<(), MachineError> {
         if self.leads_in(self.scripts.term) {
             return Ok(());
@@ -161,14 +171,15 @@ impl Replica {
         self.take_decided(former.changes)
     }
 
-    /// Creates a job for the waiting scripts once the whole log is applied. Must be the last part of a step, so that other entries can be proposed
-    /// between two jobs.
+    /// Creates a job for the waiting scripts once the whole log is applied. Must be the last part
+    /// of a step, so that other entries can be proposed between two jobs.
     pub(crate) fn start_scripts(&mut self) -> Result<(), MachineError> {
         if self.scripts.waiting.items.is_empty() {
             return Ok(());
         }
         self.drop_former_term()?;
-        // A job gets only a part of the timeout `give_up`, so that there is still time to commit the waiting writes.
+        // A job gets only a part of the timeout `give_up`, so that there is still time to commit
+        // the waiting writes.
         let max_job_time = self.settings.give_up * 3 / 5;
         match self.scripts.phase {
             _ if self.scripts.waiting.items.is_empty() => return Ok(()),
@@ -178,7 +189,8 @@ impl Replica {
         }
         let is_applied = self.machine.applied() == self.core.last();
         let Some(now) = self.entry_time().filter(|_| is_applied) else {
-            // On a full disk, the log may be applied only after one of the waiting writes has deleted data.
+            // On a full disk, the log may be applied only after one of the waiting writes has
+            // deleted data.
             if self.refuse_old_scripts() {
                 self.open_log()?;
             }
@@ -264,7 +276,8 @@ impl Replica {
         self.take_decided(changes)
     }
 
-    /// Answers this server's request number `sequence` with the replies from the leader: see [`crate::job::Executed::replies`].
+    /// Answers this server's request number `sequence` with the replies from the leader: see
+    /// [`crate::job::Executed::replies`].
     pub(crate) fn answer_script(&mut self, sequence: u64, replies: &[u8]) {
         let limits = ReplyLimits {
             max_line_bytes: replies.len(),

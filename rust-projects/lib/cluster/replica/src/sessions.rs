@@ -1,7 +1,9 @@
-//! Records which requests were applied, so that a retry is not applied again (Raft paper, section 8; thesis, 6.3).
+//! Records which requests were applied, so that a retry is not applied again (Raft paper, section
+//! 8; thesis, 6.3).
 //!
-//! A session begins with each start of a server. For each server, only the latest session is kept. It contains the numbers of the applied requests:
-//! all up to `low`, and those in `above`, because requests of one server may overtake each other.
+//! A session begins with each start of a server. For each server, only the latest session is kept.
+//! It contains the numbers of the applied requests: all up to `low`, and those in `above`, because
+//! requests of one server may overtake each other.
 //!
 //! ```text
 //!    1 2 3 4 5 6 7 8 9      low = 4, above = {6, 9}
@@ -32,7 +34,8 @@ struct Session {
 pub(crate) struct Sessions(BTreeMap<NodeId, Session>);
 
 impl Sessions {
-    /// Returns whether a request must be applied, and records it as applied. Returns false if the request was applied before.
+    /// Returns whether a request must be applied, and records it as applied. Returns false if the
+    /// request was applied before.
     pub(crate) fn admit(&mut self, origin: &RequestId) -> bool {
         let session = self.0.entry(origin.node).or_default();
         if origin.boot > session.boot {
@@ -53,9 +56,10 @@ impl Sessions {
         true
     }
 
-    /// Returns whether a request was applied. `node` is the server that received the request, `boot` is the number of times that it had started,
-    /// and `sequence` is the number of the request since that start. Returns false if the server has restarted since then and a newer request was
-    /// applied.
+    /// Returns whether a request was applied. `node` is the server that received the request,
+    /// `boot` is the number of times that it had started, and `sequence` is the number of the
+    /// request since that start. Returns false if the server has restarted since then and a newer
+    /// request was applied.
     pub(crate) fn was_applied(&self, node: NodeId, boot: u64, sequence: u64) -> bool {
         let session = self.0.get(&node).filter(|session| session.boot == boot);
         session.is_some_and(|session| session.holds(sequence))
@@ -94,7 +98,8 @@ impl Session {
     }
 }
 
-/// Decodes the output of [`Sessions::encode`]. Returns an error if further bytes follow the sessions.
+/// Decodes the output of [`Sessions::encode`]. Returns an error if further bytes follow the
+/// sessions.
 #[cfg(test)]
 fn decode_all(bytes: Vec<u8>) -> Result<Sessions, Malformed> {
     let mut decoder = Decoder(bytes.into());

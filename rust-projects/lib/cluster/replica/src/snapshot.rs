@@ -1,4 +1,5 @@
-//! Snapshots: the complete state after a log entry, to be sent to another server or kept as a backup.
+//! Snapshots: the complete state after a log entry, to be sent to another server or kept as a
+//! backup.
 
 use std::sync::Arc;
 
@@ -12,10 +13,11 @@ use crate::registry::Registry;
 use crate::sessions::Sessions;
 use crate::stream::{Decoder, Encoder, StreamError};
 
-/// Key-value pairs of a snapshot are written to the engine in batches of this many bytes. A larger pair gets a batch of its own.
+/// Key-value pairs of a snapshot are written to the engine in batches of this many bytes. A larger
+/// pair gets a batch of its own.
 const BATCH_BYTES: usize = 1 << 20;
-/// Number of bytes of a snapshot that are written between two syncs of the engine. Each sync must be short even on a slow disk, because
-/// the sender aborts a transfer that makes no progress.
+/// Number of bytes of a snapshot that are written between two syncs of the engine. Each sync must
+/// be short even on a slow disk, because the sender aborts a transfer that makes no progress.
 const SYNC_BYTES: usize = 8 << 20;
 
 /// The complete state after a log entry. It does not change when later entries are applied.
@@ -39,8 +41,8 @@ impl Snapshot {
         Self { meta, view }
     }
 
-    /// Returns the encoded snapshot in chunks, each with up to `chunk_bytes` bytes of key-value pairs. A chunk is read from the engine only when the
-    /// caller asks for it.
+    /// Returns the encoded snapshot in chunks, each with up to `chunk_bytes` bytes of key-value
+    /// pairs. A chunk is read from the engine only when the caller asks for it.
     #[must_use]
     pub fn chunks(&self, chunk_bytes: usize) -> Encoder<'_> {
         let pairs = self.view.scan(&KeyRange::all(), Direction::Forward);
@@ -59,7 +61,8 @@ pub(crate) struct SnapshotWriter {
 }
 
 impl SnapshotWriter {
-    /// Processes the next bytes of a snapshot. Writes only the key-value pairs for whose key `is_wanted` returns true.
+    /// Processes the next bytes of a snapshot. Writes only the key-value pairs for whose key
+    /// `is_wanted` returns true.
     pub(crate) fn take(
         &mut self,
         engine: &dyn StateEngine,
@@ -98,7 +101,8 @@ impl SnapshotWriter {
         })
     }
 
-    /// Writes the remaining pairs and syncs the engine. `change` can modify the state machine's own values before they are written.
+    /// Writes the remaining pairs and syncs the engine. `change` can modify the state machine's own
+    /// values before they are written.
     pub(crate) fn finish(
         mut self,
         engine: &dyn StateEngine,
@@ -115,8 +119,9 @@ impl SnapshotWriter {
     }
 }
 
-/// Restores a backup into an empty engine, as the state of a new cluster with one member. Restores the users' data and the time in the state, but not
-/// the members, the sessions and the attestation of the old cluster.
+/// Restores a backup into an empty engine, as the state of a new cluster with one member. Restores
+/// the users' data and the time in the state, but not the members, the sessions and the attestation
+/// of the old cluster.
 pub struct Restore<'a> {
     engine: &'a dyn StateEngine,
     filling: SnapshotWriter,
@@ -138,18 +143,19 @@ impl<'a> Restore<'a> {
         }
     }
 
-    /// Processes the next bytes of the snapshot. The caller can divide the snapshot into pieces of any size.
+    /// Processes the next bytes of the snapshot. The caller can divide the snapshot into pieces of
+    /// any size.
     ///
     /// # Errors
-    /// Errors of the engine, and bytes that are not a snapshot of this version. Delete the engine after an error, because it contains only a part of
-    /// the snapshot.
+    /// Errors of the engine, and bytes that are not a snapshot of this version. Delete the engine
+    /// after an error, because it contains only a part of the snapshot.
     pub fn take(&mut self, bytes: &[u8]) -> Result<(), MachineError> {
         let is_data = |key: &[u8]| !Registry::holds_key(key) && key != attest::STATE_KEY;
         self.filling.take(self.engine, bytes, is_data)
     }
 
-    /// Ends the restore after the last byte. When this function returns, the state is durable. The log of the new cluster must begin after the last
-    /// entry of the returned snapshot.
+    /// Ends the restore after the last byte. When this function returns, the state is durable. The
+    /// log of the new cluster must begin after the last entry of the returned snapshot.
     ///
     /// # Errors
     /// Errors of the engine, and an incomplete snapshot. Delete the engine after an error.

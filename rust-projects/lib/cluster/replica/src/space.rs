@@ -1,8 +1,10 @@
-//! Disk space: refuses writes before the disk is full, and shortens the log if space is scarce or the server is idle.
+//! Disk space: refuses writes before the disk is full, and shortens the log if space is scarce or
+//! the server is idle.
 //!
-//! A committed entry cannot be refused, and a deletion cannot overtake it. So the leader proposes a write only if the leader and a majority have room
-//! for it. If a disk is full nevertheless, its server accepts and applies no more entries until it has space again. A leader
-//! steps down if a majority cannot store its entries, so that these entries do not block deletions.
+//! A committed entry cannot be refused, and a deletion cannot overtake it. So the leader proposes a
+//! write only if the leader and a majority have room for it. If a disk is full nevertheless, its
+//! server accepts and applies no more entries until it has space again. A leader steps down if a
+//! majority cannot store its entries, so that these entries do not block deletions.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -21,8 +23,9 @@ use crate::machine::{Effects, MachineError};
 use crate::record::{Body, Record, Request};
 use crate::replica::Replica;
 
-/// The available space divided by this number is the *room*: the maximum total size of unfinished writes, in bytes. Each write is stored twice, in
-/// the log and in the engine, and several servers may share a disk.
+/// The available space divided by this number is the *room*: the maximum total size of unfinished
+/// writes, in bytes. Each write is stored twice, in the log and in the engine, and several servers
+/// may share a disk.
 const ROOM_DIVISOR: u64 = 8;
 /// Room in bytes that is enough for every request.
 const AMPLE_ROOM: u64 = 1 << 30;
@@ -30,24 +33,29 @@ const AMPLE_ROOM: u64 = 1 << 30;
 const OVERHEAD_BYTES: usize = 32;
 /// Maximum number of bytes that the engine alone adds to a change.
 const ENGINE_OVERHEAD_BYTES: u64 = 15;
-/// Room in bytes that is set aside for each command whose changes depend on the stored value. A dry run does not see the entries that are not
-/// applied yet, and after them the command may rewrite up to two chunks. That is [`ROOM_DIVISOR`] times this amount.
+/// Room in bytes that is set aside for each command whose changes depend on the stored value. A dry
+/// run does not see the entries that are not applied yet, and after them the command may rewrite up
+/// to two chunks. That is [`ROOM_DIVISOR`] times this amount.
 const UNCERTAIN_BYTES: usize = 16 << 10;
 /// Time for which the room that another server has reported is valid.
 const REPORT_LIFETIME: Duration = Duration::from_secs(2);
-/// A server is idle if the size of its log has changed by less than [`IDLE_BYTES`] during this time.
+/// A server is idle if the size of its log has changed by less than [`IDLE_BYTES`] during this
+/// time.
 const IDLE_TIME: Duration = Duration::from_secs(2);
 const IDLE_BYTES: u64 = 64 << 10;
-/// A small amount of disk space, in bytes. Space is scarce if the room is below this amount. The server does not trim an idle log or change the
-/// leader to gain less than this amount.
+/// A small amount of disk space, in bytes. Space is scarce if the room is below this amount. The
+/// server does not trim an idle log or change the leader to gain less than this amount.
 const SMALL_BYTES: u64 = 1 << 20;
-/// Maximum size in bytes of a write that may use the whole reserve. Larger writes count as deletions of single keys.
+/// Maximum size in bytes of a write that may use the whole reserve. Larger writes count as
+/// deletions of single keys.
 const MAX_ESSENTIAL_BYTES: u64 = 4 << 10;
-/// Maximum number of writes that may use the whole reserve within `Settings::retry`. The log is trimmed only once in this time.
+/// Maximum number of writes that may use the whole reserve within `Settings::retry`. The log is
+/// trimmed only once in this time.
 const MAX_ESSENTIAL_WRITES: u32 = 16;
 /// Number of checks, one per election timeout, after which a leader without progress steps down.
 const STALL_CHECKS: u32 = 4;
-/// The engine key of the safe points of TiKV's garbage collection. User keys never begin with this byte.
+/// The engine key of the safe points of TiKV's garbage collection. User keys never begin with this
+/// byte.
 pub const SAFE_POINTS_KEY: &[u8] = b"s";
 /// The first byte of the engine keys of locks, as in the crate `percolator`.
 const LOCK_COLUMN: &[u8] = b"l";
@@ -78,15 +86,20 @@ pub struct Space {
 pub(crate) struct Disks {
     /// The last measurement. Without one, no write is refused, and a full disk stops the server.
     own: Option<Space>,
-    /// Size in bytes of the writes that were not applied at the last measurement, or were accepted after it.
+    /// Size in bytes of the writes that were not applied at the last measurement, or were accepted
+    /// after it.
     spent: u64,
-    /// The part of `spent` that was accepted since the last measurement while the engine had no space.
+    /// The part of `spent` that was accepted since the last measurement while the engine had no
+    /// space.
     spent_while_blocked: u64,
-    /// The end of the current period for [`MAX_ESSENTIAL_WRITES`], and the number of such writes in it.
+    /// The end of the current period for [`MAX_ESSENTIAL_WRITES`], and the number of such writes
+    /// in it.
     essential: (Time, u32),
-    /// Number of bytes that the requests since the last measurement write in addition to their arguments.
+    /// Number of bytes that the requests since the last measurement write in addition to their
+    /// arguments.
     extra: u64,
-    /// Earlier values of `extra`, each with a log index. A measurement of the disk includes these bytes once that index is applied.
+    /// Earlier values of `extra`, each with a log index. A measurement of the disk includes these
+    /// bytes once that index is applied.
     unapplied_extra: Vec<(Index, u64)>,
     /// The work of expensive dry runs since the last measurement, in bytes.
     dry_run_work: usize,
@@ -96,9 +109,11 @@ pub(crate) struct Disks {
     has_refused: bool,
     /// Time of the next attempt to apply entries, if the engine had no space for them.
     pub(crate) apply_again: Option<Time>,
-    /// The last time at which the server was not idle, and the size of the log in bytes at that time.
+    /// The last time at which the server was not idle, and the size of the log in bytes at that
+    /// time.
     busy: (Time, u64),
-    /// The time at which the log may be shortened next, and the last entry that may then be removed.
+    /// The time at which the log may be shortened next, and the last entry that may then be
+    /// removed.
     next_trim: (Time, Index),
     stall: Option<Stall>,
 }
@@ -124,7 +139,8 @@ impl Disks {
         }
     }
 
-    /// Counts a write that may use the whole reserve. Such a write does not wait for earlier writes, because it may make room for them.
+    /// Counts a write that may use the whole reserve. Such a write does not wait for earlier
+    /// writes, because it may make room for them.
     fn admit_essential(&mut self, bytes: u64, now: Time, period: Duration) -> Result<(), Refused> {
         if now >= self.essential.0 {
             self.essential = (now + period, 0);
@@ -145,13 +161,15 @@ impl Disks {
 }
 
 impl Replica {
-    /// Returns the number of bytes that one write can add to this server's disk, as of the last [`crate::Event::Space`].
+    /// Returns the number of bytes that one write can add to this server's disk, as of the last
+    /// [`crate::Event::Space`].
     #[must_use]
     pub fn room(&self) -> u64 {
         self.disks.room()
     }
 
-    /// Returns true if so much was written that the caller should pass [`crate::Event::Space`] earlier than usual.
+    /// Returns true if so much was written that the caller should pass [`crate::Event::Space`]
+    /// earlier than usual.
     #[must_use]
     pub fn needs_measurement(&self) -> bool {
         self.disks.spent > self.cluster_room() / 2
@@ -185,7 +203,8 @@ impl Replica {
         }
         self.release_kept_entries();
         self.trim_log(space);
-        // A leader that cannot apply its log answers no reads, so some clients never get as far as a write.
+        // A leader that cannot apply its log answers no reads, so some clients never get as far as
+        // a write.
         if (std::mem::take(&mut self.disks.has_refused) || self.disks.apply_again.is_some())
             && let Some(to) = self.leader_with_more_room()
         {
@@ -198,8 +217,8 @@ impl Replica {
         Ok(())
     }
 
-    /// Returns true if a majority keeps answering this leader's heartbeats, but stores no entries. A slow disk or network is not such a
-    /// stall, because it delays the heartbeats too.
+    /// Returns true if a majority keeps answering this leader's heartbeats, but stores no entries.
+    /// A slow disk or network is not such a stall, because it delays the heartbeats too.
     fn is_stalled(&mut self) -> bool {
         let (earlier, core) = (self.disks.stall.take(), &self.core);
         let (term, committed) = (core.hard_state().term, core.committed());
@@ -220,7 +239,8 @@ impl Replica {
                 checks: 0,
                 checked,
             });
-        // If followers lack committed entries, the next leader could not commit either. Unlike this leader, it could not even answer reads.
+        // If followers lack committed entries, the next leader could not commit either. Unlike this
+        // leader, it could not even answer reads.
         let answers_reads = core.term_at(committed) == Some(term);
         let answered = members.quorum(|node| match peer(node) {
             _ if node == core.id() => u64::MAX,
@@ -235,8 +255,9 @@ impl Replica {
         stall.checks >= STALL_CHECKS
     }
 
-    /// Returns the maximum size in bytes of the compacted entries that are kept for a follower. If clients write more than the size of the data
-    /// during a snapshot, they write faster than the follower can receive. The limit is never higher than the free disk space.
+    /// Returns the maximum size in bytes of the compacted entries that are kept for a follower. If
+    /// clients write more than the size of the data during a snapshot, they write faster than
+    /// the follower can receive. The limit is never higher than the free disk space.
     pub(crate) fn max_kept_bytes(&self) -> u64 {
         let bytes = self.settings.pin_bytes as u64;
         self.disks.own.map_or(bytes, |own| {
@@ -244,7 +265,8 @@ impl Replica {
         })
     }
 
-    /// Returns the number of bytes that accepted requests will write in addition to their arguments.
+    /// Returns the number of bytes that accepted requests will write in addition to their
+    /// arguments.
     fn unapplied_extra(&mut self) -> u64 {
         let (applied, last) = (self.machine.applied().index, self.core.last().index);
         let disks = &mut self.disks;
@@ -314,7 +336,8 @@ impl Replica {
                         .disks
                         .admit_essential(bytes, self.now.time, self.settings.retry);
                 }
-                // Do not wait for earlier writes that cannot be applied: this deletion may make room for them.
+                // Do not wait for earlier writes that cannot be applied: this deletion may make
+                // room for them.
                 _ if self.disks.apply_again.is_some() => {
                     (spent, room) = (
                         self.disks.spent_while_blocked,
@@ -371,7 +394,8 @@ impl Replica {
         Ok(())
     }
 
-    /// Returns true if the disks have room for the deletions of the leader's own entry `body`. A deletion needs space too, until compaction has run.
+    /// Returns true if the disks have room for the deletions of the leader's own entry `body`. A
+    /// deletion needs space too, until compaction has run.
     pub(crate) fn admit_upkeep(&mut self, body: &Body) -> Result<bool, MachineError> {
         if !self.has_little_room() {
             return Ok(true);
@@ -402,7 +426,8 @@ impl Replica {
         Ok(fits)
     }
 
-    /// Returns how many of `count` entries that remove expired keys fit into half of the unused room, and counts each as [`SMALL_BYTES`].
+    /// Returns how many of `count` entries that remove expired keys fit into half of the unused
+    /// room, and counts each as [`SMALL_BYTES`].
     pub(crate) fn admit_expiries(&mut self, count: usize) -> usize {
         let unused = self.cluster_room().saturating_sub(self.disks.spent);
         let count = (unused / 2 / SMALL_BYTES).min(count as u64);
@@ -410,8 +435,9 @@ impl Replica {
         count as usize
     }
 
-    /// Admits deletions that exceed the usual limit, because the chunks of one value cannot be removed in steps. They are not in the log, so they
-    /// may use the whole reserve for deletions.
+    /// Admits deletions that exceed the usual limit, because the chunks of one value cannot be
+    /// removed in steps. They are not in the log, so they may use the whole reserve for
+    /// deletions.
     fn admit_large_deletion(&mut self, batch: &Batch) -> bool {
         let sizes = batch.ops().iter().map(op_bytes);
         let bytes: u64 = sizes.map(|len| len as u64 + ENGINE_OVERHEAD_BYTES).sum();
@@ -424,7 +450,8 @@ impl Replica {
         fits
     }
 
-    /// Returns true if this server has no space to apply its log, and `request` deletes whole databases.
+    /// Returns true if this server has no space to apply its log, and `request` deletes whole
+    /// databases.
     pub(crate) fn makes_room(&self, request: &Request) -> bool {
         self.disks.apply_again.is_some() && purpose_of(request) == Purpose::Essential
     }
@@ -451,7 +478,8 @@ impl Replica {
         match batch.ops() {
             // A new raw value can be longer than the old one, and would stay in the reserve.
             [Op::Put { key, .. }] if key.starts_with(&[RAW_COLUMN]) => Purpose::Growth,
-            // Transactions need new timestamps to read, and a new safe point to free space. Both overwrite one small record.
+            // Transactions need new timestamps to read, and a new safe point to free space. Both
+            // overwrite one small record.
             [Op::Put { key, value }] if value.len() <= 256 && hardly_grows(key, value) => {
                 Purpose::Deletion
             }
@@ -461,7 +489,8 @@ impl Replica {
         }
     }
 
-    /// Returns true if `batch` only commits or rolls back transactions, and may use the reserve. Garbage collection must do this first.
+    /// Returns true if `batch` only commits or rolls back transactions, and may use the reserve.
+    /// Garbage collection must do this first.
     fn ends_transactions(&self, batch: &Batch) -> bool {
         let (mut locks, mut commits, mut rollbacks) = (0, 0, 0);
         for op in batch.ops() {
@@ -473,7 +502,8 @@ impl Replica {
                 Op::Delete { .. } | Op::DeleteRange { .. } => {}
             }
         }
-        // Clients can roll back any number of keys that have no lock. These records must leave half of the reserve for deletions unused.
+        // Clients can roll back any number of keys that have no lock. These records must leave half
+        // of the reserve for deletions unused.
         let has_spare_reserve = self.disks.own.is_some_and(|own| {
             let kept = own.reserved.saturating_sub(own.reserved_for_deletions) / 2;
             kept + 2 * (self.disks.spent + batch_bytes(batch) as u64) <= own.reserved_for_deletions
@@ -481,7 +511,8 @@ impl Replica {
         commits + rollbacks <= locks || (commits == 0 && has_spare_reserve)
     }
 
-    /// Returns false if this follower has no space for the entries in `message`. The leader sends them again later.
+    /// Returns false if this follower has no space for the entries in `message`. The leader sends
+    /// them again later.
     pub(crate) fn admit_message(&mut self, message: &Message) -> bool {
         let (Some(own), Message::Append { entries, .. }) = (self.disks.own, message) else {
             return true;
@@ -494,7 +525,8 @@ impl Replica {
                 .collect();
             purposes.contains(&Purpose::Essential) || !purposes.contains(&Purpose::Growth)
         };
-        // The leader may have accepted these writes just before the disk became full, so they can use a part of the reserve.
+        // The leader may have accepted these writes just before the disk became full, so they can
+        // use a part of the reserve.
         let fits = 2 * (self.disks.spent + bytes)
             <= own.available.saturating_add(own.reserved_for_deletions)
             || (bytes <= own.available + own.reserved && frees_space());
@@ -504,7 +536,8 @@ impl Replica {
         fits
     }
 
-    /// Returns the purpose of the client's write in `entry`, or `None` if the entry does not contain such a write.
+    /// Returns the purpose of the client's write in `entry`, or `None` if the entry does not
+    /// contain such a write.
     fn purpose_of_entry(&self, entry: &Entry) -> Option<Purpose> {
         let Payload::Command(command) = &entry.payload else {
             return None;
@@ -517,13 +550,15 @@ impl Replica {
         }
     }
 
-    /// Applies the next committed entries, and returns their number and results. Returns `None` if the engine has no space for them.
+    /// Applies the next committed entries, and returns their number and results. Returns `None` if
+    /// the engine has no space for them.
     pub(crate) fn apply_if_space(&mut self) -> Result<Option<(usize, Effects)>, MachineError> {
         if self.disks.apply_again.is_some_and(|at| self.now.time < at) {
             return Ok(None);
         }
         self.disks.apply_again = None;
-        // The second attempt includes more entries, because they may delete the values that do not fit.
+        // The second attempt includes more entries, because they may delete the values that do not
+        // fit.
         for max_bytes in [self.settings.apply_bytes, Limits::default().batch_bytes] {
             self.machine.first_awaited = self.requests.first_awaited();
             match self
@@ -542,7 +577,8 @@ impl Replica {
         Ok(None)
     }
 
-    /// Removes applied entries from the log earlier than usual: if space is scarce, or if the server is idle and has little data.
+    /// Removes applied entries from the log earlier than usual: if space is scarce, or if the
+    /// server is idle and has little data.
     fn trim_log(&mut self, space: Space) {
         let now = self.now.time;
         if space.log_bytes.abs_diff(self.disks.busy.1) >= IDLE_BYTES {
@@ -552,7 +588,8 @@ impl Replica {
         if now < due {
             return;
         }
-        // Entries that were applied since the last trim stay until the next trim: this server may become the leader of a follower that lacks them.
+        // Entries that were applied since the last trim stay until the next trim: this server may
+        // become the leader of a follower that lacks them.
         self.disks.next_trim = (now + self.settings.retry, self.machine.applied().index);
         let is_scarce = self.cluster_room() < SMALL_BYTES.max(space.log_bytes / 2);
         let is_wasteful = now >= self.disks.busy.0 + IDLE_TIME
@@ -578,7 +615,8 @@ impl Replica {
     }
 }
 
-/// Returns whether the command can write much more data than its arguments contain. COPY is checked later, like a script.
+/// Returns whether the command can write much more data than its arguments contain. COPY is checked
+/// later, like a script.
 fn may_write_much(command: &[Bytes]) -> bool {
     Command::parse(command).is_ok_and(|command| match command.name() {
         "SET" | "MSET" | "SETEX" | "PSETEX" | "SETNX" | "MSETNX" | "GETSET" | "COPY" => false,
@@ -597,7 +635,8 @@ fn purpose_of_executed(executed: &Executed) -> Purpose {
     Purpose::of(&executed.batch).min(Purpose::Deletion)
 }
 
-/// Returns the purpose of the request's writing commands. Ignores scripts, because their purpose is known only after they have run.
+/// Returns the purpose of the request's writing commands. Ignores scripts, because their purpose is
+/// known only after they have run.
 fn purpose_of(request: &Request) -> Purpose {
     let commands = request
         .iter()
@@ -616,7 +655,8 @@ fn purpose_of_command(name: &str) -> Purpose {
     }
 }
 
-/// Returns `batch` without the changes of single keys that a later change in it overwrites or deletes.
+/// Returns `batch` without the changes of single keys that a later change in it overwrites or
+/// deletes.
 pub(crate) fn without_overwritten(batch: &Batch) -> Batch {
     let (mut ranges, mut keys) = (Vec::new(), BTreeMap::new());
     for op in batch.ops() {

@@ -1,4 +1,5 @@
-//! Receives a snapshot: writes it to a new engine, and then replaces the current engine by the new one in a single step.
+//! Receives a snapshot: writes it to a new engine, and then replaces the current engine by the new
+//! one in a single step.
 //!
 //! ```text
 //!   1. `SnapshotReceiver` writes the received bytes to a new engine, and syncs the engine at the end.
@@ -7,8 +8,9 @@
 //!   4. The log is replaced by an empty log that begins after the snapshot.
 //! ```
 //!
-//! If the server crashes before step 3, the old state and the old log are still there. If it crashes between steps 3 and 4, the state is ahead of the
-//! log, and [`crate::Replica::open`] tells the caller to replace the log.
+//! If the server crashes before step 3, the old state and the old log are still there. If it
+//! crashes between steps 3 and 4, the state is ahead of the log, and [`crate::Replica::open`] tells
+//! the caller to replace the log.
 
 use std::fmt;
 use std::sync::Arc;
@@ -22,17 +24,18 @@ use crate::registry::Registry;
 use crate::snapshot::SnapshotWriter;
 use crate::stream::StreamError;
 
-/// A new, empty engine for a snapshot. The current engine is still in use. If this value is dropped before [`Staging::switch`], the new engine is
-/// deleted.
+/// A new, empty engine for a snapshot. The current engine is still in use. If this value is dropped
+/// before [`Staging::switch`], the new engine is deleted.
 pub trait Staging: Send {
     /// Returns the new engine.
     fn engine(&self) -> &Arc<dyn StateEngine>;
 
-    /// Replaces the current engine by the new one. This is atomic, and durable when the function returns. Existing snapshots of the old engine stay
-    /// valid.
+    /// Replaces the current engine by the new one. This is atomic, and durable when the function
+    /// returns. Existing snapshots of the old engine stay valid.
     ///
     /// # Errors
-    /// After an error, the outcome is unknown: a restart finds either the old engine or the new one.
+    /// After an error, the outcome is unknown: a restart finds either the old engine or the new
+    /// one.
     fn switch(self: Box<Self>) -> storage::Result<Arc<dyn StateEngine>>;
 }
 
@@ -73,19 +76,23 @@ impl SnapshotReceiver {
         }
     }
 
-    /// Processes the next bytes of the snapshot. The caller can divide the snapshot into pieces of any size.
+    /// Processes the next bytes of the snapshot. The caller can divide the snapshot into pieces of
+    /// any size.
     ///
     /// # Errors
-    /// Errors of the engine, and bytes that are damaged or not a snapshot of this version. Do not call this function again after an error.
+    /// Errors of the engine, and bytes that are damaged or not a snapshot of this version. Do not
+    /// call this function again after an error.
     pub fn take(&mut self, bytes: &[u8]) -> Result<(), MachineError> {
         let engine = &**self.staging.engine();
         self.filling.take(engine, bytes, |_| true)
     }
 
-    /// Ends the snapshot after the last byte. When this function returns, the received data is durable.
+    /// Ends the snapshot after the last byte. When this function returns, the received data is
+    /// durable.
     ///
     /// # Errors
-    /// Errors of the engine, and a snapshot that is incomplete or does not end with the announced entry.
+    /// Errors of the engine, and a snapshot that is incomplete or does not end with the announced
+    /// entry.
     pub fn finish(self) -> Result<ReceivedSnapshot, MachineError> {
         let Self {
             staging,
@@ -101,7 +108,8 @@ impl SnapshotReceiver {
     }
 }
 
-/// A received snapshot that is complete and durable, but not installed. If it is dropped, its data is deleted.
+/// A received snapshot that is complete and durable, but not installed. If it is dropped, its data
+/// is deleted.
 pub struct ReceivedSnapshot {
     staging: Box<dyn Staging>,
     own: Box<MachineMetadata>,
@@ -122,7 +130,8 @@ impl ReceivedSnapshot {
         self.own.applied
     }
 
-    /// Replaces the state of a replica that is not running. The snapshot must include all entries that were deleted from the replica's log.
+    /// Replaces the state of a replica that is not running. The snapshot must include all entries
+    /// that were deleted from the replica's log.
     ///
     /// # Errors
     /// As [`Staging::switch`].
@@ -132,10 +141,12 @@ impl ReceivedSnapshot {
 }
 
 impl Machine {
-    /// Replaces the complete state by a received snapshot. This is atomic, and durable when the function returns.
+    /// Replaces the complete state by a received snapshot. This is atomic, and durable when the
+    /// function returns.
     ///
     /// # Errors
-    /// Errors of the engine. The server must then stop. A restart finds either the old state or the new one.
+    /// Errors of the engine. The server must then stop. A restart finds either the old state or the
+    /// new one.
     pub(crate) fn install(&mut self, staged: ReceivedSnapshot) -> Result<(), MachineError> {
         let ReceivedSnapshot { staging, own } = staged;
         let registry = Registry::load(staging.engine().latest())?;

@@ -1,4 +1,5 @@
-//! Graceful stop of a server: it transfers its leadership and finishes the clients' requests, for at most one election timeout.
+//! Graceful stop of a server: it transfers its leadership and finishes the clients' requests, for
+//! at most one election timeout.
 
 use raft::{Input, Time};
 
@@ -34,7 +35,8 @@ impl Replica {
         }
         self.stop_soon(Stop::Asked);
         if let Some(to) = self.successor().filter(|_| self.is_leader()) {
-            // If the transfer is refused, this server stops anyway, and the other servers elect a leader.
+            // If the transfer is refused, this server stops anyway, and the other servers elect a
+            // leader.
             let _ = self.propose(Input::Transfer(to))?;
         }
         Ok(())
@@ -45,7 +47,8 @@ impl Replica {
         self.stopping = Some(Stopping { why, deadline });
     }
 
-    /// Stops this server, because another member has reported that this server was removed from the cluster.
+    /// Stops this server, because another member has reported that this server was removed from the
+    /// cluster.
     pub(crate) fn was_removed(&mut self) {
         self.actions.stop = Some(Stop::Removed);
     }
@@ -59,7 +62,8 @@ impl Replica {
 
     pub(crate) fn continue_stopping(&mut self) {
         if self.stopping.is_none() && self.machine.registry().is_removed(self.core.id()) {
-            // Do not stop at once: the other members may still need this server's messages to learn that the removal is committed.
+            // Do not stop at once: the other members may still need this server's messages to learn
+            // that the removal is committed.
             self.stop_soon(Stop::Removed);
         }
         let Some(stopping) = &self.stopping else {

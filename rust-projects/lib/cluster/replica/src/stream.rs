@@ -1,14 +1,16 @@
-//! Encoding of a snapshot that is sent to another server or kept as a backup: chunks with a checksum each.
+//! Encoding of a snapshot that is sent to another server or kept as a backup: chunks with a
+//! checksum each.
 //!
 //! # What it guarantees
 //!
-//! [`Decoder`] returns a key-value pair only if the chunks that contain it are undamaged. [`Decoder::finish`] succeeds only if all pairs were
-//! received once and in order. Encoder and decoder hold at most one chunk and one pair in memory.
+//! [`Decoder`] returns a key-value pair only if the chunks that contain it are undamaged.
+//! [`Decoder::finish`] succeeds only if all pairs were received once and in order. Encoder and
+//! decoder hold at most one chunk and one pair in memory.
 //!
 //! # Limits
 //!
-//! Checksums detect accidental changes, but not deliberate ones. The caller must not use any pair before the end, because the snapshot may be
-//! incomplete.
+//! Checksums detect accidental changes, but not deliberate ones. The caller must not use any pair
+//! before the end, because the snapshot may be incomplete.
 //!
 //! # How it works
 //!
@@ -61,15 +63,18 @@ pub enum StreamError {
     /// The snapshot ends before its last chunk. Contains the number of the missing chunk.
     #[error("the snapshot is incomplete: chunk {0} is missing")]
     Short(u64),
-    /// The numbers in the last chunk do not match the received pairs, or there are more bytes after the last chunk.
+    /// The numbers in the last chunk do not match the received pairs, or there are more bytes after
+    /// the last chunk.
     #[error("the last chunk of the snapshot does not match the chunks before it")]
     Miscounted,
-    /// The snapshot does not end with the log entry that the sender has announced, or does not contain the id of its last log entry.
+    /// The snapshot does not end with the log entry that the sender has announced, or does not
+    /// contain the id of its last log entry.
     #[error("the snapshot does not contain the state that its sender announced")]
     Other,
 }
 
-/// The number, size and checksum of all key-value pairs, which the last chunk of a snapshot contains.
+/// The number, size and checksum of all key-value pairs, which the last chunk of a snapshot
+/// contains.
 #[derive(Clone, Debug, Default)]
 struct Totals {
     pairs: u64,
@@ -105,7 +110,8 @@ enum Stage {
     Ended,
 }
 
-/// Encodes a snapshot as a header and a sequence of chunks. Reads key-value pairs from the engine only when a chunk needs them.
+/// Encodes a snapshot as a header and a sequence of chunks. Reads key-value pairs from the engine
+/// only when a chunk needs them.
 pub struct Encoder<'a> {
     pairs: Entries<'a>,
     chunk_bytes: usize,
@@ -125,8 +131,8 @@ impl std::fmt::Debug for Encoder<'_> {
 }
 
 impl<'a> Encoder<'a> {
-    /// Creates an encoder whose chunks contain up to `chunk_bytes` bytes of pairs. A value outside of 1 to [`CHUNK_BYTES`] is replaced by the nearest
-    /// allowed one.
+    /// Creates an encoder whose chunks contain up to `chunk_bytes` bytes of pairs. A value outside
+    /// of 1 to [`CHUNK_BYTES`] is replaced by the nearest allowed one.
     pub(crate) fn new(pairs: Entries<'a>, chunk_bytes: usize) -> Self {
         Self {
             pairs,
@@ -199,7 +205,8 @@ impl Iterator for Encoder<'_> {
     }
 }
 
-/// Decodes a snapshot that [`Encoder`] has encoded. The caller can divide the snapshot into pieces of any size.
+/// Decodes a snapshot that [`Encoder`] has encoded. The caller can divide the snapshot into pieces
+/// of any size.
 #[derive(Debug, Default)]
 pub(crate) struct Decoder {
     has_head: bool,
@@ -216,7 +223,8 @@ impl Decoder {
     /// Processes the next bytes of the snapshot, and calls `pair` for each complete key-value pair.
     ///
     /// # Errors
-    /// A [`StreamError`] if the snapshot is damaged, and errors of `pair`. Do not call this function again after an error.
+    /// A [`StreamError`] if the snapshot is damaged, and errors of `pair`. Do not call this
+    /// function again after an error.
     pub(crate) fn feed<E: From<StreamError>>(
         &mut self,
         bytes: &[u8],

@@ -1,7 +1,8 @@
 //! The cluster version: the newest [`Version`] that all members support.
 //!
-//! Each member announces its release. When all members support a newer version, the leader proposes a log entry that raises the cluster version.
-//! So all servers change their behaviour at the same entry. The cluster version never decreases.
+//! Each member announces its release. When all members support a newer version, the leader proposes
+//! a log entry that raises the cluster version. So all servers change their behaviour at the same
+//! entry. The cluster version never decreases.
 
 use commands::Version;
 use raft::Payload;
@@ -11,7 +12,8 @@ use crate::machine::MachineError;
 use crate::record::Body;
 use crate::replica::Replica;
 
-/// Returns the byte that stands for `version` in the state and in the log. A program refuses a state whose byte it does not know.
+/// Returns the byte that stands for `version` in the state and in the log. A program refuses a
+/// state whose byte it does not know.
 #[must_use]
 pub const fn version_byte(version: Version) -> u8 {
     match version {
@@ -28,7 +30,8 @@ pub(crate) fn decode_version(byte: u8) -> Result<Version, Malformed> {
 }
 
 impl Replica {
-    /// Proposes a higher cluster version if this server is the leader and all members support the version.
+    /// Proposes a higher cluster version if this server is the leader and all members support the
+    /// version.
     pub(crate) fn raise_version(&mut self) -> Result<(), MachineError> {
         let (current, term) = (self.machine.version(), self.core.hard_state().term);
         if current == Version::LATEST || !self.is_leader() {
@@ -55,7 +58,8 @@ impl Replica {
             // Servers that do not announce their release all run in the same program.
             return Version::LATEST;
         };
-        // The initial members have checked that they run the same version. So the first clients do not have to wait for the announcements.
+        // The initial members have checked that they run the same version. So the first clients do
+        // not have to wait for the announcements.
         if self.is_new_cluster() {
             return Version::of_release(&own.version);
         }

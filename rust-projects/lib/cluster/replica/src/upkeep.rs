@@ -1,4 +1,5 @@
-//! Regular maintenance: deletes expired keys, makes the engine's data durable, compacts the log and compares the replicas' hashes.
+//! Regular maintenance: deletes expired keys, makes the engine's data durable, compacts the log and
+//! compares the replicas' hashes.
 
 use commands::Version;
 use commands::clock::SAVE_INTERVAL_MS;
@@ -16,27 +17,32 @@ const MAX_EXPIRY_ENTRIES: usize = 64;
 #[derive(Debug)]
 pub(crate) struct Maintenance {
     next_expiry_check: Time,
-    /// Number of [`Body::Advance`] entries that could not remove all expired keys, since the last search for such keys.
+    /// Number of [`Body::Advance`] entries that could not remove all expired keys, since the last
+    /// search for such keys.
     pub(crate) unfinished_expiries: usize,
     /// The earliest time at which this follower tells the leader again which keys were read.
     pub(crate) next_read_report: Time,
-    /// Index of the latest log entry that this leader proposed to delete expired keys or to compare the replicas' hashes. The leader proposes another
-    /// such entry only after this one is applied.
+    /// Index of the latest log entry that this leader proposed to delete expired keys or to
+    /// compare the replicas' hashes. The leader proposes another such entry only after this
+    /// one is applied.
     proposed: Index,
     last_check: Index,
     unflushed_bytes: usize,
     flushing: bool,
     flushed: Index,
-    /// If set, the log is compacted up to this index after the next flush, even if the log is below its size limit.
+    /// If set, the log is compacted up to this index after the next flush, even if the log is
+    /// below its size limit.
     pub(crate) trim_to: Option<Index>,
     /// Size of the applied entries in the log, in bytes.
     log_bytes: usize,
-    /// The compactions whose entries are kept on the disk for a follower: the index of the last entry, and the size of the entries in bytes.
+    /// The compactions whose entries are kept on the disk for a follower: the index of the last
+    /// entry, and the size of the entries in bytes.
     kept: Vec<(Index, usize)>,
 }
 
 impl Maintenance {
-    /// Creates the state for a server that starts with the log of `core`, and with a state of this cluster `version`.
+    /// Creates the state for a server that starts with the log of `core`, and with a state of this
+    /// cluster `version`.
     pub(crate) fn new(core: &Core, version: Version, now: Time) -> Self {
         let applied = core.applied();
         let entries = core.entries().filter(|entry| entry.id.index <= applied);
@@ -51,16 +57,18 @@ impl Maintenance {
             flushing: false,
             // After a restart, it is unknown how much of the engine's data is durable.
             flushed: 0,
-            // A new member must not replay the log of release 0.1, which may contain requests that are now refused as too large. Deleting the
-            // first entry makes the leader send a snapshot.
+            // A new member must not replay the log of release 0.1, which may contain requests that
+            // are now refused as too large. Deleting the first entry makes the leader
+            // send a snapshot.
             trim_to: (version == Version::V0_1 && applied > 0).then_some(1),
             log_bytes,
             kept: Vec::new(),
         }
     }
 
-    /// Returns the time at which the leader searches for expired keys again. Returns `None` on other servers. Also returns `None` while the leader's
-    /// latest log entry to delete expired keys or to compare hashes is not applied.
+    /// Returns the time at which the leader searches for expired keys again. Returns `None` on
+    /// other servers. Also returns `None` while the leader's latest log entry to delete expired
+    /// keys or to compare hashes is not applied.
     pub(crate) fn deadline(&self, is_leader: bool, applied: Index) -> Option<Time> {
         (is_leader && self.proposed <= applied).then_some(self.next_expiry_check)
     }
@@ -76,13 +84,14 @@ impl Maintenance {
         self.log_bytes += bytes;
     }
 
-    /// Handles a change of leader. A new leader does not wait for the log entries that it proposed in an earlier term, because they may never be
-    /// applied.
+    /// Handles a change of leader. A new leader does not wait for the log entries that it proposed
+    /// in an earlier term, because they may never be applied.
     pub(crate) fn leader_changed(&mut self) {
         self.proposed = 0;
     }
 
-    /// Resets the size of the log to 0, because a snapshot up to the entry at `index` has replaced the log.
+    /// Resets the size of the log to 0, because a snapshot up to the entry at `index` has replaced
+    /// the log.
     pub(crate) fn installed(&mut self, index: Index) {
         self.flushed = index;
         self.log_bytes = 0;
@@ -151,7 +160,8 @@ impl Replica {
         Ok(())
     }
 
-    /// Compacts the log if it is too long, after the engine has made everything up to `index` durable.
+    /// Compacts the log if it is too long, after the engine has made everything up to `index`
+    /// durable.
     pub(crate) fn flushed(&mut self, index: Index) -> Result<(), MachineError> {
         self.upkeep.flushing = false;
         self.upkeep.flushed = self.upkeep.flushed.max(index);
@@ -164,15 +174,16 @@ impl Replica {
         let bytes = std::mem::replace(&mut self.upkeep.log_bytes, rest).saturating_sub(rest);
         self.upkeep.kept.push((last.index, bytes));
         self.release_kept_entries();
-        // Drop an older snapshot, because the log does not continue from it any more. It would also prevent the engine from deleting old data.
+        // Drop an older snapshot, because the log does not continue from it any more. It would also
+        // prevent the engine from deleting old data.
         self.snapshot
             .take_if(|snapshot| snapshot.meta.last.index < last.index);
         self.actions.purge = Some((last, configuration));
         Ok(())
     }
 
-    /// Returns the last entry that can be deleted from the log. It must be durable in the engine, and not among the latest entries that are usually
-    /// kept.
+    /// Returns the last entry that can be deleted from the log. It must be durable in the engine,
+    /// and not among the latest entries that are usually kept.
     fn compaction_end(&mut self) -> Option<LogId> {
         let durable = self.upkeep.flushed.min(self.core.applied());
         let is_long = self.upkeep.log_bytes >= self.settings.compact_bytes;
@@ -193,14 +204,16 @@ impl Replica {
         (end > self.core.compacted().index).then(|| LogId::new(term, end))
     }
 
-    /// Returns the index of the first entry that a follower needs after its snapshot. The caller must keep this entry and all later ones
-    /// on its disk, also after [`crate::Actions::purge`].
+    /// Returns the index of the first entry that a follower needs after its snapshot. The caller
+    /// must keep this entry and all later ones on its disk, also after
+    /// [`crate::Actions::purge`].
     #[must_use]
     pub fn first_kept(&self) -> Option<Index> {
         self.core.kept_entries().map(|(_, first)| first).min()
     }
 
-    /// Stops keeping entries for the followers that have caught up, and for those whose entries take too much disk space.
+    /// Stops keeping entries for the followers that have caught up, and for those whose entries
+    /// take too much disk space.
     pub(crate) fn release_kept_entries(&mut self) {
         for (peer, first) in self.core.kept_entries().collect::<Vec<_>>() {
             let has_caught_up = first > self.core.compacted().index
@@ -250,8 +263,8 @@ mod tests {
         .unwrap()
     }
 
-    /// Applies a log entry that compares hashes: a `Body::Check` with the fields `at` and `noted`. The entry gets the given `index`. Returns false if
-    /// the hashes differ.
+    /// Applies a log entry that compares hashes: a `Body::Check` with the fields `at` and `noted`.
+    /// The entry gets the given `index`. Returns false if the hashes differ.
     fn check(machine: &mut Machine, index: Index, at: Index, noted: u64) -> bool {
         let body = Body::Check { at, noted };
         let record = Record { stamp_ms: 1, body };
@@ -262,8 +275,9 @@ mod tests {
         machine.apply(&[entry], 1, 1, 1).is_ok()
     }
 
-    /// A log entry that compares the replicas' hashes refers to an earlier entry of the same kind. A new leader may not know the latest of these
-    /// entries, and then refers to the same entry as the former leader. This must not count as a difference.
+    /// A log entry that compares the replicas' hashes refers to an earlier entry of the same kind.
+    /// A new leader may not know the latest of these entries, and then refers to the same entry
+    /// as the former leader. This must not count as a difference.
     #[test]
     fn same_state_hash_can_be_checked_twice() {
         let mut machine = machine();

@@ -1,11 +1,13 @@
 //! WATCH in a cluster.
 //!
-//! WATCH is a log entry, and its reply is the entry's index, the *id* of the watch. From this entry on, every server notes in memory whether the keys
-//! change. A transaction ends with [`exec_command`], which names its watches. The leader executes it only if none of their keys has changed: see
-//! `scripts`.
+//! WATCH is a log entry, and its reply is the entry's index, the *id* of the watch. From this entry
+//! on, every server notes in memory whether the keys change. A transaction ends with
+//! [`exec_command`], which names its watches. The leader executes it only if none of their keys has
+//! changed: see `scripts`.
 //!
-//! A server forgets all watches when it restarts or installs a snapshot, and the oldest ones when there are too many. If the leader does not know a
-//! watch, it aborts the transaction. The servers need not know the same watches, because only the leader decides.
+//! A server forgets all watches when it restarts or installs a snapshot, and the oldest ones when
+//! there are too many. If the leader does not know a watch, it aborts the transaction. The servers
+//! need not know the same watches, because only the leader decides.
 
 use std::collections::BTreeMap;
 
@@ -17,13 +19,15 @@ use storage::Op;
 
 use crate::record::Request;
 
-/// Maximum memory for the watched keys of all clients. If EXEC is never called for a watch, the watch stays until newer ones need its memory.
+/// Maximum memory for the watched keys of all clients. If EXEC is never called for a watch, the
+/// watch stays until newer ones need its memory.
 const MAX_BYTES: usize = 32 << 20;
 /// Approximate memory of a watch in addition to its keys.
 const OVERHEAD_BYTES: usize = 1024;
 
-/// Returns the last command for a request that must be executed only if no key of the `watches` has changed. The reply to this command is OK if the
-/// request was executed, and null if it was aborted.
+/// Returns the last command for a request that must be executed only if no key of the `watches` has
+/// changed. The reply to this command is OK if the request was executed, and null if it was
+/// aborted.
 #[must_use]
 pub fn exec_command(watches: &[Index]) -> Vec<Bytes> {
     let ids = watches.iter().flat_map(|id| id.to_le_bytes());

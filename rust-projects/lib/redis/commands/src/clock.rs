@@ -1,8 +1,10 @@
 //! The time by which keys expire. `docs/decisions/0031-steady-time.md` explains the design.
 //!
-//! A store has its own *steady time*, which advances with the monotonic clock of the machine. Relative expiry times (`EX`, `EXPIRE`) are stored in
-//! steady time, so a jump of the wall clock does not change them. The store's *Unix time* is the steady time plus an offset. Absolute expiry times
-//! (`EXAT`, `EXPIREAT`) are stored in Unix time. The offset changes only if the wall clock differs from the Unix time for several seconds.
+//! A store has its own *steady time*, which advances with the monotonic clock of the machine.
+//! Relative expiry times (`EX`, `EXPIRE`) are stored in steady time, so a jump of the wall clock
+//! does not change them. The store's *Unix time* is the steady time plus an offset. Absolute expiry
+//! times (`EXAT`, `EXPIREAT`) are stored in Unix time. The offset changes only if the wall clock
+//! differs from the Unix time for several seconds.
 
 use std::time::Duration;
 
@@ -10,24 +12,28 @@ use storage::{Batch, Reader};
 
 use crate::{Error, Result};
 
-/// A wall clock counts as wrong if it differs from the store's Unix time by more than this many milliseconds.
+/// A wall clock counts as wrong if it differs from the store's Unix time by more than this many
+/// milliseconds.
 pub const MAX_SKEW_MS: u64 = 1000;
 /// Time for which a jump of the wall clock must last until a server acts on it.
 pub const JUMP_DELAY: Duration = Duration::from_secs(5);
-/// While keys have TTLs, a store saves its time after this many milliseconds. If the wall clock is set back while the store is stopped, TTLs continue
-/// from the saved time.
+/// While keys have TTLs, a store saves its time after this many milliseconds. If the wall clock is
+/// set back while the store is stopped, TTLs continue from the saved time.
 pub const SAVE_INTERVAL_MS: u64 = 5000;
 /// The engine key under which a server saves its [`StoreTime`]: both numbers, big-endian.
 pub const CLOCK_KEY: &[u8] = b"t";
-/// This bit is set in a stored expiry time if the other bits are a Unix time. Otherwise they are a steady time.
+/// This bit is set in a stored expiry time if the other bits are a Unix time. Otherwise they are a
+/// steady time.
 pub(crate) const ABSOLUTE: u64 = 1 << 63;
-/// Differences up to this many milliseconds do not change the offset, because they can be errors of measurement.
+/// Differences up to this many milliseconds do not change the offset, because they can be errors of
+/// measurement.
 const TOLERANCE_MS: u64 = 50;
 
 /// A point in the time of a store.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct StoreTime {
-    /// The steady time in milliseconds. It begins at the time of the wall clock when the store is created.
+    /// The steady time in milliseconds. It begins at the time of the wall clock when the store is
+    /// created.
     pub steady_ms: u64,
     /// The Unix time minus the steady time, in milliseconds.
     pub offset_ms: i64,
@@ -47,7 +53,8 @@ impl StoreTime {
         self.steady_ms.saturating_add_signed(self.offset_ms)
     }
 
-    /// Returns by how many milliseconds the wall clock is ahead of the Unix time. The result is negative if the wall clock is behind.
+    /// Returns by how many milliseconds the wall clock is ahead of the Unix time. The result is
+    /// negative if the wall clock is behind.
     pub fn skew_ms(self, wall_ms: u64) -> i64 {
         wall_ms.wrapping_sub(self.unix_ms()).cast_signed()
     }
@@ -59,8 +66,9 @@ impl StoreTime {
         Self { offset_ms, ..self }
     }
 
-    /// Returns the time after a restart; `self` is the time at which the store stopped. The wall clock shows how long the store was stopped. If the wall
-    /// clock was set back, only the offset changes.
+    /// Returns the time after a restart; `self` is the time at which the store stopped. The wall
+    /// clock shows how long the store was stopped. If the wall clock was set back, only the
+    /// offset changes.
     #[must_use]
     pub fn resume(mut self, wall_ms: u64) -> Self {
         let stopped_ms = wall_ms.saturating_sub(self.unix_ms());
@@ -68,7 +76,8 @@ impl StoreTime {
         self.with_unix_ms(wall_ms)
     }
 
-    /// Returns the milliseconds until a stored expiry time. The result is negative if the key has expired.
+    /// Returns the milliseconds until a stored expiry time. The result is negative if the key has
+    /// expired.
     pub fn remaining_ms(self, expiry: u64) -> i64 {
         let now_ms = match expiry & ABSOLUTE {
             0 => self.steady_ms,
@@ -77,7 +86,8 @@ impl StoreTime {
         (expiry & !ABSOLUTE).wrapping_sub(now_ms).cast_signed()
     }
 
-    /// Returns whether a key with this stored expiry time has expired. As in Redis, a key still exists during the millisecond of its expiry.
+    /// Returns whether a key with this stored expiry time has expired. As in Redis, a key still
+    /// exists during the millisecond of its expiry.
     pub fn has_passed(self, expiry: u64) -> bool {
         self.remaining_ms(expiry) < 0
     }
@@ -112,7 +122,8 @@ impl StoreTime {
     }
 }
 
-/// Computes the steady time from a monotonic clock. All arguments named `monotonic` are times of this clock.
+/// Computes the steady time from a monotonic clock. All arguments named `monotonic` are times of
+/// this clock.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct SteadyClock {
     set_at: Duration,
@@ -144,7 +155,8 @@ pub struct JumpDetector {
 }
 
 impl JumpDetector {
-    /// Records the current result of [`StoreTime::skew_ms`]. Returns true if the clock has had about this skew for [`JUMP_DELAY`].
+    /// Records the current result of [`StoreTime::skew_ms`]. Returns true if the clock has had
+    /// about this skew for [`JUMP_DELAY`].
     pub fn persists(&mut self, monotonic: Duration, skew_ms: i64) -> bool {
         if skew_ms.unsigned_abs() <= TOLERANCE_MS {
             self.jump = None;

@@ -11,8 +11,8 @@ use crate::{
     Context, Database, Result, Version, counters, expiry, generic, inspect, scan, strings,
 };
 
-/// A function that executes one command and adds its changes to the batch. The arguments begin with the command's name, and their number is already
-/// checked.
+/// A function that executes one command and adds its changes to the batch. The arguments begin with
+/// the command's name, and their number is already checked.
 type Run = fn(&[Bytes], &Context<'_>, &mut Batch) -> Outcome;
 
 /// The effect of a command on the data.
@@ -35,8 +35,9 @@ pub(crate) struct Spec {
     /// Number of arguments including the name. A negative number is a minimum.
     pub(crate) arity: i8,
     pub(crate) flow: CommandKind,
-    /// Position of the first key among the arguments, position of the last key, and distance between two keys, as in Redis' COMMAND. A negative
-    /// position is counted from the end. All three are 0 if the command has no keys.
+    /// Position of the first key among the arguments, position of the last key, and distance
+    /// between two keys, as in Redis' COMMAND. A negative position is counted from the end.
+    /// All three are 0 if the command has no keys.
     pub(crate) keys: (i8, i8, i8),
     /// True if the first argument is one of the subcommands in `syntax.txt`.
     pub(crate) has_subcommands: bool,
@@ -214,7 +215,8 @@ impl CommandId {
     }
 }
 
-/// A command with a known name and a valid number of arguments. As in Redis, the options are checked only when the command is executed.
+/// A command with a known name and a valid number of arguments. As in Redis, the options are
+/// checked only when the command is executed.
 #[derive(Clone, Copy)]
 pub struct Command<'a> {
     pub(crate) spec: &'static Spec,
@@ -270,7 +272,8 @@ impl<'a> Command<'a> {
         matches!(self.spec.flow, CommandKind::Write | CommandKind::Script)
     }
 
-    /// Returns true for the write commands that do more than remove keys, change their expiry, or give them a name that is not longer.
+    /// Returns true for the write commands that do more than remove keys, change their expiry, or
+    /// give them a name that is not longer.
     fn adds_data(&self) -> bool {
         if matches!(self.name(), "RENAME" | "RENAMENX") {
             return self.args[2].len() > self.args[1].len();
@@ -294,24 +297,28 @@ impl<'a> Command<'a> {
             )
     }
 
-    /// Returns true for a *blind write*, whose reply does not depend on the old value: MSET, or SET without options. Whether it reads the old value
-    /// depends on the [`crate::LocalState`] of the server.
+    /// Returns true for a *blind write*, whose reply does not depend on the old value: MSET, or SET
+    /// without options. Whether it reads the old value depends on the [`crate::LocalState`] of
+    /// the server.
     pub fn is_blind(&self) -> bool {
         matches!((self.name(), self.args.len()), ("MSET", _) | ("SET", 3))
     }
 
-    /// Returns the database for the next command: the one that a valid SELECT names, otherwise that of `context`.
+    /// Returns the database for the next command: the one that a valid SELECT names, otherwise that
+    /// of `context`.
     pub fn database_after(&self, context: &Context<'_>) -> Database {
         self.selected(context.version).unwrap_or(context.database)
     }
 
-    /// Returns the database that this command selects, or `None` if it is not a valid SELECT at `version`.
+    /// Returns the database that this command selects, or `None` if it is not a valid SELECT at
+    /// `version`.
     pub fn selected(&self, version: Version) -> Option<Database> {
         let index = self.args.get(1).filter(|_| self.name() == "SELECT")?;
         generic::database(index, version).ok()
     }
 
-    /// Returns the keys among the arguments. Commands over the whole keyspace, such as KEYS and FLUSHDB, have none.
+    /// Returns the keys among the arguments. Commands over the whole keyspace, such as KEYS and
+    /// FLUSHDB, have none.
     pub fn keys(&self) -> impl Iterator<Item = &'a Bytes> + use<'a> {
         let (first, last, step) = self.spec.keys;
         let end = match last {
@@ -357,7 +364,8 @@ pub(crate) fn find(name: &[u8]) -> Option<&'static Spec> {
     })
 }
 
-/// For each letter from A to Z, the position in [`COMMANDS`] at which the names with this first letter begin. The last item is the end of the table.
+/// For each letter from A to Z, the position in [`COMMANDS`] at which the names with this first
+/// letter begin. The last item is the end of the table.
 static LETTER_STARTS: [usize; 27] = {
     let mut starts = [0; 27];
     let mut letter = 0;
@@ -376,7 +384,8 @@ static LETTER_STARTS: [usize; 27] = {
     starts
 };
 
-/// Returns the error for a wrong number of arguments. `name` is in lower case; subcommands look like `client|setname`.
+/// Returns the error for a wrong number of arguments. `name` is in lower case; subcommands look
+/// like `client|setname`.
 pub(crate) fn wrong_arity(name: &str) -> Reply {
     Reply::error(format!(
         "ERR wrong number of arguments for '{name}' command"
@@ -404,7 +413,8 @@ fn unknown_command(args: &[Bytes]) -> Reply {
     Reply::error(one_line(&message))
 }
 
-/// Returns the start of `bytes` up to the first zero byte, at most `max` bytes. Error messages of Redis also end there.
+/// Returns the start of `bytes` up to the first zero byte, at most `max` bytes. Error messages of
+/// Redis also end there.
 pub(crate) fn quoted(bytes: &[u8], max: usize) -> &[u8] {
     let end = bytes.len().min(max);
     let end = bytes[..end]
@@ -414,17 +424,20 @@ pub(crate) fn quoted(bytes: &[u8], max: usize) -> &[u8] {
     &bytes[..end]
 }
 
-/// Converts `bytes` to text for an error reply. Line breaks become spaces, because an error reply ends at the first line break.
+/// Converts `bytes` to text for an error reply. Line breaks become spaces, because an error reply
+/// ends at the first line break.
 pub(crate) fn one_line(bytes: &[u8]) -> String {
     short_text(bytes).replace(['\r', '\n'], " ")
 }
 
-/// Converts the first 512 bytes to text. Converting a whole argument could take several times as much memory as the argument.
+/// Converts the first 512 bytes to text. Converting a whole argument could take several times as
+/// much memory as the argument.
 pub(crate) fn short_text(bytes: &[u8]) -> Cow<'_, str> {
     String::from_utf8_lossy(&bytes[..bytes.len().min(4 * MAX_QUOTED_BYTES)])
 }
 
-/// Refuses a command about the connection, because [`crate::execute`] can't execute it: only [`crate::Session`] can.
+/// Refuses a command about the connection, because [`crate::execute`] can't execute it: only
+/// [`crate::Session`] can.
 fn not_here(args: &[Bytes], _: &Context<'_>, _: &mut Batch) -> Outcome {
     Err(Stop::Refuse(Reply::error(format!(
         "ERR {} needs a connection",

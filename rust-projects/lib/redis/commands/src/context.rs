@@ -16,24 +16,27 @@ pub struct Context<'a> {
     pub version: Version,
     /// The current time. Its steady time must not decrease from one command to the next.
     pub now: StoreTime,
-    /// Limits of the engine to which the changes are written. A command with a longer key or value gets an error reply.
+    /// Limits of the engine to which the changes are written. A command with a longer key or value
+    /// gets an error reply.
     pub limits: Limits,
     /// The interpreter for scripts. Without one, scripts get an error reply.
     pub scripts: Option<&'a dyn crate::Scripts>,
-    /// Maximum memory of a reply, in bytes. A command with a larger reply is refused and changes nothing, so all replicas of the data need the same
-    /// value.
+    /// Maximum memory of a reply, in bytes. A command with a larger reply is refused and changes
+    /// nothing, so all replicas of the data need the same value.
     pub max_reply_bytes: usize,
-    /// True if the data exceeds the memory limit, and no key can be evicted. Commands that add data are then refused.
+    /// True if the data exceeds the memory limit, and no key can be evicted. Commands that add
+    /// data are then refused.
     pub is_full: bool,
-    /// The selected database. [`crate::Session::handle`] replaces it by the database of its connection.
+    /// The selected database. [`crate::Session::handle`] replaces it by the database of its
+    /// connection.
     pub database: Database,
     /// The state that the server keeps in memory for this data.
     pub local: &'a LocalState,
 }
 
 impl Context<'_> {
-    /// Returns the expiry time to store for `ms` milliseconds, counted from 1970 if `is_absolute` and from now otherwise. Returns `None` if the time
-    /// does not fit into an `i64`.
+    /// Returns the expiry time to store for `ms` milliseconds, counted from 1970 if `is_absolute`
+    /// and from now otherwise. Returns `None` if the time does not fit into an `i64`.
     pub(crate) fn expiry(&self, ms: i64, is_absolute: bool) -> Option<u64> {
         let (base_ms, flag) = match (is_absolute, self.version) {
             (false, _) => (self.now.steady_ms, 0),

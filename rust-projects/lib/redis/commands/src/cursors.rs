@@ -1,8 +1,10 @@
 //! The cursors of SCAN.
 //!
-//! The position of a scan is the next key, but clients expect a number. So a cursor is a hash of this key, and it has the same meaning on every
-//! server with the same data. A server remembers the keys of its latest cursors. For another cursor, it searches the key with this hash. If the key
-//! no longer exists, the scan starts again: Redis allows SCAN to return a key twice, but not to miss one.
+//! The position of a scan is the next key, but clients expect a number. So a cursor is a hash of
+//! this key, and it has the same meaning on every server with the same data. A server remembers the
+//! keys of its latest cursors. For another cursor, it searches the key with this hash. If the key
+//! no longer exists, the scan starts again: Redis allows SCAN to return a key twice, but not to
+//! miss one.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::ops::Bound;
@@ -17,13 +19,15 @@ use crate::local::hash;
 const MAX_BYTES: usize = 8 << 20;
 /// Number of bytes added to the length of each key for the limits `MAX_BYTES` and `SEARCH_BYTES`.
 const KEY_COST_BYTES: usize = 128;
-/// A search pauses until the client's next SCAN after it has read this many bytes of keys. This is about 30,000 short keys.
+/// A search pauses until the client's next SCAN after it has read this many bytes of keys. This is
+/// about 30,000 short keys.
 const SEARCH_BYTES: usize = 4 << 20;
 
 /// The latest cursors of a server.
 #[derive(Debug, Default)]
 pub(crate) struct Cursors {
-    /// The engine key of each cursor. During the search for a cursor's key, it is the key at which the search continues.
+    /// The engine key of each cursor. During the search for a cursor's key, it is the key at which
+    /// the search continues.
     keys: BTreeMap<u64, Bytes>,
     /// The cursors in `keys`, the oldest first.
     order: VecDeque<u64>,
@@ -43,7 +47,8 @@ impl Cursors {
         cursor
     }
 
-    /// Returns the part of `range` that a scan at `cursor` has not visited yet. Returns `None` if the search for the cursor's key needs another call.
+    /// Returns the part of `range` that a scan at `cursor` has not visited yet. Returns `None` if
+    /// the search for the cursor's key needs another call.
     pub(crate) fn resume(
         &mut self,
         reader: &dyn Reader,
@@ -71,8 +76,8 @@ impl Cursors {
         Ok(rest)
     }
 
-    /// Searches the keys that follow the last cursor that this server returned. This succeeds if a client sends the requests of one scan to several
-    /// nodes in turn.
+    /// Searches the keys that follow the last cursor that this server returned. This succeeds if a
+    /// client sends the requests of one scan to several nodes in turn.
     fn search_after_latest(
         &self,
         reader: &dyn Reader,
@@ -99,7 +104,8 @@ impl Cursors {
     }
 }
 
-/// Returns a number from 1 to 2^53 - 1. JavaScript clients would round a larger number, and 0 marks the start and the end of a scan.
+/// Returns a number from 1 to 2^53 - 1. JavaScript clients would round a larger number, and 0 marks
+/// the start and the end of a scan.
 fn cursor_of(engine_key: &[u8]) -> u64 {
     (hash(engine_key) >> 11).max(1)
 }
@@ -108,7 +114,8 @@ fn cost(key: &[u8]) -> usize {
     KEY_COST_BYTES + key.len()
 }
 
-/// Returns the key of `cursor`, or the key at which the search pauses. Returns `None` at the end of `range`.
+/// Returns the key of `cursor`, or the key at which the search pauses. Returns `None` at the end of
+/// `range`.
 fn search(reader: &dyn Reader, range: &KeyRange, cursor: u64) -> Result<Option<Bytes>> {
     let mut bytes = 0;
     for key in reader.scan_keys(range, Direction::Forward) {
@@ -121,7 +128,8 @@ fn search(reader: &dyn Reader, range: &KeyRange, cursor: u64) -> Result<Option<B
     Ok(None)
 }
 
-/// Returns the part of `range` that begins at `key`, or all of `range` if it does not contain `key`.
+/// Returns the part of `range` that begins at `key`, or all of `range` if it does not contain
+/// `key`.
 pub(crate) fn starting_at(range: &KeyRange, key: &Bytes) -> KeyRange {
     let mut range = range.clone();
     if range.contains(key) {

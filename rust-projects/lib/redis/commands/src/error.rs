@@ -37,7 +37,8 @@ pub enum Error {
         /// Length of the stored bytes.
         len: usize,
     },
-    /// A part of a large value does not exist, for example because a repair has removed a damaged record.
+    /// A part of a large value does not exist, for example because a repair has removed a damaged
+    /// record.
     #[error(
         "a part of the value of key {key:?} is missing: set or delete the key, or restore a backup"
     )]

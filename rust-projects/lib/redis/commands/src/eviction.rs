@@ -1,7 +1,8 @@
 //! The memory limit: chooses and removes keys when the data becomes too large.
 //!
-//! One server chooses the keys ([`crate::LocalState::plan_eviction`]), because the choice depends on the reads that it has seen. Every replica then removes
-//! the same keys ([`Eviction::apply`]). The size of the data is [`keyspace::used_bytes`].
+//! One server chooses the keys ([`crate::LocalState::plan_eviction`]), because the choice depends
+//! on the reads that it has seen. Every replica then removes the same keys ([`Eviction::apply`]).
+//! The size of the data is [`keyspace::used_bytes`].
 
 use bytes::Bytes;
 use storage::{Batch, Op, Reader, Usage};
@@ -11,12 +12,15 @@ use crate::keyspace::{self, ExpiryEntry, Head};
 use crate::recency::Recency;
 use crate::{Database, Result};
 
-/// One eviction tries to free at most this many bytes plus twice the size of the recent writes. So data far above the limit shrinks in many short steps.
+/// One eviction tries to free at most this many bytes plus twice the size of the recent writes. So
+/// data far above the limit shrinks in many short steps.
 const STEP_BYTES: u64 = 256 << 10;
-/// With `volatile-ttl`, one eviction frees at least the limit divided by this number, up to [`STEP_BYTES`]. Each search for the first expiry entry must
-/// skip the entries that were evicted before, and their number grows with the size of the data.
+/// With `volatile-ttl`, one eviction frees at least the limit divided by this number, up to
+/// [`STEP_BYTES`]. Each search for the first expiry entry must skip the entries that were evicted
+/// before, and their number grows with the size of the data.
 const MIN_STEP_DIVISOR: u64 = 1024;
-/// Total length of the keys, in bytes, after which an eviction takes no further key. The keys must fit into a log entry.
+/// Total length of the keys, in bytes, after which an eviction takes no further key. The keys must
+/// fit into a log entry.
 const MAX_KEYS_BYTES: usize = 4 << 20;
 
 /// The keys that a server removes when its data exceeds the limit. The names are those of Redis.
@@ -57,11 +61,12 @@ pub struct MemoryLimit {
 /// The keys to remove because of the memory limit.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Eviction {
-    /// For each key to remove, the engine key of its head or of its expiry entry. A key that is given by its expiry entry stays if its expiry has
-    /// changed meanwhile.
+    /// For each key to remove, the engine key of its head or of its expiry entry. A key that is
+    /// given by its expiry entry stays if its expiry has changed meanwhile.
     pub victims: Vec<Bytes>,
-    /// True if the data remains too large, and the policy allows no further removal. Also true if the recent writes have added more than one
-    /// eviction can remove. This is the new value of [`crate::Context::is_full`].
+    /// True if the data remains too large, and the policy allows no further removal. Also true if
+    /// the recent writes have added more than one eviction can remove. This is the new value
+    /// of [`crate::Context::is_full`].
     pub is_full: bool,
 }
 
@@ -104,9 +109,11 @@ pub(crate) struct Evictor {
     limit: MemoryLimit,
     /// The order in which keys were used; `None` if the policy does not need it.
     pub(crate) recency: Option<Recency>,
-    /// Size of the records that were written since the data was last measured, plus the earlier growth that eviction has not removed yet, in bytes.
+    /// Size of the records that were written since the data was last measured, plus the earlier
+    /// growth that eviction has not removed yet, in bytes.
     written: u64,
-    /// Number of bytes that can be written before the data must be measured again; `None` if it must be measured now.
+    /// Number of bytes that can be written before the data must be measured again; `None` if it
+    /// must be measured now.
     room: Option<u64>,
     is_full: bool,
 }
@@ -170,8 +177,9 @@ impl Evictor {
     }
 }
 
-/// Takes keys from the start of `candidates` until their total size reaches `goal_bytes`, or the total length of the keys alone reaches
-/// [`MAX_KEYS_BYTES`]. Returns the keys and their total size.
+/// Takes keys from the start of `candidates` until their total size reaches `goal_bytes`, or the
+/// total length of the keys alone reaches [`MAX_KEYS_BYTES`]. Returns the keys and their total
+/// size.
 fn choose(
     reader: &dyn Reader,
     candidates: impl Iterator<Item = Result<Bytes>>,

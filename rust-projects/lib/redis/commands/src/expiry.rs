@@ -70,7 +70,8 @@ pub(crate) fn pexpiretime(args: &[Bytes], context: &Context<'_>, _: &mut Batch) 
     tell(&args[1], context, Milliseconds, Epoch)
 }
 
-/// Changes the expiry of a key. Returns 1 if the expiry was changed, otherwise 0. If the new expiry time is not in the future, the key is removed.
+/// Changes the expiry of a key. Returns 1 if the expiry was changed, otherwise 0. If the new expiry
+/// time is not in the future, the key is removed.
 fn change(
     args: &[Bytes],
     context: &Context<'_>,
@@ -103,8 +104,8 @@ fn change(
     Ok(Reply::Integer(1))
 }
 
-/// Returns the remaining lifetime of a key if `base` is `Now`, or its expiry time if `base` is `Epoch`; -2 if there is no key, -1 if the key does not
-/// expire.
+/// Returns the remaining lifetime of a key if `base` is `Now`, or its expiry time if `base` is
+/// `Epoch`; -2 if there is no key, -1 if the key does not expire.
 fn tell(key: &[u8], context: &Context<'_>, unit: TimeUnit, base: Base) -> Outcome {
     let Some(value) = context.look_up(key)? else {
         return Ok(Reply::Integer(-2));

@@ -46,7 +46,8 @@ pub(crate) fn touch(args: &[Bytes], context: &Context<'_>, _: &mut Batch) -> Out
     count_keys(&args[1..], |key| context.use_key(key))
 }
 
-/// Counts the keys that exist. Reads a repeated key only once, because a short request could otherwise read gigabytes.
+/// Counts the keys that exist. Reads a repeated key only once, because a short request could
+/// otherwise read gigabytes.
 fn count_keys(keys: &[Bytes], read: impl Fn(&[u8]) -> crate::Result<Option<Head>>) -> Outcome {
     let (mut known, mut count) = (BTreeMap::new(), 0);
     for key in keys {
@@ -75,7 +76,8 @@ pub(crate) fn dbsize(_: &[Bytes], context: &Context<'_>, _: &mut Batch) -> Outco
     Ok(Reply::Integer(i64::try_from(count).unwrap_or(i64::MAX)))
 }
 
-/// `FLUSHDB [ASYNC | SYNC]`: removes all keys of the selected database. Both variants work in the same way.
+/// `FLUSHDB [ASYNC | SYNC]`: removes all keys of the selected database. Both variants work in the
+/// same way.
 pub(crate) fn flushdb(args: &[Bytes], context: &Context<'_>, batch: &mut Batch) -> Outcome {
     match &args[1..] {
         [] => {}
@@ -100,7 +102,8 @@ pub(crate) fn flushall(args: &[Bytes], context: &Context<'_>, batch: &mut Batch)
     flushdb(args, &context.in_database(Database::default()), batch)
 }
 
-/// `SELECT index`: checks the index. The caller switches to the database, see [`crate::Command::database_after`].
+/// `SELECT index`: checks the index. The caller switches to the database, see
+/// [`crate::Command::database_after`].
 pub(crate) fn select(args: &[Bytes], context: &Context<'_>, _: &mut Batch) -> Outcome {
     database(&args[1], context.version).map_err(Stop::Refuse)?;
     Ok(Reply::OK)
@@ -123,7 +126,8 @@ pub(crate) fn rename(args: &[Bytes], context: &Context<'_>, batch: &mut Batch) -
     rename_key(args, context, batch, true).map(|_| Reply::OK)
 }
 
-/// `RENAMENX key newkey`: gives a key a new name if this name is unused. Returns 1 if the key was renamed, otherwise 0.
+/// `RENAMENX key newkey`: gives a key a new name if this name is unused. Returns 1 if the key was
+/// renamed, otherwise 0.
 pub(crate) fn renamenx(args: &[Bytes], context: &Context<'_>, batch: &mut Batch) -> Outcome {
     Ok(Reply::Integer(
         rename_key(args, context, batch, false)?.into(),
@@ -149,7 +153,8 @@ fn rename_key(
     Ok(renames)
 }
 
-/// `COPY source destination [DB index] [REPLACE]`: copies the value and the expiry. Returns 1 if they were copied, otherwise 0.
+/// `COPY source destination [DB index] [REPLACE]`: copies the value and the expiry. Returns 1 if
+/// they were copied, otherwise 0.
 pub(crate) fn copy(args: &[Bytes], context: &Context<'_>, batch: &mut Batch) -> Outcome {
     let (mut destination, mut replaces) = (*context, false);
     let mut options = args[3..].iter();

@@ -1,12 +1,12 @@
 //! Glob patterns of KEYS, SCAN and CONFIG GET.
 //!
-//! `*` matches any bytes, `?` any single byte, `[abc]`, `[^abc]` and `[a-z]` one byte of a set, and `\x` the byte x. As in Redis, a set without a
-//! closing bracket ends at the end of the pattern.
+//! `*` matches any bytes, `?` any single byte, `[abc]`, `[^abc]` and `[a-z]` one byte of a set, and
+//! `\x` the byte x. As in Redis, a set without a closing bracket ends at the end of the pattern.
 //!
 //! # How it works
 //!
-//! A pattern is compiled once. Each item except `*` matches exactly one byte. State i means that the first i items have matched. The possible states
-//! of a text are stored as a row of bits:
+//! A pattern is compiled once. Each item except `*` matches exactly one byte. State i means that
+//! the first i items have matched. The possible states of a text are stored as a row of bits:
 //!
 //! ```text
 //!   a*b?     state 0 --a--> state 1 --b--> state 2 --any--> state 3: the text matches if it ends here
@@ -14,12 +14,14 @@
 //!                           '-any-'  because of the `*`
 //! ```
 //!
-//! A byte of the text advances all states at once: a shift, an AND with the states that this byte can reach, and an OR with the states that a `*`
-//! keeps. So the text is read once without backtracking, and each byte takes one step per 64 items.
+//! A byte of the text advances all states at once: a shift, an AND with the states that this byte
+//! can reach, and an OR with the states that a `*` keeps. So the text is read once without
+//! backtracking, and each byte takes one step per 64 items.
 
 use storage::Limits;
 
-/// Number of steps for each key that do not count towards the limit on slow patterns. They take a few microseconds, about as long as reading a key.
+/// Number of steps for each key that do not count towards the limit on slow patterns. They take a
+/// few microseconds, about as long as reading a key.
 const FREE_STEPS: usize = 4096;
 
 /// Case sensitivity of a match.
@@ -79,7 +81,8 @@ impl Pattern {
         for state in stars {
             compiled.starred[state / 64] |= 1 << (state % 64);
         }
-        // For an item such as `?`, it is faster to mark the bytes that it does not match, and to invert all such states at the end.
+        // For an item such as `?`, it is faster to mark the bytes that it does not match, and to
+        // invert all such states at the end.
         let mut inverted = vec![0; words];
         for (mut set, state) in sets.into_iter().zip(1..) {
             if set.0.iter().map(|word| word.count_ones()).sum::<u32>() > 128 {
@@ -96,7 +99,8 @@ impl Pattern {
         compiled
     }
 
-    /// Returns whether the whole `text` matches. Changes only buffers that the next call overwrites.
+    /// Returns whether the whole `text` matches. Changes only buffers that the next call
+    /// overwrites.
     pub(crate) fn matches(&mut self, text: &[u8]) -> bool {
         if text.len() < self.items {
             return false;
@@ -127,7 +131,8 @@ impl Pattern {
         self.states[self.items / 64] & last != 0
     }
 
-    /// Returns the number of steps beyond [`FREE_STEPS`] that are needed to match a text of `len` bytes.
+    /// Returns the number of steps beyond [`FREE_STEPS`] that are needed to match a text of `len`
+    /// bytes.
     pub(crate) fn extra_steps(&self, len: usize) -> usize {
         match len < self.items {
             true => 0,
@@ -189,7 +194,8 @@ impl ByteSet {
     }
 }
 
-/// Returns the bytes that the first item of `pattern` matches, and the item's length. The item must not be `*`.
+/// Returns the bytes that the first item of `pattern` matches, and the item's length. The item must
+/// not be `*`.
 fn first_item(pattern: &[u8], case: Case) -> (ByteSet, usize) {
     match pattern {
         [b'?', ..] => (ByteSet::default().complement(), 1),
@@ -207,7 +213,8 @@ fn first_item(pattern: &[u8], case: Case) -> (ByteSet, usize) {
     }
 }
 
-/// Parses the set whose content begins at `inside`. Returns its length including the closing bracket, if there is one.
+/// Parses the set whose content begins at `inside`. Returns its length including the closing
+/// bracket, if there is one.
 fn parse_set(inside: &[u8], case: Case) -> (ByteSet, usize) {
     let (mut set, mut at) = (ByteSet::default(), 0);
     loop {
@@ -244,7 +251,8 @@ mod tests {
         matches(pattern, text, Case::Sensitive)
     }
 
-    /// Returns whether the whole `text` matches `pattern`. This reference implementation is simple, but recursive and takes exponential time.
+    /// Returns whether the whole `text` matches `pattern`. This reference implementation is simple,
+    /// but recursive and takes exponential time.
     fn naive(pattern: &[u8], text: &[u8]) -> bool {
         match (pattern, text) {
             ([], _) => text.is_empty(),
@@ -265,7 +273,8 @@ mod tests {
         }
     }
 
-    /// Returns whether the set at the start of `pattern` contains `byte`, and the part of the pattern after the set.
+    /// Returns whether the set at the start of `pattern` contains `byte`, and the part of the
+    /// pattern after the set.
     fn search_set(pattern: &[u8], byte: u8) -> (bool, &[u8]) {
         let (from, to, rest) = match pattern {
             [] => return (false, pattern),

@@ -47,7 +47,8 @@ pub(crate) fn randomkey(_: &[Bytes], context: &Context<'_>, _: &mut Batch) -> Ou
     Ok(Reply::Null)
 }
 
-/// Returns a random engine key in `range`, without a walk over the keys. Each step chooses the first byte in which the remaining keys differ.
+/// Returns a random engine key in `range`, without a walk over the keys. Each step chooses the
+/// first byte in which the remaining keys differ.
 fn random_position(context: &Context<'_>, mut range: KeyRange) -> Result<Option<Bytes>> {
     let first_in = |range: &KeyRange, direction| {
         context
@@ -69,7 +70,8 @@ fn random_position(context: &Context<'_>, mut range: KeyRange) -> Result<Option<
         );
         let common = first.iter().zip(&last).take_while(|(a, b)| a == b).count();
         let Some(&lowest) = first.get(common) else {
-            // The first key is a prefix of all other keys, like `key:1` and `key:10`. Choose it or exclude it.
+            // The first key is a prefix of all other keys, like `key:1` and `key:10`. Choose it or
+            // exclude it.
             if random_below(10) == 0 {
                 break;
             }
@@ -108,7 +110,8 @@ pub(crate) fn object(args: &[Bytes], context: &Context<'_>, _: &mut Batch) -> Ou
     }
 }
 
-/// `MEMORY USAGE key [SAMPLES count]`: returns the size of a key as the memory limit counts it, in bytes.
+/// `MEMORY USAGE key [SAMPLES count]`: returns the size of a key as the memory limit counts it, in
+/// bytes.
 pub(crate) fn memory(args: &[Bytes], context: &Context<'_>, _: &mut Batch) -> Outcome {
     let Some(key) = key_of_subcommand(args)? else {
         return Ok(subcommand::help("MEMORY"));

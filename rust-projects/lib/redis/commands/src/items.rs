@@ -15,7 +15,8 @@ pub(crate) struct Items {
 }
 
 impl Items {
-    /// Creates an empty list. If the list becomes too large, the error message says that `subject` is too large and gives `advice`.
+    /// Creates an empty list. If the list becomes too large, the error message says that `subject`
+    /// is too large and gives `advice`.
     pub(crate) fn new(context: &Context<'_>, subject: &'static str, advice: &'static str) -> Self {
         Self {
             items: Vec::new(),

@@ -2,20 +2,24 @@
 //!
 //! # What it is
 //!
-//! [`execute`] takes a command, the stored data and the time, and returns the reply and the changes as a [`storage::Batch`]. [`Session`] adds the
-//! state of a connection: protocol version, authentication, MULTI, WATCH. A single server and a replicated state machine use the same code.
+//! [`execute`] takes a command, the stored data and the time, and returns the reply and the changes
+//! as a [`storage::Batch`]. [`Session`] adds the state of a connection: protocol version,
+//! authentication, MULTI, WATCH. A single server and a replicated state machine use the same code.
 //!
 //! # What it guarantees
 //!
-//! The same command on the same data at the same time gives the same reply and the same batch on every machine: there is no clock, no randomness, no
-//! floating point and no unordered map. Only the replies of SCAN and RANDOMKEY depend on the [`LocalState`] of a server, and only the time limit
-//! of EXEC depends on [`SessionContext::clock`].
-//! Commands never see expired keys, even if these are still stored. If a command fails, the batch is unchanged.
+//! The same command on the same data at the same time gives the same reply and the same batch on
+//! every machine: there is no clock, no randomness, no floating point and no unordered map. Only
+//! the replies of SCAN and RANDOMKEY depend on the [`LocalState`] of a server, and only the time
+//! limit of EXEC depends on [`SessionContext::clock`].
+//! Commands never see expired keys, even if these are still stored. If a command fails, the batch
+//! is unchanged.
 //!
 //! # Limits
 //!
-//! This crate does not write to the engine: the caller applies the batch, and must make its changes visible to the next command (through the engine,
-//! or through an [`Overlay`] on it). Strings are the only type.
+//! This crate does not write to the engine: the caller applies the batch, and must make its changes
+//! visible to the next command (through the engine, or through an [`Overlay`] on it). Strings are
+//! the only type.
 //!
 //! # How it works
 //!
@@ -25,7 +29,8 @@
 //!                                                                                    put e"time key" -> ""
 //! ```
 //!
-//! [`keyspace`] describes the storage format, [`pairs`] the exchange format. `docs/commands.md` lists the commands and the differences from Redis.
+//! [`keyspace`] describes the storage format, [`pairs`] the exchange format. `docs/commands.md`
+//! lists the commands and the differences from Redis.
 
 pub mod clock;
 mod command;
@@ -73,7 +78,8 @@ pub use watch::{WatchTable, Watches};
 use resp::Reply;
 use storage::Batch;
 
-/// Executes `command`: returns the reply, and appends the changes to `batch`. An error such as a wrong syntax or an overflow is also a reply.
+/// Executes `command`: returns the reply, and appends the changes to `batch`. An error such as a
+/// wrong syntax or an overflow is also a reply.
 ///
 /// # Errors
 /// Reading failed, or the stored data has an unknown format. The batch is then unchanged.

@@ -13,18 +13,21 @@ use crate::keyspace::{Column, KEY_OVERHEAD_BYTES};
 use crate::recency::Recency;
 use crate::{Database, Result};
 
-/// Size of the filter for keys with extra records, in bytes. With one million such keys, its false positive rate is 6 %.
+/// Size of the filter for keys with extra records, in bytes. With one million such keys, its false
+/// positive rate is 6 %.
 const FILTER_BYTES: usize = 2 << 20;
 
-/// The state that a server keeps in memory for the commands of all connections. It is not replicated, and it does not affect the changes that a
-/// command makes.
+/// The state that a server keeps in memory for the commands of all connections. It is not
+/// replicated, and it does not affect the changes that a command makes.
 ///
-/// The default value works with any data, but then SET always reads the old value. Servers use [`LocalState::load`].
+/// The default value works with any data, but then SET always reads the old value. Servers use
+/// [`LocalState::load`].
 #[derive(Debug, Default)]
 pub struct LocalState {
     pub(crate) cursors: Mutex<Cursors>,
-    /// A Bloom filter with one hash function. It contains all keys that have an expiry entry or chunks, and is allocated for the first such key.
-    /// Deleted keys stay in it until the next [`LocalState::load`]. A false positive only makes SET read the old head.
+    /// A Bloom filter with one hash function. It contains all keys that have an expiry entry or
+    /// chunks, and is allocated for the first such key. Deleted keys stay in it until the next
+    /// [`LocalState::load`]. A false positive only makes SET read the old head.
     filter: OnceLock<Mutex<Vec<u8>>>,
     /// True if the filter was built from the stored data.
     is_loaded: bool,
@@ -34,7 +37,8 @@ pub struct LocalState {
 }
 
 impl LocalState {
-    /// Creates the state for the data in `reader`. Reads the keys that have an expiry or chunks, but not their values.
+    /// Creates the state for the data in `reader`. Reads the keys that have an expiry or chunks,
+    /// but not their values.
     ///
     /// # Errors
     /// Reading failed.
@@ -53,8 +57,9 @@ impl LocalState {
         Ok(state)
     }
 
-    /// Records changes of the data. The server must call it before the next command, for all changes that were computed with another `LocalState`. With a
-    /// memory limit, the server must record all changes.
+    /// Records changes of the data. The server must call it before the next command, for all
+    /// changes that were computed with another `LocalState`. With a memory limit, the server
+    /// must record all changes.
     pub fn record(&self, ops: &[Op]) {
         if let Some(evictor) = self.evictor.get() {
             lock(evictor).record(ops);
@@ -71,7 +76,8 @@ impl LocalState {
         self.evictor.get_or_init(|| Mutex::new(Evictor::new(limit)));
     }
 
-    /// Chooses the next keys to remove because of the memory limit. Reads nothing if the data is certainly within the limit.
+    /// Chooses the next keys to remove because of the memory limit. Reads nothing if the data is
+    /// certainly within the limit.
     ///
     /// # Errors
     /// Reading failed, or a value has an unknown format.
@@ -82,12 +88,14 @@ impl LocalState {
         }
     }
 
-    /// Returns the engine keys of the heads that commands have read since the last call, if the eviction policy needs them. At most 1 MiB.
+    /// Returns the engine keys of the heads that commands have read since the last call, if the
+    /// eviction policy needs them. At most 1 MiB.
     pub fn take_reads(&self) -> Vec<Bytes> {
         self.with_recency(Recency::take_reads).unwrap_or_default()
     }
 
-    /// Marks keys as recently used. `engine_keys` is the result of [`LocalState::take_reads`] on another replica.
+    /// Marks keys as recently used. `engine_keys` is the result of [`LocalState::take_reads`] on
+    /// another replica.
     ///
     /// # Errors
     /// Reading failed.
@@ -151,7 +159,8 @@ fn filter_bit(key: &[u8]) -> (usize, u8) {
     (hash / 8 % FILTER_BYTES, 1 << (hash % 8))
 }
 
-/// Returns a hash that is the same on all machines. It mixes each 8 bytes with the finalizer of SplitMix64 (Steele, Lea and Flood, OOPSLA 2014).
+/// Returns a hash that is the same on all machines. It mixes each 8 bytes with the finalizer of
+/// SplitMix64 (Steele, Lea and Flood, OOPSLA 2014).
 pub(crate) fn hash(bytes: &[u8]) -> u64 {
     let mix = |mut state: u64| {
         state = (state ^ state >> 30).wrapping_mul(0xbf58_476d_1ce4_e5b9);

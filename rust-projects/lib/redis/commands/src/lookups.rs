@@ -1,4 +1,5 @@
-//! Counts how often reading commands find their keys. The counters are only statistics: no command depends on them.
+//! Counts how often reading commands find their keys. The counters are only statistics: no command
+//! depends on them.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 
@@ -19,7 +20,8 @@ pub fn misses() -> u64 {
 }
 
 impl Context<'_> {
-    /// Works like [`Context::get`], and counts a hit or a miss. Writing commands must not use it, because every node of a cluster executes them.
+    /// Works like [`Context::get`], and counts a hit or a miss. Writing commands must not use it,
+    /// because every node of a cluster executes them.
     #[inline]
     pub(crate) fn look_up(&self, key: &[u8]) -> Result<Option<Head>> {
         let head = self.get(key)?;

@@ -1,10 +1,12 @@
 //! Numbers in strings: integers with Redis' syntax, and decimal fractions without floating point.
 //!
-//! Redis computes INCRBYFLOAT in 80-bit floating point, whose results depend on the machine, and prints 17 digits after the point. A replicated state
-//! machine must not depend on the machine, so [`Decimal`] adds exactly, in units of the last of those 17 digits. The results are equal as long as a
-//! 64-bit mantissa is enough; beyond that, Redis rounds and this type does not.
+//! Redis computes INCRBYFLOAT in 80-bit floating point, whose results depend on the machine, and
+//! prints 17 digits after the point. A replicated state machine must not depend on the machine, so
+//! [`Decimal`] adds exactly, in units of the last of those 17 digits. The results are equal as long
+//! as a 64-bit mantissa is enough; beyond that, Redis rounds and this type does not.
 
-/// Parses an integer strictly: returns `None` if the text has spaces, a plus sign or leading zeros, or is `-0`.
+/// Parses an integer strictly: returns `None` if the text has spaces, a plus sign or leading zeros,
+/// or is `-0`.
 pub(crate) fn parse_i64(text: &[u8]) -> Option<i64> {
     let (is_negative, digits) = match text {
         [b'-', digits @ ..] => (true, digits),
@@ -48,7 +50,8 @@ pub(crate) enum NotDecimal {
 }
 
 impl Decimal {
-    /// Parses `[+-]digits[.digits][e[+-]digits]`. Rounds to seventeen digits after the point; a half is rounded away from zero.
+    /// Parses `[+-]digits[.digits][e[+-]digits]`. Rounds to seventeen digits after the point; a
+    /// half is rounded away from zero.
     pub(crate) fn parse(text: &[u8]) -> Result<Self, NotDecimal> {
         if text.len() > MAX_TEXT_BYTES {
             return Err(NotDecimal::Malformed);
@@ -113,8 +116,8 @@ fn parse_magnitude(unsigned: &[u8]) -> Option<i128> {
     scaled(whole.iter().chain(fraction).copied(), point)
 }
 
-/// Returns the value of the digits in units of 10^-17, with the point after the first `point` digits. `None` if the value is too large, or if a byte
-/// is not a digit.
+/// Returns the value of the digits in units of 10^-17, with the point after the first `point`
+/// digits. `None` if the value is too large, or if a byte is not a digit.
 fn scaled(digits: impl Iterator<Item = u8>, point: i64) -> Option<i128> {
     let wanted = point + SCALE_DIGITS as i64;
     let (mut units, mut taken) = (0_i128, 0_i64);
@@ -141,7 +144,8 @@ fn parse_exponent(text: &[u8]) -> Option<i64> {
     if digits.is_empty() || !digits.iter().all(u8::is_ascii_digit) {
         return None;
     }
-    // Limit the exponent to 10,000, to avoid an overflow. An exponent of this size already moves every permitted number out of range.
+    // Limit the exponent to 10,000, to avoid an overflow. An exponent of this size already moves
+    // every permitted number out of range.
     let magnitude = digits.iter().fold(0_i64, |sum, digit| {
         (sum * 10 + i64::from(digit - b'0')).min(10_000)
     });

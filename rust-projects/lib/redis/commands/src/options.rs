@@ -1,4 +1,5 @@
-//! Options of SET, GETEX and EXPIRE. The rules for combining them and the error messages are those of Redis.
+//! Options of SET, GETEX and EXPIRE. The rules for combining them and the error messages are those
+//! of Redis.
 
 use bytes::Bytes;
 use resp::Reply;
@@ -16,7 +17,8 @@ pub(crate) enum TimeUnit {
 }
 
 impl TimeUnit {
-    /// Converts `number` from this unit to milliseconds. Returns `None` if the result is out of range.
+    /// Converts `number` from this unit to milliseconds. Returns `None` if the result is out of
+    /// range.
     pub(crate) fn in_ms(self, number: i64) -> Option<i64> {
         match self {
             Self::Seconds => number.checked_mul(1000),
@@ -69,7 +71,8 @@ impl<'a> Expiry<'a> {
         self.unit == other.unit && self.is_absolute == other.is_absolute
     }
 
-    /// Returns the expiry time to store. Refuses a number that is not positive or out of range; the error message names `command`.
+    /// Returns the expiry time to store. Refuses a number that is not positive or out of range; the
+    /// error message names `command`.
     pub(crate) fn deadline_ms(&self, context: &Context<'_>, command: &str) -> Outcome<u64> {
         let number = integer(self.text)?;
         let at = self
@@ -184,8 +187,8 @@ impl<'a> GetexOptions<'a> {
     }
 }
 
-/// Parses the expiry option `name`, whose number is the first of `rest`. Returns the arguments after the number. If an option is repeated, the last
-/// one counts.
+/// Parses the expiry option `name`, whose number is the first of `rest`. Returns the arguments
+/// after the number. If an option is repeated, the last one counts.
 fn take_expiry<'a>(
     name: &[u8],
     rest: &'a [Bytes],
@@ -237,8 +240,8 @@ impl ExpireOptions {
         Ok(options)
     }
 
-    /// Returns true if the TTL `current` may be replaced by the TTL `new`, which may be negative. A key without an expiry counts as if it expired
-    /// after all other keys.
+    /// Returns true if the TTL `current` may be replaced by the TTL `new`, which may be negative. A
+    /// key without an expiry counts as if it expired after all other keys.
     pub(crate) fn allow(&self, current: Option<i64>, new: i64) -> bool {
         let is_later = current.is_some_and(|current| new > current);
         let is_sooner = current.is_none_or(|current| new < current);
@@ -252,7 +255,8 @@ impl ExpireOptions {
 /// Length of the longest option name.
 const MAX_OPTION_BYTES: usize = 8;
 
-/// Converts `name` to capitals without allocating. Returns an empty name if it is too long to be an option.
+/// Converts `name` to capitals without allocating. Returns an empty name if it is too long to be an
+/// option.
 pub(crate) fn upper(name: &[u8]) -> Upper {
     let mut upper = Upper {
         bytes: [0; MAX_OPTION_BYTES],

@@ -2,8 +2,9 @@
 //!
 //! # What it is
 //!
-//! [`Overlay`] returns what the reader below it would return after the given changes. It is needed to execute several commands whose changes form one
-//! batch: each command must see the changes of the earlier ones.
+//! [`Overlay`] returns what the reader below it would return after the given changes. It is needed
+//! to execute several commands whose changes form one batch: each command must see the changes of
+//! the earlier ones.
 //!
 //! # Limits
 //!
@@ -11,8 +12,8 @@
 //!
 //! # How it works
 //!
-//! An ordered map holds the last change of each key, and a list holds the deleted ranges. Reads check the map first. Deleting a range also removes
-//! its entries from the map.
+//! An ordered map holds the last change of each key, and a list holds the deleted ranges. Reads
+//! check the map first. Deleting a range also removes its entries from the map.
 //!
 //! ```text
 //!   pending      b -> 2     c deleted              deleted ranges: d..f
@@ -36,7 +37,8 @@ pub struct Overlay<'a> {
     /// Last change of each key; `None` for a deletion.
     pending: BTreeMap<Bytes, Option<Bytes>>,
     deleted_ranges: Vec<KeyRange>,
-    /// The results of [`Reader::usage`] so far. They are updated with each change, so that a repeated DBSIZE stays fast.
+    /// The results of [`Reader::usage`] so far. They are updated with each change, so that a
+    /// repeated DBSIZE stays fast.
     usage: RefCell<BTreeMap<u8, Usage>>,
 }
 
@@ -73,7 +75,8 @@ impl<'a> Overlay<'a> {
     }
 
     fn set(&mut self, key: &Bytes, value: Option<Bytes>) {
-        // If the old value cannot be read, the column is counted again at the next call of `usage`, which then returns the error.
+        // If the old value cannot be read, the column is counted again at the next call of `usage`,
+        // which then returns the error.
         if let Some(&column) = key.first()
             && let Some(mut usage) = self.usage.get_mut().remove(&column)
             && let Ok(old) = self.get(key)
@@ -127,7 +130,8 @@ impl<'a> Overlay<'a> {
         Box::new(scans.into_iter().flatten())
     }
 
-    /// Returns the value of `key` after the pending changes, or `Some(None)` if they delete the key. Returns `None` if they do not concern the key.
+    /// Returns the value of `key` after the pending changes, or `Some(None)` if they delete the
+    /// key. Returns `None` if they do not concern the key.
     fn known(&self, key: &[u8]) -> Option<Option<Bytes>> {
         match self.pending.get(key) {
             Some(value) => Some(value.clone()),
@@ -223,8 +227,8 @@ impl Reader for Overlay<'_> {
     }
 }
 
-/// Merges the entries of the reader below with the pending changes, in the given direction. If both have a key, the pending change wins. Deleted keys
-/// are left out.
+/// Merges the entries of the reader below with the pending changes, in the given direction. If both
+/// have a key, the pending change wins. Deleted keys are left out.
 fn merge<'a, T: Send + 'a>(
     below: Scan<'a, T>,
     pending: impl Iterator<Item = (&'a Bytes, Option<T>)> + Send + 'a,

@@ -1,4 +1,5 @@
-//! Key-value pairs as JSON lines: the format of `kvs-client import`, `kvs-client export` and `kvs-admin dump`.
+//! Key-value pairs as JSON lines: the format of `kvs-client import`, `kvs-client export` and
+//! `kvs-admin dump`.
 //!
 //! ```text
 //! {"key":"greeting","value":"hello","expires_at_ms":1893456000000}
@@ -12,7 +13,8 @@ use serde::{Deserialize, Serialize};
 
 use crate::Database;
 
-/// Maximum length of a value that is written as text, in bytes. JSON needs six bytes for a zero byte, so a large bitmap could not be imported.
+/// Maximum length of a value that is written as text, in bytes. JSON needs six bytes for a zero
+/// byte, so a large bitmap could not be imported.
 const MAX_TEXT_BYTES: usize = 16 << 20;
 
 /// A key and its value.
@@ -45,7 +47,8 @@ pub enum PairError {
     Base64(&'static str),
 }
 
-/// Formats the error without its line number, which is always 1; the caller adds the number of the line in the file.
+/// Formats the error without its line number, which is always 1; the caller adds the number of the
+/// line in the file.
 fn within_line(error: &serde_json::Error) -> String {
     error
         .to_string()
@@ -85,7 +88,8 @@ impl Pair {
         })
     }
 
-    /// Returns the pair as a JSON line, without the line break. Key and value are in base64 only if they are not UTF-8, or are longer than 16 MiB.
+    /// Returns the pair as a JSON line, without the line break. Key and value are in base64 only if
+    /// they are not UTF-8, or are longer than 16 MiB.
     pub fn to_json(&self) -> String {
         self.line(|bytes| match str::from_utf8(bytes) {
             Ok(text) if text.len() <= MAX_TEXT_BYTES => (Some(text.to_owned()), None),

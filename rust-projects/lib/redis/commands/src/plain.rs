@@ -2,17 +2,19 @@
 //!
 //! # What it is
 //!
-//! [`set`], [`get`] and [`remove`] for text, and [`Request`], the commands that a server can answer with these three functions. The milestones build
-//! their stores and servers on them.
+//! [`set`], [`get`] and [`remove`] for text, and [`Request`], the commands that a server can answer
+//! with these three functions. The milestones build their stores and servers on them.
 //!
 //! # What it guarantees
 //!
-//! `kvs-server` returns the values that this interface sets, and this interface returns the values that `kvs-server` sets. Expired keys are absent.
+//! `kvs-server` returns the values that this interface sets, and this interface returns the values
+//! that `kvs-server` sets. Expired keys are absent.
 //!
 //! # Limits
 //!
-//! It does not delete expired keys from disk; `kvs-server` does. [`remove`] takes two steps: two concurrent calls may both find the key.
-//! It uses only database 0. If [`set`] replaces a large value of `kvs-server`, the old chunks stay until FLUSHDB.
+//! It does not delete expired keys from disk; `kvs-server` does. [`remove`] takes two steps: two
+//! concurrent calls may both find the key. It uses only database 0. If [`set`] replaces a large
+//! value of `kvs-server`, the old chunks stay until FLUSHDB.
 
 use bytes::Bytes;
 use resp::Reply;
@@ -83,7 +85,8 @@ fn live_head(reader: &dyn Reader, key: &[u8], wall_ms: u64) -> crate::Result<Opt
 /// Removes `key`.
 ///
 /// # Errors
-/// [`Error::KeyNotFound`] if the key does not exist at `now_ms`; [`Error::Store`] if the engine could not read or write.
+/// [`Error::KeyNotFound`] if the key does not exist at `now_ms`; [`Error::Store`] if the engine
+/// could not read or write.
 pub fn remove(engine: &dyn Engine, key: &str, now_ms: u64) -> Result<(), Error> {
     let (database, key) = (Database::default(), key.as_bytes());
     let head = live_head(engine, key, now_ms)?;
@@ -110,7 +113,8 @@ impl Request {
     /// Parses `args`, which begin with the name of the command.
     ///
     /// # Errors
-    /// The error reply for the client, if the command is unknown, is supported only by `kvs-server`, or has invalid arguments.
+    /// The error reply for the client, if the command is unknown, is supported only by
+    /// `kvs-server`, or has invalid arguments.
     pub fn parse(args: &[Bytes]) -> Result<Self, Reply> {
         let command = Command::parse(args)?;
         match (command.name(), &args[1..]) {

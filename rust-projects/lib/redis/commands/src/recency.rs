@@ -1,7 +1,7 @@
 //! The order in which keys were used, for the eviction policy `allkeys-lru`.
 //!
-//! The order exists only in memory. Keys that were not used since the server started count as the oldest ones. All keys in this module are the engine
-//! keys of heads.
+//! The order exists only in memory. Keys that were not used since the server started count as the
+//! oldest ones. All keys in this module are the engine keys of heads.
 
 use std::collections::BTreeMap;
 
@@ -32,11 +32,13 @@ pub(crate) struct Recency {
     first_unused: Bytes,
     /// Total [`cost`] of the keys in `last_use`.
     bytes: u64,
-    /// The value of `bytes` above which the oldest keys are forgotten. Otherwise, keys that a failed script has written and read would stay forever.
+    /// The value of `bytes` above which the oldest keys are forgotten. Otherwise, keys that a
+    /// failed script has written and read would stay forever.
     max_bytes: u64,
 }
 
-/// Returns the size of `key` for [`Recency::bytes`]. It is less than the size that the memory limit counts.
+/// Returns the size of `key` for [`Recency::bytes`]. It is less than the size that the memory limit
+/// counts.
 fn cost(key: &[u8]) -> u64 {
     key.len() as u64 + 64
 }
@@ -101,7 +103,8 @@ impl Recency {
         }
     }
 
-    /// Returns the keys that were read since the last call, in the order of their use. Above `MAX_READS_BYTES`, the oldest ones are left out.
+    /// Returns the keys that were read since the last call, in the order of their use. Above
+    /// `MAX_READS_BYTES`, the oldest ones are left out.
     pub(crate) fn take_reads(&mut self) -> Vec<Bytes> {
         let first = std::mem::replace(&mut self.reported, self.uses) + 1;
         let (mut keys, mut bytes) = (Vec::new(), 0);

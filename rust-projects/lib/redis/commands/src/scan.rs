@@ -16,8 +16,9 @@ use crate::{Context, Result, keyspace};
 const DEFAULT_COUNT: usize = 10;
 /// Size of the keys and values, in bytes, after which a SCAN call stops reading.
 const MAX_PAGE_BYTES: usize = 8 << 20;
-/// Maximum number of steps that one command can take to match a slow pattern, in addition to the free steps for each key. They take about two
-/// milliseconds. The limit is low because clients can pipeline many commands.
+/// Maximum number of steps that one command can take to match a slow pattern, in addition to the
+/// free steps for each key. They take about two milliseconds. The limit is low because clients can
+/// pipeline many commands.
 const MAX_EXTRA_STEPS: usize = 1 << 20;
 
 /// `KEYS pattern`: returns all keys that match the pattern.
@@ -42,7 +43,8 @@ pub(crate) fn keys(args: &[Bytes], context: &Context<'_>, _: &mut Batch) -> Outc
     Ok(keys.into_reply())
 }
 
-/// `SCAN cursor [MATCH pattern] [COUNT count] [TYPE type]`: returns the next cursor and a part of the keys.
+/// `SCAN cursor [MATCH pattern] [COUNT count] [TYPE type]`: returns the next cursor and a part of
+/// the keys.
 pub(crate) fn scan(args: &[Bytes], context: &Context<'_>, _: &mut Batch) -> Outcome {
     let Some(cursor) = parse_cursor(&args[1]) else {
         return refuse(INVALID_CURSOR);
@@ -67,7 +69,8 @@ const PATTERN_TOO_SLOW: &str = "ERR the pattern takes too long to match: use SCA
 struct ScanOptions<'a> {
     pattern: Option<&'a Bytes>,
     count: usize,
-    /// True to return strings, the only type in this store. False if the client requested another type.
+    /// True to return strings, the only type in this store. False if the client requested another
+    /// type.
     wants_strings: bool,
 }
 
@@ -97,8 +100,8 @@ impl<'a> ScanOptions<'a> {
     }
 }
 
-/// Examines up to `count` keys of `range`. Returns the next cursor and the matching keys. Reads only the heads of matching keys, to check their
-/// expiry.
+/// Examines up to `count` keys of `range`. Returns the next cursor and the matching keys. Reads
+/// only the heads of matching keys, to check their expiry.
 fn read_page(
     context: &Context<'_>,
     options: &ScanOptions<'_>,
@@ -112,7 +115,8 @@ fn read_page(
     let engine_keys = context.reader.scan_keys(range, Direction::Forward);
     for (examined, engine_key) in engine_keys.enumerate() {
         let engine_key = engine_key?;
-        // COUNT is a hint: a page ends early if it has read too much, or if matching would take too long.
+        // COUNT is a hint: a page ends early if it has read too much, or if matching would take too
+        // long.
         if examined == options.count || bytes >= max_bytes || extra_steps >= MAX_EXTRA_STEPS {
             return Ok((lock(&context.local.cursors).open(&engine_key), keys));
         }
@@ -147,7 +151,8 @@ mod tests {
     use super::*;
     use crate::{Command, Database, LocalState};
 
-    /// A pattern of 60,000 items and keys of 60,000 bytes: a step handles 64 items, so matching one key takes 56 million steps.
+    /// A pattern of 60,000 items and keys of 60,000 bytes: a step handles 64 items, so matching one
+    /// key takes 56 million steps.
     #[test]
     fn pattern_matching_of_one_command_has_a_work_limit() {
         let engine = MemoryEngine::new();

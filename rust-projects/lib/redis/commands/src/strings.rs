@@ -20,7 +20,8 @@ pub(crate) fn get(args: &[Bytes], context: &Context<'_>, _: &mut Batch) -> Outco
     value_reply(context, &args[1], context.use_key(&args[1])?)
 }
 
-/// `SET key value [NX | XX | IFEQ old | IFNE old] [GET] [EX s | PX ms | EXAT s | PXAT ms | KEEPTTL]`: sets the value and the expiry.
+/// `SET key value [NX | XX | IFEQ old | IFNE old] [GET] [EX s | PX ms | EXAT s | PXAT ms |
+/// KEEPTTL]`: sets the value and the expiry.
 pub(crate) fn set(args: &[Bytes], context: &Context<'_>, batch: &mut Batch) -> Outcome {
     let options = SetOptions::parse(&args[3..])?;
     if context.version < Version::V0_2
@@ -34,7 +35,8 @@ pub(crate) fn set(args: &[Bytes], context: &Context<'_>, batch: &mut Batch) -> O
     store(context, batch, &args[1], &args[2], &options, "set")
 }
 
-/// `SETNX key value`: sets the value if the key does not exist. Returns 1 if it was set, otherwise 0.
+/// `SETNX key value`: sets the value if the key does not exist. Returns 1 if it was set, otherwise
+/// 0.
 pub(crate) fn setnx(args: &[Bytes], context: &Context<'_>, batch: &mut Batch) -> Outcome {
     let options = SetOptions {
         condition: Some(Condition::Absent),
@@ -63,7 +65,8 @@ pub(crate) fn getset(args: &[Bytes], context: &Context<'_>, batch: &mut Batch) -
     store(context, batch, &args[1], &args[2], &options, "getset")
 }
 
-/// `GETEX key [EX s | PX ms | EXAT s | PXAT ms | PERSIST]`: returns the value and changes the expiry.
+/// `GETEX key [EX s | PX ms | EXAT s | PXAT ms | PERSIST]`: returns the value and changes the
+/// expiry.
 pub(crate) fn getex(args: &[Bytes], context: &Context<'_>, batch: &mut Batch) -> Outcome {
     let key = &args[1];
     let options = GetexOptions::parse(&args[2..])?;
@@ -74,7 +77,8 @@ pub(crate) fn getex(args: &[Bytes], context: &Context<'_>, batch: &mut Batch) ->
     context.local.note_read(context.database, key);
     match options {
         GetexOptions::Leave => {}
-        // The key has no expiry. Write nothing, because EXEC would treat a write as a change of the key.
+        // The key has no expiry. Write nothing, because EXEC would treat a write as a change of the
+        // key.
         GetexOptions::Persist if old.expires_at_ms.is_none() => {}
         GetexOptions::Persist => slot.set_expiry(batch, None)?,
         GetexOptions::Expire(expiry) => {
@@ -96,7 +100,8 @@ pub(crate) fn getdel(args: &[Bytes], context: &Context<'_>, batch: &mut Batch) -
     value_reply(context, &args[1], slot.head().cloned())
 }
 
-/// `DELEX key [IFEQ value | IFNE value]` of Redis 8.4: removes the key if the condition holds. Returns 1 if it was removed, otherwise 0.
+/// `DELEX key [IFEQ value | IFNE value]` of Redis 8.4: removes the key if the condition holds.
+/// Returns 1 if it was removed, otherwise 0.
 pub(crate) fn delex(args: &[Bytes], context: &Context<'_>, batch: &mut Batch) -> Outcome {
     let condition = match &args[2..] {
         [] => None,
@@ -162,8 +167,8 @@ pub(crate) fn msetnx(args: &[Bytes], context: &Context<'_>, batch: &mut Batch) -
             return Ok(Reply::Integer(0));
         }
     }
-    // The reads of this command count towards the limits of a replica, so they must not depend on the Bloom filter in `LocalState`, which differs
-    // between servers.
+    // The reads of this command count towards the limits of a replica, so they must not depend on
+    // the Bloom filter in `LocalState`, which differs between servers.
     set_all(pairs, context, batch, context.version > Version::V0_1)?;
     Ok(Reply::Integer(1))
 }
@@ -183,7 +188,8 @@ pub(crate) fn append(args: &[Bytes], context: &Context<'_>, batch: &mut Batch) -
     Ok(length(slot.write_at(batch, slot.len(), suffix)?))
 }
 
-/// `GETRANGE key start end`: returns a part of the value. Both ends are inclusive, and negative ones count from the end.
+/// `GETRANGE key start end`: returns a part of the value. Both ends are inclusive, and negative
+/// ones count from the end.
 pub(crate) fn getrange(args: &[Bytes], context: &Context<'_>, _: &mut Batch) -> Outcome {
     let (start, end) = (integer(&args[2])?, integer(&args[3])?);
     if let Some(head) = context.use_key(&args[1])?
@@ -195,8 +201,8 @@ pub(crate) fn getrange(args: &[Bytes], context: &Context<'_>, _: &mut Batch) -> 
     Ok(Reply::Bulk(Bytes::new()))
 }
 
-/// Returns the positions from `start` to `end` that are below `len`, or `None` if there are none. Both ends are inclusive, and negative ones count
-/// from `len`.
+/// Returns the positions from `start` to `end` that are below `len`, or `None` if there are none.
+/// Both ends are inclusive, and negative ones count from `len`.
 fn range_within(len: usize, start: i64, end: i64) -> Option<Range<usize>> {
     let len = i64::try_from(len).unwrap_or(i64::MAX);
     if start < 0 && end < 0 && start > end {
@@ -207,7 +213,8 @@ fn range_within(len: usize, start: i64, end: i64) -> Option<Range<usize>> {
     (start <= end).then(|| start as usize..end as usize + 1)
 }
 
-/// `SETRANGE key offset value`: overwrites a part of the value and returns the new length. Fills a gap with zero bytes.
+/// `SETRANGE key offset value`: overwrites a part of the value and returns the new length. Fills a
+/// gap with zero bytes.
 pub(crate) fn setrange(args: &[Bytes], context: &Context<'_>, batch: &mut Batch) -> Outcome {
     let (key, patch) = (&args[1], &args[3]);
     let Ok(offset) = u64::try_from(integer(&args[2])?) else {
@@ -254,7 +261,8 @@ pub(crate) fn setbit(args: &[Bytes], context: &Context<'_>, batch: &mut Batch) -
     Ok(Reply::Integer(i64::from(old & mask != 0)))
 }
 
-/// Parses the offset of a bit. Returns the index of its byte, and its mask. Bit 0 is the highest bit of the first byte.
+/// Parses the offset of a bit. Returns the index of its byte, and its mask. Bit 0 is the highest
+/// bit of the first byte.
 fn bit_position(offset: &[u8]) -> Outcome<(usize, u8)> {
     match parse_i64(offset).map(u32::try_from) {
         Some(Ok(offset)) => Ok((offset as usize / 8, 0x80 >> (offset % 8))),
@@ -339,7 +347,8 @@ fn set_with_expiry(
     store(context, batch, &args[1], &args[3], &options, command)
 }
 
-/// Returns the arguments as key-value pairs. Refuses the command if a value is missing or the pairs are too long for the engine.
+/// Returns the arguments as key-value pairs. Refuses the command if a value is missing or the pairs
+/// are too long for the engine.
 fn pairs<'a>(args: &'a [Bytes], context: &Context<'_>, command: &str) -> Outcome<&'a [[Bytes; 2]]> {
     let (pairs, []) = args.as_chunks() else {
         return Err(Stop::Refuse(wrong_arity(command)));
@@ -376,7 +385,8 @@ fn set_all(
             false => Slot::blind(&context, key)?,
         };
         slot.set(batch, payload, None)?;
-        // Later pairs must see the new chunks, and a repeated key must not read the old value again.
+        // Later pairs must see the new chunks, and a repeated key must not read the old value
+        // again.
         if payload.len() > CHUNK_BYTES || slot.was_found() {
             overlay.apply(&batch.ops()[before..]);
         }
@@ -394,7 +404,8 @@ fn value_reply(context: &Context<'_>, key: &[u8], head: Option<Head>) -> Outcome
     Ok(Reply::Bulk(head.into_payload(context.reader, key)?))
 }
 
-/// Refuses the command if `len` bytes of a value are too many for a reply. A value without chunks is in memory already, so it has no limit.
+/// Refuses the command if `len` bytes of a value are too many for a reply. A value without chunks
+/// is in memory already, so it has no limit.
 #[inline]
 fn check_reply(context: &Context<'_>, head: &Head, len: usize) -> Outcome<()> {
     let max = context.max_reply_bytes;

@@ -62,7 +62,8 @@ impl Syntax {
         SYNTAX.get(found.ok()?)
     }
 
-    /// Returns the number of arguments plus `names`, which is 1 for a command and 2 for a subcommand. A negative number is a minimum.
+    /// Returns the number of arguments plus `names`, which is 1 for a command and 2 for a
+    /// subcommand. A negative number is a minimum.
     pub(crate) fn arity(&self, names: i8) -> i8 {
         let count = names + self.arguments.iter().map(Argument::min_count).sum::<i8>();
         let is_fixed = self.arguments.iter().all(Argument::has_fixed_count);

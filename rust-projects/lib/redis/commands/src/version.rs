@@ -2,13 +2,15 @@
 
 use std::fmt;
 
-/// The Redis version that clients and scripts see. Some clients choose their commands according to this version.
+/// The Redis version that clients and scripts see. Some clients choose their commands according to
+/// this version.
 pub const REDIS_VERSION: &str = "7.0.0";
 
 /// A release of keyproof that changed which bytes the commands write.
 ///
-/// Every node of a cluster executes each command, and all nodes must write the same bytes. So a new node behaves like the older release until all
-/// nodes are upgraded. A single server always uses [`Version::LATEST`].
+/// Every node of a cluster executes each command, and all nodes must write the same bytes. So a new
+/// node behaves like the older release until all nodes are upgraded. A single server always uses
+/// [`Version::LATEST`].
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Version {
     /// Release 0.1. The log of every cluster begins with this version.
@@ -22,8 +24,8 @@ impl Version {
     /// The newest version that this program supports.
     pub const LATEST: Self = Self::V0_2;
 
-    /// Returns the newest version that both this program and a `release` such as `0.2.1` support. Returns the oldest version if `release` is not a
-    /// release number.
+    /// Returns the newest version that both this program and a `release` such as `0.2.1` support.
+    /// Returns the oldest version if `release` is not a release number.
     pub fn of_release(release: &str) -> Self {
         let mut numbers = release.split('.').map(str::parse::<u32>);
         match (numbers.next(), numbers.next()) {
@@ -32,7 +34,8 @@ impl Version {
         }
     }
 
-    /// Returns the error reply for a `feature` that needs this version, in a cluster that still has an older one.
+    /// Returns the error reply for a `feature` that needs this version, in a cluster that still has
+    /// an older one.
     pub fn needed_for(self, feature: &str) -> resp::Reply {
         resp::Reply::error(format!(
             "ERR {feature} needs cluster version {self}: upgrade all nodes of the cluster"

@@ -13,12 +13,14 @@ use crate::{Context, Result};
 /// Maximum memory for the watched keys of a connection, in bytes.
 const MAX_WATCHED_BYTES: usize = 8 << 20;
 
-/// The watched keys of all connections, with the time of each key's last change. Recording changes takes no time while no keys are watched.
+/// The watched keys of all connections, with the time of each key's last change. Recording changes
+/// takes no time while no keys are watched.
 #[derive(Debug, Default)]
 pub struct WatchTable {
     /// The watched keys, each as the engine key of its value.
     keys: BTreeMap<Bytes, WatchedKey>,
-    /// The watched keys that no range deletion has covered since their latest WATCH. So a repeated FLUSHDB does not visit all watched keys again.
+    /// The watched keys that no range deletion has covered since their latest WATCH. So a repeated
+    /// FLUSHDB does not visit all watched keys again.
     not_flushed: BTreeSet<Bytes>,
     /// Number of batches recorded so far. It serves as the time of a change.
     changes: u64,
@@ -36,10 +38,11 @@ impl WatchTable {
         Self::default()
     }
 
-    /// Records the changes of a batch. [`crate::Session`] does this for its own changes; call it for all other writes.
+    /// Records the changes of a batch. [`crate::Session`] does this for its own changes; call it
+    /// for all other writes.
     ///
-    /// Do not call it for changes by [`crate::keyspace::expire_due`]: a watch checks the expiry itself, and the removal of a key that had expired
-    /// before WATCH is not a change.
+    /// Do not call it for changes by [`crate::keyspace::expire_due`]: a watch checks the expiry
+    /// itself, and the removal of a key that had expired before WATCH is not a change.
     pub fn touch(&mut self, ops: &[Op]) {
         if self.keys.is_empty() {
             return;
@@ -96,7 +99,8 @@ pub struct Watches {
     keys: BTreeMap<Bytes, Watch>,
     /// Memory used by the watched keys, in bytes.
     bytes: usize,
-    /// True after a WATCH has failed. A client that pipelines its transaction must not run it unguarded.
+    /// True after a WATCH has failed. A client that pipelines its transaction must not run it
+    /// unguarded.
     is_incomplete: bool,
 }
 
@@ -180,7 +184,8 @@ impl Watches {
         Ok(())
     }
 
-    /// Returns true if no WATCH has failed, and none of the watched keys has changed or expired since WATCH.
+    /// Returns true if no WATCH has failed, and none of the watched keys has changed or expired
+    /// since WATCH.
     pub fn hold(&self, table: &WatchTable, now: StoreTime) -> bool {
         !self.is_incomplete
             && self.keys.iter().all(|(engine_key, watch)| {

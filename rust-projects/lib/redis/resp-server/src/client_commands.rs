@@ -1,4 +1,5 @@
-//! The commands about all connections of a server: CLIENT INFO, CLIENT LIST, CLIENT KILL and SLOWLOG.
+//! The commands about all connections of a server: CLIENT INFO, CLIENT LIST, CLIENT KILL and
+//! SLOWLOG.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -63,7 +64,8 @@ fn list(mut clients: Vec<Arc<Client>>, args: &[Bytes]) -> Result<Reply, &'static
     Ok(describe(&clients))
 }
 
-/// `CLIENT KILL address` or `CLIENT KILL filter value ...`: closes the connections that match all filters.
+/// `CLIENT KILL address` or `CLIENT KILL filter value ...`: closes the connections that match all
+/// filters.
 fn kill(
     own: &Client,
     mut clients: Vec<Arc<Client>>,
@@ -133,7 +135,8 @@ fn describe(clients: &[Arc<Client>]) -> Reply {
 }
 
 impl Client {
-    /// Records the state of the session for CLIENT LIST and MONITOR. Call it after the requests that have arrived together.
+    /// Records the state of the session for CLIENT LIST and MONITOR. Call it after the requests
+    /// that have arrived together.
     pub fn record_session(self: &Arc<Self>, session: &Session) {
         let summary = session.summary();
         self.set_monitoring(summary.is_monitoring);

@@ -1,9 +1,11 @@
 //! The list of open connections, and the memory budget that they share.
 //!
-//! Each connection takes a fixed amount, and reports the memory that it uses beyond this amount. The fixed amounts take at most three quarters of
-//! the budget, which limits the number of connections. If the sum exceeds the budget, the server closes connections until the others fit: first those
-//! that have not authenticated, then the largest. Redis does the same with `maxmemory-clients`. The other connections pause until the closed ones
-//! have freed their memory. This cannot deadlock, because closing a connection does not wait for its client.
+//! Each connection takes a fixed amount, and reports the memory that it uses beyond this amount.
+//! The fixed amounts take at most three quarters of the budget, which limits the number of
+//! connections. If the sum exceeds the budget, the server closes connections until the others fit:
+//! first those that have not authenticated, then the largest. Redis does the same with
+//! `maxmemory-clients`. The other connections pause until the closed ones have freed their memory.
+//! This cannot deadlock, because closing a connection does not wait for its client.
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
@@ -22,11 +24,14 @@ use crate::passwords::{Failures, network_of};
 use crate::slowlog::SlowLog;
 use crate::{Config, Stats, coarse_time, lock};
 
-/// Memory is rounded down to a multiple of this size. So a connection with small requests and replies takes no lock.
+/// Memory is rounded down to a multiple of this size. So a connection with small requests and
+/// replies takes no lock.
 const MEMORY_UNIT_BYTES: usize = 16 << 10;
-/// Maximum number of connections among which the server chooses one to make room for a new connection.
+/// Maximum number of connections among which the server chooses one to make room for a new
+/// connection.
 const MAX_CANDIDATES: usize = 128;
-/// Number of the newest connections that are not closed for their fixed memory alone, so that a client can log in while the budget is used up.
+/// Number of the newest connections that are not closed for their fixed memory alone, so that a
+/// client can log in while the budget is used up.
 const SPARED_CONNECTIONS: usize = 32;
 
 /// A purpose for which a connection uses memory.
@@ -70,7 +75,8 @@ struct List {
 struct Entry {
     client: Arc<Client>,
     task: AbortHandle,
-    /// True once the client has finished the TLS handshake and sent the password, if the server requires them.
+    /// True once the client has finished the TLS handshake and sent the password, if the server
+    /// requires them.
     is_authenticated: bool,
 }
 
@@ -114,7 +120,8 @@ impl Clients {
     /// Waits until the memory of all connections fits into the budget.
     pub async fn wait_for_memory(&self) {
         while self.is_budget_exceeded() {
-            // Create the future before the second check. Otherwise, a notification between these two steps would be missed.
+            // Create the future before the second check. Otherwise, a notification between these
+            // two steps would be missed.
             let freed = self.memory_freed.notified();
             if self.is_budget_exceeded() {
                 freed.await;
@@ -229,10 +236,11 @@ impl Clients {
     }
 }
 
-/// Returns the index of the connection that must make room for a new one. `peers` are the addresses of the clients, the oldest connection first.
+/// Returns the index of the connection that must make room for a new one. `peers` are the addresses
+/// of the clients, the oldest connection first.
 ///
-/// Chooses the network with the most connections, so that a flood closes its own connections. Looks only at the older half of them, so that a new
-/// connection has time for its first request.
+/// Chooses the network with the most connections, so that a flood closes its own connections. Looks
+/// only at the older half of them, so that a new connection has time for its first request.
 pub fn choose_to_close(peers: impl ExactSizeIterator<Item = IpAddr>) -> Option<usize> {
     let (half, mut by_network) = (peers.len().div_ceil(2), BTreeMap::new());
     for (index, peer) in peers.take(half).enumerate() {
@@ -293,7 +301,8 @@ impl Client {
         self.id
     }
 
-    /// Reports that the connection now uses `bytes` for `purpose`. If the budget is then exceeded, closes connections, possibly this one.
+    /// Reports that the connection now uses `bytes` for `purpose`. If the budget is then exceeded,
+    /// closes connections, possibly this one.
     pub fn set_memory(&self, purpose: Memory, bytes: usize) {
         let bytes = bytes - bytes % MEMORY_UNIT_BYTES;
         let counted = &self.memory[purpose as usize];
@@ -354,7 +363,8 @@ mod tests {
 
     const MIB: usize = 1 << 20;
 
-    /// Returns a list with this budget, and its connections 0 to 3. Connection 0 has not authenticated.
+    /// Returns a list with this budget, and its connections 0 to 3. Connection 0 has not
+    /// authenticated.
     fn four_clients(budget_mib: u32) -> (Arc<Clients>, [Arc<Client>; 4]) {
         let mut config = Config::default();
         config.options.max_client_memory_mib = budget_mib;

@@ -6,7 +6,8 @@ use clap::builder::{PossibleValuesParser, TypedValueParser};
 use commands::eviction::{MemoryLimit, Policy};
 use secrets::Secret;
 
-/// Approximate memory of a connection without TLS: its task, its session, and the buffers that are too small to be counted.
+/// Approximate memory of a connection without TLS: its task, its session, and the buffers that are
+/// too small to be counted.
 pub const CONNECTION_BYTES: usize = 32 << 10;
 /// Approximate memory of a connection with TLS.
 pub const TLS_CONNECTION_BYTES: usize = CONNECTION_BYTES + (24 << 10);
@@ -14,7 +15,8 @@ pub const TLS_CONNECTION_BYTES: usize = CONNECTION_BYTES + (24 << 10);
 /// Command-line options that both servers have.
 #[derive(Debug, Clone, Copy, clap::Args)]
 pub struct ClientOptions {
-    /// Memory for the requests, replies and transactions of all clients together, in MiB; above it, the largest connections are closed
+    /// Memory for the requests, replies and transactions of all clients together, in MiB; above
+    /// it, the largest connections are closed
     #[arg(long, value_name = "MIB", default_value_t = Self::default().max_client_memory_mib, value_parser = clap::value_parser!(u32).range(16..))]
     pub max_client_memory_mib: u32,
 
@@ -22,11 +24,13 @@ pub struct ClientOptions {
     #[arg(long, value_name = "MS", default_value_t = Self::default().slowlog_ms)]
     pub slowlog_ms: u32,
 
-    /// Maximum size of all Redis keys and values, in bytes or with the unit kb, mb or gb; 0 for no limit
+    /// Maximum size of all Redis keys and values, in bytes or with the unit kb, mb or gb; 0 for no
+    /// limit
     #[arg(long, alias = "maxmemory", value_name = "SIZE", default_value_t = 0, value_parser = size)]
     pub max_memory: u64,
 
-    /// Keys to remove above --max-memory: none (writes fail), the least recently used, or those that expire first
+    /// Keys to remove above --max-memory: none (writes fail), the least recently used, or those
+    /// that expire first
     #[arg(long, alias = "maxmemory-policy", value_name = "POLICY", default_value = Policy::default().name(), value_parser = policy())]
     pub max_memory_policy: Policy,
 }
@@ -89,11 +93,11 @@ fn policy() -> impl TypedValueParser<Value = Policy> {
 pub struct Config {
     /// The port on which the server listens, for INFO and CONFIG GET.
     pub port: u16,
-    /// Maximum number of open connections. Further clients get an error reply and are disconnected, unless the server can close a connection that
-    /// has not authenticated.
+    /// Maximum number of open connections. Further clients get an error reply and are
+    /// disconnected, unless the server can close a connection that has not authenticated.
     pub max_connections: usize,
-    /// Memory that each connection takes from the budget in addition to its requests and replies, in bytes: [`CONNECTION_BYTES`] or
-    /// [`TLS_CONNECTION_BYTES`].
+    /// Memory that each connection takes from the budget in addition to its requests and replies,
+    /// in bytes: [`CONNECTION_BYTES`] or [`TLS_CONNECTION_BYTES`].
     pub connection_bytes: usize,
     /// Time after which a connection without any traffic is closed; `None` to keep it open.
     pub idle_timeout: Option<Duration>,

@@ -1,4 +1,5 @@
-//! One client connection: executes the requests that have arrived, sends the replies, and waits for more requests.
+//! One client connection: executes the requests that have arrived, sends the replies, and waits for
+//! more requests.
 
 use std::future::{Future, pending, poll_fn};
 use std::io;
@@ -18,44 +19,52 @@ use crate::{Client, Handler, Memory, Next, Server, Slot, coarse_time, lock};
 
 /// Maximum size of the buffers that an idle connection keeps, in bytes.
 const IDLE_BUFFER_BYTES: usize = 4 << 10;
-/// Maximum buffer space for one read, in bytes. A read has more space only while a large argument arrives.
+/// Maximum buffer space for one read, in bytes. A read has more space only while a large argument
+/// arrives.
 const MAX_READ_BYTES: usize = 64 << 10;
-/// Before the server closes a connection, it discards input for up to this time, and up to [`LINGER_BYTES`]. Closing with unread input would reset
-/// the connection, and the client might never see the last reply.
+/// Before the server closes a connection, it discards input for up to this time, and up to
+/// [`LINGER_BYTES`]. Closing with unread input would reset the connection, and the client might
+/// never see the last reply.
 const LINGER_TIMEOUT: Duration = Duration::from_secs(1);
 const LINGER_BYTES: u64 = 16 << 20;
-/// Maximum size of the buffer for replies that a busy connection keeps after sending them, in bytes.
+/// Maximum size of the buffer for replies that a busy connection keeps after sending them, in
+/// bytes.
 const BUSY_BUFFER_BYTES: usize = 2 << 20;
-/// Maximum number of bytes to parse in one call of the handler. The handler cannot limit this itself, because it does not see blank lines or padding.
+/// Maximum number of bytes to parse in one call of the handler. The handler cannot limit this
+/// itself, because it does not see blank lines or padding.
 const MAX_PARSED_BYTES: usize = 4 << 20;
-/// Number of bytes that an empty request counts as, in addition to its length. One call then skips at most 1024 of them.
+/// Number of bytes that an empty request counts as, in addition to its length. One call then skips
+/// at most 1024 of them.
 const EMPTY_REQUEST_BYTES: usize = 4096;
 /// Time that a request may take on average. The time above it is *excess time*.
 const TIME_PER_REQUEST: Duration = Duration::from_millis(1);
-/// The duration of each call of the handler, divided by this number, always counts as excess time. Otherwise, the unused time of many tiny
-/// requests would hide slow scripts between them.
+/// The duration of each call of the handler, divided by this number, always counts as excess time.
+/// Otherwise, the unused time of many tiny requests would hide slow scripts between them.
 const MIN_EXCESS_DIVISOR: u32 = 10;
 /// Excess time without replies after which the server looks for the end of the stream.
 const CHECK_INTERVAL: Duration = Duration::from_millis(250);
-/// Maximum excess time after the client has closed the connection. Fast requests get more time, because a client may send writes after CLIENT
-/// REPLY OFF and close the connection at once.
+/// Maximum excess time after the client has closed the connection. Fast requests get more time,
+/// because a client may send writes after CLIENT REPLY OFF and close the connection at once.
 const MAX_TIME_AFTER_CLOSE: Duration = Duration::from_secs(3);
 /// Maximum time of one search for the end of the stream.
 const READ_AHEAD_TIMEOUT: Duration = Duration::from_millis(10);
-/// Number of bytes that a search reads for each millisecond of excess time. It is small, so that a fast sender waits instead of exceeding the memory
-/// budget. The total has no limit, because a client could send more than any limit before it closes the connection.
+/// Number of bytes that a search reads for each millisecond of excess time. It is small, so that a
+/// fast sender waits instead of exceeding the memory budget. The total has no limit, because a
+/// client could send more than any limit before it closes the connection.
 const READ_AHEAD_BYTES_PER_MS: u64 = 1024;
 /// Maximum number of bytes that one search reads.
 const MAX_READ_AHEAD_BYTES: u64 = 1 << 20;
-/// Maximum number of bytes in one *turn*, which is one read from a client without the password. Thousands of such clients must not delay other
-/// tasks for long.
+/// Maximum number of bytes in one *turn*, which is one read from a client without the password.
+/// Thousands of such clients must not delay other tasks for long.
 const UNAUTHENTICATED_READ_BYTES: usize = 64;
-/// Number of turns after which a client without the password waits in a queue with the other such clients. A usual login needs no more.
+/// Number of turns after which a client without the password waits in a queue with the other such
+/// clients. A usual login needs no more.
 const UNQUEUED_TURNS: usize = 2;
-/// Number of turns at which the server closes a connection that has not authenticated. The operating system enlarges the buffer of a busy socket.
+/// Number of turns at which the server closes a connection that has not authenticated. The
+/// operating system enlarges the buffer of a busy socket.
 const UNAUTHENTICATED_TURNS: usize = 1024;
-/// Total size of the replies, in bytes, at which the server closes a connection that has not authenticated. The operating system would keep
-/// megabytes of unread replies for each connection.
+/// Total size of the replies, in bytes, at which the server closes a connection that has not
+/// authenticated. The operating system would keep megabytes of unread replies for each connection.
 const UNAUTHENTICATED_REPLY_BYTES: usize = 16 << 10;
 
 /// Reasons why the server closes a connection.
@@ -74,12 +83,14 @@ enum ConnectionError {
 pub struct Requests {
     parser: RequestParser,
     input: BytesMut,
-    /// Largest amount of input since the buffer was last released, in bytes. Taking a request from the buffer does not free its memory.
+    /// Largest amount of input since the buffer was last released, in bytes. Taking a request from
+    /// the buffer does not free its memory.
     peak_bytes: usize,
     /// True while the client may send only small requests, because it has not authenticated.
     is_restricted: bool,
     client: Arc<Client>,
-    /// The next request and its remaining delay, if the request contains a password and must wait before the password is checked.
+    /// The next request and its remaining delay, if the request contains a password and must wait
+    /// before the password is checked.
     delayed: Option<(Request, Duration)>,
     error: Option<ProtocolError>,
     /// Number of requests that the handler has taken in its current call.
@@ -128,7 +139,8 @@ impl Requests {
         self.input.len() + self.parser.incomplete_bytes()
     }
 
-    /// Frees the memory of executed requests if they take most of a large buffer. Call it when the handler holds no request.
+    /// Frees the memory of executed requests if they take most of a large buffer. Call it when the
+    /// handler holds no request.
     fn shrink(&mut self) {
         let needed = self.needed_bytes();
         if self.peak_bytes > 2 * MAX_READ_BYTES && needed < self.peak_bytes / 2 {
@@ -154,8 +166,8 @@ impl Requests {
         Ok(None)
     }
 
-    /// Returns the next request. Returns `None` if it has not arrived completely, contains a password that must wait, or is left for the
-    /// handler's next call.
+    /// Returns the next request. Returns `None` if it has not arrived completely, contains a
+    /// password that must wait, or is left for the handler's next call.
     #[inline]
     pub fn take(&mut self) -> Option<Request> {
         if let Some((_, delay)) = &mut self.delayed {
@@ -178,15 +190,16 @@ impl Requests {
                 request
             }
             Err(error) => {
-                // Keep the error: the connection reports it after the replies to the earlier requests.
+                // Keep the error: the connection reports it after the replies to the earlier
+                // requests.
                 self.error = Some(error);
                 None
             }
         }
     }
 
-    /// Like [`Requests::take`], for a request that may outlive the connection. Copies the arguments if they would keep a much larger buffer in
-    /// memory.
+    /// Like [`Requests::take`], for a request that may outlive the connection. Copies the arguments
+    /// if they would keep a much larger buffer in memory.
     pub fn take_detached(&mut self) -> Option<Request> {
         let mut request = self.take()?;
         let bytes = || request.args.iter().map(Bytes::len).sum::<usize>();
@@ -198,7 +211,8 @@ impl Requests {
         Some(request)
     }
 
-    /// Returns keys that the next requests will probably read; `None` if no further request has arrived.
+    /// Returns keys that the next requests will probably read; `None` if no further request has
+    /// arrived.
     #[inline]
     pub fn upcoming_keys(&self) -> Option<impl Iterator<Item = &[u8]>> {
         // The time of a look-up could show a client without the password whether a key exists.
@@ -305,7 +319,8 @@ impl<'a, S: AsyncRead + AsyncWrite + Unpin, H: Handler> Connection<'a, S, H> {
             if next == Next::Read && self.requests.input.len() > received {
                 next = Next::Again;
             }
-            // Check this here as well: a client that sends requests without a pause must not prevent the server from stopping.
+            // Check this here as well: a client that sends requests without a pause must not
+            // prevent the server from stopping.
             if self.server.stopping.load(Ordering::Relaxed) {
                 next = Next::Close;
             }
@@ -336,8 +351,9 @@ impl<'a, S: AsyncRead + AsyncWrite + Unpin, H: Handler> Connection<'a, S, H> {
         }
     }
 
-    /// Does the work that must wait until the handler has executed all requests that it can take. Returns the next action. `is_paused`
-    /// is true if requests may be left for the handler's next call.
+    /// Does the work that must wait until the handler has executed all requests that it can take.
+    /// Returns the next action. `is_paused` is true if requests may be left for the handler's
+    /// next call.
     fn finish_requests(&mut self, is_paused: bool) -> Next {
         if self.requests.delayed.is_none() {
             self.requests.shrink();
@@ -356,8 +372,9 @@ impl<'a, S: AsyncRead + AsyncWrite + Unpin, H: Handler> Connection<'a, S, H> {
         }
     }
 
-    /// Fails if the client has gone and its requests take too long. `duration` is the time of a call of the handler that produced no replies.
-    /// Without replies no write can fail, so only the end of the stream shows that the client has gone.
+    /// Fails if the client has gone and its requests take too long. `duration` is the time of a
+    /// call of the handler that produced no replies. Without replies no write can fail, so only
+    /// the end of the stream shows that the client has gone.
     async fn check_abandoned(&mut self, duration: Duration) -> Result<(), ConnectionError> {
         let Some(excess) = self.excess.spend(duration) else {
             return Ok(());
@@ -407,7 +424,8 @@ impl<'a, S: AsyncRead + AsyncWrite + Unpin, H: Handler> Connection<'a, S, H> {
         error.to_reply().encode(Protocol::Resp2, &mut self.output);
     }
 
-    /// Waits for bytes from the client, or for a message to it. Returns false at the end of the stream, or when the server stops.
+    /// Waits for bytes from the client, or for a message to it. Returns false at the end of the
+    /// stream, or when the server stops.
     async fn receive(
         &mut self,
         stopped: Pin<&mut impl Future<Output = ()>>,
@@ -433,7 +451,8 @@ impl<'a, S: AsyncRead + AsyncWrite + Unpin, H: Handler> Connection<'a, S, H> {
         let Requests { parser, input, .. } = &mut self.requests;
         let is_between_requests = parser.is_between_requests(input);
         if is_between_requests {
-            // This seldom allocates: it reuses the memory of earlier requests once they are dropped.
+            // This seldom allocates: it reuses the memory of earlier requests once they are
+            // dropped.
             input.reserve(self.read_size.0);
         } else {
             parser.reserve(input);
@@ -462,7 +481,8 @@ impl<'a, S: AsyncRead + AsyncWrite + Unpin, H: Handler> Connection<'a, S, H> {
         }
     }
 
-    /// Sends the collected replies. If the client does not read them, receives its next requests in the meantime.
+    /// Sends the collected replies. If the client does not read them, receives its next requests in
+    /// the meantime.
     async fn send(&mut self) -> Result<(), ConnectionError> {
         let mut sent = 0;
         let (stream, output) = (&mut self.stream, &self.output);
@@ -478,8 +498,9 @@ impl<'a, S: AsyncRead + AsyncWrite + Unpin, H: Handler> Connection<'a, S, H> {
         Ok(())
     }
 
-    /// Waits until the client has accepted the replies from position `sent` on. Receives the client's next requests in the
-    /// meantime: many clients write a whole pipeline before they read the first reply, so otherwise client and server would wait for each other.
+    /// Waits until the client has accepted the replies from position `sent` on. Receives the
+    /// client's next requests in the meantime: many clients write a whole pipeline before they
+    /// read the first reply, so otherwise client and server would wait for each other.
     async fn send_and_receive(&mut self, sent: &mut usize) -> Result<(), ConnectionError> {
         let idle_timeout = self.server.clients.config.idle_timeout;
         let mut may_receive = !self.requests.is_restricted;
@@ -518,7 +539,8 @@ impl<'a, S: AsyncRead + AsyncWrite + Unpin, H: Handler> Connection<'a, S, H> {
         }
     }
 
-    /// Ends the stream towards the client, then discards input until the client closes its side or [`LINGER_TIMEOUT`] is over.
+    /// Ends the stream towards the client, then discards input until the client closes its side or
+    /// [`LINGER_TIMEOUT`] is over.
     async fn linger(&mut self) -> io::Result<()> {
         self.stream.shutdown().await?;
         let (mut input, mut nowhere) = ((&mut self.stream).take(LINGER_BYTES), tokio::io::sink());
@@ -533,7 +555,8 @@ impl<'a, S: AsyncRead + AsyncWrite + Unpin, H: Handler> Connection<'a, S, H> {
 /// The time by which the requests of a connection exceed [`TIME_PER_REQUEST`].
 #[derive(Default)]
 struct ExcessTime {
-    /// Time that the requests have not used yet. A handler may execute a request in a later call than it takes the request.
+    /// Time that the requests have not used yet. A handler may execute a request in a later call
+    /// than it takes the request.
     allowed: Duration,
     unreported: Duration,
 }
@@ -543,7 +566,8 @@ impl ExcessTime {
         self.allowed = (self.allowed + requests * TIME_PER_REQUEST).min(MAX_TIME_AFTER_CLOSE);
     }
 
-    /// Counts a call of the handler. Returns the excess time since the last result, once it reaches [`CHECK_INTERVAL`].
+    /// Counts a call of the handler. Returns the excess time since the last result, once it reaches
+    /// [`CHECK_INTERVAL`].
     fn spend(&mut self, duration: Duration) -> Option<Duration> {
         let excess = duration.saturating_sub(self.allowed);
         self.unreported += excess.max(duration / MIN_EXCESS_DIVISOR);
@@ -565,8 +589,9 @@ enum Progress {
 struct ReadSize(usize);
 
 impl ReadSize {
-    /// Doubles the size if the last read filled the buffer, and halves it if most of the buffer stayed empty. The last read received `received`
-    /// bytes; the buffer had space for `room` bytes.
+    /// Doubles the size if the last read filled the buffer, and halves it if most of the buffer
+    /// stayed empty. The last read received `received` bytes; the buffer had space for `room`
+    /// bytes.
     fn adapt(&mut self, received: usize, room: usize) {
         if received >= room {
             self.0 = (self.0 * 2).min(MAX_READ_BYTES);
@@ -576,7 +601,8 @@ impl ReadSize {
     }
 }
 
-/// Writes `output` from position `sent` on, and advances `sent`. Then flushes the stream, because TLS keeps bytes that the socket did not accept.
+/// Writes `output` from position `sent` on, and advances `sent`. Then flushes the stream, because
+/// TLS keeps bytes that the socket did not accept.
 fn poll_send<S: AsyncWrite + Unpin>(
     stream: &mut S,
     output: &[u8],

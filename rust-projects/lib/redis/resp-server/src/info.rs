@@ -1,4 +1,5 @@
-//! The text of INFO, and the fields of INFO and CONFIG GET that both servers have. Fields have the names that Redis uses.
+//! The text of INFO, and the fields of INFO and CONFIG GET that both servers have. Fields have the
+//! names that Redis uses.
 
 use std::fmt::Display;
 use std::sync::atomic::Ordering::Relaxed;
@@ -19,7 +20,8 @@ pub struct Info<'a> {
 }
 
 impl Info<'_> {
-    /// Returns true if the client asked for `section`. Use it to skip fields that are expensive to compute.
+    /// Returns true if the client asked for `section`. Use it to skip fields that are expensive to
+    /// compute.
     pub fn wants(&self, section: &str) -> bool {
         let is_named = |name: &str| {
             self.requested
@@ -33,7 +35,8 @@ impl Info<'_> {
             || (wants_default && section != "Commandstats")
     }
 
-    /// Adds or replaces a field, if the client asked for its section. Line breaks in `value` become spaces.
+    /// Adds or replaces a field, if the client asked for its section. Line breaks in `value` become
+    /// spaces.
     pub fn set(&mut self, section: &'static str, name: &str, value: impl Display) {
         if !self.wants(section) {
             return;
@@ -86,7 +89,8 @@ impl Info<'_> {
 }
 
 impl Clients {
-    /// Returns the fields of INFO about the process and its connections. `requested` are the arguments of INFO.
+    /// Returns the fields of INFO about the process and its connections. `requested` are the
+    /// arguments of INFO.
     pub fn info<'a>(&self, requested: &'a [String]) -> Info<'a> {
         let (config, stats) = (&self.config, &self.stats);
         let mut info = Info {

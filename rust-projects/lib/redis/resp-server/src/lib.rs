@@ -2,18 +2,23 @@
 //!
 //! # What it is
 //!
-//! The part that `kvs-server` and `kvs-node` share: everything between the listening socket and the execution of a request. This includes
-//! the check of the password, the commands about all connections (CLIENT LIST, MONITOR, SLOWLOG), and the common fields of INFO and `/metrics`.
+//! The part that `kvs-server` and `kvs-node` share: everything between the listening socket and the
+//! execution of a request. This includes the check of the password, the commands about all
+//! connections (CLIENT LIST, MONITOR, SLOWLOG), and the common fields of INFO and `/metrics`.
 //!
 //! # What it guarantees
 //!
-//! - The server keeps accepting after an error, for example when it has no file descriptor left for a new connection.
+//! - The server keeps accepting after an error, for example when it has no file descriptor left for
+//!   a new connection.
 //! - Clients that write a whole pipeline before they read the first reply make progress.
-//! - All connections share one memory budget, [`ClientOptions::client_memory_bytes`]. If they exceed it, the server closes the largest ones.
-//! - Unsent replies never keep growing: a connection executes no further request until the replies to the previous ones are sent.
-//! - Clients without the password cannot use up all connections: if there are too many, the server closes an old connection that has not
-//!   authenticated.
-//! - An idle connection holds at most 4 KiB of buffers, and a client that vanished is noticed after a few minutes.
+//! - All connections share one memory budget, [`ClientOptions::client_memory_bytes`]. If they
+//!   exceed it, the server closes the largest ones.
+//! - Unsent replies never keep growing: a connection executes no further request until the replies
+//!   to the previous ones are sent.
+//! - Clients without the password cannot use up all connections: if there are too many, the server
+//!   closes an old connection that has not authenticated.
+//! - An idle connection holds at most 4 KiB of buffers, and a client that vanished is noticed after
+//!   a few minutes.
 //!
 //! # How it works
 //!
@@ -74,25 +79,28 @@ use connection::Connection;
 const DRAIN_TIMEOUT: Duration = Duration::from_secs(5);
 /// Pause after a failed `accept`, so that a lack of file descriptors does not become a busy loop.
 const ACCEPT_RETRY_DELAY: Duration = Duration::from_millis(100);
-/// Settings of TCP keepalive: the operating system closes a connection after about seven minutes without a sign of the client.
+/// Settings of TCP keepalive: the operating system closes a connection after about seven minutes
+/// without a sign of the client.
 const KEEPALIVE_IDLE: Duration = Duration::from_secs(300);
 const KEEPALIVE_INTERVAL: Duration = Duration::from_secs(30);
 const KEEPALIVE_PROBES: u32 = 4;
 
 /// Executes the requests of one connection.
 pub trait Handler: Send + 'static {
-    /// Takes complete requests from `requests`, in order, and appends their replies to `replies`. The replies are sent only after this method
-    /// returns, so return [`Next::Again`] before they take much memory or time. Only then can the server notice that the client has gone.
+    /// Takes complete requests from `requests`, in order, and appends their replies to `replies`.
+    /// The replies are sent only after this method returns, so return [`Next::Again`] before
+    /// they take much memory or time. Only then can the server notice that the client has gone.
     ///
-    /// Report memory that the handler keeps with [`Client::set_memory`]. The server may close the connection at any `await`.
+    /// Report memory that the handler keeps with [`Client::set_memory`]. The server may close the
+    /// connection at any `await`.
     fn handle(
         &mut self,
         requests: &mut Requests,
         replies: &mut Vec<u8>,
     ) -> impl Future<Output = Next> + Send;
 
-    /// Returns an event if the client waits for messages. After the event, [`Handler::handle`] is called without a request. The idle timeout does
-    /// not apply to such a client.
+    /// Returns an event if the client waits for messages. After the event, [`Handler::handle`] is
+    /// called without a request. The idle timeout does not apply to such a client.
     fn next_message(&self) -> Option<Event> {
         None
     }
@@ -123,8 +131,9 @@ struct Server {
     turns: Turns,
 }
 
-/// Binds `addr` without accepting connections yet. A restarted server can bind the same address at once. If the
-/// address is in use, tries for half a second, because a killed process may still be closing its sockets.
+/// Binds `addr` without accepting connections yet. A restarted server can bind the same address at
+/// once. If the address is in use, tries for half a second, because a killed process may still be
+/// closing its sockets.
 ///
 /// # Errors
 /// The error of the operating system, for example if the address is in use.
@@ -146,9 +155,11 @@ pub fn bind(addr: SocketAddr) -> io::Result<TcpSocket> {
     Ok(socket)
 }
 
-/// Serves clients until `shutdown` completes, then lets every connection finish the requests that it is executing.
+/// Serves clients until `shutdown` completes, then lets every connection finish the requests that
+/// it is executing.
 ///
-/// `handshake` turns an accepted socket into the stream to use, for example by TLS. `handler` makes the handler of a new connection.
+/// `handshake` turns an accepted socket into the stream to use, for example by TLS. `handler` makes
+/// the handler of a new connection.
 pub async fn serve<S, F, H>(
     listener: TcpListener,
     clients: Arc<Clients>,
@@ -198,7 +209,8 @@ pub async fn serve<S, F, H>(
                 server.clients.insert(client, task.abort_handle());
                 // This fails only if the runtime is stopping.
                 let _ = listed.send(());
-                // A connection that was closed to make room keeps its file descriptor until its task has ended.
+                // A connection that was closed to make room keeps its file descriptor until its
+                // task has ended.
                 while server.clients.stats.connected.load(Ordering::Acquire)
                     > server.clients.config.max_connections
                 {
@@ -216,8 +228,8 @@ pub async fn serve<S, F, H>(
 }
 
 impl Server {
-    /// Counts a new connection. If too many are open and all of them have authenticated, sends the client an error reply and
-    /// returns `None`.
+    /// Counts a new connection. If too many are open and all of them have authenticated, sends the
+    /// client an error reply and returns `None`.
     fn admit(self: &Arc<Self>, socket: &TcpStream, client: &Arc<Client>) -> Option<Slot> {
         self.clients.stats.accepted.fetch_add(1, Ordering::Relaxed);
         let connected = self.clients.stats.connected.fetch_add(1, Ordering::AcqRel);
@@ -240,7 +252,8 @@ impl Server {
 
     /// Completes when the server stops.
     async fn stopped(&self) {
-        // Create the future before reading the flag. Otherwise, a stop between these two steps would be missed.
+        // Create the future before reading the flag. Otherwise, a stop between these two steps
+        // would be missed.
         let notified = self.stop.notified();
         if !self.stopping.load(Ordering::Acquire) {
             notified.await;
@@ -272,7 +285,8 @@ impl Server {
     }
 }
 
-/// Counts an open connection until this value is dropped, which also happens if the connection's task panics.
+/// Counts an open connection until this value is dropped, which also happens if the connection's
+/// task panics.
 struct Slot {
     server: Arc<Server>,
     client: Arc<Client>,
@@ -304,7 +318,8 @@ fn set_options(socket: &TcpStream) -> io::Result<()> {
     Ok(())
 }
 
-/// Locks a mutex, also after a panic of another connection: one connection must not stop all others.
+/// Locks a mutex, also after a panic of another connection: one connection must not stop all
+/// others.
 fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }

@@ -1,7 +1,8 @@
 //! MONITOR: sends a line about each command of the server to the clients that asked for it.
 //!
-//! A command never waits for a monitor. The unsent lines of a monitor count towards the memory budget, and have a limit of their own. All monitors share
-//! one copy of each line, because the allocator would keep several times the size of many growing buffers.
+//! A command never waits for a monitor. The unsent lines of a monitor count towards the memory
+//! budget, and have a limit of their own. All monitors share one copy of each line, because the
+//! allocator would keep several times the size of many growing buffers.
 
 use std::collections::VecDeque;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -15,7 +16,8 @@ use tokio::sync::Notify;
 use crate::passwords::first_secret_argument;
 use crate::{Client, Memory, lock};
 
-/// Maximum number of monitors. Each of them adds to the time of every command, so a further one closes the oldest.
+/// Maximum number of monitors. Each of them adds to the time of every command, so a further one
+/// closes the oldest.
 const MAX_MONITORS: usize = 32;
 /// Size of the unsent lines at which the server closes a monitor, in bytes.
 const MAX_UNSENT_BYTES: usize = 32 << 20;
@@ -56,7 +58,8 @@ impl Monitor {
 }
 
 impl Client {
-    /// Counts the request `args` and shows it to the monitors, unless `session` has refused it. Call it after the session has seen the request.
+    /// Counts the request `args` and shows it to the monitors, unless `session` has refused it.
+    /// Call it after the session has seen the request.
     #[inline]
     pub fn record_command(&self, session: &Session, args: &[Bytes]) {
         let Some(command) = session.last_command() else {
@@ -117,7 +120,8 @@ impl Client {
 
     pub(crate) fn add_monitor_line(&self, line: &Arc<[u8]>) {
         if self.is_closing() {
-            // Free the lines now. Until the task ends, the other monitors can fill the budget many times.
+            // Free the lines now. Until the task ends, the other monitors can fill the budget many
+            // times.
             self.discard_monitor_lines();
             return;
         }
@@ -154,7 +158,8 @@ impl Client {
     }
 }
 
-/// Returns a request as other clients may see it: without passwords, and cut to `max_arguments` arguments of `max_bytes` each.
+/// Returns a request as other clients may see it: without passwords, and cut to `max_arguments`
+/// arguments of `max_bytes` each.
 pub(crate) fn shown_arguments(
     args: &[Bytes],
     max_arguments: usize,

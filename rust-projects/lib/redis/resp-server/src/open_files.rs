@@ -2,8 +2,9 @@
 
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 
-/// Number of files that a server needs besides its connections: segments, snapshots, standard streams, the reactor. An engine keeps
-/// about 130 segments open, and a node has two engines while it installs a snapshot.
+/// Number of files that a server needs besides its connections: segments, snapshots, standard
+/// streams, the reactor. An engine keeps about 130 segments open, and a node has two engines while
+/// it installs a snapshot.
 const OTHER_FILES: u64 = 512;
 /// Lowest limit on open files with which a server starts.
 const MIN_LIMIT: u64 = OTHER_FILES + 128;
@@ -15,8 +16,8 @@ const MIN_LIMIT: u64 = OTHER_FILES + 128;
 )]
 pub struct OpenFileLimitError(u64);
 
-/// Raises the soft limit on open files so that `connections` fit, as far as the hard limit allows. If the limit is too low, returns the number of
-/// connections that fit, otherwise `None`.
+/// Raises the soft limit on open files so that `connections` fit, as far as the hard limit allows.
+/// If the limit is too low, returns the number of connections that fit, otherwise `None`.
 ///
 /// # Errors
 /// The limit cannot be raised to 640 files.

@@ -1,12 +1,14 @@
 //! Checks passwords, and slows down clients that guess them.
 //!
-//! After a few wrong passwords from an IP address, the server waits before it checks each further password from this address. It waits before the
-//! check, and also for the right password: otherwise a client could take a missing reply as "wrong", and try again on a new connection. The delay is
-//! limited, so a client that knows the right password still gets in, unless new connections take its place while it waits. Protecting only the
-//! connections with the right password would reveal the result before the delay ends.
+//! After a few wrong passwords from an IP address, the server waits before it checks each further
+//! password from this address. It waits before the check, and also for the right password:
+//! otherwise a client could take a missing reply as "wrong", and try again on a new connection. The
+//! delay is limited, so a client that knows the right password still gets in, unless new
+//! connections take its place while it waits. Protecting only the connections with the right
+//! password would reveal the result before the delay ends.
 //!
-//! Parallel connections wait at the same time. So the server also pauses briefly after each wrong password from the address, and the connections
-//! whose delay ends in this pause wait again.
+//! Parallel connections wait at the same time. So the server also pauses briefly after each wrong
+//! password from the address, and the connections whose delay ends in this pause wait again.
 
 use std::collections::HashMap;
 use std::hash::{BuildHasher, RandomState};
@@ -25,12 +27,14 @@ const FREE_FAILURES: u32 = 5;
 const FIRST_DELAY: Duration = Duration::from_millis(50);
 /// The longest delay. It is below the usual timeouts of client libraries.
 const MAX_DELAY: Duration = Duration::from_secs(1);
-/// Time after a wrong password in which no delayed password from the same address is checked. A longer time would let a few hundred
-/// guessing connections keep out the other clients of their address.
+/// Time after a wrong password in which no delayed password from the same address is checked. A
+/// longer time would let a few hundred guessing connections keep out the other clients of their
+/// address.
 const PAUSE: Duration = Duration::from_millis(1);
 /// Time without a wrong password after which an address has no delay any more.
 const FORGET_AFTER: Duration = Duration::from_secs(60);
-/// Number of counters. Addresses with the same hash share one, so an attacker with many addresses can neither fill the memory nor avoid the delay.
+/// Number of counters. Addresses with the same hash share one, so an attacker with many addresses
+/// can neither fill the memory nor avoid the delay.
 const COUNTERS: u64 = 4096;
 
 /// The recent wrong passwords of all addresses.
@@ -72,7 +76,8 @@ impl Failures {
     }
 }
 
-/// Returns the same address for all addresses that one machine can usually choose from: an IPv6 /64 network, or 127.0.0.0/8.
+/// Returns the same address for all addresses that one machine can usually choose from: an IPv6 /64
+/// network, or 127.0.0.0/8.
 pub(crate) fn network_of(address: IpAddr) -> IpAddr {
     match address.to_canonical() {
         IpAddr::V6(address) => Ipv6Addr::from_bits(address.to_bits() >> 64 << 64).into(),
@@ -81,7 +86,8 @@ pub(crate) fn network_of(address: IpAddr) -> IpAddr {
     }
 }
 
-/// Returns the position from which the arguments of a request may contain a password; `None` if the request has no password.
+/// Returns the position from which the arguments of a request may contain a password; `None` if the
+/// request has no password.
 pub(crate) fn first_secret_argument(args: &[Bytes]) -> Option<usize> {
     match args {
         [name, _, ..] if name.eq_ignore_ascii_case(b"AUTH") => Some(1),
@@ -91,12 +97,14 @@ pub(crate) fn first_secret_argument(args: &[Bytes]) -> Option<usize> {
 }
 
 impl Client {
-    /// Returns the time that the next password of this client must wait; `None` if it can be checked at once.
+    /// Returns the time that the next password of this client must wait; `None` if it can be
+    /// checked at once.
     pub(crate) fn password_delay(&self) -> Option<Duration> {
         lock(&self.clients.failures).delay(self.peer.ip(), Instant::now())
     }
 
-    /// Returns the time that a password must wait again after its delay; `None` if it can be checked now.
+    /// Returns the time that a password must wait again after its delay; `None` if it can be
+    /// checked now.
     pub(crate) fn further_password_delay(&self) -> Option<Duration> {
         lock(&self.clients.failures).further_delay(self.peer.ip(), Instant::now())
     }
@@ -105,7 +113,8 @@ impl Client {
     pub(crate) fn check_password(&self, user: &[u8], password: &[u8]) -> bool {
         let clients = &self.clients;
         let expected = clients.config.password.as_ref();
-        // Compare the password for every user name, so that the time does not reveal whether the user exists.
+        // Compare the password for every user name, so that the time does not reveal whether the
+        // user exists.
         if expected.is_none_or(|expected| expected.matches(password)) & (user == b"default") {
             return true;
         }

@@ -29,7 +29,8 @@ impl Usage {
             let kib = status.split_once(name)?.1.split_whitespace().next()?;
             Some(kib.parse::<u64>().ok()? << 10)
         };
-        // The times are fields 14 and 15; see `man 5 proc`. Field 2 is the program's name in parentheses, and may contain spaces.
+        // The times are fields 14 and 15; see `man 5 proc`. Field 2 is the program's name in
+        // parentheses, and may contain spaces.
         let mut fields = stat.rsplit_once(')')?.1.split_whitespace().skip(11);
         let mut seconds = || Some(fields.next()?.parse::<f64>().ok()? / TICKS_PER_SECOND);
         Some(Self {
@@ -41,16 +42,18 @@ impl Usage {
     }
 }
 
-/// Ignores SIGHUP from now on, as Redis does, so that the server keeps running when its terminal is closed. Must be called outside of a
-/// runtime.
+/// Ignores SIGHUP from now on, as Redis does, so that the server keeps running when its terminal is
+/// closed. Must be called outside of a runtime.
 pub fn ignore_hangup() {
-    // The handler stays installed when the runtime is dropped. If there are no resources for it, the server reports this when it starts.
+    // The handler stays installed when the runtime is dropped. If there are no resources for it,
+    // the server reports this when it starts.
     if let Ok(runtime) = Builder::new_current_thread().enable_io().build() {
         let _ = runtime.block_on(async { signal(SignalKind::hangup()) });
     }
 }
 
-/// Catches SIGTERM and SIGINT from now on. The returned future logs the first of these signals, and then completes.
+/// Catches SIGTERM and SIGINT from now on. The returned future logs the first of these signals, and
+/// then completes.
 ///
 /// # Errors
 /// The error of the operating system if the signals cannot be caught.

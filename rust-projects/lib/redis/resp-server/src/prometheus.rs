@@ -16,7 +16,8 @@ pub const CONTENT_TYPE: &str = "text/plain; version=0.0.4; charset=utf-8";
 /// Name and value of each label of a series.
 pub type Labels<'a> = &'a [(&'static str, &'a str)];
 
-/// Upper bounds of the histogram buckets, in seconds: from a fast disk's sync to a client's timeout.
+/// Upper bounds of the histogram buckets, in seconds: from a fast disk's sync to a client's
+/// timeout.
 pub const BOUNDS: [f64; 14] = [
     0.0001, 0.00025, 0.0005, 0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1.0, 5.0,
 ];
@@ -54,7 +55,8 @@ impl Durations {
             .add(u64::try_from(duration.as_nanos()).unwrap_or(u64::MAX));
     }
 
-    /// Returns the number of durations in each bucket. The last bucket counts the durations above all [`BOUNDS`].
+    /// Returns the number of durations in each bucket. The last bucket counts the durations above
+    /// all [`BOUNDS`].
     pub fn counts(&self) -> Vec<u64> {
         self.counts.iter().map(Counter::get).collect()
     }
@@ -65,7 +67,8 @@ impl Durations {
     }
 }
 
-/// Adds metrics that have a single value. Each line has the kind, the name, the help text and the value of a metric.
+/// Adds metrics that have a single value. Each line has the kind, the name, the help text and the
+/// value of a metric.
 #[macro_export]
 macro_rules! values {
     ($page:ident; $($kind:ident $name:literal $help:literal = $value:expr;)*) => {
@@ -84,7 +87,8 @@ pub struct Family<'a> {
 }
 
 impl Page {
-    /// Begins a counter: a value that only increases while the process runs. Its name must end with `_total`.
+    /// Begins a counter: a value that only increases while the process runs. Its name must end with
+    /// `_total`.
     pub fn counter(&mut self, name: &'static str, help: &str) -> Family<'_> {
         self.family(name, "counter", help)
     }
@@ -122,8 +126,8 @@ impl Family<'_> {
         self
     }
 
-    /// Adds a histogram: the count of each bucket, the sum of the durations in seconds, and the total count. The count of a bucket includes
-    /// all lower buckets.
+    /// Adds a histogram: the count of each bucket, the sum of the durations in seconds, and the
+    /// total count. The count of a bucket includes all lower buckets.
     pub fn durations(self, labels: Labels<'_>, of: &Durations) -> Self {
         let (page, name) = (&mut *self.page, self.name);
         let mut count = 0;

@@ -11,7 +11,8 @@ use resp::Reply;
 use crate::monitor::shown_arguments;
 use crate::{Client, integer, lock, parse};
 
-/// Limits of the slow log, as in Redis: number of entries, arguments per entry, and bytes per argument.
+/// Limits of the slow log, as in Redis: number of entries, arguments per entry, and bytes per
+/// argument.
 pub(crate) const MAX_ENTRIES: usize = 128;
 const MAX_ARGUMENTS: usize = 32;
 const MAX_ARGUMENT_BYTES: usize = 128;
@@ -50,8 +51,8 @@ impl SlowLog {
 }
 
 impl Client {
-    /// Records the duration of the request `args` for the statistics and the slow log. `others` is the number of further commands that were executed
-    /// together with it in this time.
+    /// Records the duration of the request `args` for the statistics and the slow log. `others` is
+    /// the number of further commands that were executed together with it in this time.
     pub fn record_duration(
         &self,
         session: &Session,

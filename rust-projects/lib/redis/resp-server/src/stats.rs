@@ -111,7 +111,8 @@ impl CommandStats {
         self.0.iter().map(|counters| counters.calls.get()).sum()
     }
 
-    /// Returns the name, the number of calls and the total duration of each command that was called.
+    /// Returns the name, the number of calls and the total duration of each command that was
+    /// called.
     pub(crate) fn used(&self) -> impl Iterator<Item = (String, u64, Duration)> {
         let all = CommandId::all().zip(&self.0);
         all.filter_map(|(command, counters)| {

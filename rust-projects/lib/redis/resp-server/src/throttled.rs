@@ -1,7 +1,7 @@
 //! Limits on the bytes that TLS receives from an unauthenticated program.
 //!
-//! Limits above TLS do not see all bytes. TLS keeps up to 64 KiB of an incomplete message, and processes any number of key updates and empty
-//! records without returning a byte.
+//! Limits above TLS do not see all bytes. TLS keeps up to 64 KiB of an incomplete message, and
+//! processes any number of key updates and empty records without returning a byte.
 
 use std::io;
 use std::pin::Pin;
@@ -12,7 +12,8 @@ use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
 use crate::{Client, Memory};
 
-/// Number of received bytes after which reads fail. A handshake with a certificate chain and a login need far fewer.
+/// Number of received bytes after which reads fail. A handshake with a certificate chain and a
+/// login need far fewer.
 const MAX_BYTES: usize = 64 << 10;
 /// Number of received bytes after which the task lets other tasks run.
 const TURN_BYTES: usize = 4 << 10;
@@ -22,7 +23,8 @@ const TURN_BYTES: usize = 4 << 10;
 pub struct Throttled<S> {
     stream: S,
     received: usize,
-    /// The values of `received` at which the task yields next, and at which reads fail; `None` if there are no limits.
+    /// The values of `received` at which the task yields next, and at which reads fail; `None` if
+    /// there are no limits.
     limits: Option<(usize, usize)>,
     client: Option<Arc<Client>>,
 }
@@ -38,7 +40,8 @@ impl<S> Throttled<S> {
         }
     }
 
-    /// Limits `stream` until `client` has authenticated. Until then, the received bytes count towards the memory budget.
+    /// Limits `stream` until `client` has authenticated. Until then, the received bytes count
+    /// towards the memory budget.
     pub fn of_client(stream: S, client: &Arc<Client>) -> Self {
         client.throttle();
         Self {

@@ -10,7 +10,8 @@ use tokio::sync::Semaphore;
 /// Number of tasks that can continue in one round of the runtime's scheduler.
 const TASKS_PER_ROUND: usize = 8;
 
-/// A queue for tasks that work for unauthenticated clients. Without it, every other task would wait for thousands of them. Clones share the queue.
+/// A queue for tasks that work for unauthenticated clients. Without it, every other task would wait
+/// for thousands of them. Clones share the queue.
 #[derive(Debug, Clone)]
 pub struct Turns(Arc<Semaphore>);
 

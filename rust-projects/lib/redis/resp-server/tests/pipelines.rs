@@ -15,7 +15,8 @@ use tokio::io::BufWriter;
 
 const VALUE_BYTES: usize = 8 << 20;
 
-/// A handler that replies with the last argument of each request. Clients authenticate with the argument `secret`.
+/// A handler that replies with the last argument of each request. Clients authenticate with the
+/// argument `secret`.
 struct Echo;
 
 impl Handler for Echo {
@@ -60,7 +61,8 @@ impl Handler for Count {
     }
 }
 
-/// A handler that counts the requests of all connections. For `ROUND` it lets the other tasks run, and replies with the number of their requests.
+/// A handler that counts the requests of all connections. For `ROUND` it lets the other tasks run,
+/// and replies with the number of their requests.
 struct Round;
 
 impl Handler for Round {

@@ -1,6 +1,8 @@
-//! Checks that the parsers handle any input. The fuzz targets and the test that replays the seeds use them.
+//! Checks that the parsers handle any input. The fuzz targets and the test that replays the seeds
+//! use them.
 //!
-//! The first byte of an input determines how the remaining bytes are split, and whether the limits are small.
+//! The first byte of an input determines how the remaining bytes are split, and whether the limits
+//! are small.
 
 // Each fuzz target uses only a part of this file.
 #![allow(dead_code)]
@@ -13,12 +15,13 @@ use resp::{
     encode_request,
 };
 
-/// The capacity of a buffer may be at most this number times the received bytes, plus [`GROWTH_FIXED`].
+/// The capacity of a buffer may be at most this number times the received bytes, plus
+/// [`GROWTH_FIXED`].
 const GROWTH: usize = 4;
 const GROWTH_FIXED: usize = 64 * 1024;
 
-/// Checks the request parser: a stream gives the same requests if it arrives at once or in pieces, encoded requests are parsed to the same requests,
-/// and no memory is reserved in advance.
+/// Checks the request parser: a stream gives the same requests if it arrives at once or in pieces,
+/// encoded requests are parsed to the same requests, and no memory is reserved in advance.
 pub(crate) fn request(data: &[u8]) {
     let Some((control, stream)) = data.split_first() else {
         return;
@@ -37,8 +40,8 @@ pub(crate) fn request(data: &[u8]) {
     assert_eq!(again, (whole.0, None), "encoding changed the requests");
 }
 
-/// Checks the reply parser: a stream gives the same replies if it arrives at once or in pieces, encoded replies are parsed to the same replies, and
-/// no memory is reserved in advance.
+/// Checks the reply parser: a stream gives the same replies if it arrives at once or in pieces,
+/// encoded replies are parsed to the same replies, and no memory is reserved in advance.
 pub(crate) fn reply(data: &[u8]) {
     let Some((control, stream)) = data.split_first() else {
         return;
@@ -119,7 +122,8 @@ fn replies(
     })
 }
 
-/// Calls `next` for each piece of the stream until it returns no more results. Checks that errors are final and that memory is limited.
+/// Calls `next` for each piece of the stream until it returns no more results. Checks that errors
+/// are final and that memory is limited.
 fn parse_all<T, E: Debug + PartialEq>(
     stream: &[u8],
     piece_len: usize,

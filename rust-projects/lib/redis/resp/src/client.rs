@@ -1,11 +1,14 @@
 //! A blocking client.
 //!
-//! [`Client::call`] sends one request and waits for its reply. For a pipeline, call [`Client::send`] several times, then [`Client::receive`] as
-//! often: replies come in the order of their requests.
+//! [`Client::call`] sends one request and waits for its reply. For a pipeline, call
+//! [`Client::send`] several times, then [`Client::receive`] as often: replies come in the order of
+//! their requests.
 //!
-//! Limitations. The client does not reconnect or retry: after a failure it is unknown whether the server executed the request, and a late reply could
-//! be mistaken for the next one. So any failure ends the connection, and later calls return [`ClientError::Closed`]. A pipeline is written completely
-//! before a reply is read: limit its requests and its replies to what the socket buffers can hold, a few hundred kilobytes.
+//! Limitations. The client does not reconnect or retry: after a failure it is unknown whether the
+//! server executed the request, and a late reply could be mistaken for the next one. So any failure
+//! ends the connection, and later calls return [`ClientError::Closed`]. A pipeline is written
+//! completely before a reply is read: limit its requests and its replies to what the socket buffers
+//! can hold, a few hundred kilobytes.
 
 use std::io::{self, ErrorKind, Read, Write};
 use std::net::{TcpStream, ToSocketAddrs};
@@ -24,7 +27,8 @@ pub enum ClientError {
     /// The stream failed. Whether the server acted on the request is unknown.
     #[error("connection failed: {0}")]
     Io(#[source] io::Error),
-    /// The server did not send or accept anything within the stream's timeout. Whether the server acted on the request is unknown.
+    /// The server did not send or accept anything within the stream's timeout. Whether the server
+    /// acted on the request is unknown.
     #[error("the server did not answer in time")]
     TimedOut,
     /// The server sent invalid RESP, or exceeded the limits.
@@ -33,7 +37,8 @@ pub enum ClientError {
     /// The server closed the connection, or it was closed after an earlier failure.
     #[error("connection closed")]
     Closed,
-    /// [`Client::call`] was used while a pipeline still waited for this number of replies. Nothing was sent.
+    /// [`Client::call`] was used while a pipeline still waited for this number of replies. Nothing
+    /// was sent.
     #[error("a pipeline still waits for {0} replies: receive them before the next call")]
     Unreceived(usize),
 }
@@ -60,12 +65,13 @@ pub struct Client<S> {
 }
 
 impl Client<TcpStream> {
-    /// Connects to the first address that answers. `timeout` bounds each attempt to connect, each read and each write.
+    /// Connects to the first address that answers. `timeout` bounds each attempt to connect, each
+    /// read and each write.
     ///
     /// # Errors
     ///
-    /// [`ClientError::Io`] or [`ClientError::TimedOut`] from the last address tried; [`ClientError::Io`] if `addr` has no address or `timeout` is
-    /// zero.
+    /// [`ClientError::Io`] or [`ClientError::TimedOut`] from the last address tried;
+    /// [`ClientError::Io`] if `addr` has no address or `timeout` is zero.
     pub fn connect(addr: impl ToSocketAddrs, timeout: Duration) -> Result<Self, ClientError> {
         let mut failure = io::Error::new(io::ErrorKind::InvalidInput, "no address to connect to");
         for addr in addr.to_socket_addrs()? {
@@ -96,12 +102,14 @@ impl<S: Read + Write> Client<S> {
         }
     }
 
-    /// Sends a request, which begins with the command's name, and waits for its reply. An error from the server is returned as [`Reply::Error`]. Push
-    /// messages that arrive in the meantime are dropped.
+    /// Sends a request, which begins with the command's name, and waits for its reply. An error
+    /// from the server is returned as [`Reply::Error`]. Push messages that arrive in the
+    /// meantime are dropped.
     ///
     /// # Errors
     ///
-    /// [`ClientError::Unreceived`] if replies of a pipeline are outstanding; any other error ends the connection.
+    /// [`ClientError::Unreceived`] if replies of a pipeline are outstanding; any other error ends
+    /// the connection.
     pub fn call(&mut self, args: &[&[u8]]) -> Result<Reply, ClientError> {
         self.check()?;
         if self.unreceived > 0 {
@@ -116,7 +124,8 @@ impl<S: Read + Write> Client<S> {
         }
     }
 
-    /// Adds a request, which begins with the command's name, to the pipeline. [`Client::receive`] and [`Client::flush`] write it.
+    /// Adds a request, which begins with the command's name, to the pipeline. [`Client::receive`]
+    /// and [`Client::flush`] write it.
     ///
     /// # Errors
     ///
@@ -147,7 +156,8 @@ impl<S: Read + Write> Client<S> {
     pub fn receive(&mut self) -> Result<Reply, ClientError> {
         self.check()?;
         match stream::write_out(&mut self.stream, &mut self.output) {
-            // A server closes the connection if a request is too large. Its replies, which give the reason, can still be read.
+            // A server closes the connection if a request is too large. Its replies, which give the
+            // reason, can still be read.
             Err(error)
                 if matches!(
                     error.kind(),

@@ -1,7 +1,7 @@
 //! The server's end of a connection over a blocking stream.
 //!
-//! Replies are collected, and written once all requests that have arrived are answered. So a pipeline needs only a few writes. Call
-//! [`Connection::flush`] before dropping a connection.
+//! Replies are collected, and written once all requests that have arrived are answered. So a
+//! pipeline needs only a few writes. Call [`Connection::flush`] before dropping a connection.
 
 use std::io::{self, Read, Write};
 
@@ -11,7 +11,8 @@ use thiserror::Error;
 use crate::stream;
 use crate::{Limits, Protocol, ProtocolError, Reply, Request, RequestParser};
 
-/// Size of the collected replies, in bytes, at which they are written even if more requests have arrived.
+/// Size of the collected replies, in bytes, at which they are written even if more requests have
+/// arrived.
 const MAX_OUTPUT_BYTES: usize = 64 * 1024;
 
 /// Reasons why a connection must be closed.
@@ -20,7 +21,8 @@ pub enum ConnectionError {
     /// The stream failed. After a read timeout, the call may be repeated without losing data.
     #[error("connection failed: {0}")]
     Io(#[from] io::Error),
-    /// The client sent invalid RESP, or exceeded the limits. Answer with [`ProtocolError::to_reply`] and close.
+    /// The client sent invalid RESP, or exceeded the limits. Answer with
+    /// [`ProtocolError::to_reply`] and close.
     #[error("{0}")]
     Protocol(#[from] ProtocolError),
     /// The client closed the connection in the middle of a request.
@@ -48,11 +50,13 @@ impl<S: Read + Write> Connection<S> {
         }
     }
 
-    /// Writes the collected replies and waits for the next request. Returns `None` if the client closed the connection between requests.
+    /// Writes the collected replies and waits for the next request. Returns `None` if the client
+    /// closed the connection between requests.
     ///
     /// # Errors
     ///
-    /// [`ConnectionError`] if the stream fails, or if the client sends invalid RESP or disconnects within a request.
+    /// [`ConnectionError`] if the stream fails, or if the client sends invalid RESP or disconnects
+    /// within a request.
     pub fn read_request(&mut self) -> Result<Option<Request>, ConnectionError> {
         loop {
             if let Some(request) = self.parser.parse(&mut self.input)? {

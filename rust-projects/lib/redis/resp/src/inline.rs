@@ -1,8 +1,9 @@
 //! Inline commands: a line of words, as typed into `nc`, with the quoting rules of Redis.
 //!
-//! Words are separated by spaces. In double quotes, `\n \r \t \b \a \xHH` are escapes, and any other escaped byte stands for itself. In single
-//! quotes, `\'` is the only escape. A quote may begin within a word, but a space or the end of the line must follow its end. Difference from Redis: a
-//! NUL byte is an ordinary byte, while Redis drops the rest of the line.
+//! Words are separated by spaces. In double quotes, `\n \r \t \b \a \xHH` are escapes, and any
+//! other escaped byte stands for itself. In single quotes, `\'` is the only escape. A quote may
+//! begin within a word, but a space or the end of the line must follow its end. Difference from
+//! Redis: a NUL byte is an ordinary byte, while Redis drops the rest of the line.
 
 use bytes::Bytes;
 use memchr::memchr2;
@@ -11,7 +12,8 @@ use memchr::memchr2;
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) struct UnbalancedQuotes;
 
-/// Splits a line, without its line end, into words appended to `words`. Lines without quotes are not copied.
+/// Splits a line, without its line end, into words appended to `words`. Lines without quotes are
+/// not copied.
 pub(crate) fn split(line: &Bytes, words: &mut Vec<Bytes>) -> Result<(), UnbalancedQuotes> {
     if memchr2(b'"', b'\'', line).is_none() {
         let unquoted = line.split(|byte| is_blank(*byte));

@@ -1,7 +1,8 @@
 //! The decimal number of a length line, `<number> CRLF`, which follows a type byte.
 //!
-//! Parsing is as strict as in Redis: no plus sign, no leading zeros, no spaces. There are at most eighteen digits, so the number can't overflow. An
-//! unfinished line has at most 21 bytes, so it is cheap to parse it again from the start when more bytes arrive.
+//! Parsing is as strict as in Redis: no plus sign, no leading zeros, no spaces. There are at most
+//! eighteen digits, so the number can't overflow. An unfinished line has at most 21 bytes, so it is
+//! cheap to parse it again from the start when more bytes arrive.
 
 /// Maximum length of a line, including sign and CRLF.
 #[cfg(test)]

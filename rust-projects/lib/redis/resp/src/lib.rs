@@ -1,15 +1,17 @@
 //! RESP, the Redis protocol, versions 2 and 3.
 //!
-//! Guarantees. The parsers are incremental: they accept any part of a stream, continue where they stopped, and give the same result wherever the
-//! stream was split. The work is linear in the received bytes. Memory is limited by [`Limits`] or [`ReplyLimits`], and a declared length reserves no
-//! memory. No input causes a panic.
+//! Guarantees. The parsers are incremental: they accept any part of a stream, continue where they
+//! stopped, and give the same result wherever the stream was split. The work is linear in the
+//! received bytes. Memory is limited by [`Limits`] or [`ReplyLimits`], and a declared length
+//! reserves no memory. No input causes a panic.
 //!
-//! Limitations. The crate knows no commands, no clock and no async runtime. It refuses the streamed strings and aggregates of RESP3 (`$?`, `*?`),
-//! which Redis never sends.
+//! Limitations. The crate knows no commands, no clock and no async runtime. It refuses the streamed
+//! strings and aggregates of RESP3 (`$?`, `*?`), which Redis never sends.
 //!
-//! How it works. A server reads into a [`bytes::BytesMut`], calls [`RequestParser::parse`] until it returns `None`, and appends replies with
-//! [`Reply::encode`]. [`Connection`] does this over any blocking stream, and [`Client`] is the client's side. A request is an array of byte strings.
-//! Its arguments are slices of the read buffer, not copies:
+//! How it works. A server reads into a [`bytes::BytesMut`], calls [`RequestParser::parse`] until it
+//! returns `None`, and appends replies with [`Reply::encode`]. [`Connection`] does this over any
+//! blocking stream, and [`Client`] is the client's side. A request is an array of byte strings. Its
+//! arguments are slices of the read buffer, not copies:
 //!
 //! ```text
 //! *2 CRLF $3 CRLF GET CRLF $1 CRLF k CRLF

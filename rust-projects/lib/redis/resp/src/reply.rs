@@ -39,7 +39,8 @@ pub enum Reply {
     Bulk(Bytes),
     /// Absence of a value: `$-1` in RESP2, `_` in RESP3.
     Null,
-    /// Absence of an array, for example in the reply to an aborted EXEC: `*-1` in RESP2, `_` in RESP3.
+    /// Absence of an array, for example in the reply to an aborted EXEC: `*-1` in RESP2, `_` in
+    /// RESP3.
     NullArray,
     /// A sequence.
     Array(Vec<Reply>),
@@ -49,7 +50,8 @@ pub enum Reply {
     Set(Vec<Reply>),
     /// A message that answers no request; RESP2 sends an array.
     Push(Vec<Reply>),
-    /// Separate replies, one after another. SUBSCRIBE sends one reply for each channel. The parser returns them one by one.
+    /// Separate replies, one after another. SUBSCRIBE sends one reply for each channel. The parser
+    /// returns them one by one.
     Several(Vec<Reply>),
     /// A floating-point number; RESP2 sends its text as a byte string.
     Double(f64),
@@ -57,7 +59,8 @@ pub enum Reply {
     Boolean(bool),
     /// An integer of any size in decimal digits; RESP2 sends a byte string.
     BigNumber(Bytes),
-    /// Text for a person, with a format of three bytes such as `txt`; RESP2 sends the text as a byte string.
+    /// Text for a person, with a format of three bytes such as `txt`; RESP2 sends the text as a
+    /// byte string.
     Verbatim {
         /// Format of the text: `txt` for plain text, `mkd` for Markdown.
         format: [u8; 3],
@@ -114,8 +117,8 @@ impl Reply {
 
     /// Appends the reply to `out` in the given protocol. Allocates only if `out` must grow.
     ///
-    /// A line break in [`Reply::Simple`] or [`Reply::Error`] is sent as a space. Otherwise it would end the reply, and text from a client could forge
-    /// the next one.
+    /// A line break in [`Reply::Simple`] or [`Reply::Error`] is sent as a space. Otherwise it would
+    /// end the reply, and text from a client could forge the next one.
     pub fn encode(&self, protocol: Protocol, out: &mut Vec<u8>) {
         match (self, protocol) {
             (Self::Simple(text), _) => put_line(out, b'+', text.as_bytes()),
@@ -200,7 +203,8 @@ fn put_pairs(out: &mut Vec<u8>, pairs: &[(Reply, Reply)], protocol: Protocol) {
     }
 }
 
-/// Writes the shortest text that parses to the same number. Numbers of moderate size have no exponent.
+/// Writes the shortest text that parses to the same number. Numbers of moderate size have no
+/// exponent.
 fn put_double(out: &mut Vec<u8>, value: f64) {
     let plain = value == 0.0 || (1e-5..1e17).contains(&value.abs());
     let written = if value.is_nan() {
@@ -213,7 +217,8 @@ fn put_double(out: &mut Vec<u8>, value: f64) {
     written.expect("writing to a vector cannot fail");
 }
 
-/// Writes a floating-point number as a byte string. The length comes first, so the text is written after it and then moved.
+/// Writes a floating-point number as a byte string. The length comes first, so the text is written
+/// after it and then moved.
 fn put_double_as_bulk(out: &mut Vec<u8>, value: f64) {
     let start = out.len();
     put_double(out, value);

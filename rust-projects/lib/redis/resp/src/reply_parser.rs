@@ -1,11 +1,12 @@
 //! Parser for replies in RESP2 and RESP3.
 //!
-//! Guarantees. A malicious server can't cause recursion, repeated scans or large allocations in the client: nested aggregates use a stack of limited
-//! depth, each complete part is removed from the buffer at once, and all lengths are checked against [`ReplyLimits`]. After an error, the parser
+//! Guarantees. A malicious server can't cause recursion, repeated scans or large allocations in the
+//! client: nested aggregates use a stack of limited depth, each complete part is removed from the
+//! buffer at once, and all lengths are checked against [`ReplyLimits`]. After an error, the parser
 //! accepts no more replies.
 //!
-//! Limitations. Attributes (`|`) are dropped. Invalid UTF-8 in a status or an error is replaced. Streamed strings and aggregates (length `?`) are
-//! refused, because Redis never sends them.
+//! Limitations. Attributes (`|`) are dropped. Invalid UTF-8 in a status or an error is replaced.
+//! Streamed strings and aggregates (length `?`) are refused, because Redis never sends them.
 
 use std::borrow::Cow;
 
@@ -36,7 +37,8 @@ pub struct ReplyLimits {
 }
 
 impl Default for ReplyLimits {
-    /// Returns the default limits: depth 32, 16,777,216 elements, 512 MiB per string, 64 KiB per line, 1 GiB per reply.
+    /// Returns the default limits: depth 32, 16,777,216 elements, 512 MiB per string, 64 KiB per
+    /// line, 1 GiB per reply.
     fn default() -> Self {
         Self {
             max_depth: 32,
@@ -123,7 +125,8 @@ enum Piece {
     Body,
 }
 
-/// Incremental parser for the replies of one connection. Its memory and work are limited by [`ReplyLimits`].
+/// Incremental parser for the replies of one connection. Its memory and work are limited by
+/// [`ReplyLimits`].
 #[derive(Debug)]
 pub struct ReplyParser {
     limits: ReplyLimits,
@@ -155,13 +158,15 @@ impl ReplyParser {
         }
     }
 
-    /// Removes the next reply from the front of `buf` and returns it, or `None` if it is incomplete.
+    /// Removes the next reply from the front of `buf` and returns it, or `None` if it is
+    /// incomplete.
     ///
     /// Between calls, only append to `buf`. Byte strings are slices of `buf`.
     ///
     /// # Errors
     ///
-    /// [`ReplyError`] if the stream is not RESP or exceeds the limits. Every later call returns the same error.
+    /// [`ReplyError`] if the stream is not RESP or exceeds the limits. Every later call returns the
+    /// same error.
     pub fn parse(&mut self, buf: &mut BytesMut) -> Result<Option<Reply>, ReplyError> {
         let parsed = self.advance(buf);
         match parsed {
@@ -178,7 +183,8 @@ impl ReplyParser {
         parsed
     }
 
-    /// Reserves memory in `buf` for the next read: 16 KiB, or more while a large byte string arrives. At most doubles the memory for received bytes.
+    /// Reserves memory in `buf` for the next read: 16 KiB, or more while a large byte string
+    /// arrives. At most doubles the memory for received bytes.
     pub fn reserve(&self, buf: &mut BytesMut) {
         let missing = match self.state {
             State::Body { len, .. } => (len + 2).saturating_sub(buf.len()),
@@ -206,8 +212,8 @@ impl ReplyParser {
         }
     }
 
-    /// Parses a complete one-line reply, or the length line of a reply with several lines. The first `scanned` bytes after the type byte contain no
-    /// line end.
+    /// Parses a complete one-line reply, or the length line of a reply with several lines. The
+    /// first `scanned` bytes after the type byte contain no line end.
     fn piece(&mut self, buf: &mut BytesMut, scanned: usize) -> Result<Option<Piece>, ReplyError> {
         let Some(&kind) = buf.first() else {
             return Ok(None);
@@ -224,7 +230,8 @@ impl ReplyParser {
         }
     }
 
-    /// Removes the type byte and a line, and returns the line without its end. The first `scanned` bytes of the line contain no line end.
+    /// Removes the type byte and a line, and returns the line without its end. The first `scanned`
+    /// bytes of the line contain no line end.
     fn line(&mut self, buf: &mut BytesMut, scanned: usize) -> Result<Option<Bytes>, ReplyError> {
         let unseen = &buf[1 + scanned..];
         let found = memchr(b'\r', unseen);
@@ -342,7 +349,8 @@ impl ReplyParser {
         }
     }
 
-    /// Begins an array, map, set, push message or attribute with `count` elements. Returns it at once if it is empty.
+    /// Begins an array, map, set, push message or attribute with `count` elements. Returns it at
+    /// once if it is empty.
     fn open(&mut self, kind: Aggregate, count: usize) -> Result<Option<Reply>, ReplyError> {
         if self.open.len() >= self.limits.max_depth {
             return Err(ReplyError::TooDeep);
@@ -363,8 +371,8 @@ impl ReplyParser {
         Ok(None)
     }
 
-    /// Adds a value to the innermost open aggregate, and closes the aggregates that are now complete. Returns the reply once no aggregate
-    /// is open.
+    /// Adds a value to the innermost open aggregate, and closes the aggregates that are now
+    /// complete. Returns the reply once no aggregate is open.
     fn attach(&mut self, mut value: Reply) -> Option<Reply> {
         while let Some(mut frame) = self.open.pop() {
             frame.items.push(value);
@@ -389,7 +397,8 @@ impl ReplyParser {
 }
 
 impl Frame {
-    /// Returns the complete aggregate as a reply; `None` for an attribute, which only describes the next value.
+    /// Returns the complete aggregate as a reply; `None` for an attribute, which only describes the
+    /// next value.
     fn close(self) -> Option<Reply> {
         match self.kind {
             Aggregate::Array => Some(Reply::Array(self.items)),
@@ -447,7 +456,8 @@ mod tests {
     #[test]
     fn a_reply_received_in_pieces_takes_linear_time() {
         for (reply, most) in [
-            // A reply, and the maximum number of bytes that the parser reads. It never reads the content of a byte string, and reads each line once.
+            // A reply, and the maximum number of bytes that the parser reads. It never reads the
+            // content of a byte string, and reads each line once.
             (Reply::bulk(vec![b'v'; 1 << 20]), 128),
             (Reply::error("e".repeat(60_000)), 60_003),
             (

@@ -1,13 +1,15 @@
 //! Incremental parser for requests.
 //!
-//! A request is an array of byte strings (`*2 CRLF $3 CRLF GET CRLF $1 CRLF k CRLF`) or an inline command, which is a line of words. Empty requests
-//! are skipped, as in Redis.
+//! A request is an array of byte strings (`*2 CRLF $3 CRLF GET CRLF $1 CRLF k CRLF`) or an inline
+//! command, which is a line of words. Empty requests are skipped, as in Redis.
 //!
-//! Guarantees. Each complete part is removed from the buffer at once, so no byte is scanned twice, except in a length line of at most 22 bytes. A
-//! length is checked against [`Limits`] when it is read, and reserves no memory. [`RequestParser::reserve`] at most doubles the memory for received
+//! Guarantees. Each complete part is removed from the buffer at once, so no byte is scanned twice,
+//! except in a length line of at most 22 bytes. A length is checked against [`Limits`] when it is
+//! read, and reserves no memory. [`RequestParser::reserve`] at most doubles the memory for received
 //! bytes. After an error, the parser accepts no more requests.
 //!
-//! Limitations. Arguments are slices of the read buffer and keep it alive: copy an argument to keep it for a long time.
+//! Limitations. Arguments are slices of the read buffer and keep it alive: copy an argument to keep
+//! it for a long time.
 
 use bytes::{Buf, Bytes, BytesMut};
 use memchr::memchr;
@@ -25,7 +27,8 @@ const RETAINED_BYTES: usize = 64 * 1024;
 /// Number of arguments for which memory is reserved before they arrive.
 const ARGS_RESERVED: usize = 16;
 
-/// Limits on a client's requests. A length is checked when it is declared, before memory is reserved.
+/// Limits on a client's requests. A length is checked when it is declared, before memory is
+/// reserved.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Limits {
     /// Maximum number of arguments, including the command's name.
@@ -49,7 +52,8 @@ impl Limits {
 }
 
 impl Default for Limits {
-    /// Returns the default limits, which are those of Redis: 1,048,576 arguments, 512 MiB per argument, 1 GiB per request, 64 KiB per inline command.
+    /// Returns the default limits, which are those of Redis: 1,048,576 arguments, 512 MiB per
+    /// argument, 1 GiB per request, 64 KiB per inline command.
     fn default() -> Self {
         Self {
             max_args: 1024 * 1024,
@@ -60,7 +64,8 @@ impl Default for Limits {
     }
 }
 
-/// Reasons why no more requests can be parsed from a stream. The texts of the errors are those of Redis, where Redis has such an error.
+/// Reasons why no more requests can be parsed from a stream. The texts of the errors are those of
+/// Redis, where Redis has such an error.
 ///
 /// The server should answer with [`ProtocolError::to_reply`] and close the connection.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Error)]
@@ -83,11 +88,13 @@ pub enum ProtocolError {
     /// The quotes of an inline command do not match.
     #[error("Protocol error: unbalanced quotes in request")]
     UnbalancedQuotes,
-    /// An inline command is the beginning of HTTP, TLS or STUN. A web page can make a browser send commands in the body of an HTTP request
-    /// (cross-protocol scripting). Redis closes the connection without a reply.
+    /// An inline command is the beginning of HTTP, TLS or STUN. A web page can make a browser send
+    /// commands in the body of an HTTP request (cross-protocol scripting). Redis closes the
+    /// connection without a reply.
     #[error("Protocol error: this is HTTP, not RESP")]
     Http,
-    /// The request exceeds [`Limits::max_request_bytes`]. Redis closes the connection without a reply.
+    /// The request exceeds [`Limits::max_request_bytes`]. Redis closes the connection without a
+    /// reply.
     #[error("Protocol error: too big request")]
     TooBigRequest,
 }
@@ -122,8 +129,9 @@ pub fn encode_request<A: AsRef<[u8]>>(args: &[A], out: &mut Vec<u8>) {
     }
 }
 
-/// Returns the argument of each request at the start of `input` that has exactly one, such as `GET key`. Stops at the first other request.
-/// Does not validate the requests, so use the result only as a hint.
+/// Returns the argument of each request at the start of `input` that has exactly one, such as `GET
+/// key`. Stops at the first other request. Does not validate the requests, so use the result only
+/// as a hint.
 #[inline]
 pub fn peek_single_arguments(mut input: &[u8]) -> impl Iterator<Item = &[u8]> {
     std::iter::from_fn(move || {
@@ -147,12 +155,14 @@ fn split_bulk(input: &[u8]) -> Option<(&[u8], &[u8])> {
 /// State of the parser.
 #[derive(Debug, Clone, Copy)]
 enum State {
-    /// The parser waits for the first line of a request. If a part of an inline command has arrived, `scanned` is the
-    /// number of bytes that were already searched for the line end.
+    /// The parser waits for the first line of a request. If a part of an inline command has
+    /// arrived, `scanned` is the number of bytes that were already searched for the line end.
     Start { scanned: usize },
-    /// The parser is at the length line of an argument in an array; `missing` arguments have not been read.
+    /// The parser is at the length line of an argument in an array; `missing` arguments have not
+    /// been read.
     Header { missing: usize },
-    /// The parser is at the content of an argument in an array; `missing` arguments have not been read, including this one.
+    /// The parser is at the content of an argument in an array; `missing` arguments have not been
+    /// read, including this one.
     Body { missing: usize, len: usize },
     /// The parser refused the stream.
     Failed(ProtocolError),
@@ -198,12 +208,14 @@ impl RequestParser {
         self.limits = limits;
     }
 
-    /// Returns true if the stream can end here without cutting off a request. `buf` holds the bytes that are not parsed.
+    /// Returns true if the stream can end here without cutting off a request. `buf` holds the bytes
+    /// that are not parsed.
     pub fn is_between_requests(&self, buf: &BytesMut) -> bool {
         buf.is_empty() && matches!(self.state, State::Start { .. })
     }
 
-    /// Returns the memory for the arguments that the parser has taken from the buffer for an incomplete request, in bytes.
+    /// Returns the memory for the arguments that the parser has taken from the buffer for an
+    /// incomplete request, in bytes.
     pub fn incomplete_bytes(&self) -> usize {
         let received = match self.state {
             State::Header { .. } => self.request_bytes,
@@ -213,7 +225,8 @@ impl RequestParser {
         received + self.args.len() * size_of::<Bytes>()
     }
 
-    /// Moves `buf` and the arguments of an incomplete request to new memory, so that they do not keep a large read buffer alive.
+    /// Moves `buf` and the arguments of an incomplete request to new memory, so that they do not
+    /// keep a large read buffer alive.
     pub fn release_buffer(&mut self, buf: &mut BytesMut) {
         *buf = BytesMut::from(&buf[..]);
         for arg in &mut self.args {
@@ -221,13 +234,15 @@ impl RequestParser {
         }
     }
 
-    /// Removes the next request from the front of `buf` and returns it, or `None` if it is incomplete. Skips empty requests.
+    /// Removes the next request from the front of `buf` and returns it, or `None` if it is
+    /// incomplete. Skips empty requests.
     ///
     /// Between calls, only append to `buf`.
     ///
     /// # Errors
     ///
-    /// [`ProtocolError`] if the stream is not RESP or exceeds the limits. Every later call returns the same error.
+    /// [`ProtocolError`] if the stream is not RESP or exceeds the limits. Every later call returns
+    /// the same error.
     #[inline]
     pub fn parse(&mut self, buf: &mut BytesMut) -> Result<Option<Request>, ProtocolError> {
         loop {
@@ -238,7 +253,8 @@ impl RequestParser {
         }
     }
 
-    /// Like [`RequestParser::parse`], but also returns an empty request, such as a blank line. A server uses it to limit the time of one call.
+    /// Like [`RequestParser::parse`], but also returns an empty request, such as a blank line. A
+    /// server uses it to limit the time of one call.
     ///
     /// # Errors
     ///
@@ -262,8 +278,9 @@ impl RequestParser {
         }
     }
 
-    /// Reserves memory in `buf` for the next read: 16 KiB, or more while a large argument arrives. At most doubles the memory for received bytes.
-    /// Releases the memory of an earlier large request.
+    /// Reserves memory in `buf` for the next read: 16 KiB, or more while a large argument arrives.
+    /// At most doubles the memory for received bytes. Releases the memory of an earlier large
+    /// request.
     pub fn reserve(&mut self, buf: &mut BytesMut) {
         if self.oversized && buf.len() < READ_CHUNK_BYTES {
             // Allocate a new buffer: reserving in place would keep the large one.
@@ -402,7 +419,8 @@ impl RequestParser {
         if line.ends_with(b"\r") {
             line.truncate(line.len() - 1);
         }
-        // A web page can also choose some bytes in the first message of STUN (for WebRTC) and of TLS. STUN begins with the high byte of a type or length.
+        // A web page can also choose some bytes in the first message of STUN (for WebRTC) and of
+        // TLS. STUN begins with the high byte of a type or length.
         if matches!(line[..], [0..=8, ..] | [22, 3, ..]) {
             return Err(ProtocolError::Http);
         }
@@ -442,7 +460,8 @@ impl RequestParser {
     }
 }
 
-/// Returns true if the words of a line belong to an HTTP request. No Redis client sends such a line.
+/// Returns true if the words of a line belong to an HTTP request. No Redis client sends such a
+/// line.
 fn is_http(words: &[Bytes]) -> bool {
     match words {
         [_method, path, version] if path.starts_with(b"/") && version.starts_with(b"HTTP/1.") => {
@@ -479,8 +498,9 @@ mod tests {
         let many = encoded(&[&b"0123456789"[..]; 10_000]);
         let inline = [&[b'a'; 60_000][..], b"\n"].concat();
         for (stream, piece_len, most) in [
-            // A stream, the size of its pieces, and the maximum number of bytes that the parser reads. It never reads the content of an argument. It
-            // reads a length line of n bytes up to n times, each time from the start.
+            // A stream, the size of its pieces, and the maximum number of bytes that the parser
+            // reads. It never reads the content of an argument. It reads a length line
+            // of n bytes up to n times, each time from the start.
             (&large, large.len(), 128),
             (&large, 1, 256),
             (&many, 1, 32 * 10_000),

@@ -1,4 +1,5 @@
-//! Buffered reads and writes on a blocking stream. The read buffer grows only with the received bytes.
+//! Buffered reads and writes on a blocking stream. The read buffer grows only with the received
+//! bytes.
 
 use std::io::{ErrorKind, Read, Result, Write};
 
@@ -7,10 +8,12 @@ use bytes::BytesMut;
 /// Memory reserved for one read, in bytes.
 pub(crate) const READ_CHUNK_BYTES: usize = 16 * 1024;
 
-/// Maximum number of bytes per read. The memory for a read is zeroed first, and for larger reads this would cost more than it saves.
+/// Maximum number of bytes per read. The memory for a read is zeroed first, and for larger reads
+/// this would cost more than it saves.
 const MAX_READ_BYTES: usize = 64 * 1024;
 
-/// Reserves memory in `buf` for the next read: 16 KiB. If more bytes are `missing`, reserves more, but at most as much as `buf` already holds.
+/// Reserves memory in `buf` for the next read: 16 KiB. If more bytes are `missing`, reserves more,
+/// but at most as much as `buf` already holds.
 pub(crate) fn reserve(buf: &mut BytesMut, missing: usize) {
     // Allocate a new chunk only if little room is left. Otherwise each small read would allocate.
     let wanted = missing.min(buf.len()).max(READ_CHUNK_BYTES / 4);
@@ -19,7 +22,8 @@ pub(crate) fn reserve(buf: &mut BytesMut, missing: usize) {
     }
 }
 
-/// Appends one read to `buf`, within its capacity. Returns 0 at the end of the stream. After an error, `buf` is unchanged.
+/// Appends one read to `buf`, within its capacity. Returns 0 at the end of the stream. After an
+/// error, `buf` is unchanged.
 pub(crate) fn read_some<S: Read>(stream: &mut S, buf: &mut BytesMut) -> Result<usize> {
     let filled = buf.len();
     let room = (buf.capacity() - filled).clamp(1, MAX_READ_BYTES);

@@ -1,11 +1,13 @@
-//! The scripts that EVALSHA can execute. They are stored in the engine, so all nodes of a cluster know the same scripts.
+//! The scripts that EVALSHA can execute. They are stored in the engine, so all nodes of a cluster
+//! know the same scripts.
 //!
 //! ```text
 //!   x source        ->  total size of the scripts from this source, u64 big-endian
 //!   x source hash   ->  text of the script
 //! ```
 //!
-//! When the scripts from one source exceed [`MAX_BYTES`], all of them are removed. Clients then get the error NOSCRIPT and send their scripts again.
+//! When the scripts from one source exceed [`MAX_BYTES`], all of them are removed. Clients then get
+//! the error NOSCRIPT and send their scripts again.
 
 use bytes::Bytes;
 use commands::keyspace::SCRIPT_COLUMN;
@@ -14,11 +16,13 @@ use storage::{Batch, KeyRange, Reader, Result};
 use crate::script::Script;
 
 const MAX_BYTES: u64 = 8 << 20;
-/// Number of bytes added to the size of each script when the cache's size limit is checked. This also limits the number of scripts.
+/// Number of bytes added to the size of each script when the cache's size limit is checked. This
+/// also limits the number of scripts.
 const OVERHEAD_BYTES: u64 = 1024;
 const HASH_DIGITS: usize = 40;
 
-/// The command that added a script. Each has its own limit, so that many different scripts from EVAL do not remove those from SCRIPT LOAD.
+/// The command that added a script. Each has its own limit, so that many different scripts from
+/// EVAL do not remove those from SCRIPT LOAD.
 #[derive(Clone, Copy)]
 pub(crate) enum Source {
     Load = 0,

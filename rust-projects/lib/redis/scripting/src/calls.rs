@@ -33,7 +33,8 @@ impl<'a> Calls<'a> {
         }
     }
 
-    /// Executes the command with the arguments `values`. Returns an error only if the script must stop.
+    /// Executes the command with the arguments `values`. Returns an error only if the script must
+    /// stop.
     pub(crate) fn call(&mut self, values: MultiValue, guard: &Guard) -> mlua::Result<Reply> {
         guard.check()?;
         let (mut args, mut bytes) = (Vec::with_capacity(values.len()), 0);
@@ -82,7 +83,8 @@ impl<'a> Calls<'a> {
     fn execute(&mut self, command: &Command<'_>) -> Result<Reply, Limit> {
         let context = Context {
             reader: &self.overlay,
-            // As in Redis, a script that has written may finish. Otherwise it could delete a value and fail to store it again.
+            // As in Redis, a script that has written may finish. Otherwise it could delete a value
+            // and fail to store it again.
             is_full: self.context.is_full && self.changes.is_empty(),
             ..self.context
         };

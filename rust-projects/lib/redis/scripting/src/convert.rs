@@ -53,7 +53,8 @@ pub(crate) fn line(text: &[u8]) -> String {
     String::from_utf8_lossy(&text[..text.len().min(MAX_LINE_BYTES)]).into_owned()
 }
 
-/// Counts the size of a reply. A small table can give a large reply if it contains the same string or table many times.
+/// Counts the size of a reply. A small table can give a large reply if it contains the same string
+/// or table many times.
 struct ReplyBuilder<'a> {
     guard: &'a Guard,
     bytes: usize,

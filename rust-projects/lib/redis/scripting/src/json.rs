@@ -1,4 +1,5 @@
-//! `cjson.decode`. The parser creates the Lua values directly, so Lua's limit on memory covers them.
+//! `cjson.decode`. The parser creates the Lua values directly, so Lua's limit on memory covers
+//! them.
 
 use std::cell::Cell;
 use std::fmt;

@@ -2,25 +2,31 @@
 //!
 //! # What it is
 //!
-//! [`Interpreter`] implements [`commands::Scripts`] with Lua 5.1. Like every other command, a script reads the data and returns a reply and changes.
-//! This is a crate of its own because Lua is written in C: programs without scripts need not compile it.
+//! [`Interpreter`] implements [`commands::Scripts`] with Lua 5.1. Like every other command, a
+//! script reads the data and returns a reply and changes. This is a crate of its own because Lua is
+//! written in C: programs without scripts need not compile it.
 //!
 //! # What it guarantees
 //!
-//! A script can reach only the stored data. It leaves nothing in the interpreter that another script can see. A script that exceeds a limit on time
-//! or memory is stopped, cannot catch this error, and changes nothing.
+//! A script can reach only the stored data. It leaves nothing in the interpreter that another
+//! script can see. A script that exceeds a limit on time or memory is stopped, cannot catch this
+//! error, and changes nothing.
 //!
 //! # Limits
 //!
-//! The result of a script can depend on the speed of the machine and on memory addresses. So only one server of a cluster may execute it.
+//! The result of a script can depend on the speed of the machine and on memory addresses. So only
+//! one server of a cluster may execute it.
 //!
 //! # How it works
 //!
 //! - `cache` stores the scripts for EVALSHA.
-//! - `sandbox` runs a script. `sandbox.lua` lists all functions that a script can call, and `limits` stops it.
+//! - `sandbox` runs a script. `sandbox.lua` lists all functions that a script can call, and
+//!   `limits` stops it.
 //! - `lua_changes.h` limits the time of Lua's own operations: table lookups and garbage collection.
-//! - `calls` executes the Redis commands of a script, and `convert` converts between replies and Lua values.
-//! - `pattern` replaces Lua's pattern matching, which cannot be interrupted. `json` is `cjson.decode`, and `bit` is the library `bit`.
+//! - `calls` executes the Redis commands of a script, and `convert` converts between replies and
+//!   Lua values.
+//! - `pattern` replaces Lua's pattern matching, which cannot be interrupted. `json` is
+//!   `cjson.decode`, and `bit` is the library `bit`.
 
 mod bit;
 mod cache;
@@ -61,7 +67,8 @@ pub fn system_clock() -> Duration {
 /// Executes scripts, one at a time.
 pub struct Interpreter {
     clock: Clock,
-    /// Created for the first script, and again after a script has exceeded a limit or has left much garbage.
+    /// Created for the first script, and again after a script has exceeded a limit or has left
+    /// much garbage.
     sandbox: Cell<Option<Sandbox>>,
     /// Time that the scripts of the current request have taken.
     used: Cell<Duration>,
@@ -211,8 +218,9 @@ impl Interpreter {
         }
     }
 
-    /// Calls `work` with the deadline for the scripts of the current request, unless their time is over. All of `work` counts towards the limit:
-    /// reading a script and creating a Lua state can take much longer than running the script.
+    /// Calls `work` with the deadline for the scripts of the current request, unless their time is
+    /// over. All of `work` counts towards the limit: reading a script and creating a Lua state
+    /// can take much longer than running the script.
     fn timed(&self, work: impl FnOnce(Duration) -> Result<Reply>) -> Result<Reply> {
         let left = MAX_TIME.checked_sub(self.used.get()).ok_or(Limit::Time)?;
         let start = (self.clock)();

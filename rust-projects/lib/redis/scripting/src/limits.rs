@@ -10,9 +10,11 @@ use crate::Clock;
 pub(crate) const MAX_TIME: Duration = Duration::from_secs(1);
 /// Maximum memory of the Lua interpreter, including garbage.
 pub(crate) const MAX_MEMORY_BYTES: usize = 64 << 20;
-/// Maximum size of a script's changes, of its reply, and of each command that it calls. These are kept outside of Lua's memory.
+/// Maximum size of a script's changes, of its reply, and of each command that it calls. These are
+/// kept outside of Lua's memory.
 pub(crate) const MAX_DATA_BYTES: usize = 16 << 20;
-/// Number of bytes added to the size of each change, argument and reply item when the size limit is checked.
+/// Number of bytes added to the size of each change, argument and reply item when the size limit is
+/// checked.
 pub(crate) const ITEM_BYTES: usize = 64;
 /// Maximum nesting depth of the tables in a reply.
 pub(crate) const MAX_DEPTH: usize = 30;
@@ -41,7 +43,8 @@ pub(crate) struct Guard {
     clock: Clock,
     deadline_us: AtomicU64,
     exceeded: OnceLock<Limit>,
-    /// Total size of the errors of Rust functions so far. They are outside of Lua's memory, but only Lua's garbage collector frees them.
+    /// Total size of the errors of Rust functions so far. They are outside of Lua's memory, but
+    /// only Lua's garbage collector frees them.
     error_bytes: AtomicUsize,
 }
 
@@ -55,7 +58,8 @@ impl Guard {
         }
     }
 
-    /// Counts an error of a Rust function. Its stack trace contains names that the script has chosen, so it can be long.
+    /// Counts an error of a Rust function. Its stack trace contains names that the script has
+    /// chosen, so it can be long.
     pub(crate) fn count_error(&self, error: &mlua::Error) {
         self.error_bytes
             .fetch_add(error.to_string().len(), Ordering::Relaxed);

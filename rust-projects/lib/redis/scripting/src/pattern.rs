@@ -1,6 +1,7 @@
 //! `string.find` with the patterns of the Lua 5.1 manual, section 5.4.1.
 //!
-//! A short pattern can need exponential time, and a long one deep recursion. Unlike Lua's own matcher, this one checks the time and the depth.
+//! A short pattern can need exponential time, and a long one deep recursion. Unlike Lua's own
+//! matcher, this one checks the time and the depth.
 
 use mlua::{Error, IntoLua, IntoLuaMulti, Lua, LuaString, MultiValue, Result, Value};
 
@@ -11,7 +12,8 @@ const MAX_CAPTURES: usize = 32;
 /// Number of compared bytes between two checks of the time.
 const CHECK_STEPS: usize = 4096;
 
-/// Returns the positions of the first and the last byte of the first match, counted from 1, and the captures. Returns nil if there is no match.
+/// Returns the positions of the first and the last byte of the first match, counted from 1, and the
+/// captures. Returns nil if there is no match.
 pub(crate) fn find(
     lua: &Lua,
     (text, pattern, init, is_plain): (LuaString, LuaString, Option<f64>, bool),
@@ -85,7 +87,8 @@ impl<'a> Matcher<'a> {
         self.guard.check()
     }
 
-    /// Matches `pattern` at position `at` of the text. Leaves the captures unchanged if it does not match.
+    /// Matches `pattern` at position `at` of the text. Leaves the captures unchanged if it does not
+    /// match.
     fn matches(&mut self, mut at: usize, mut pattern: &[u8], depth: usize) -> Match {
         if depth > MAX_DEPTH {
             return Err(Error::runtime("pattern too complex"));

@@ -20,9 +20,11 @@ use crate::{Clock, Failure, Result, bit, convert, json, pattern};
 
 /// The name of every script in error messages, as in Redis.
 const SCRIPT_NAME: &str = "@user_script";
-/// Number of Lua instructions between two checks of the time. It is small, because one instruction can copy or compare megabytes.
+/// Number of Lua instructions between two checks of the time. It is small, because one instruction
+/// can copy or compare megabytes.
 const CHECK_INSTRUCTIONS: u32 = 4;
-/// If compiled scripts and garbage use more than this many bytes, the Lua state is not reused for the next script.
+/// If compiled scripts and garbage use more than this many bytes, the Lua state is not reused for
+/// the next script.
 const MAX_KEPT_BYTES: usize = 8 << 20;
 /// Maximum number of stack frames that are searched to find the script's current line.
 const MAX_SEARCHED_CALLS: usize = 16;
@@ -38,7 +40,8 @@ pub(crate) struct Sandbox {
     run: Function,
     /// The compiled scripts by their hash.
     compiled: Table,
-    /// A reference that keeps the script's name alive. Lua's parser does not protect the name from the garbage collector (CVE-2025-49844).
+    /// A reference that keeps the script's name alive. Lua's parser does not protect the name from
+    /// the garbage collector (CVE-2025-49844).
     _name: LuaString,
     lua: Lua,
 }
@@ -100,8 +103,8 @@ impl Sandbox {
         Ok(function)
     }
 
-    /// Runs a script with `args` as KEYS and ARGV, and returns its reply and its changes. As in Redis, the changes before an error in the script are
-    /// kept.
+    /// Runs a script with `args` as KEYS and ARGV, and returns its reply and its changes. As in
+    /// Redis, the changes before an error in the script are kept.
     pub(crate) fn run(
         &self,
         script: &Script,
@@ -170,7 +173,8 @@ fn function<A: FromLuaMulti + 'static, R: IntoLuaMulti + 'static>(
     lua.create_function(move |lua, args| body(lua, args, &guard))
 }
 
-/// Returns the value that a script sees for a caught error, and whether it begins with an error code. Fails if the script has exceeded a limit.
+/// Returns the value that a script sees for a caught error, and whether it begins with an error
+/// code. Fails if the script has exceeded a limit.
 fn catch(lua: &Lua, error: Value, guard: &Guard) -> mlua::Result<(Value, bool)> {
     guard.check()?;
     if let Value::Error(error) = &error {

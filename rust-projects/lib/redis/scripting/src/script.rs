@@ -4,7 +4,8 @@ use bytes::Bytes;
 
 use crate::{Result, refuse};
 
-/// Maximum length of a script. Lua's compiler cannot be interrupted, and its time can grow with the square of the length.
+/// Maximum length of a script. Lua's compiler cannot be interrupted, and its time can grow with the
+/// square of the length.
 const MAX_SCRIPT_BYTES: usize = 64 << 10;
 
 pub(crate) struct Script {

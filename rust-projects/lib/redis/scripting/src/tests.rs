@@ -66,7 +66,8 @@ impl Store {
         self.send(&["EVAL", code, "0"])
     }
 
-    /// Checks that `code` exceeds `limit`, that its write is undone, and that the next script works.
+    /// Checks that `code` exceeds `limit`, that its write is undone, and that the next script
+    /// works.
     fn expect_stop(&self, code: &str, limit: Limit) {
         let reply = self.eval(&format!("redis.call('set', 'written', 1) {code}"));
         assert!(reply.ends_with(&limit.to_string()), "{code}: {reply}");
@@ -120,7 +121,8 @@ fn script_cannot_evade_the_time_limit() {
     }
 }
 
-/// One comparison of huge strings can take 0.1 seconds. The 6400 comparisons reach the time limit only if they read the clock 1000 times.
+/// One comparison of huge strings can take 0.1 seconds. The 6400 comparisons reach the time limit
+/// only if they read the clock 1000 times.
 #[test]
 fn time_is_checked_after_every_few_string_comparisons() {
     let comparisons = "if s < s then end ".repeat(64);
@@ -128,7 +130,8 @@ fn time_is_checked_after_every_few_string_comparisons() {
     Store::new(fast_clock).expect_stop(&code, Limit::Time);
 }
 
-/// One instruction calls 180 C functions, and each of them could read megabytes. The instructions alone read the clock fewer than 1000 times.
+/// One instruction calls 180 C functions, and each of them could read megabytes. The instructions
+/// alone read the clock fewer than 1000 times.
 #[test]
 fn time_is_checked_between_metamethods_of_one_instruction() {
     let chain = "t .. '0' .. ".repeat(90);
@@ -140,8 +143,8 @@ fn time_is_checked_between_metamethods_of_one_instruction() {
     Store::new(fast_clock).expect_stop(&code, Limit::Time);
 }
 
-/// Keys that collide in a large table could make one resize take minutes. Lua gives such keys the last free places, so `pairs` would return them one
-/// after another.
+/// Keys that collide in a large table could make one resize take minutes. Lua gives such keys the
+/// last free places, so `pairs` would return them one after another.
 #[test]
 fn script_cannot_choose_keys_that_collide_in_a_large_table() {
     // With Lua's own hash functions, all keys of each kind have the same hash.
@@ -314,7 +317,8 @@ fn known_attacks_on_the_interpreter_get_an_error() {
     }
 }
 
-/// Lua does not count the variables of an assignment as syntax levels, but the parser recurses for each one. This needs more than 1 MB of stack.
+/// Lua does not count the variables of an assignment as syntax levels, but the parser recurses for
+/// each one. This needs more than 1 MB of stack.
 #[test]
 fn deepest_recursion_of_the_parser_fits_on_the_stack() {
     let levels = (0..95).map(|level| "a,".repeat(190 - 2 * level) + "a = function() ");

@@ -5,12 +5,13 @@ use std::str::FromStr;
 
 /// The namespace that is used if the address does not name one.
 const DEFAULT_NAMESPACE: &str = "default";
-/// Maximum length of a namespace in bytes. Each key in the cluster contains the namespace, and TiKV limits the length
-/// of keys.
+/// Maximum length of a namespace in bytes. Each key in the cluster contains the namespace, and TiKV
+/// limits the length of keys.
 const MAX_NAMESPACE_BYTES: usize = 128;
 
-/// The address of a cluster, `tikv://HOST:PORT[,HOST:PORT...][/NAMESPACE]`: nodes that serve as the placement driver,
-/// and a namespace of keys. Applications with different namespaces do not see each other's data.
+/// The address of a cluster, `tikv://HOST:PORT[,HOST:PORT...][/NAMESPACE]`: nodes that serve as the
+/// placement driver, and a namespace of keys. Applications with different namespaces do not see
+/// each other's data.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Address {
     nodes: Vec<String>,

@@ -49,7 +49,8 @@ impl Client {
             let now = cluster.timestamp(session.until).await?;
             let mut space = Space::new(KEYSPACE, &namespace);
             match session.get(&[space.key(b"")], now, None).await {
-                // After its upgrade, such a cluster accepts both versions, so the next client would look for the keys in another place.
+                // After its upgrade, such a cluster accepts both versions, so the next client would
+                // look for the keys in another place.
                 Err(error) if error.to_string().contains(OLD_NODE_REFUSAL) => {
                     return Err(backend(
                         &"the cluster runs kvs-node 0.1 with API version 1: upgrade it first",
@@ -89,7 +90,8 @@ impl Client {
         self.worker.run(job(self.session()))
     }
 
-    /// Returns the first key of all namespaces and other applications, and their end; the end is empty if there is none.
+    /// Returns the first key of all namespaces and other applications, and their end; the end is
+    /// empty if there is none.
     pub(crate) fn all_keys(&self) -> (Bytes, Bytes) {
         match self.version {
             ApiVersion::V2 => (KEYSPACE.into(), Bytes::from_static(b"x\0\0\x01")),
@@ -98,7 +100,8 @@ impl Client {
     }
 }
 
-/// Returns true if a store has refused the API version of a request. The protocol has no code for this error, only a text.
+/// Returns true if a store has refused the API version of a request. The protocol has no code for
+/// this error, only a text.
 fn names_api_version(error: &Error) -> bool {
     let text = error.to_string().to_lowercase().replace(' ', "");
     matches!(error, Error::Backend { .. }) && text.contains("apiversion")
@@ -129,8 +132,8 @@ impl Worker {
     }
 
     /// Runs the async operation `job` and returns its result. The calling thread
-    /// can belong to another async runtime. It therefore waits on a channel of the standard library, because tokio's
-    /// blocking functions would panic there.
+    /// can belong to another async runtime. It therefore waits on a channel of the standard
+    /// library, because tokio's blocking functions would panic there.
     fn run<T: Send + 'static>(
         &self,
         job: impl Future<Output = Result<T>> + Send + 'static,
@@ -156,8 +159,8 @@ impl Drop for Worker {
     }
 }
 
-/// The cluster's keys that belong to a namespace. They begin with `keyproof/NAMESPACE` and a zero byte, which no
-/// namespace contains.
+/// The cluster's keys that belong to a namespace. They begin with `keyproof/NAMESPACE` and a zero
+/// byte, which no namespace contains.
 #[derive(Debug, Clone)]
 pub(crate) struct Space {
     prefix: Vec<u8>,
@@ -179,11 +182,12 @@ impl Space {
         key.slice(self.prefix.len().min(key.len())..)
     }
 
-    /// Adds the prefix of the namespace to both ends of a range. Returns the start (included) and the end (excluded);
-    /// `None` if no key can be in the range.
+    /// Adds the prefix of the namespace to both ends of a range. Returns the start (included) and
+    /// the end (excluded); `None` if no key can be in the range.
     pub(crate) fn range(&self, range: &KeyRange) -> Option<(Bytes, Bytes)> {
         use std::ops::Bound::{Excluded, Included, Unbounded};
-        // The cluster refuses a very long bound. A shortened one is still longer than any key, so it selects the same keys.
+        // The cluster refuses a very long bound. A shortened one is still longer than any key, so
+        // it selects the same keys.
         let at = |key: &Bytes| self.key(&key[..key.len().min(crate::engine::MAX_KEY_BYTES + 1)]);
         let after = |key: &Bytes| storage::successor(&at(key)).into();
         let from = match &range.start {

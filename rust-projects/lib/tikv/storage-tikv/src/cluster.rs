@@ -1,4 +1,5 @@
-//! Sends requests to a cluster: finds the placement driver and the leader of each region, and repeats requests that fail.
+//! Sends requests to a cluster: finds the placement driver and the leader of each region, and
+//! repeats requests that fail.
 
 use std::collections::{BTreeMap, HashMap};
 use std::error::Error as _;
@@ -22,9 +23,11 @@ use crate::timestamps::TimestampStream;
 
 /// Time limit for the first attempt of a request. A node that hangs is given up after this time.
 pub(crate) const ATTEMPT: Duration = Duration::from_secs(2);
-/// Time for which a new client waits for the other members after the first answer, to check that they belong to the same cluster.
+/// Time for which a new client waits for the other members after the first answer, to check that
+/// they belong to the same cluster.
 const OTHER_ANSWERS: Duration = Duration::from_secs(1);
-/// Time after which a request also updates the list of members. The client needs the new ones when the known ones have been removed.
+/// Time after which a request also updates the list of members. The client needs the new ones when
+/// the known ones have been removed.
 const MEMBERS_LIFETIME: Duration = Duration::from_secs(1);
 const FIRST_PAUSE: Duration = Duration::from_millis(2);
 const LAST_PAUSE: Duration = Duration::from_millis(128);
@@ -46,7 +49,8 @@ struct State {
     members: Vec<String>,
     /// The time at which the client last asked the leader for them.
     members_asked: Option<Instant>,
-    /// The id of the cluster that answered first. It never changes, because another cluster may later answer at a known address.
+    /// The id of the cluster that answered first. It never changes, because another cluster may
+    /// later answer at a known address.
     id: Option<u64>,
     /// The address of the placement driver's leader.
     driver: Option<String>,
@@ -182,8 +186,9 @@ impl Cluster {
         Ok(channel)
     }
 
-    /// Returns the leader of the placement driver and the cluster's id. If the leader is unknown, asks all members and uses the first answer
-    /// of this cluster. The first call fails if the members belong to different clusters, and may wait for them up to `until`.
+    /// Returns the leader of the placement driver and the cluster's id. If the leader is unknown,
+    /// asks all members and uses the first answer of this cluster. The first call fails if the
+    /// members belong to different clusters, and may wait for them up to `until`.
     pub(crate) async fn find_driver(&self, until: Instant) -> Attempt<(String, u64)> {
         let mut addresses = {
             let state = self.state();
@@ -282,7 +287,8 @@ impl Cluster {
                 if let Some(address) = state.driver.take() {
                     state.channels.remove(&address);
                 } else if Instant::now() >= deadline {
-                    // After a partition, TCP can wait for minutes before it sends on an old connection again.
+                    // After a partition, TCP can wait for minutes before it sends on an old
+                    // connection again.
                     state.channels.clear();
                 }
             }
@@ -318,7 +324,8 @@ impl Cluster {
         route.contains(key).then(|| route.clone())
     }
 
-    /// Returns the id of the region that contained `key` at the last request; `None` if it is unknown.
+    /// Returns the id of the region that contained `key` at the last request; `None` if it is
+    /// unknown.
     pub(crate) fn known_region(&self, key: &[u8]) -> Option<u64> {
         Some(self.known_route(key)?.context.region_id)
     }
@@ -386,7 +393,8 @@ impl Cluster {
         Ok(route)
     }
 
-    /// Waits for the reply to a request that was sent along `route`. After a failure, the next request looks up the region again.
+    /// Waits for the reply to a request that was sent along `route`. After a failure, the next
+    /// request looks up the region again.
     pub(crate) async fn attempt<R: Reply>(
         &self,
         route: &Route,
@@ -410,7 +418,8 @@ impl Cluster {
             },
             Err(Failure::TooLong) => return Err(Failure::TooLong),
             Err(failure) => {
-                // Forget all routes to this store. Otherwise each of its regions would wait for it again.
+                // Forget all routes to this store. Otherwise each of its regions would wait for it
+                // again.
                 let mut state = self.state();
                 state.channels.remove(&route.address);
                 state
@@ -428,8 +437,9 @@ impl Cluster {
         Err(failure)
     }
 
-    /// Sends a request to the region of `key` until it gets a reply. The request must be idempotent. Returns the reply and the route that
-    /// `send` has used for it; `None` if the reply is too long.
+    /// Sends a request to the region of `key` until it gets a reply. The request must be
+    /// idempotent. Returns the reply and the route that `send` has used for it; `None` if the
+    /// reply is too long.
     pub(crate) async fn try_call<R: Reply, F: Future<Output = Sent<R>>>(
         &self,
         key: &[u8],
@@ -467,7 +477,8 @@ impl Cluster {
     }
 }
 
-/// Fails if one of the remaining `answers` has another cluster id than `id`, which the member at `first` has sent.
+/// Fails if one of the remaining `answers` has another cluster id than `id`, which the member at
+/// `first` has sent.
 async fn check_same_cluster(
     first: &str,
     id: u64,
@@ -509,8 +520,8 @@ pub(crate) fn backend(message: &dyn std::fmt::Display) -> Error {
     }
 }
 
-/// The pauses between the attempts of one operation. They are random, so that clients in conflict do not meet again, and grow up to
-/// [`LAST_PAUSE`].
+/// The pauses between the attempts of one operation. They are random, so that clients in conflict
+/// do not meet again, and grow up to [`LAST_PAUSE`].
 pub(crate) struct Pauses(Duration);
 
 impl Default for Pauses {

@@ -21,11 +21,13 @@ use crate::cluster::Pauses;
 use crate::view::{View, failed};
 use crate::write::{Commit, Outcome};
 
-/// Longest key in bytes. TiKV's limit is 8 KiB for the encoded key, which is longer and includes the namespace.
+/// Longest key in bytes. TiKV's limit is 8 KiB for the encoded key, which is longer and includes
+/// the namespace.
 pub const MAX_KEY_BYTES: usize = 4 << 10;
 /// Longest value in bytes: a pair must fit in a reply, which is shorter than 4 MiB.
 const MAX_VALUE_BYTES: usize = 3 << 20;
-/// Largest batch in bytes. The client keeps it in memory, and must commit it before its locks expire.
+/// Largest batch in bytes. The client keeps it in memory, and must commit it before its locks
+/// expire.
 const MAX_BATCH_BYTES: usize = 8 << 20;
 /// Maximum number of keys that a batch may change, including those that its range deletions find.
 pub const MAX_BATCH_KEYS: usize = 16_384;
@@ -40,7 +42,8 @@ pub struct Changes {
 }
 
 impl Changes {
-    /// Returns the effect of `batch` on the keys of `reader`. Replaces each range deletion by deletions of the keys in the range.
+    /// Returns the effect of `batch` on the keys of `reader`. Replaces each range deletion by
+    /// deletions of the keys in the range.
     ///
     /// # Errors
     /// [`Error::TooManyKeys`], [`Error::BatchTooLarge`], and the errors of `reader`.
@@ -58,7 +61,8 @@ impl Changes {
                     key
                 }
             });
-            // Collect the keys, because the iterator refers to the local variable `found` and cannot be returned.
+            // Collect the keys, because the iterator refers to the local variable `found` and
+            // cannot be returned.
             Box::new(
                 counted
                     .take(MAX_BATCH_KEYS + 1)
@@ -104,11 +108,11 @@ impl Changes {
 /// The time limits of an engine.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Options {
-    /// Time after which [`TikvEngine::connect`] gives up if the cluster does not answer. If it refuses connections,
-    /// `connect` fails at once.
+    /// Time after which [`TikvEngine::connect`] gives up if the cluster does not answer. If it
+    /// refuses connections, `connect` fails at once.
     pub connect_patience: Duration,
-    /// Time after which a read or write gives up, for example during leader elections or while other clients hold
-    /// locks. The locks of a dead client usually last 3 s.
+    /// Time after which a read or write gives up, for example during leader elections or while
+    /// other clients hold locks. The locks of a dead client usually last 3 s.
     pub patience: Duration,
 }
 
@@ -121,12 +125,13 @@ impl Default for Options {
     }
 }
 
-/// A namespace of a cluster; see the [crate](crate) for limits and costs. Clones share the connection.
+/// A namespace of a cluster; see the [crate](crate) for limits and costs. Clones share the
+/// connection.
 #[derive(Clone)]
 pub struct TikvEngine {
     client: Arc<Client>,
-    /// Locked exclusively for batches with range deletions: a transaction does not detect keys that are added to a
-    /// range after it has read the range.
+    /// Locked exclusively for batches with range deletions: a transaction does not detect keys
+    /// that are added to a range after it has read the range.
     ranges: Arc<RwLock<()>>,
 }
 
@@ -140,8 +145,8 @@ impl TikvEngine {
     /// Connects with the default [`Options`].
     ///
     /// # Errors
-    /// [`Error::Unreachable`] if no node answers; [`Error::Backend`] if the address belongs to another kind of server, or if the
-    /// cluster refuses transactions.
+    /// [`Error::Unreachable`] if no node answers; [`Error::Backend`] if the address belongs to
+    /// another kind of server, or if the cluster refuses transactions.
     pub fn connect(address: &Address) -> Result<Self> {
         Self::connect_with(address, &Options::default())
     }
@@ -162,8 +167,8 @@ impl TikvEngine {
         self.client.cluster.address()
     }
 
-    /// Sets `key` to `value` unless it has a value; in that case returns the existing value. If several processes call
-    /// this at the same time, only one of them sets its value.
+    /// Sets `key` to `value` unless it has a value; in that case returns the existing value. If
+    /// several processes call this at the same time, only one of them sets its value.
     ///
     /// # Errors
     /// As [`Engine::write`].
@@ -203,19 +208,22 @@ impl TikvEngine {
         }
     }
 
-    /// Returns the id of the region that contained `key` at the last request; `None` if it is unknown. Sends no request.
+    /// Returns the id of the region that contained `key` at the last request; `None` if it is
+    /// unknown. Sends no request.
     pub fn known_region(&self, key: &[u8]) -> Option<u64> {
         self.client
             .cluster
             .known_region(&self.client.space.key(key))
     }
 
-    /// Runs `decide` on the current content, commits the changes that it returns, and returns its result. Starts again if another
-    /// transaction has written one of the keys in the meantime, and then passes such a key to `decide` if it is known.
+    /// Runs `decide` on the current content, commits the changes that it returns, and returns its
+    /// result. Starts again if another transaction has written one of the keys in the meantime,
+    /// and then passes such a key to `decide` if it is known.
     ///
     /// # Errors
-    /// [`Error::Undetermined`] if the outcome is unknown. After [`Error::Contended`], [`Error::Unreachable`], [`Error::Backend`] and the
-    /// errors of `decide`, nothing was written.
+    /// [`Error::Undetermined`] if the outcome is unknown. After [`Error::Contended`],
+    /// [`Error::Unreachable`], [`Error::Backend`] and the errors of `decide`, nothing was
+    /// written.
     pub fn transact<T, E: From<Error>>(
         &self,
         mut decide: impl FnMut(&View, Option<Bytes>) -> std::result::Result<(T, Changes), E>,
@@ -271,10 +279,12 @@ impl TikvEngine {
         all.into_iter().map(mutation).collect()
     }
 
-    /// Allows the cluster to remove the versions that were replaced more than `age` ago, in all namespaces and of all other applications.
-    /// First resolves the locks of older transactions, because their outcome could not be found afterwards.
+    /// Allows the cluster to remove the versions that were replaced more than `age` ago, in all
+    /// namespaces and of all other applications. First resolves the locks of older
+    /// transactions, because their outcome could not be found afterwards.
     ///
-    /// With API version 2, it resolves only the locks in the default keyspace, so the cluster must not have data in other keyspaces.
+    /// With API version 2, it resolves only the locks in the default keyspace, so the cluster must
+    /// not have data in other keyspaces.
     ///
     /// # Errors
     /// [`Error::Unreachable`]; [`Error::Contended`] if such an old transaction is still running.
@@ -347,8 +357,9 @@ impl Engine for TikvEngine {
     }
 
     /// # Errors
-    /// Those of [`Engine::write`]. Nothing was written after [`Error::TooManyKeys`], [`Error::Contended`] and
-    /// [`Error::Unreachable`]; the outcome is unknown after [`Error::Undetermined`].
+    /// Those of [`Engine::write`]. Nothing was written after [`Error::TooManyKeys`],
+    /// [`Error::Contended`] and [`Error::Unreachable`]; the outcome is unknown after
+    /// [`Error::Undetermined`].
     fn write(&self, batch: &Batch) -> Result<()> {
         self.limits().check(batch)?;
         if batch.is_empty() {

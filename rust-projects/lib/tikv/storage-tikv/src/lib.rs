@@ -1,45 +1,52 @@
-//! Engine `tikv`: stores its data in a cluster that speaks TiKV's protocol, of keyproof nodes or of TiKV itself.
+//! Engine `tikv`: stores its data in a cluster that speaks TiKV's protocol, of keyproof nodes or of
+//! TiKV itself.
 //!
 //! # What it is
 //!
 //! A small client for optimistic transactions, behind the traits of the crate `storage`. All keys
-//! of an application have the prefix of a namespace, so applications that share a cluster do not see each other's data.
+//! of an application have the prefix of a namespace, so applications that share a cluster do not
+//! see each other's data.
 //!
-//! A [`Location`] is the text with which a user chooses between a directory and a cluster. An application moves from
-//! one to the other by changing this text.
+//! A [`Location`] is the text with which a user chooses between a directory and a cluster. An
+//! application moves from one to the other by changing this text.
 //!
-//! `TikvEngine` needs the crate's feature `client`. Without it, a program accepts the same locations, but opens only
-//! directories. The feature is off by default, because it needs tonic and tokio.
+//! `TikvEngine` needs the crate's feature `client`. Without it, a program accepts the same
+//! locations, but opens only directories. The feature is off by default, because it needs tonic and
+//! tokio.
 //!
 //! # What it guarantees
 //!
-//! The contracts of [`Engine`](storage::Engine) and [`Snapshots`](storage::Snapshots). A batch is one transaction,
-//! acknowledged once a majority of nodes has it on disk. Each read, including a whole scan, shows the state at one
-//! timestamp, taken at the call. Writes of one engine and its clones behave as if they were made one after the other.
-//! Calls block and can be made from any thread, also from one of an async runtime, because the client runs on its own
-//! thread.
+//! The contracts of [`Engine`](storage::Engine) and [`Snapshots`](storage::Snapshots). A batch is
+//! one transaction, acknowledged once a majority of nodes has it on disk. Each read, including a
+//! whole scan, shows the state at one timestamp, taken at the call. Writes of one engine and its
+//! clones behave as if they were made one after the other. Calls block and can be made from any
+//! thread, also from one of an async runtime, because the client runs on its own thread.
 //!
 //! # Limits
 //!
-//! - [`Error::Undetermined`](storage::Error::Undetermined): if the cluster fails during a commit and stays unreachable for
-//!   `Options::patience`, it is unknown whether the batch was written.
-//! - Keys have up to 4 KiB, and values up to 3 MiB. Batches have up to 8 MiB and 16,384 keys, including those that range
-//!   deletions find.
-//! - A range deletion reads the range and deletes the keys that exist at the start of its transaction. Keys that
-//!   *another process* adds to the range meanwhile may remain.
-//! - Snapshots do not hold back the cluster's garbage collector, and become invalid when it passes their timestamp.
-//!   keyproof nodes move the safe point only on request (`TikvEngine::collect_garbage`), and reject reads below it. TiKV
-//!   usually moves it every ten minutes, and such reads may miss values.
-//! - There is no [`Durability`](storage::Durability) and no [`Checkpoint`](storage::Checkpoint), because there is no
-//!   local disk to wait for or to copy.
-//! - [`approximate_size`](storage::Reader::approximate_size) reads the range, up to its first 65,536 pairs.
+//! - [`Error::Undetermined`](storage::Error::Undetermined): if the cluster fails during a commit
+//!   and stays unreachable for `Options::patience`, it is unknown whether the batch was written.
+//! - Keys have up to 4 KiB, and values up to 3 MiB. Batches have up to 8 MiB and 16,384 keys,
+//!   including those that range deletions find.
+//! - A range deletion reads the range and deletes the keys that exist at the start of its
+//!   transaction. Keys that *another process* adds to the range meanwhile may remain.
+//! - Snapshots do not hold back the cluster's garbage collector, and become invalid when it passes
+//!   their timestamp. keyproof nodes move the safe point only on request
+//!   (`TikvEngine::collect_garbage`), and reject reads below it. TiKV usually moves it every ten
+//!   minutes, and such reads may miss values.
+//! - There is no [`Durability`](storage::Durability) and no [`Checkpoint`](storage::Checkpoint),
+//!   because there is no local disk to wait for or to copy.
+//! - [`approximate_size`](storage::Reader::approximate_size) reads the range, up to its first
+//!   65,536 pairs.
 //! - A transaction sends its requests to one region after the other.
-//! - There is no TLS. keyproof nodes require certificates except on loopback, so the engine reaches them only there.
+//! - There is no TLS. keyproof nodes require certificates except on loopback, so the engine reaches
+//!   them only there.
 //!
 //! # How it works
 //!
-//! `engine` and `view` implement the traits, and run each operation on the thread of `client`. `session` reads and resolves
-//! locks, `write` commits, `timestamps` asks the placement driver for the time, and `cluster` finds the leader of each region.
+//! `engine` and `view` implement the traits, and run each operation on the thread of `client`.
+//! `session` reads and resolves locks, `write` commits, `timestamps` asks the placement driver for
+//! the time, and `cluster` finds the leader of each region.
 
 mod address;
 #[cfg(feature = "client")]

@@ -1,4 +1,5 @@
-//! The text with which a user chooses where an application keeps its data: a directory or a cluster's address.
+//! The text with which a user chooses where an application keeps its data: a directory or a
+//! cluster's address.
 
 use std::fmt;
 use std::path::PathBuf;
@@ -46,8 +47,8 @@ pub enum LocationError {
 }
 
 impl Location {
-    /// Returns the location `name` within this location: a subdirectory of the directory, or a namespace within the
-    /// cluster's namespace.
+    /// Returns the location `name` within this location: a subdirectory of the directory, or a
+    /// namespace within the cluster's namespace.
     ///
     /// # Errors
     /// [`AddressError::Namespace`] for a name that cannot be part of a namespace.
@@ -61,8 +62,8 @@ impl Location {
     /// Opens the engine at this location, and creates it if necessary.
     ///
     /// # Errors
-    /// Those of [`LogEngine::open`] or of `TikvEngine::connect`; [`storage::Error::WithoutTikv`] for a cluster if the
-    /// crate was built without feature `client`.
+    /// Those of [`LogEngine::open`] or of `TikvEngine::connect`; [`storage::Error::WithoutTikv`]
+    /// for a cluster if the crate was built without feature `client`.
     pub fn open(&self) -> Result<Box<dyn Engine>> {
         Ok(match self {
             Self::Directory(directory) => Box::new(LogEngine::open(directory, Options::default())?),
@@ -76,9 +77,9 @@ impl Location {
         })
     }
 
-    /// Opens the engine and marks it as belonging to this program: sets `key` to `mark` if there is no data at all.
-    /// Returns the value of `key`, or `None` if there is other data and no mark. For programs that must not mix their
-    /// data with another program's.
+    /// Opens the engine and marks it as belonging to this program: sets `key` to `mark` if there is
+    /// no data at all. Returns the value of `key`, or `None` if there is other data and no
+    /// mark. For programs that must not mix their data with another program's.
     ///
     /// # Errors
     /// As [`Location::open`] and [`Engine::write`].
@@ -119,7 +120,8 @@ impl FromStr for Location {
         match text.split_once("://") {
             _ if text.is_empty() => Err(LocationError::Empty),
             Some(_) if text.starts_with(Address::SCHEME) => Ok(Self::Cluster(text.parse()?)),
-            // Refuse an unknown scheme: otherwise a misspelt address would be taken for the name of a directory.
+            // Refuse an unknown scheme: otherwise a misspelt address would be taken for the name of
+            // a directory.
             Some((scheme, _)) if !scheme.contains('/') => {
                 Err(LocationError::Scheme(text.to_owned()))
             }

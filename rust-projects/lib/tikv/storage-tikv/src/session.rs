@@ -1,4 +1,5 @@
-//! Reads at a timestamp, and the handling of other transactions' locks (Percolator paper, section 2.2).
+//! Reads at a timestamp, and the handling of other transactions' locks (Percolator paper, section
+//! 2.2).
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -17,7 +18,8 @@ use crate::view::ValueHash;
 /// Maximum number of keys or locks in one reply.
 const MAX_KEYS: usize = 256;
 
-/// The context of one read or write. All keys are keys of the cluster, with the prefixes of the keyspace and the namespace.
+/// The context of one read or write. All keys are keys of the cluster, with the prefixes of the
+/// keyspace and the namespace.
 #[derive(Clone)]
 pub(crate) struct Session {
     pub(crate) cluster: Arc<Cluster>,
@@ -69,8 +71,8 @@ impl Session {
         Error::Contended { address, attempts }
     }
 
-    /// Reads the first of the sorted `keys`, and up to `limit - 1` further keys in the same region. Returns the reply, and the number of keys
-    /// that it covers.
+    /// Reads the first of the sorted `keys`, and up to `limit - 1` further keys in the same region.
+    /// Returns the reply, and the number of keys that it covers.
     async fn get_some(
         &self,
         keys: &[Bytes],
@@ -114,8 +116,9 @@ impl Session {
         }
     }
 
-    /// Returns the values of the sorted `keys`. Keys without a value are left out. Fails with [`Error::KeyLocked`] instead of waiting for a
-    /// transaction that is older than `max_lock_age`.
+    /// Returns the values of the sorted `keys`. Keys without a value are left out. Fails with
+    /// [`Error::KeyLocked`] instead of waiting for a transaction that is older than
+    /// `max_lock_age`.
     pub(crate) async fn get(
         &self,
         mut keys: &[Bytes],
@@ -143,8 +146,8 @@ impl Session {
         Ok(found)
     }
 
-    /// Returns the timestamp of a write to one of the sorted `keys` above `since`, or zero if that timestamp is unknown. `current` has the
-    /// hash of each key's current value.
+    /// Returns the timestamp of a write to one of the sorted `keys` above `since`, or zero if that
+    /// timestamp is unknown. `current` has the hash of each key's current value.
     pub(crate) async fn change_after(
         &self,
         mut keys: &[Bytes],
@@ -160,7 +163,8 @@ impl Session {
                 let conflict = error.conflict.unwrap_or_default();
                 return Ok(Some(Timestamp(conflict.conflict_commit_ts)));
             }
-            // `kvs-node` 0.1 and TiKV before 6.0 ignore the isolation level, and just return the earlier values.
+            // `kvs-node` 0.1 and TiKV before 6.0 ignore the isolation level, and just return the
+            // earlier values.
             let pairs = reply.pairs.iter().map(|pair| (&pair.key, &pair.value));
             let earlier: HashMap<_, _> = pairs.collect();
             let has_changed = |key| ValueHash::of(earlier.get(key).copied()) != current[key];
@@ -172,7 +176,8 @@ impl Session {
         Ok(None)
     }
 
-    /// Returns the next page of a scan. A page ends at the end of a region, so it can be empty although more pages follow.
+    /// Returns the next page of a scan. A page ends at the end of a region, so it can be empty
+    /// although more pages follow.
     pub(crate) async fn scan(&self, mut scan: Scan) -> Result<Page> {
         let (reverse, mut waits) = (scan.direction == Direction::Reverse, Waits::default());
         loop {
@@ -217,7 +222,8 @@ impl Session {
             if !errors.is_empty() {
                 self.pass(errors, &mut waits).await?;
             } else if !reverse || high == scan.end {
-                // Otherwise the region was split in the meantime, and the reply lacks the highest keys.
+                // Otherwise the region was split in the meantime, and the reply lacks the highest
+                // keys.
                 let last = reply
                     .pairs
                     .last()
@@ -271,7 +277,8 @@ impl Session {
         }
     }
 
-    /// Returns [`Error::Contended`] if the time limit has ended a request soon after the cluster reported a lock; otherwise `error`.
+    /// Returns [`Error::Contended`] if the time limit has ended a request soon after the cluster
+    /// reported a lock; otherwise `error`.
     fn blame_lock(&self, error: Error, waits: &Waits) -> Error {
         let was_locked = waits.locked_at.is_some_and(|at| at + ATTEMPT > self.until);
         match error {
@@ -280,8 +287,8 @@ impl Session {
         }
     }
 
-    /// Commits or removes `locks`, as their primary keys say. Stops at the first lock of a running transaction, and returns its key and
-    /// the age of the transaction.
+    /// Commits or removes `locks`, as their primary keys say. Stops at the first lock of a running
+    /// transaction, and returns its key and the age of the transaction.
     pub(crate) async fn resolve(
         &self,
         locks: Vec<kv::LockInfo>,
@@ -350,7 +357,8 @@ impl Session {
             .0)
     }
 
-    /// Commits the locks of a decided transaction on the sorted `keys`, or removes them if `commit_version` is 0.
+    /// Commits the locks of a decided transaction on the sorted `keys`, or removes them if
+    /// `commit_version` is 0.
     pub(crate) async fn finish(
         &self,
         mut keys: &[Bytes],
@@ -401,7 +409,8 @@ impl Session {
         Ok(())
     }
 
-    /// Keeps the safe point of garbage collection at or below `at` for `ttl_s` seconds. Returns the lowest timestamp that any service keeps.
+    /// Keeps the safe point of garbage collection at or below `at` for `ttl_s` seconds. Returns the
+    /// lowest timestamp that any service keeps.
     pub(crate) async fn hold(&self, service: &str, at: Timestamp, ttl_s: i64) -> Result<Timestamp> {
         let update = |mut driver: pd::pd_client::PdClient<_>, header| async move {
             let service_id = Bytes::copy_from_slice(service.as_bytes());
@@ -423,8 +432,8 @@ impl Session {
         self.cluster.ask_driver(self.until, update).await
     }
 
-    /// Resolves the first locks in the region of `start` whose transactions began at or below `safe_point`. Returns the key at which to
-    /// continue; it is empty after the last region.
+    /// Resolves the first locks in the region of `start` whose transactions began at or below
+    /// `safe_point`. Returns the key at which to continue; it is empty after the last region.
     pub(crate) async fn resolve_old_locks(
         &self,
         start: &Bytes,
@@ -467,7 +476,8 @@ impl Session {
         }
     }
 
-    /// Returns the safe point: the cluster may have removed the versions that only reads below it can see.
+    /// Returns the safe point: the cluster may have removed the versions that only reads below it
+    /// can see.
     pub(crate) async fn safe_point(&self) -> Result<Timestamp> {
         let get = |mut driver: pd::pd_client::PdClient<_>, header| async move {
             let request = pd::GetGcSafePointRequest { header };

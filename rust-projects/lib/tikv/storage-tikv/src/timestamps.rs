@@ -1,7 +1,8 @@
 //! Gets the timestamps of all transactions through one stream of the placement driver.
 //!
-//! One request asks for the timestamps of all callers that are waiting. A caller that arrives later waits for the next request: the reply in
-//! progress may be older than a commit that this caller has already seen.
+//! One request asks for the timestamps of all callers that are waiting. A caller that arrives later
+//! waits for the next request: the reply in progress may be older than a commit that this caller
+//! has already seen.
 
 use percolator::{LOGICAL_BITS, Timestamp};
 use proto::tikv::pdpb::{self as pd, pd_client::PdClient};
@@ -20,7 +21,8 @@ pub(crate) type Issued = (Timestamp, i64);
 
 type Caller = oneshot::Sender<Attempt<Issued>>;
 
-/// The handle of a stream. The stream ends after its first failure, or when all handles are dropped.
+/// The handle of a stream. The stream ends after its first failure, or when all handles are
+/// dropped.
 #[derive(Clone)]
 pub(crate) struct TimestampStream(mpsc::UnboundedSender<Caller>);
 

@@ -21,7 +21,8 @@ const PAGE_BYTES: usize = 1 << 20;
 /// Maximum number of pairs that [`Reader::approximate_size`] reads.
 const MEASURED_PAIRS: usize = 65_536;
 
-/// The hash of a value or of its absence. It shows whether a key has changed, without keeping the value in memory.
+/// The hash of a value or of its absence. It shows whether a key has changed, without keeping the
+/// value in memory.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ValueHash(u64);
 
@@ -42,7 +43,8 @@ pub struct View {
 }
 
 impl View {
-    /// Returns a view whose `get` and `multi_get` fail with [`Error::KeyLocked`] instead of waiting for a transaction that is older than `age`.
+    /// Returns a view whose `get` and `multi_get` fail with [`Error::KeyLocked`] instead of waiting
+    /// for a transaction that is older than `age`.
     #[must_use]
     pub fn with_max_lock_age(&self, age: Duration) -> Self {
         Self {
@@ -56,15 +58,16 @@ impl View {
         self.at
     }
 
-    /// Returns the cluster's Unix time minus the time in its timestamps, in milliseconds. Only `kvs-node` reports this difference; for TiKV it
-    /// is 0.
+    /// Returns the cluster's Unix time minus the time in its timestamps, in milliseconds. Only
+    /// `kvs-node` reports this difference; for TiKV it is 0.
     pub fn unix_offset_ms(&self) -> i64 {
         self.unix_offset_ms
     }
 
-    /// Returns the timestamp at which one of the keys in `seen` was written after `since`; `None` if none was written. `seen` has each key with
-    /// the hash of the value that this view has returned for it. Returns [`Timestamp::ZERO`] if the timestamp is unknown, for example if a transaction only
-    /// tried to write one of the keys.
+    /// Returns the timestamp at which one of the keys in `seen` was written after `since`; `None`
+    /// if none was written. `seen` has each key with the hash of the value that this view has
+    /// returned for it. Returns [`Timestamp::ZERO`] if the timestamp is unknown, for example if a
+    /// transaction only tried to write one of the keys.
     ///
     /// # Errors
     /// [`Error::Unreachable`].
@@ -82,8 +85,8 @@ impl View {
             .run(|session| async move { session.change_after(&keys, &current, since).await })
     }
 
-    /// Keeps garbage collection from removing the data of this view for `ttl_s` seconds. A later call with the same `name` replaces this
-    /// one. Returns false if it is too late.
+    /// Keeps garbage collection from removing the data of this view for `ttl_s` seconds. A later
+    /// call with the same `name` replaces this one. Returns false if it is too late.
     ///
     /// # Errors
     /// [`Error::Unreachable`].
@@ -152,7 +155,8 @@ impl Reader for View {
         Box::new(pairs.map(|pair| pair.map(|(key, _)| key)))
     }
 
-    /// Returns the exact size of the first 65,536 pairs, which it reads. The rest of a longer range is not counted.
+    /// Returns the exact size of the first 65,536 pairs, which it reads. The rest of a longer range
+    /// is not counted.
     fn approximate_size(&self, range: &KeyRange) -> Result<u64> {
         let pairs = self.walk(range, Direction::Forward, false);
         pairs
@@ -182,7 +186,8 @@ impl Walk {
             .map(|pair| pair.key.len() + pair.value.len())
             .sum();
         let fitting = (PAGE_BYTES * page.pairs.len()).checked_div(bytes);
-        // Request at most four times as many pairs as before, because the next pairs may be larger than the last ones.
+        // Request at most four times as many pairs as before, because the next pairs may be larger
+        // than the last ones.
         let at_most = page.limit.saturating_mul(4).min(LONGEST_PAGE) as usize;
         let limit = fitting.map_or(page.limit, |fitting| fitting.clamp(1, at_most) as u32);
         self.next = page.rest.map(|(start, end)| Scan {

@@ -1,8 +1,10 @@
-//! Commits a transaction: in one phase if one request can carry it, otherwise in two (Percolator paper, section 2.2, Figure 6).
+//! Commits a transaction: in one phase if one request can carry it, otherwise in two (Percolator
+//! paper, section 2.2, Figure 6).
 //!
-//! If the reply to the deciding request is lost, the client asks for the status of the primary key, and lets the store roll the transaction
-//! back unless it is committed. The outcome is therefore unknown only if the cluster stays unreachable, or if garbage collection
-//! has passed the transaction.
+//! If the reply to the deciding request is lost, the client asks for the status of the primary key,
+//! and lets the store roll the transaction back unless it is committed. The outcome is therefore
+//! unknown only if the cluster stays unreachable, or if garbage collection has passed the
+//! transaction.
 
 use std::time::Duration;
 
@@ -17,7 +19,8 @@ use crate::session::{Session, refused};
 
 /// Size of the keys and values after which no further key is added to a request, in bytes.
 const REQUEST_BYTES: usize = 2 << 20;
-/// Lifetime of the locks after the commit has begun, in milliseconds. Each key adds one millisecond.
+/// Lifetime of the locks after the commit has begun, in milliseconds. Each key adds one
+/// millisecond.
 const LOCK_TTL_MS: u64 = 3000;
 
 const CLEANUP_TIME: Duration = Duration::from_secs(1);
@@ -26,8 +29,8 @@ const CLEANUP_TIME: Duration = Duration::from_secs(1);
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum Outcome {
     Committed,
-    /// The transaction wrote nothing, and never will. A new transaction may succeed. Contains a key that another transaction has written or
-    /// locked, if that is the reason.
+    /// The transaction wrote nothing, and never will. A new transaction may succeed. Contains a key
+    /// that another transaction has written or locked, if that is the reason.
     Aborted(Option<Bytes>),
 }
 
@@ -45,7 +48,8 @@ impl Commit {
     /// Commits the transaction.
     ///
     /// # Errors
-    /// [`Error::Undetermined`] if the outcome is unknown. After all other errors, nothing was written.
+    /// [`Error::Undetermined`] if the outcome is unknown. After all other errors, nothing was
+    /// written.
     pub(crate) async fn run(self) -> Result<Outcome> {
         let Session { cluster, until, .. } = &self.session;
         let mut pauses = Pauses::default();
@@ -82,7 +86,8 @@ impl Commit {
         }
     }
 
-    /// Returns a session that has time to end the transaction, even if the commit has used up its own time.
+    /// Returns a session that has time to end the transaction, even if the commit has used up its
+    /// own time.
     fn extended(&self) -> Session {
         let until = self.session.until.max(Instant::now() + CLEANUP_TIME);
         Session {
@@ -204,7 +209,8 @@ impl Commit {
             .await;
     }
 
-    /// Handles a refused prewrite. Resolves the locks that were in the way, so that the next transaction can succeed.
+    /// Handles a refused prewrite. Resolves the locks that were in the way, so that the next
+    /// transaction can succeed.
     async fn handle_refusal(&self, errors: Vec<kv::KeyError>) -> Result<Outcome> {
         if let Some(error) = errors.iter().find(|error| !error.abort.is_empty()) {
             return Err(refused(error));
@@ -224,7 +230,8 @@ impl Commit {
         Ok(outcome)
     }
 
-    /// Rolls the transaction back unless it is committed. `cause` is the reason why its outcome is unknown so far.
+    /// Rolls the transaction back unless it is committed. `cause` is the reason why its outcome is
+    /// unknown so far.
     async fn find_outcome(&self, cause: String) -> Result<Outcome> {
         let session = self.extended();
         let status = session.status(kv::CheckTxnStatusRequest {
@@ -253,8 +260,8 @@ impl Commit {
         }
     }
 
-    /// Returns true if garbage collection cannot have removed a commit record of this transaction. Without its record, a committed
-    /// transaction looks like one that never wrote.
+    /// Returns true if garbage collection cannot have removed a commit record of this transaction.
+    /// Without its record, a committed transaction looks like one that never wrote.
     async fn is_above_safe_point(&self) -> bool {
         let safe_point = self.extended().safe_point().await;
         safe_point.is_ok_and(|safe_point| safe_point <= self.start)

@@ -1,7 +1,8 @@
 //! Checks what clients observed against the records in the store.
 //!
-//! The timestamps of all transactions are known, so each read has exactly one correct result. In addition, a checker without knowledge of timestamps
-//! (`history::snapshot`) looks for cycles of dependencies.
+//! The timestamps of all transactions are known, so each read has exactly one correct result. In
+//! addition, a checker without knowledge of timestamps (`history::snapshot`) looks for cycles of
+//! dependencies.
 
 use std::collections::{BTreeMap, HashMap};
 
@@ -14,7 +15,8 @@ use storage::{Batch, Direction, KeyRange, Op, Reader};
 
 use super::workload::{ACCOUNTS, BALANCE, LISTS, Seen, Told, appended, list, total};
 
-/// All committed versions of a key by commit timestamp, each with the start timestamp of its writer and the value.
+/// All committed versions of a key by commit timestamp, each with the start timestamp of its writer
+/// and the value.
 type Versions = BTreeMap<Timestamp, (Timestamp, Option<Bytes>)>;
 
 /// The committed versions of each key.
@@ -50,13 +52,15 @@ impl Committed {
         value.clone()
     }
 
-    /// Returns the start timestamp of the transaction that made the last change of `key` at or before `ts`.
+    /// Returns the start timestamp of the transaction that made the last change of `key` at or
+    /// before `ts`.
     fn writer_at(&self, key: &Bytes, ts: Timestamp) -> Option<Timestamp> {
         let (_, (writer, _)) = self.0.get(key)?.range(..=ts).next_back()?;
         Some(*writer)
     }
 
-    /// Returns the timestamp at which the transaction that started at `start_ts` committed `key`, and the value that it wrote.
+    /// Returns the timestamp at which the transaction that started at `start_ts` committed `key`,
+    /// and the value that it wrote.
     fn by(&self, key: &Bytes, start_ts: Timestamp) -> Option<(Timestamp, &Option<Bytes>)> {
         let mut versions = self.0.get(key)?.iter();
         versions
@@ -71,7 +75,8 @@ pub(crate) fn is_in_future(oracle: &Oracle, ts: Timestamp) -> bool {
         .is_some_and(|before| !oracle.has_given(before))
 }
 
-/// Checks the locks and records that `changes` have just written to `reader`: none is in the future, and each record has its value.
+/// Checks the locks and records that `changes` have just written to `reader`: none is in the
+/// future, and each record has its value.
 pub(crate) fn check_records(
     changes: &Batch,
     reader: &dyn Reader,
@@ -106,7 +111,8 @@ pub(crate) fn check_records(
     Ok(())
 }
 
-/// Checks the history of the clients against the committed versions, and returns the first violation.
+/// Checks the history of the clients against the committed versions, and returns the first
+/// violation.
 pub(crate) fn check(history: &[Seen], committed: &Committed) -> Result<(), String> {
     let mut ends = Vec::new();
     for seen in history {
@@ -134,7 +140,8 @@ fn no_circle(history: &[Seen], committed: &Committed) -> Result<(), String> {
     let numbers = history.iter().enumerate();
     let numbers = numbers.map(|(number, seen)| (seen.start_ts, number));
     let numbers: HashMap<_, _> = numbers.collect();
-    // The transaction that created the accounts is not in `history`, so its versions count as the initial state.
+    // The transaction that created the accounts is not in `history`, so its versions count as the
+    // initial state.
     let number = |writer: Option<Timestamp>| writer.and_then(|ts| numbers.get(&ts).copied());
     let all = history.iter().map(|seen| {
         let end = seen
@@ -147,8 +154,8 @@ fn no_circle(history: &[Seen], committed: &Committed) -> Result<(), String> {
             .keys()
             .map(|key| (key, committed.writer_at(key, seen.start_ts)))
             .collect();
-        // A locked key does not change until the commit, so it counts as read just before the commit. Without a commit, it is unknown when the lock
-        // ended.
+        // A locked key does not change until the commit, so it counts as read just before the
+        // commit. Without a commit, it is unknown when the lock ended.
         if let Some(before) = end.and_then(Timestamp::previous) {
             let locked = seen.locked.keys();
             reads.extend(locked.map(|key| (key, committed.writer_at(key, before))));
@@ -180,8 +187,8 @@ fn name(key: &Bytes) -> u64 {
         .fold(0, |name, byte| name << 8 | u64::from(*byte))
 }
 
-/// Checks that each read of a transaction returned the newest version committed at or below the transaction's start timestamp. This must also hold
-/// for aborted transactions.
+/// Checks that each read of a transaction returned the newest version committed at or below the
+/// transaction's start timestamp. This must also hold for aborted transactions.
 fn snapshot_reads(seen: &Seen, committed: &Committed) -> Result<(), String> {
     for (key, value) in &seen.reads {
         let right = committed.at(key, seen.start_ts);
@@ -214,8 +221,9 @@ fn locked_until_commit(
     Ok(())
 }
 
-/// Checks that a transaction is committed on all of its keys at the same timestamp, or on none of them, and that its client got the right outcome.
-/// Returns the commit timestamp; `None` if the transaction is not committed.
+/// Checks that a transaction is committed on all of its keys at the same timestamp, or on none of
+/// them, and that its client got the right outcome. Returns the commit timestamp; `None` if the
+/// transaction is not committed.
 fn all_or_nothing(seen: &Seen, committed: &Committed) -> Result<Option<Timestamp>, String> {
     let mut ends = Vec::new();
     for (key, value) in &seen.writes {
@@ -239,7 +247,8 @@ fn all_or_nothing(seen: &Seen, committed: &Committed) -> Result<Option<Timestamp
     }
 }
 
-/// Checks that of two concurrent transactions that wrote the same key without locking it first, at most one committed.
+/// Checks that of two concurrent transactions that wrote the same key without locking it first, at
+/// most one committed.
 fn first_committer_wins(ends: &[(&Seen, Timestamp)]) -> Result<(), String> {
     for (index, (one, one_end)) in ends.iter().enumerate() {
         for (two, two_end) in &ends[..index] {
@@ -259,7 +268,8 @@ fn first_committer_wins(ends: &[(&Seen, Timestamp)]) -> Result<(), String> {
     Ok(())
 }
 
-/// Checks that no append was lost: each version of a list must be the previous version plus the id of the transaction that wrote it.
+/// Checks that no append was lost: each version of a list must be the previous version plus the id
+/// of the transaction that wrote it.
 fn nothing_lost_of_lists(committed: &Committed) -> Result<(), String> {
     for key in (0..LISTS).map(list) {
         let mut before: Option<&Bytes> = None;
@@ -276,7 +286,8 @@ fn nothing_lost_of_lists(committed: &Committed) -> Result<(), String> {
     Ok(())
 }
 
-/// Checks that a transaction sees all transactions that were reported as committed before it started.
+/// Checks that a transaction sees all transactions that were reported as committed before it
+/// started.
 fn real_time(history: &[Seen]) -> Result<(), String> {
     for early in history {
         let Told::Committed(commit_ts) = early.told else {

@@ -1,7 +1,10 @@
-//! Simulation of clients that crash between any two steps, over a network that loses, delays and repeats messages, while leaders and oracles change.
-//! Some clients change their commit protocol, delete ranges or invent timestamps. Checks that clients observe snapshot isolation and that no locks remain.
+//! Simulation of clients that crash between any two steps, over a network that loses, delays and
+//! repeats messages, while leaders and oracles change. Some clients change their commit protocol,
+//! delete ranges or invent timestamps. Checks that clients observe snapshot isolation and that no
+//! locks remain.
 //!
-//! `KEYPROOF_TXN_SEEDS=10000 cargo test -p percolator simulation` runs more seeds; `KEYPROOF_TXN_SEED=7` runs one.
+//! `KEYPROOF_TXN_SEEDS=10000 cargo test -p percolator simulation` runs more seeds;
+//! `KEYPROOF_TXN_SEED=7` runs one.
 
 mod checker;
 mod unusual;
@@ -98,7 +101,8 @@ fn number(variable: &str) -> Option<u64> {
         .map(|text| text.parse().unwrap())
 }
 
-/// Runs the simulation with `count` seeds, unless the environment chooses others. Checks that each of `events` has happened.
+/// Runs the simulation with `count` seeds, unless the environment chooses others. Checks that each
+/// of `events` has happened.
 fn run_seeds(faults: Faults, count: u64, events: &[&str]) {
     let seeds = match number("KEYPROOF_TXN_SEED") {
         Some(seed) => seed..seed + 1,

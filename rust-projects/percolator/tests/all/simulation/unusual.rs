@@ -1,4 +1,5 @@
-//! Requests that [`percolator::Client`] never sends: a change of the commit protocol, the deletion of a range, and invented timestamps.
+//! Requests that [`percolator::Client`] never sends: a change of the commit protocol, the deletion
+//! of a range, and invented timestamps.
 
 use bytes::Bytes;
 use percolator::client::{AskError, Outcome, Store, Transaction};
@@ -36,8 +37,9 @@ fn commit(key: &Bytes, start_ts: Timestamp, commit_ts: Timestamp) -> Commit {
     }
 }
 
-/// Commits the writes of an optimistic transaction in one phase or asynchronously. After one of the prewrites has got no reply, repeats it
-/// and continues in two phases. Returns `None` if the outcome is unknown; other clients then resolve the locks.
+/// Commits the writes of an optimistic transaction in one phase or asynchronously. After one of the
+/// prewrites has got no reply, repeats it and continues in two phases. Returns `None` if the
+/// outcome is unknown; other clients then resolve the locks.
 pub(crate) fn commit_with_mode_change(link: &Link<'_>, seen: &Seen) -> Option<Outcome> {
     let mutations = seen.writes.iter().map(|(key, value)| {
         Mutation::new(
@@ -96,7 +98,8 @@ pub(crate) fn commit_with_mode_change(link: &Link<'_>, seen: &Seen) -> Option<Ou
     Some(Outcome::Committed(commit_ts))
 }
 
-/// Reads `key` in a transaction of its own, and adds it to the history. A later commit below this read is then a violation.
+/// Reads `key` in a transaction of its own, and adds it to the history. A later commit below this
+/// read is then a violation.
 fn read(link: &Link<'_>, key: &Bytes) -> Option<()> {
     let from = link.world.state().moment;
     let start_ts = link.timestamp().ok()?;
@@ -124,7 +127,8 @@ pub(crate) fn write_deleted_table(link: &Link<'_>, mut transaction: Transaction<
     let _ = transaction.commit();
 }
 
-/// Sends a request with a timestamp that is one hour in the future. The request is about a list, or about a lock of another transaction.
+/// Sends a request with a timestamp that is one hour in the future. The request is about a list, or
+/// about a lock of another transaction.
 pub(crate) fn invent_timestamp(link: &Link<'_>, now: Timestamp) -> Result<(), AskError> {
     let future = Timestamp(now.0 + (3_600_000 << LOGICAL_BITS));
     let key = list(link.below(LISTS));

@@ -1,4 +1,5 @@
-//! The workload: transfers between accounts, readers that add up all balances, and appends to lists.
+//! The workload: transfers between accounts, readers that add up all balances, and appends to
+//! lists.
 
 use std::collections::BTreeMap;
 
@@ -34,11 +35,13 @@ pub(crate) enum Told {
     Unknown,
 }
 
-/// A transaction as its client saw it. The value of an account is `balance:writer`, and the value of a list contains all of its writers. A writer is
-/// the start timestamp of a transaction, so no two written values are equal.
+/// A transaction as its client saw it. The value of an account is `balance:writer`, and the value
+/// of a list contains all of its writers. A writer is the start timestamp of a transaction, so no
+/// two written values are equal.
 #[derive(Clone, Debug)]
 pub(crate) struct Seen {
-    /// Scheduler turn at which the client requested the start timestamp; `to` is the turn at which it knew the outcome.
+    /// Scheduler turn at which the client requested the start timestamp; `to` is the turn at which
+    /// it knew the outcome.
     pub(crate) from: u64,
     pub(crate) to: u64,
     pub(crate) start_ts: Timestamp,
@@ -89,7 +92,8 @@ pub(crate) fn total(reads: &BTreeMap<Bytes, Option<Bytes>>) -> u64 {
     reads.values().map(|value| balance(value.as_ref())).sum()
 }
 
-/// Runs `transactions` transactions, one after another, each over a new connection. The client may crash during any of them.
+/// Runs `transactions` transactions, one after another, each over a new connection. The client may
+/// crash during any of them.
 pub(crate) fn client(world: &World, client: usize, transactions: u32) -> Vec<Seen> {
     let mut seen = Vec::new();
     for _ in 0..transactions {
@@ -141,7 +145,8 @@ pub(crate) fn client(world: &World, client: usize, transactions: u32) -> Vec<See
     seen
 }
 
-/// Appends the transaction's start timestamp to one or two lists, and may read another list. The order within a list is the order of the writes.
+/// Appends the transaction's start timestamp to one or two lists, and may read another list. The
+/// order within a list is the order of the writes.
 fn append(
     link: &Link<'_>,
     mut transaction: Transaction<'_, &Link<'_>>,
@@ -277,7 +282,8 @@ pub(crate) fn set_up(world: &World) {
     assert!(transaction.commit().is_committed());
 }
 
-/// Runs the last transaction of a simulation, long after all others. It locks all keys, and so resolves all remaining locks.
+/// Runs the last transaction of a simulation, long after all others. It locks all keys, and so
+/// resolves all remaining locks.
 pub(crate) fn sweep(world: &World) {
     world.state().long_after();
     let link = Link::new(world, 0);

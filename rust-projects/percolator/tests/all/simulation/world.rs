@@ -1,7 +1,8 @@
 //! The simulated world of a run: a store, an oracle, messages, clients, and the time.
 //!
-//! Each client is a thread, and at most one runs at a time: the scheduler picks it, and it stops at its next message or wait. So the seed alone
-//! determines the run. The store handles a message in three steps: it grants the latches, computes the changes, and applies them. Other clients may
+//! Each client is a thread, and at most one runs at a time: the scheduler picks it, and it stops at
+//! its next message or wait. So the seed alone determines the run. The store handles a message in
+//! three steps: it grants the latches, computes the changes, and applies them. Other clients may
 //! run between these steps.
 
 use std::cell::Cell;
@@ -38,7 +39,8 @@ pub(crate) struct Faults {
     pub(crate) mode_change: u64,
     pub(crate) range_deletion: u64,
     pub(crate) invented_timestamp: u64,
-    /// A bug of the store: it deletes a range although other changes are computed and not applied yet.
+    /// A bug of the store: it deletes a range although other changes are computed and not applied
+    /// yet.
     pub(crate) deletes_without_waiting: bool,
 }
 
@@ -58,7 +60,8 @@ impl Counters {
     }
 }
 
-/// A function that executes a request and keeps the reply for the sender. Returns the changes to apply, or `None` if the request was refused.
+/// A function that executes a request and keeps the reply for the sender. Returns the changes to
+/// apply, or `None` if the request was refused.
 type Decide =
     Arc<dyn Fn(Ticket, &MemoryEngine, &mut ConcurrencyManager) -> Option<Batch> + Send + Sync>;
 
@@ -69,9 +72,11 @@ enum Stage {
     Queued,
     /// The message holds its latches, but its changes are not computed yet.
     Granted,
-    /// The changes of the message, and the leader's term in which they were computed. The message holds its latches until the changes are applied.
+    /// The changes of the message, and the leader's term in which they were computed. The message
+    /// holds its latches until the changes are applied.
     Decided(Batch, u64),
-    /// The changes of a message that deletes a range. It has no latches, and waits until no other message is [`Stage::Decided`].
+    /// The changes of a message that deletes a range. It has no latches, and waits until no other
+    /// message is [`Stage::Decided`].
     Deletion(Batch),
 }
 
@@ -148,7 +153,8 @@ impl World {
             clock_error_ms: 0,
             clients: vec![Waits::Turn; clients],
             turn: Turn::Scheduler,
-            // Multiply the seed by this factor, so that the seeds of earlier recorded runs still produce the same runs.
+            // Multiply the seed by this factor, so that the seeds of earlier recorded runs still
+            // produce the same runs.
             random: SplitMix64::new(seed.wrapping_mul(0x9e37_79b9_7f4a_7c15)),
             faults,
             counters: Counters::default(),
@@ -173,7 +179,8 @@ impl World {
         self.state.lock().unwrap()
     }
 
-    /// Picks clients and messages, one at a time, until all clients are done and no message is left.
+    /// Picks clients and messages, one at a time, until all clients are done and no message is
+    /// left.
     pub(crate) fn run(&self) {
         let mut state = self.state();
         loop {
@@ -221,7 +228,8 @@ impl World {
 
     /// Runs the program of one client, from its first turn to its last.
     pub(crate) fn play(&self, client: usize, program: impl FnOnce()) {
-        // Returns the turn to the scheduler when dropped. This also happens if the program panics, so that the run ends and reports the panic.
+        // Returns the turn to the scheduler when dropped. This also happens if the program panics,
+        // so that the run ends and reports the panic.
         struct Leave<'a>(&'a World, usize);
         impl Drop for Leave<'_> {
             fn drop(&mut self) {
@@ -291,7 +299,8 @@ impl State {
         let faults = self.faults;
         if self.chance(faults.leader_change) {
             self.term += 1;
-            // The new leader does not know the reads of earlier leaders, so it takes a timestamp from the oracle.
+            // The new leader does not know the reads of earlier leaders, so it takes a timestamp
+            // from the oracle.
             self.in_flight = ConcurrencyManager::new();
             let now = self.timestamp();
             self.in_flight.saw(now);
@@ -301,7 +310,8 @@ impl State {
             // The new oracle knows only the persisted window, and its clock shows another time.
             self.oracle = Oracle::recover(self.window_ms);
             self.clock_error_ms = self.random.below(2000);
-            // The time of the new oracle stands still until its clock reaches the end of the window; often the failover itself takes that long.
+            // The time of the new oracle stands still until its clock reaches the end of the
+            // window; often the failover itself takes that long.
             self.now_ms += self.random.below(2 * WINDOW_MS);
             self.counters.count("oracle failovers");
         }
@@ -337,7 +347,8 @@ impl State {
                     let found = check_records(&changes, &self.engine, &self.oracle);
                     self.damage = self.damage.take().or(found.err());
                 } else {
-                    // An earlier leader computed these changes, so do not apply them (bug class P9 in `docs/security.md`).
+                    // An earlier leader computed these changes, so do not apply them (bug class P9
+                    // in `docs/security.md`).
                     self.thrown_away.insert(id);
                     self.counters.count("decisions thrown away");
                 }
@@ -557,7 +568,8 @@ impl Store for Link<'_> {
         }
         let until_ms = state.now_ms + ms;
         drop(state);
-        // Ignore the error, which means that the client has crashed: its next message reports the crash too.
+        // Ignore the error, which means that the client has crashed: its next message reports the
+        // crash too.
         let _ = self.step(Waits::Until(until_ms));
     }
 }

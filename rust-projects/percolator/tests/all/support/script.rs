@@ -1,4 +1,5 @@
-//! Scenarios as text: lines that begin with `> ` are commands, the indented lines after them are their output, and everything else is a comment.
+//! Scenarios as text: lines that begin with `> ` are commands, the indented lines after them are
+//! their output, and everything else is a comment.
 //!
 //! ```text
 //!   prewrite START primary=K [ttl=MS] [min=TS] [update=TS] [read=TS] [async=K,K|one-phase] INTENT...     put:K=V insert:K=V delete:K lock:K absent:K, with ! a pessimistic lock is held
@@ -12,7 +13,8 @@
 //!   show      the three columns
 //! ```
 //!
-//! A timestamp is a number, `max`, or `12ms` for the first one of a millisecond. `V*300` is V three hundred times. `-` is an open end of a range.
+//! A timestamp is a number, `max`, or `12ms` for the first one of a millisecond. `V*300` is V three
+//! hundred times. `-` is an open end of a range.
 
 use std::collections::BTreeMap;
 use std::ops::Bound;

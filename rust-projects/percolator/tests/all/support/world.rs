@@ -78,7 +78,8 @@ impl World {
         }
     }
 
-    /// Creates a store with the data of most Hermitage tests: key 1 has the value 10, and key 2 the value 20.
+    /// Creates a store with the data of most Hermitage tests: key 1 has the value 10, and key 2 the
+    /// value 20.
     pub(crate) fn with_two_accounts() -> Self {
         let world = Self::new();
         let client = world.client();

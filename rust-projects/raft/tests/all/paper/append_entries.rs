@@ -12,7 +12,8 @@ fn matched(index: u64) -> Message {
     }
 }
 
-/// Returns a cluster in which server 2 has three entries, with terms 1, 1 and 2. The current term of server 2 is 3.
+/// Returns a cluster in which server 2 has three entries, with terms 1, 1 and 2. The current term
+/// of server 2 is 3.
 fn follower() -> Cluster {
     let mut cluster = Cluster::new([1, 2, 3]);
     cluster.with_log(2, 3, &[1, 1, 2]);
@@ -31,7 +32,8 @@ fn refusal_of_an_outdated_append_contains_the_current_term() {
     assert_eq!(cluster.core(2).leader(), None);
 }
 
-/// AppendEntries, rule 2 in Figure 2: "Reply false if log doesn't contain an entry at prevLogIndex whose term matches prevLogTerm".
+/// AppendEntries, rule 2 in Figure 2: "Reply false if log doesn't contain an entry at prevLogIndex
+/// whose term matches prevLogTerm".
 #[test]
 fn append_without_a_matching_previous_entry_is_refused() {
     for previous in [LogId::new(3, 4), LogId::new(3, 3), LogId::new(1, 3)] {
@@ -47,8 +49,8 @@ fn append_without_a_matching_previous_entry_is_refused() {
     }
 }
 
-/// AppendEntries, rule 3 in Figure 2: "If an existing entry conflicts with a new one (same index but different terms), delete the existing entry and
-/// all that follow it".
+/// AppendEntries, rule 3 in Figure 2: "If an existing entry conflicts with a new one (same index
+/// but different terms), delete the existing entry and all that follow it".
 #[test]
 fn conflicting_entry_and_all_following_entries_are_replaced() {
     let mut cluster = follower();
@@ -59,7 +61,8 @@ fn conflicting_entry_and_all_following_entries_are_replaced() {
     assert_eq!(cluster.said(2), [matched(2)]);
 }
 
-/// Only conflicting entries are deleted. A delayed message may contain fewer entries than the log has by then.
+/// Only conflicting entries are deleted. A delayed message may contain fewer entries than the log
+/// has by then.
 #[test]
 fn delayed_append_with_fewer_entries_deletes_nothing() {
     let mut cluster = follower();
@@ -79,7 +82,8 @@ fn follower_writes_only_entries_it_does_not_have() {
     assert_eq!(written, [4, 5]);
 }
 
-/// AppendEntries, rule 5 in Figure 2: "If leaderCommit > commitIndex, set commitIndex = min(leaderCommit, index of last new entry)".
+/// AppendEntries, rule 5 in Figure 2: "If leaderCommit > commitIndex, set commitIndex =
+/// min(leaderCommit, index of last new entry)".
 ///
 /// The follower's entries after the last new one may differ from the leader's entries.
 #[test]
@@ -95,7 +99,8 @@ fn follower_commits_only_up_to_the_last_entry_of_the_append() {
     );
 }
 
-/// A heartbeat contains no entries. So the leader sends each follower a commit index only up to the entries that the follower is known to hold.
+/// A heartbeat contains no entries. So the leader sends each follower a commit index only up to the
+/// entries that the follower is known to hold.
 #[test]
 fn heartbeat_commits_only_entries_that_match_the_leaders_log() {
     let mut cluster = Cluster::new([1, 2, 3]);
@@ -115,7 +120,8 @@ fn heartbeat_commits_only_entries_that_match_the_leaders_log() {
     assert_eq!(cluster.core(3).committed(), 3);
 }
 
-/// A follower must write the entries to disk before it answers. Figure 2: "Updated on stable storage before responding to RPCs".
+/// A follower must write the entries to disk before it answers. Figure 2: "Updated on stable
+/// storage before responding to RPCs".
 #[test]
 fn follower_acknowledges_entries_only_after_they_are_durable() {
     let mut cluster = follower();
@@ -145,7 +151,8 @@ fn duplicate_append_is_answered_and_changes_nothing() {
     assert_eq!(cluster.said(2), [matched(4), matched(4)]);
 }
 
-/// A committed entry is in the log of every later leader (Leader Completeness). So a follower accepts entries that follow a compacted entry.
+/// A committed entry is in the log of every later leader (Leader Completeness). So a follower
+/// accepts entries that follow a compacted entry.
 #[test]
 fn append_is_accepted_if_its_previous_entry_is_compacted() {
     let mut cluster = follower();
@@ -157,7 +164,8 @@ fn append_is_accepted_if_its_previous_entry_is_compacted() {
     assert_eq!(cluster.said(2), [matched(3), matched(4)]);
 }
 
-/// A log has no gaps, and its terms never decrease (Log Matching, Figure 3). Entries that would violate this are ignored.
+/// A log has no gaps, and its terms never decrease (Log Matching, Figure 3). Entries that would
+/// violate this are ignored.
 #[test]
 fn append_with_gaps_or_decreasing_terms_is_ignored() {
     let entries_of = |entries: &[(u64, u64)]| Message::Append {

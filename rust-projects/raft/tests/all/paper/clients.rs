@@ -1,4 +1,5 @@
-//! Tests of linearizable reads, and of the first entry of a term (section 8 of the Raft paper; section 6.4 of Ongaro's thesis).
+//! Tests of linearizable reads, and of the first entry of a term (section 8 of the Raft paper;
+//! section 6.4 of Ongaro's thesis).
 
 use raft::{Input, Message, Payload, Role};
 
@@ -16,8 +17,9 @@ fn first_entry_of_every_leader_is_a_noop() {
     }
 }
 
-/// Section 8: "a leader must have the latest information on which entries are committed". So a new leader answers reads only after it has committed
-/// an entry of its own term (compare etcd issue 7331).
+/// Section 8: "a leader must have the latest information on which entries are committed". So a new
+/// leader answers reads only after it has committed an entry of its own term (compare etcd issue
+/// 7331).
 #[test]
 fn read_waits_until_an_entry_of_the_new_term_is_committed() {
     let mut cluster = Cluster::new([1, 2, 3]);
@@ -43,7 +45,8 @@ fn read_waits_until_an_entry_of_the_new_term_is_committed() {
     assert_eq!(cluster.read(1, 1), Some(Some(2)));
 }
 
-/// A read returns the commit index from the time when it began. So it sees all writes that were acknowledged before.
+/// A read returns the commit index from the time when it began. So it sees all writes that were
+/// acknowledged before.
 #[test]
 fn read_sees_everything_committed_before_it_began() {
     let mut cluster = Cluster::with_leader([1, 2, 3]);
@@ -59,7 +62,8 @@ fn read_sees_everything_committed_before_it_began() {
     }
 }
 
-/// A read fails if a new leader is elected before the old leader has confirmed the read. The client can then repeat the read.
+/// A read fails if a new leader is elected before the old leader has confirmed the read. The client
+/// can then repeat the read.
 #[test]
 fn a_read_fails_when_leadership_is_lost() {
     let mut cluster = Cluster::with_leader([1, 2, 3]);
@@ -74,7 +78,8 @@ fn a_read_fails_when_leadership_is_lost() {
     assert_eq!(cluster.read(1, 2), Some(None));
 }
 
-/// A follower has asked the leader for a read index. If it then loses contact with this leader, the read fails.
+/// A follower has asked the leader for a read index. If it then loses contact with this leader, the
+/// read fails.
 #[test]
 fn follower_read_fails_when_contact_with_the_leader_is_lost() {
     let mut cluster = Cluster::with_leader([1, 2, 3]);

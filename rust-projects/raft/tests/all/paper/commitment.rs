@@ -4,8 +4,8 @@ use raft::{Appended, LogId, Message, Refused};
 
 use crate::support::Cluster;
 
-/// Returns a cluster of five servers in which server 1 leads term 2. Its log has two entries of term 1, and then one of term 2 that is not durable
-/// yet.
+/// Returns a cluster of five servers in which server 1 leads term 2. Its log has two entries of
+/// term 1, and then one of term 2 that is not durable yet.
 fn leader() -> Cluster {
     let mut cluster = Cluster::new([1, 2, 3, 4, 5]);
     for server in 1..=5 {
@@ -33,8 +33,9 @@ fn acknowledge(cluster: &mut Cluster, from: u64, index: u64) {
     cluster.tell(from, 1, 2, Message::AppendReply { session, outcome });
 }
 
-/// Figure 2, rule for leaders: "If there exists an N such that N > commitIndex, a majority of matchIndex[i] >= N, and log[N].term == currentTerm: set
-/// commitIndex = N". Section 5.4.2: "Raft never commits log entries from previous terms by counting replicas".
+/// Figure 2, rule for leaders: "If there exists an N such that N > commitIndex, a majority of
+/// matchIndex[i] >= N, and log[N].term == currentTerm: set commitIndex = N". Section 5.4.2: "Raft
+/// never commits log entries from previous terms by counting replicas".
 #[test]
 fn entry_of_the_current_term_commits_all_entries_before_it() {
     let mut cluster = leader();
@@ -68,8 +69,8 @@ fn leader_counts_its_own_entries_only_after_they_are_durable() {
     assert_eq!(cluster.core(1).committed(), 3);
 }
 
-/// Section 5.3: "The leader keeps track of the highest index it knows to be committed, and it includes that index in future AppendEntries RPCs
-/// (including heartbeats)".
+/// Section 5.3: "The leader keeps track of the highest index it knows to be committed, and it
+/// includes that index in future AppendEntries RPCs (including heartbeats)".
 #[test]
 fn followers_learn_the_commit_index_without_new_entries() {
     let mut cluster = Cluster::with_leader([1, 2, 3]);
@@ -82,8 +83,9 @@ fn followers_learn_the_commit_index_without_new_entries() {
     );
 }
 
-/// A slow follower acknowledges an entry that a majority has already committed. The leader then sends the commit index at once, and not only with the
-/// next heartbeat, because clients may wait for the entry on this follower.
+/// A slow follower acknowledges an entry that a majority has already committed. The leader then
+/// sends the commit index at once, and not only with the next heartbeat, because clients may wait
+/// for the entry on this follower.
 #[test]
 fn slow_follower_gets_the_commit_index_when_it_acknowledges() {
     let mut cluster = Cluster::with_leader([1, 2, 3]);
@@ -106,7 +108,8 @@ fn slow_follower_gets_the_commit_index_when_it_acknowledges() {
     assert_eq!(cluster.core(3).committed(), 2);
 }
 
-/// An entry of a leader that has lost the majority is not committed. The next leader replaces it by another entry at the same index.
+/// An entry of a leader that has lost the majority is not committed. The next leader replaces it by
+/// another entry at the same index.
 #[test]
 fn replaced_uncommitted_entry_is_never_applied() {
     let mut cluster = Cluster::with_leader([1, 2, 3]);
@@ -121,7 +124,8 @@ fn replaced_uncommitted_entry_is_never_applied() {
     assert!((1..=3).all(|server| cluster.commands(server) == ["kept"]));
 }
 
-/// Not in the paper. An entry of an earlier term may be committed although this leader does not know it.
+/// Not in the paper. An entry of an earlier term may be committed although this leader does not
+/// know it.
 #[test]
 fn resigning_leader_forgets_only_its_uncommitted_entries() {
     for (acknowledging, kept) in [(&[2][..], &[1, 1][..]), (&[2, 3], &[1, 1, 2])] {

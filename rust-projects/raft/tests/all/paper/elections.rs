@@ -4,7 +4,8 @@ use raft::{Input, LogId, Message, Role, Term};
 
 use crate::support::{Cluster, append};
 
-/// Returns a cluster of five servers in which server 1 is a candidate of term 1. Its vote for itself is durable.
+/// Returns a cluster of five servers in which server 1 is a candidate of term 1. Its vote for
+/// itself is durable.
 fn candidate() -> Cluster {
     let mut cluster = Cluster::new([1, 2, 3, 4, 5]);
     cluster.input(1, Input::Campaign);
@@ -37,7 +38,8 @@ fn vote_replies_of_an_earlier_term_are_ignored() {
     assert_eq!(cluster.role(1), Role::Candidate);
 }
 
-/// Section 5.2: "A candidate wins an election if it receives votes from a majority of the servers in the full cluster for the same term".
+/// Section 5.2: "A candidate wins an election if it receives votes from a majority of the servers
+/// in the full cluster for the same term".
 #[test]
 fn majority_elects_a_leader_and_duplicate_votes_count_once() {
     let mut cluster = candidate();
@@ -59,7 +61,8 @@ fn candidate_counts_its_own_vote_only_after_it_is_durable() {
     assert_eq!(cluster.role(1), Role::Leader);
 }
 
-/// A candidate that a majority has refused cannot win (section 5.2). It becomes a follower until its next election timeout.
+/// A candidate that a majority has refused cannot win (section 5.2). It becomes a follower until
+/// its next election timeout.
 #[test]
 fn candidate_refused_by_a_majority_gives_up() {
     let mut cluster = candidate();
@@ -71,8 +74,8 @@ fn candidate_refused_by_a_majority_gives_up() {
     assert_eq!(cluster.role(1), Role::Follower);
 }
 
-/// Section 5.2: "If the term in the RPC is smaller than the candidate's current term, then the candidate rejects the RPC and continues in candidate
-/// state".
+/// Section 5.2: "If the term in the RPC is smaller than the candidate's current term, then the
+/// candidate rejects the RPC and continues in candidate state".
 #[test]
 fn candidate_ignores_the_leader_of_an_earlier_term() {
     let mut cluster = candidate();
@@ -81,8 +84,8 @@ fn candidate_ignores_the_leader_of_an_earlier_term() {
     assert_eq!(cluster.said(1), [Message::StaleTerm]);
 }
 
-/// Section 5.2: "Raft uses randomized election timeouts". Each timeout is random, between `election_timeout` and `election_timeout` plus
-/// `election_spread`.
+/// Section 5.2: "Raft uses randomized election timeouts". Each timeout is random, between
+/// `election_timeout` and `election_timeout` plus `election_spread`.
 #[test]
 fn election_timeouts_are_randomised() {
     let cluster = Cluster::new(1..=20);
@@ -93,7 +96,8 @@ fn election_timeouts_are_randomised() {
     assert!(deadlines.len() > 10, "{deadlines:?}");
 }
 
-/// Split votes (section 5.2): two candidates get the same number of votes, so neither wins. A later election has a winner.
+/// Split votes (section 5.2): two candidates get the same number of votes, so neither wins. A later
+/// election has a winner.
 #[test]
 fn split_vote_is_followed_by_a_successful_election() {
     let mut cluster = Cluster::new([1, 2]);
@@ -113,7 +117,8 @@ fn split_vote_is_followed_by_a_successful_election() {
     assert_eq!(leaders.iter().filter(|&&leads| leads).count(), 1);
 }
 
-/// Election Safety (section 5.2 and Figure 3): a term has only one leader. So a server ignores messages from a second leader of the same term.
+/// Election Safety (section 5.2 and Figure 3): a term has only one leader. So a server ignores
+/// messages from a second leader of the same term.
 #[test]
 fn second_leader_of_a_term_is_ignored() {
     let mut cluster = Cluster::with_leader([1, 2, 3]);
@@ -122,8 +127,9 @@ fn second_leader_of_a_term_is_ignored() {
     assert_eq!(cluster.core(3).leader(), Some(1));
 }
 
-/// Section 5.4.1: "a candidate must contact a majority of the cluster in order to be elected, which means that every committed entry must be present
-/// in at least one of those servers" (Leader Completeness).
+/// Section 5.4.1: "a candidate must contact a majority of the cluster in order to be elected, which
+/// means that every committed entry must be present in at least one of those servers" (Leader
+/// Completeness).
 #[test]
 fn server_that_lacks_a_committed_entry_cannot_be_elected() {
     let mut cluster = Cluster::with_leader([1, 2, 3]);
@@ -139,7 +145,8 @@ fn server_that_lacks_a_committed_entry_cannot_be_elected() {
     assert_eq!(cluster.commands(3), ["a"]);
 }
 
-/// A message with a very high term must not raise the server's term that far: in the highest possible term no election can start.
+/// A message with a very high term must not raise the server's term that far: in the highest
+/// possible term no election can start.
 #[test]
 fn one_message_raises_the_term_only_by_a_limited_amount() {
     let messages = [

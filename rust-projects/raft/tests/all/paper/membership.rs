@@ -15,7 +15,8 @@ fn joint(new: impl IntoIterator<Item = u64>, old: impl IntoIterator<Item = u64>)
     }
 }
 
-/// Section 6: "a server always uses the latest configuration in its log, regardless of whether the entry is committed".
+/// Section 6: "a server always uses the latest configuration in its log, regardless of whether the
+/// entry is committed".
 #[test]
 fn new_configuration_takes_effect_when_appended_to_the_log() {
     let mut cluster = Cluster::with_leader([1, 2, 3]);
@@ -28,7 +29,8 @@ fn new_configuration_takes_effect_when_appended_to_the_log() {
     assert!(cluster.core(2).committed() < 2);
 }
 
-/// If the log entry with a configuration is deleted, the previous configuration is in effect again (thesis, 4.1).
+/// If the log entry with a configuration is deleted, the previous configuration is in effect again
+/// (thesis, 4.1).
 #[test]
 fn overwritten_configuration_is_no_longer_in_effect() {
     let mut cluster = Cluster::with_leader([1, 2, 3]);
@@ -47,7 +49,8 @@ fn overwritten_configuration_is_no_longer_in_effect() {
     assert_eq!(cluster.terms(1), [1, 2]);
 }
 
-/// After a restart, a server uses the latest configuration in its durable log. A later configuration that was not durable before the crash is lost.
+/// After a restart, a server uses the latest configuration in its durable log. A later
+/// configuration that was not durable before the crash is lost.
 #[test]
 fn restart_uses_the_latest_configuration_in_the_log() {
     let mut cluster = Cluster::with_leader([1, 2, 3]);
@@ -66,8 +69,8 @@ fn restart_uses_the_latest_configuration_in_the_log() {
     );
 }
 
-/// Pairs of servers that server 1 can reach while {1 2 3} is changed to {1 4 5}. The second value is true if server 1 and the pair are a majority of
-/// both configurations.
+/// Pairs of servers that server 1 can reach while {1 2 3} is changed to {1 4 5}. The second value
+/// is true if server 1 and the pair are a majority of both configurations.
 const REACHABLE: [([u64; 2], bool); 4] = [
     ([2, 3], false),
     ([4, 5], false),
@@ -75,7 +78,8 @@ const REACHABLE: [([u64; 2], bool); 4] = [
     ([3, 5], true),
 ];
 
-/// Returns a cluster in which server 1, the leader of {1 2 3}, has started the change to {1 4 5}. It reaches only the servers in `reachable`.
+/// Returns a cluster in which server 1, the leader of {1 2 3}, has started the change to {1 4 5}.
+/// It reaches only the servers in `reachable`.
 fn changing(reachable: [u64; 2]) -> Cluster {
     let mut cluster = Cluster::with_leader([1, 2, 3]);
     cluster.join(4);
@@ -86,8 +90,8 @@ fn changing(reachable: [u64; 2]) -> Cluster {
     cluster
 }
 
-/// Section 6: "Agreement (for elections and entry commitment) requires separate majorities from both the old and new configurations". This test
-/// covers entry commitment.
+/// Section 6: "Agreement (for elections and entry commitment) requires separate majorities from
+/// both the old and new configurations". This test covers entry commitment.
 #[test]
 fn joint_configuration_needs_both_majorities_to_commit_entries() {
     for (reachable, commits) in REACHABLE {
@@ -98,7 +102,8 @@ fn joint_configuration_needs_both_majorities_to_commit_entries() {
     }
 }
 
-/// During a membership change, a candidate needs a majority of the old configuration and one of the new configuration.
+/// During a membership change, a candidate needs a majority of the old configuration and one of the
+/// new configuration.
 #[test]
 fn joint_configuration_needs_both_majorities_to_elect_a_leader() {
     for (reachable, elects) in REACHABLE {
@@ -114,7 +119,8 @@ fn joint_configuration_needs_both_majorities_to_elect_a_leader() {
     }
 }
 
-/// Section 6: "Once C_old,new has been committed ... it is now safe for the leader to create a log entry describing C_new".
+/// Section 6: "Once C_old,new has been committed ... it is now safe for the leader to create a log
+/// entry describing C_new".
 #[test]
 fn joint_configuration_ends_only_after_it_is_committed() {
     let mut cluster = Cluster::with_leader([1, 2, 3]);
@@ -127,7 +133,8 @@ fn joint_configuration_ends_only_after_it_is_committed() {
     assert_eq!(cluster.core(1).committed(), 3);
 }
 
-/// If the leader fails while the joint configuration is in effect, the next leader completes the membership change.
+/// If the leader fails while the joint configuration is in effect, the next leader completes the
+/// membership change.
 #[test]
 fn new_leader_completes_an_unfinished_membership_change() {
     let mut cluster = Cluster::with_leader([1, 2, 3]);
@@ -140,7 +147,8 @@ fn new_leader_completes_an_unfinished_membership_change() {
     assert_eq!(cluster.core(2).committed(), cluster.core(2).last().index);
 }
 
-/// A membership change appends two configurations to the log. Until both are committed, the next change is refused.
+/// A membership change appends two configurations to the log. Until both are committed, the next
+/// change is refused.
 #[test]
 fn membership_change_is_refused_while_another_is_in_progress() {
     let mut cluster = Cluster::with_leader([1, 2, 3]);
@@ -156,8 +164,8 @@ fn membership_change_is_refused_while_another_is_in_progress() {
     assert!(cluster.change(1, [1, 2, 3], []).is_ok());
 }
 
-/// Section 6: "removed servers (those not in C_new) can disrupt the cluster ... servers disregard RequestVote RPCs when they believe a current leader
-/// exists".
+/// Section 6: "removed servers (those not in C_new) can disrupt the cluster ... servers disregard
+/// RequestVote RPCs when they believe a current leader exists".
 #[test]
 fn server_unaware_of_its_removal_causes_no_elections() {
     let mut cluster = Cluster::with_leader([1, 2, 3, 4]);
@@ -176,15 +184,16 @@ fn server_unaware_of_its_removal_causes_no_elections() {
     }
 }
 
-/// Thesis, 4.2.2: "a server that is not part of its own latest configuration should still start new elections". Otherwise there might be no server
-/// that can be elected.
+/// Thesis, 4.2.2: "a server that is not part of its own latest configuration should still start new
+/// elections". Otherwise there might be no server that can be elected.
 #[test]
 fn removed_server_can_campaign_until_removal_is_committed() {
     let mut cluster = Cluster::with_leader([1, 2]);
     cluster.change(1, [2], []).unwrap();
     cluster.settle();
     assert_eq!(cluster.members(2), &Configuration::of_voters([2]));
-    // In this second cluster, the leader fails while its log is the only one that contains the last entry.
+    // In this second cluster, the leader fails while its log is the only one that contains the last
+    // entry.
     let mut cluster = Cluster::with_leader([1, 2]);
     cluster.change(1, [2], []).unwrap();
     cluster.deliver(1, 2);
@@ -208,7 +217,8 @@ fn removed_server_can_campaign_until_removal_is_committed() {
     assert_eq!(cluster.members(2), &Configuration::of_voters([2]));
 }
 
-/// A server also answers candidates that are not in its configuration, because this configuration may be outdated (section 6; thesis, 4.1).
+/// A server also answers candidates that are not in its configuration, because this configuration
+/// may be outdated (section 6; thesis, 4.1).
 #[test]
 fn server_votes_for_a_candidate_outside_its_configuration() {
     let mut cluster = Cluster::new([1, 2, 3]);
@@ -218,7 +228,8 @@ fn server_votes_for_a_candidate_outside_its_configuration() {
     assert_eq!(cluster.core(1).hard_state().voted_for, Some(9));
 }
 
-/// Section 6: "new servers join the cluster as non-voting members". Such learners receive the log, but have no vote.
+/// Section 6: "new servers join the cluster as non-voting members". Such learners receive the log,
+/// but have no vote.
 #[test]
 fn learner_receives_the_log_but_has_no_vote() {
     let mut cluster = Cluster::with_leader([1, 2, 3]);
@@ -245,7 +256,8 @@ fn learner_receives_the_log_but_has_no_vote() {
     );
 }
 
-/// A voter that is to become a learner keeps its vote in the old configuration until the membership change ends.
+/// A voter that is to become a learner keeps its vote in the old configuration until the membership
+/// change ends.
 #[test]
 fn a_voter_becomes_a_learner_through_a_joint_configuration() {
     let mut cluster = Cluster::with_leader([1, 2, 3]);
@@ -261,7 +273,8 @@ fn a_voter_becomes_a_learner_through_a_joint_configuration() {
     assert_eq!(cluster.commands(3), ["a"]);
 }
 
-/// If a server is removed and added again in the same term, the leader ignores the server's replies from before the removal.
+/// If a server is removed and added again in the same term, the leader ignores the server's replies
+/// from before the removal.
 #[test]
 fn leader_ignores_old_replies_of_a_server_that_was_added_again() {
     let mut cluster = Cluster::with_leader([1, 2, 3]);
@@ -302,7 +315,8 @@ fn invalid_membership_changes_are_refused() {
     );
 }
 
-/// The log is compacted, and then all remaining entries are deleted. The configuration at the last compacted entry must still be in effect.
+/// The log is compacted, and then all remaining entries are deleted. The configuration at the last
+/// compacted entry must still be in effect.
 #[test]
 fn configuration_survives_compaction_and_truncation_of_the_log() {
     let mut cluster = Cluster::with_leader([1, 2, 3]);

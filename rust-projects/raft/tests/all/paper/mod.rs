@@ -1,5 +1,6 @@
-//! Tests of the rules in the Raft paper and in Ongaro's thesis: Figure 2, sections 5 to 8, and the parts of the thesis that the core implements.
-//! Tests of longer sequences of events are in `tests/scenarios`.
+//! Tests of the rules in the Raft paper and in Ongaro's thesis: Figure 2, sections 5 to 8, and the
+//! parts of the thesis that the core implements. Tests of longer sequences of events are in
+//! `tests/scenarios`.
 
 mod append_entries;
 mod clients;

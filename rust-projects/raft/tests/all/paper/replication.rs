@@ -4,7 +4,8 @@ use raft::{Appended, Input, LogId, Message};
 
 use crate::support::Cluster;
 
-/// Section 5.3: "If followers crash or run slowly, or if network packets are lost, the leader retries AppendEntries RPCs indefinitely".
+/// Section 5.3: "If followers crash or run slowly, or if network packets are lost, the leader
+/// retries AppendEntries RPCs indefinitely".
 #[test]
 fn disconnected_follower_catches_up() {
     let mut cluster = Cluster::with_leader([1, 2, 3]);
@@ -18,8 +19,8 @@ fn disconnected_follower_catches_up() {
     assert_eq!(cluster.commands(3), ["a", "b", "c"]);
 }
 
-/// Figure 7 shows six followers whose logs differ from the leader's log. The leader makes all of them equal to its own log, and never changes its own
-/// entries.
+/// Figure 7 shows six followers whose logs differ from the leader's log. The leader makes all of
+/// them equal to its own log, and never changes its own entries.
 #[test]
 fn followers_of_figure_7_get_the_log_of_the_leader() {
     let leader = [1, 1, 1, 4, 4, 5, 5, 6, 6, 6];
@@ -36,7 +37,8 @@ fn followers_of_figure_7_get_the_log_of_the_leader() {
     for (log, server) in followers.iter().zip(2..) {
         cluster.with_log(server, 7, log);
     }
-    // The servers (a), (b), (e) and (f) of Figure 7 vote for server 1. The servers (c) and (d) refuse, because their logs are more up-to-date.
+    // The servers (a), (b), (e) and (f) of Figure 7 vote for server 1. The servers (c) and (d)
+    // refuse, because their logs are more up-to-date.
     cluster.elect(1);
     cluster.run(100);
     for server in 1..=7 {
@@ -44,7 +46,8 @@ fn followers_of_figure_7_get_the_log_of_the_leader() {
     }
 }
 
-/// The leader sends one message at a time until it knows the last entry that both logs contain (thesis, 10.2.1).
+/// The leader sends one message at a time until it knows the last entry that both logs contain
+/// (thesis, 10.2.1).
 #[test]
 fn leader_sends_one_message_at_a_time_until_logs_match() {
     let mut cluster = Cluster::new([1, 2, 3]);
@@ -55,7 +58,8 @@ fn leader_sends_one_message_at_a_time_until_logs_match() {
     assert_eq!(cluster.take_between(1, 3), []);
 }
 
-/// If a follower's disk is slow, the number of unacknowledged messages to it stays limited, even if the other servers commit many entries and reads.
+/// If a follower's disk is slow, the number of unacknowledged messages to it stays limited, even if
+/// the other servers commit many entries and reads.
 #[test]
 fn slow_follower_gets_a_limited_number_of_messages() {
     let mut cluster = Cluster::tuned([1, 2, 3], |config| {
@@ -84,7 +88,8 @@ fn slow_follower_gets_a_limited_number_of_messages() {
     );
 }
 
-/// The leader sends a new commit index in a heartbeat, and not in an AppendEntries message without entries.
+/// The leader sends a new commit index in a heartbeat, and not in an AppendEntries message without
+/// entries.
 #[test]
 fn leader_sends_no_empty_append_after_a_commit() {
     let mut cluster = Cluster::with_leader([1, 2, 3]);
@@ -109,8 +114,8 @@ fn leader_sends_no_empty_append_after_a_commit() {
     assert_eq!(empty, 0);
 }
 
-/// A follower has lost entries that it had acknowledged, so it refuses the entries that follow. The leader sends the next message only with the next
-/// heartbeat, and not at once.
+/// A follower has lost entries that it had acknowledged, so it refuses the entries that follow. The
+/// leader sends the next message only with the next heartbeat, and not at once.
 #[test]
 fn leader_waits_before_retrying_a_follower_that_lost_entries() {
     let mut cluster = Cluster::with_leader([1, 2, 3]);
@@ -126,7 +131,8 @@ fn leader_waits_before_retrying_a_follower_that_lost_entries() {
     assert_eq!(cluster.terms(3), [0; 0]);
 }
 
-/// The follower's replies may arrive in any order. An old refusal does not change the leader's match index.
+/// The follower's replies may arrive in any order. An old refusal does not change the leader's
+/// match index.
 #[test]
 fn old_refusals_do_not_reduce_the_match_index() {
     let mut cluster = Cluster::with_leader([1, 2, 3]);
@@ -144,7 +150,8 @@ fn old_refusals_do_not_reduce_the_match_index() {
     assert_eq!(cluster.said(1), []);
 }
 
-/// A leader that cannot commit accepts proposals only up to a limit in bytes, and refuses all further ones.
+/// A leader that cannot commit accepts proposals only up to a limit in bytes, and refuses all
+/// further ones.
 #[test]
 fn proposals_are_refused_at_the_uncommitted_bytes_limit() {
     let mut cluster = Cluster::tuned([1, 2, 3], |config| config.max_uncommitted_bytes = 100);

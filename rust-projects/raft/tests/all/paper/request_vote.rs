@@ -4,8 +4,8 @@ use raft::{LogId, Message, Term};
 
 use crate::support::Cluster;
 
-/// Requests the vote of server 1 for candidate `from` in `term`. `last` is the last entry of the candidate's log. Returns whether server 1 votes for
-/// the candidate.
+/// Requests the vote of server 1 for candidate `from` in `term`. `last` is the last entry of the
+/// candidate's log. Returns whether server 1 votes for the candidate.
 fn asked(cluster: &mut Cluster, from: u64, term: Term, last: LogId) -> bool {
     let forced = false;
     cluster.tell(from, 1, term, Message::Vote { last, forced });
@@ -50,8 +50,9 @@ fn server_votes_for_one_candidate_per_term() {
     );
 }
 
-/// RequestVote, rule 2 in Figure 2: "... and candidate's log is at least as up-to-date as receiver's log". The log whose last entry has the later
-/// term is more up-to-date; if the terms are equal, the longer log (section 5.4.1).
+/// RequestVote, rule 2 in Figure 2: "... and candidate's log is at least as up-to-date as
+/// receiver's log". The log whose last entry has the later term is more up-to-date; if the terms
+/// are equal, the longer log (section 5.4.1).
 #[test]
 fn vote_requires_an_up_to_date_log() {
     let cases = [

@@ -4,7 +4,8 @@ use raft::{Input, LogId, Message, Role};
 
 use crate::support::{Cluster, append};
 
-/// Figure 2, rule for all servers: "If commitIndex > lastApplied: increment lastApplied, apply log[lastApplied] to state machine".
+/// Figure 2, rule for all servers: "If commitIndex > lastApplied: increment lastApplied, apply
+/// log[lastApplied] to state machine".
 #[test]
 fn committed_entries_are_applied_once_and_in_order() {
     let mut cluster = Cluster::with_leader([1, 2, 3]);
@@ -18,7 +19,8 @@ fn committed_entries_are_applied_once_and_in_order() {
     }
 }
 
-/// Figure 2, rule for all servers: "If RPC request or response contains term T > currentTerm: set currentTerm = T, convert to follower".
+/// Figure 2, rule for all servers: "If RPC request or response contains term T > currentTerm: set
+/// currentTerm = T, convert to follower".
 #[test]
 fn leader_steps_down_for_a_later_term() {
     let requests_and_responses = [
@@ -43,7 +45,8 @@ fn leader_steps_down_for_a_later_term() {
     }
 }
 
-/// Figure 2, rule for followers: "Respond to RPCs from candidates and leaders". A follower sends no other messages.
+/// Figure 2, rule for followers: "Respond to RPCs from candidates and leaders". A follower sends no
+/// other messages.
 #[test]
 fn follower_sends_nothing_before_its_election_timeout() {
     let mut cluster = Cluster::new([1, 2, 3]);
@@ -52,8 +55,8 @@ fn follower_sends_nothing_before_its_election_timeout() {
     assert_eq!(cluster.role(1), Role::Follower);
 }
 
-/// Figure 2, rule for followers: "If election timeout elapses without receiving AppendEntries RPC from current leader or granting vote to candidate:
-/// convert to candidate".
+/// Figure 2, rule for followers: "If election timeout elapses without receiving AppendEntries RPC
+/// from current leader or granting vote to candidate: convert to candidate".
 #[test]
 fn follower_without_a_leader_starts_an_election() {
     let mut cluster = Cluster::new([1, 2, 3]);
@@ -75,7 +78,8 @@ fn heartbeats_prevent_an_election() {
     }
 }
 
-/// A follower restarts its election timeout when it votes for a candidate, but not when it refuses to vote.
+/// A follower restarts its election timeout when it votes for a candidate, but not when it refuses
+/// to vote.
 #[test]
 fn only_a_granted_vote_restarts_the_election_timeout() {
     let mut cluster = Cluster::new([1, 2, 3]);
@@ -91,7 +95,8 @@ fn only_a_granted_vote_restarts_the_election_timeout() {
     assert!(cluster.core(1).deadline() > before);
 }
 
-/// Figure 2, rule for candidates: "If AppendEntries RPC received from new leader: convert to follower".
+/// Figure 2, rule for candidates: "If AppendEntries RPC received from new leader: convert to
+/// follower".
 #[test]
 fn candidate_follows_the_leader_of_its_term() {
     let mut cluster = Cluster::new([1, 2, 3]);
@@ -120,8 +125,9 @@ fn candidate_without_a_majority_retries_in_a_later_term() {
     assert_eq!(cluster.term(1), 2);
 }
 
-/// Figure 2, rule for leaders: "Upon election: send initial empty AppendEntries RPCs (heartbeat) to each server; repeat during idle periods to
-/// prevent election timeouts". Here the first message is not empty: it contains the leader's no-op entry.
+/// Figure 2, rule for leaders: "Upon election: send initial empty AppendEntries RPCs (heartbeat) to
+/// each server; repeat during idle periods to prevent election timeouts". Here the first message is
+/// not empty: it contains the leader's no-op entry.
 #[test]
 fn new_leader_sends_heartbeats_at_once_and_then_regularly() {
     let mut cluster = Cluster::with_leader([1, 2, 3]);
@@ -143,7 +149,8 @@ fn a_follower_refuses_a_command_and_names_the_leader() {
     );
 }
 
-/// Figure 2, persistent state: "currentTerm, votedFor, log[]" survive a crash. So a restarted server does not vote a second time in the same term.
+/// Figure 2, persistent state: "currentTerm, votedFor, log[]" survive a crash. So a restarted
+/// server does not vote a second time in the same term.
 #[test]
 fn server_remembers_its_term_its_vote_and_its_log_after_a_crash() {
     let mut cluster = Cluster::with_leader([1, 2, 3]);

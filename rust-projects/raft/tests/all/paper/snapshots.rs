@@ -1,4 +1,5 @@
-//! Tests of log compaction and InstallSnapshot (section 7 of the Raft paper), without the state machine's data.
+//! Tests of log compaction and InstallSnapshot (section 7 of the Raft paper), without the state
+//! machine's data.
 
 use raft::{Appended, Configuration, Input, LogId, Message, SnapshotMeta};
 
@@ -15,7 +16,8 @@ fn snapshot(term: u64, index: u64) -> Message {
     }
 }
 
-/// Returns a cluster in which server 2 has four entries, with terms 1, 1, 2 and 2. Only the first entry is committed.
+/// Returns a cluster in which server 2 has four entries, with terms 1, 1, 2 and 2. Only the first
+/// entry is committed.
 fn follower() -> Cluster {
     let mut cluster = Cluster::new([1, 2, 3]);
     cluster.with_log(2, 3, &[1, 1, 2, 2]);
@@ -46,8 +48,8 @@ fn snapshot_of_an_earlier_term_is_refused() {
     assert!(cluster.server(2).installed.is_empty());
 }
 
-/// InstallSnapshot, rule 6 in Figure 13: "If existing log entry has same index and term as snapshot's last included entry, retain log entries
-/// following it and reply".
+/// InstallSnapshot, rule 6 in Figure 13: "If existing log entry has same index and term as
+/// snapshot's last included entry, retain log entries following it and reply".
 #[test]
 fn snapshot_within_the_log_keeps_the_following_entries() {
     let mut cluster = follower();
@@ -67,8 +69,9 @@ fn snapshot_within_the_log_keeps_the_following_entries() {
     );
 }
 
-/// InstallSnapshot, rules 7 and 8 in Figure 13: "Discard the entire log; reset state machine using snapshot contents (and load snapshot's cluster
-/// configuration)". In this test, the snapshot ends after the last entry of the log.
+/// InstallSnapshot, rules 7 and 8 in Figure 13: "Discard the entire log; reset state machine using
+/// snapshot contents (and load snapshot's cluster configuration)". In this test, the snapshot ends
+/// after the last entry of the log.
 #[test]
 fn snapshot_beyond_the_log_replaces_log_and_state_machine() {
     let mut cluster = follower();
@@ -95,8 +98,8 @@ fn snapshot_beyond_the_log_replaces_log_and_state_machine() {
     assert_eq!(cluster.terms(2), [3]);
 }
 
-/// The log has an entry at the index where the snapshot ends, but with another term. So this entry and the uncommitted entries before it came from a
-/// former leader.
+/// The log has an entry at the index where the snapshot ends, but with another term. So this entry
+/// and the uncommitted entries before it came from a former leader.
 #[test]
 fn snapshot_that_conflicts_with_the_log_replaces_the_log() {
     let mut cluster = follower();
@@ -107,8 +110,8 @@ fn snapshot_that_conflicts_with_the_log_replaces_the_log() {
     assert!(cluster.server(2).disk.entries.is_empty());
 }
 
-/// The server installed a snapshot in the state machine, and then crashed before the log was replaced. The old log entries may contradict the
-/// snapshot, so they must be deleted.
+/// The server installed a snapshot in the state machine, and then crashed before the log was
+/// replaced. The old log entries may contradict the snapshot, so they must be deleted.
 #[test]
 fn restart_discards_a_log_that_conflicts_with_the_snapshot() {
     for (term, index) in [(3, 3), (3, 9)] {
@@ -134,7 +137,8 @@ fn restart_raises_the_term_to_that_of_the_snapshot() {
     }
 }
 
-/// After a usual crash, the log contains the last applied entry and later ones. The restart then keeps all entries.
+/// After a usual crash, the log contains the last applied entry and later ones. The restart then
+/// keeps all entries.
 #[test]
 fn restart_keeps_a_log_that_contains_the_last_applied_entry() {
     let mut cluster = follower();
@@ -143,7 +147,8 @@ fn restart_keeps_a_log_that_contains_the_last_applied_entry() {
     assert_eq!(cluster.core(2).committed(), 1);
 }
 
-/// A snapshot that ends before the commit index is not installed, because the follower already has its entries.
+/// A snapshot that ends before the commit index is not installed, because the follower already has
+/// its entries.
 #[test]
 fn snapshot_older_than_the_commit_index_is_ignored() {
     let mut cluster = follower();
@@ -157,8 +162,8 @@ fn snapshot_older_than_the_commit_index_is_ignored() {
     assert!(cluster.server(2).installed.is_empty());
 }
 
-/// A write of log entries is still in progress when a snapshot replaces these entries. The completion of this earlier write does not mean that the
-/// snapshot's write is durable.
+/// A write of log entries is still in progress when a snapshot replaces these entries. The
+/// completion of this earlier write does not mean that the snapshot's write is durable.
 #[test]
 fn snapshot_is_acknowledged_only_after_its_own_write_completes() {
     let mut cluster = follower();
@@ -179,8 +184,9 @@ fn snapshot_is_acknowledged_only_after_its_own_write_completes() {
     assert_eq!(cluster.core(2).applied(), 9, "10 is not durable");
 }
 
-/// Section 7: "Although servers normally take snapshots independently, the leader must occasionally send snapshots to followers that lag behind":
-/// "when the leader has already discarded the next log entry that it needs to send".
+/// Section 7: "Although servers normally take snapshots independently, the leader must occasionally
+/// send snapshots to followers that lag behind": "when the leader has already discarded the next
+/// log entry that it needs to send".
 #[test]
 fn follower_that_needs_compacted_entries_gets_a_snapshot() {
     let mut cluster = Cluster::with_leader([1, 2, 3]);
@@ -198,7 +204,8 @@ fn follower_that_needs_compacted_entries_gets_a_snapshot() {
     assert_eq!(cluster.core(3).committed(), 3);
 }
 
-/// If a snapshot is lost on the network, the leader sends it again. Until then it sends no other entries to this follower.
+/// If a snapshot is lost on the network, the leader sends it again. Until then it sends no other
+/// entries to this follower.
 #[test]
 fn lost_snapshot_is_sent_again() {
     let mut cluster = Cluster::with_leader([1, 2, 3]);
@@ -222,7 +229,8 @@ fn lost_snapshot_is_sent_again() {
     assert_eq!(cluster.server(3).installed.len(), 1);
 }
 
-/// Entries that the state machine has not applied are not deleted, because no snapshot contains them.
+/// Entries that the state machine has not applied are not deleted, because no snapshot contains
+/// them.
 #[test]
 fn compaction_stops_at_the_applied_index() {
     let mut cluster = follower();

@@ -1,5 +1,5 @@
-//! Tests of four additions from Ongaro's thesis: leadership transfer (3.10), leaders that step down (6.2), pre-vote (9.6), and servers that ignore
-//! candidates while they hear from a leader (4.2.3).
+//! Tests of four additions from Ongaro's thesis: leadership transfer (3.10), leaders that step down
+//! (6.2), pre-vote (9.6), and servers that ignore candidates while they hear from a leader (4.2.3).
 
 use raft::{Input, LogId, Message, Refused, Role};
 
@@ -9,8 +9,9 @@ fn transfer(cluster: &mut Cluster, to: u64) -> Result<LogId, Refused> {
     cluster.input(1, Input::Transfer(to)).unwrap()
 }
 
-/// Thesis, 3.10: "The prior leader stops accepting new client requests"; "if leadership transfer does not complete after about an election timeout
-/// ... the prior leader aborts the transfer and resumes accepting client requests".
+/// Thesis, 3.10: "The prior leader stops accepting new client requests"; "if leadership transfer
+/// does not complete after about an election timeout ... the prior leader aborts the transfer and
+/// resumes accepting client requests".
 #[test]
 fn leadership_transfer_blocks_proposals_until_it_times_out() {
     let mut cluster = Cluster::with_leader([1, 2, 3]);
@@ -25,7 +26,8 @@ fn leadership_transfer_blocks_proposals_until_it_times_out() {
     assert!(cluster.propose(1, "a").is_ok());
 }
 
-/// Leadership cannot be transferred to a learner, to a server outside of the cluster, or to the leader itself.
+/// Leadership cannot be transferred to a learner, to a server outside of the cluster, or to the
+/// leader itself.
 #[test]
 fn leadership_is_transferred_only_to_voters() {
     let mut cluster = Cluster::with_leader([1, 2, 3]);
@@ -51,8 +53,8 @@ fn leadership_transfer_from_an_earlier_term_is_ignored() {
     assert_eq!((cluster.role(3), cluster.term(3)), (Role::Follower, 2));
 }
 
-/// Thesis, 9.6: a server answers a pre-vote by the same rules as a request for its vote. But the answer does not change its state, and it can say yes
-/// to several candidates.
+/// Thesis, 9.6: a server answers a pre-vote by the same rules as a request for its vote. But the
+/// answer does not change its state, and it can say yes to several candidates.
 #[test]
 fn pre_vote_is_granted_by_the_same_rules_as_a_vote() {
     let mut cluster = Cluster::new([1, 2, 3]);
@@ -72,8 +74,8 @@ fn pre_vote_is_granted_by_the_same_rules_as_a_vote() {
     assert!(cluster.server(1).unsynced.is_empty());
 }
 
-/// Thesis, 4.2.3: "if a server receives a RequestVote request within the minimum election timeout of hearing from a current leader, it does not
-/// update its term or grant its vote".
+/// Thesis, 4.2.3: "if a server receives a RequestVote request within the minimum election timeout
+/// of hearing from a current leader, it does not update its term or grant its vote".
 #[test]
 fn server_in_contact_with_a_leader_refuses_to_vote() {
     let mut cluster = Cluster::with_leader([1, 2, 3]);
@@ -116,7 +118,8 @@ fn pre_votes_of_an_earlier_term_are_ignored() {
     assert_eq!((cluster.role(1), cluster.term(1)), (Role::Candidate, 6));
 }
 
-/// The servers have different terms and logs, as in etcd issues 8243 and 8501 and in openraft issue 1796. They still elect a leader.
+/// The servers have different terms and logs, as in etcd issues 8243 and 8501 and in openraft issue
+/// 1796. They still elect a leader.
 #[test]
 fn servers_with_different_terms_and_logs_elect_a_leader() {
     for (terms, logs) in [

@@ -144,8 +144,8 @@ fn write(write: &Write) -> String {
     format!("write {}: {}", write.number, parts.join("; "))
 }
 
-/// Describes the outputs of a server's step, one line for each message, write, read and other output. `became` contains the server's role and term if
-/// they have changed.
+/// Describes the outputs of a server's step, one line for each message, write, read and other
+/// output. `became` contains the server's role and term if they have changed.
 pub(crate) fn outputs(server: NodeId, became: Option<(Role, Term)>, out: &Outputs) -> Vec<String> {
     let mut lines = Vec::new();
     lines.extend(became.map(|(now, term)| format!("{server} is {} in term {term}", role(now))));
@@ -177,8 +177,9 @@ pub(crate) fn outputs(server: NodeId, became: Option<(Role, Term)>, out: &Output
     lines
 }
 
-/// Describes the logs of servers, one line per server, as `term:content` for each entry. `|` follows the last entry that the server knows to be
-/// committed, `~` marks entries that are not durable, and `...` stands for compacted entries.
+/// Describes the logs of servers, one line per server, as `term:content` for each entry. `|`
+/// follows the last entry that the server knows to be committed, `~` marks entries that are not
+/// durable, and `...` stands for compacted entries.
 pub(crate) fn logs<'a>(cores: impl IntoIterator<Item = &'a Core>) -> Vec<String> {
     let cores: Vec<_> = cores.into_iter().collect();
     let ends = cores.iter().map(|core| core.last().index);

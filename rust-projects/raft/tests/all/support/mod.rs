@@ -1,5 +1,6 @@
-//! A cluster in which the test controls the network, the disks and the clocks. It decides when a message arrives, when a write becomes durable, when
-//! the server learns of that, and how much time passes.
+//! A cluster in which the test controls the network, the disks and the clocks. It decides when a
+//! message arrives, when a write becomes durable, when the server learns of that, and how much time
+//! passes.
 
 #![allow(dead_code)] // each test target uses a part of it
 
@@ -22,7 +23,8 @@ pub(crate) struct Server {
     pub(crate) disk: Start,
     /// Writes that are not durable yet.
     pub(crate) unsynced: VecDeque<Write>,
-    /// Number of the last durable write. The core may not have been told yet that this write is durable.
+    /// Number of the last durable write. The core may not have been told yet that this write is
+    /// durable.
     synced: WriteNumber,
     /// Messages that wait until a write is durable.
     pub(crate) held: Vec<Outgoing>,
@@ -55,7 +57,8 @@ impl Cluster {
         Self::tuned(voters, |_| {})
     }
 
-    /// Creates a cluster with these voters, whose logs are empty. `tune` changes the configuration of each server.
+    /// Creates a cluster with these voters, whose logs are empty. `tune` changes the configuration
+    /// of each server.
     pub(crate) fn tuned(voters: impl IntoIterator<Item = NodeId>, tune: fn(&mut Config)) -> Self {
         let mut cluster = Self {
             servers: BTreeMap::new(),
@@ -84,7 +87,8 @@ impl Cluster {
         cluster
     }
 
-    /// Starts or restarts a server with the state in `disk`. Its state machine keeps everything that it has applied.
+    /// Starts or restarts a server with the state in `disk`. Its state machine keeps everything
+    /// that it has applied.
     pub(crate) fn start(&mut self, id: NodeId, mut disk: Start) {
         self.starts += 1;
         let old = self.servers.remove(&id);
@@ -180,7 +184,8 @@ impl Cluster {
         out.proposed
     }
 
-    /// Sends a server's messages that no longer have to wait, because the write that they depend on is durable.
+    /// Sends a server's messages that no longer have to wait, because the write that they depend on
+    /// is durable.
     fn release(&mut self, id: NodeId) {
         let cut = self.cut.clone();
         let server = self.server(id);
@@ -215,7 +220,8 @@ impl Cluster {
         self.input(id, Input::Persisted(synced));
     }
 
-    /// Makes all writes of a server durable, and tells the server. Returns false if there were none.
+    /// Makes all writes of a server durable, and tells the server. Returns false if there were
+    /// none.
     pub(crate) fn persist(&mut self, id: NodeId) -> bool {
         let mut any = false;
         while !self.server(id).unsynced.is_empty() {
@@ -245,7 +251,8 @@ impl Cluster {
         said.map(|envelope| envelope.message).collect()
     }
 
-    /// Delivers a message to its receiver, even if no server has sent it. A snapshot is delivered with its data.
+    /// Delivers a message to its receiver, even if no server has sent it. A snapshot is delivered
+    /// with its data.
     pub(crate) fn arrive(&mut self, envelope: Envelope) {
         let Envelope { from, to, .. } = envelope;
         if self.cut.contains(&from) || self.cut.contains(&to) || !self.servers.contains_key(&to) {
@@ -269,21 +276,24 @@ impl Cluster {
         });
     }
 
-    /// Delivers all messages from `from` to `to` that are on the network, in the order in which they were sent.
+    /// Delivers all messages from `from` to `to` that are on the network, in the order in which
+    /// they were sent.
     pub(crate) fn deliver(&mut self, from: NodeId, to: NodeId) {
         for envelope in self.take_between(from, to) {
             self.arrive(envelope);
         }
     }
 
-    /// Delivers the messages from `from` to `to`, makes the writes of `to` durable, and delivers its answers to `from`.
+    /// Delivers the messages from `from` to `to`, makes the writes of `to` durable, and delivers
+    /// its answers to `from`.
     pub(crate) fn exchange(&mut self, from: NodeId, to: NodeId) {
         self.deliver(from, to);
         self.persist(to);
         self.deliver(to, from);
     }
 
-    /// Delivers messages and makes writes durable until there are none left. The time does not change.
+    /// Delivers messages and makes writes durable until there are none left. The time does not
+    /// change.
     pub(crate) fn settle(&mut self) {
         for _ in 0..1000 {
             let mut any = false;
@@ -312,7 +322,8 @@ impl Cluster {
         self.input(id, Input::Tick);
     }
 
-    /// Advances the time by `ms` milliseconds in small steps. All servers get ticks, all messages arrive, and all writes become durable.
+    /// Advances the time by `ms` milliseconds in small steps. All servers get ticks, all messages
+    /// arrive, and all writes become durable.
     pub(crate) fn run(&mut self, ms: u64) {
         for _ in 0..ms / 10 {
             self.wait(10);
@@ -323,7 +334,8 @@ impl Cluster {
         }
     }
 
-    /// Makes a server the leader. First advances the time, so that the other servers no longer hear from the old leader.
+    /// Makes a server the leader. First advances the time, so that the other servers no longer hear
+    /// from the old leader.
     pub(crate) fn elect(&mut self, id: NodeId) {
         self.wait(150);
         self.input(id, Input::Campaign);
@@ -340,7 +352,8 @@ impl Cluster {
         self.input(id, Input::Propose(commands)).unwrap()
     }
 
-    /// Proposes a command to the leader, then delivers messages and makes writes durable until there are none left.
+    /// Proposes a command to the leader, then delivers messages and makes writes durable until
+    /// there are none left.
     pub(crate) fn propose_and_settle(&mut self, leader: NodeId, command: &str) {
         self.propose(leader, command).unwrap();
         self.settle();
@@ -388,8 +401,8 @@ impl Cluster {
         commands.collect()
     }
 
-    /// Returns the answer to the read with id `read` on server `id`, or `None` if there is no answer yet. The inner `None` means that the read has
-    /// failed.
+    /// Returns the answer to the read with id `read` on server `id`, or `None` if there is no
+    /// answer yet. The inner `None` means that the read has failed.
     pub(crate) fn read(&self, id: NodeId, read: u64) -> Option<Option<Index>> {
         let answers = &self.servers[&id].reads;
         let answer = answers.iter().find(|answer| answer.id == read);
@@ -405,8 +418,8 @@ pub(crate) fn entry(term: Term, index: Index) -> Entry {
     }
 }
 
-/// Returns an `Append` message with one entry for each of `terms`, starting after `previous`. Its `session` is 0, as for all initial members of a
-/// cluster.
+/// Returns an `Append` message with one entry for each of `terms`, starting after `previous`. Its
+/// `session` is 0, as for all initial members of a cluster.
 pub(crate) fn append(previous: LogId, terms: &[Term], committed: Index) -> Message {
     let entries = terms.iter().zip(previous.index + 1..);
     Message::Append {

@@ -1,5 +1,5 @@
-//! Runs the commands of a scenario file. A line that begins with `> ` is a command. The indented lines below a command are its output. All other
-//! lines are explanations.
+//! Runs the commands of a scenario file. A line that begins with `> ` is a command. The indented
+//! lines below a command are its output. All other lines are explanations.
 //!
 //! | command | what happens |
 //! |---|---|
@@ -117,7 +117,8 @@ fn run_on(cluster: &mut Cluster, verb: &str, id: NodeId, rest: &[&str]) -> Optio
     Some(())
 }
 
-/// Converts the command `verb` with the arguments `rest` to an input for a server. Returns `None` if the command is invalid.
+/// Converts the command `verb` with the arguments `rest` to an input for a server. Returns `None`
+/// if the command is invalid.
 fn input(verb: &str, rest: &[&str]) -> Option<Input> {
     Some(match (verb, rest) {
         ("campaign", []) => Input::Campaign,

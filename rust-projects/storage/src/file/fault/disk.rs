@@ -1,4 +1,5 @@
-//! The content of a simulated disk: for every file and every name, what programs see and what survives a power loss.
+//! The content of a simulated disk: for every file and every name, what programs see and what
+//! survives a power loss.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
@@ -28,7 +29,8 @@ impl Pages {
         self.len
     }
 
-    /// Reads the bytes from `offset` on into `buffer`. Holes, and bytes beyond the end, read as zeros.
+    /// Reads the bytes from `offset` on into `buffer`. Holes, and bytes beyond the end, read as
+    /// zeros.
     pub(super) fn read(&self, offset: u64, buffer: &mut [u8]) {
         for (page, within, span) in spans(offset, buffer.len()) {
             match self.pages.get(&page) {
@@ -75,8 +77,8 @@ impl Pages {
     }
 }
 
-/// Splits `len` bytes at `offset` into pages. Yields for each page its number, the offset within the page, and the
-/// range of the buffer that belongs to the page.
+/// Splits `len` bytes at `offset` into pages. Yields for each page its number, the offset within
+/// the page, and the range of the buffer that belongs to the page.
 fn spans(offset: u64, len: usize) -> impl Iterator<Item = (u64, usize, std::ops::Range<usize>)> {
     let mut done = 0;
     std::iter::from_fn(move || {
@@ -106,7 +108,8 @@ impl Change {
         }
     }
 
-    /// Returns the byte range that the change writes or cuts off. The range is empty if the change only extends the file.
+    /// Returns the byte range that the change writes or cuts off. The range is empty if the change
+    /// only extends the file.
     fn extent(&self) -> std::ops::Range<u64> {
         match self {
             Self::Write { offset, data } => *offset..offset + data.len() as u64,
@@ -128,8 +131,9 @@ pub(super) struct Inode {
     pub(super) durable: Pages,
     /// The changes since the last sync, in order.
     pending: Vec<Change>,
-    /// Pages that a failed sync marked as clean without writing them. Later writes to these pages do not reach the disk
-    /// either, unless a truncation has removed the pages from the file in the meantime (measured on ext4).
+    /// Pages that a failed sync marked as clean without writing them. Later writes to these pages
+    /// do not reach the disk either, unless a truncation has removed the pages from the file
+    /// in the meantime (measured on ext4).
     lost: BTreeSet<u64>,
     /// Number of bytes reserved from the start of the file, independent of its length.
     allocated: u64,
@@ -189,7 +193,8 @@ impl Inode {
         }
     }
 
-    /// Does what Linux does after a failed writeback: marks the pages as clean, so that later syncs do not write them.
+    /// Does what Linux does after a failed writeback: marks the pages as clean, so that later syncs
+    /// do not write them.
     pub(super) fn drop_pending(&mut self) {
         for change in self.pending.drain(..) {
             if let Change::Write { offset, data } = change {
@@ -242,15 +247,17 @@ impl Inode {
         }
     }
 
-    /// Returns a possible state of the file after a power loss during writeback. File systems journal truncations: they
-    /// survive in order, and a write after a truncation survives only together with the truncation. Between two
-    /// truncations, each piece of the file (a page or sector, see [`Tearing`]) can have any of its versions.
+    /// Returns a possible state of the file after a power loss during writeback. File systems
+    /// journal truncations: they survive in order, and a write after a truncation survives only
+    /// together with the truncation. Between two truncations, each piece of the file (a page or
+    /// sector, see [`Tearing`]) can have any of its versions.
     fn any_writeback(&self, tearing: Tearing, random: &mut SplitMix64) -> Pages {
         let cuts: Vec<usize> = (0..self.pending.len())
             .filter(|&at| self.pending[at].shrinks())
             .collect();
         let epoch = random.below(cuts.len() as u64 + 1) as usize;
-        // All truncations before index `from` of `pending` survived the power loss, and no later truncation did.
+        // All truncations before index `from` of `pending` survived the power loss, and no later
+        // truncation did.
         let from = epoch.checked_sub(1).map_or(0, |cut| cuts[cut] + 1);
         let to = cuts.get(epoch).copied().unwrap_or(self.pending.len());
 
@@ -285,8 +292,8 @@ impl Inode {
         left
     }
 
-    /// Returns block `number` of the file, with a block size of `granule` bytes. Applies only the pending changes whose indexes are in
-    /// `changes`.
+    /// Returns block `number` of the file, with a block size of `granule` bytes. Applies only the
+    /// pending changes whose indexes are in `changes`.
     fn granule(&self, number: u64, granule: u64, changes: &[usize]) -> Vec<u8> {
         let start = number * granule;
         let mut bytes = vec![0; granule as usize];
@@ -306,8 +313,9 @@ impl Inode {
         bytes
     }
 
-    /// Returns a possible length of the file after a power loss. The pending changes before index `from` have survived,
-    /// and those from index `to` on are lost. Each change in between can have survived.
+    /// Returns a possible length of the file after a power loss. The pending changes before index
+    /// `from` have survived, and those from index `to` on are lost. Each change in between can
+    /// have survived.
     fn any_len(&self, from: usize, to: usize, random: &mut SplitMix64) -> u64 {
         let mut len = self.durable.len();
         let mut least = len;
@@ -328,7 +336,8 @@ impl Inode {
     }
 }
 
-/// The names of all files. Each element of `pending` lists the names that one unsynced operation changes together.
+/// The names of all files. Each element of `pending` lists the names that one unsynced operation
+/// changes together.
 #[derive(Debug, Clone, Default)]
 struct Names {
     cached: BTreeMap<PathBuf, InodeId>,
@@ -343,7 +352,8 @@ fn apply(names: &mut BTreeMap<PathBuf, InodeId>, path: &Path, target: Option<Ino
     };
 }
 
-/// The whole disk. Directories themselves are durable once created, as [`super::FileSystem::create_dir_all`] promises.
+/// The whole disk. Directories themselves are durable once created, as
+/// [`super::FileSystem::create_dir_all`] promises.
 #[derive(Debug, Clone)]
 pub(super) struct Disk {
     inodes: BTreeMap<InodeId, Inode>,
@@ -389,7 +399,8 @@ impl Disk {
         id
     }
 
-    /// Points each path in `change` to its inode; `None` removes the path. The change is atomic if all paths are in the same directory.
+    /// Points each path in `change` to its inode; `None` removes the path. The change is atomic if
+    /// all paths are in the same directory.
     pub(super) fn rename(&mut self, change: Vec<(PathBuf, Option<InodeId>)>) {
         for (path, target) in &change {
             apply(&mut self.names.cached, path, *target);
@@ -457,7 +468,8 @@ impl Disk {
             .retain(|id, inode| inode.handles > 0 || reachable.contains(id));
     }
 
-    /// Returns the disk as the next process finds it if this process is killed and the power stays on.
+    /// Returns the disk as the next process finds it if this process is killed and the power stays
+    /// on.
     pub(super) fn fork(&self) -> Self {
         let mut disk = self.clone();
         disk.inodes.values_mut().for_each(|inode| inode.handles = 0);

@@ -10,8 +10,8 @@ use super::{FaultFs, Operation, Record};
 use crate::file::{DirLock, DiskSpace, File, FileSystem};
 use crate::{Error, Result};
 
-/// Runs an operation that can change the disk, counts it and logs it. If the operation must fail, `run` receives a
-/// [`Refusal`], which says how.
+/// Runs an operation that can change the disk, counts it and logs it. If the operation must fail,
+/// `run` receives a [`Refusal`], which says how.
 fn perform<T>(
     mut state: MutexGuard<'_, State>,
     operation: Operation,
@@ -46,8 +46,8 @@ impl FaultFs {
         })
     }
 
-    /// Runs an operation that only reads. It is neither counted nor logged, but fails when the power is off or a fault
-    /// was requested.
+    /// Runs an operation that only reads. It is neither counted nor logged, but fails when the
+    /// power is off or a fault was requested.
     fn observe<T>(&self, operation: &Operation, run: impl FnOnce(&mut State) -> T) -> Result<T> {
         let mut state = self.state();
         match state.refusal(operation) {

@@ -7,8 +7,8 @@ use crate::Error;
 #[cfg(doc)]
 use crate::file::{File, FileSystem, fault::FaultFs};
 
-/// A small, fast random generator (Steele, Lea and Flood, OOPSLA 2014). A seed gives the same sequence on every
-/// machine.
+/// A small, fast random generator (Steele, Lea and Flood, OOPSLA 2014). A seed gives the same
+/// sequence on every machine.
 #[derive(Debug, Clone)]
 pub struct SplitMix64(u64);
 
@@ -27,8 +27,8 @@ impl SplitMix64 {
         z ^ (z >> 31)
     }
 
-    /// Returns a random number below `limit`, or 0 if `limit` is 0. Small numbers are slightly more likely, which does
-    /// not matter in tests.
+    /// Returns a random number below `limit`, or 0 if `limit` is 0. Small numbers are slightly more
+    /// likely, which does not matter in tests.
     pub fn below(&mut self, limit: u64) -> u64 {
         self.next_u64() % limit.max(1)
     }
@@ -52,7 +52,8 @@ pub enum Tearing {
     Page,
     /// Sectors of 512 bytes, as disks write.
     Sector,
-    /// Sectors of 512 bytes. A sector can consist of the start of one version and the end of another.
+    /// Sectors of 512 bytes. A sector can consist of the start of one version and the end of
+    /// another.
     Byte,
 }
 
@@ -65,13 +66,15 @@ impl Tearing {
     }
 }
 
-/// A call of a method of [`File`] or [`FileSystem`], with the path under which the caller opened the file.
+/// A call of a method of [`File`] or [`FileSystem`], with the path under which the caller opened
+/// the file.
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[expect(missing_docs, reason = "the fields are the call's arguments")]
 pub enum Operation {
     /// A call of [`FileSystem::create`].
     Create { path: PathBuf },
-    /// A call of [`FileSystem::open`] or of another method that only reads names. Neither counted nor logged.
+    /// A call of [`FileSystem::open`] or of another method that only reads names. Neither counted
+    /// nor logged.
     Open { path: PathBuf },
     /// A call of [`File::read_exact_at`]. Neither counted nor logged.
     Read {
@@ -160,8 +163,9 @@ pub struct Record {
 pub enum Fault {
     /// EIO; the operation has no effect.
     Io,
-    /// A sync fails with EIO, and the unsynced data of the file is lost, as on Linux: programs still read it, but later
-    /// syncs do not write it, and a power loss removes it. Other operations fail as with [`Fault::Io`].
+    /// A sync fails with EIO, and the unsynced data of the file is lost, as on Linux: programs
+    /// still read it, but later syncs do not write it, and a power loss removes it. Other
+    /// operations fail as with [`Fault::Io`].
     IoLosingData,
     /// ENOSPC; the operation has no effect.
     NoSpace,

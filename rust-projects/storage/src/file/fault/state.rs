@@ -10,8 +10,8 @@ use super::{Fault, Operation, Record};
 pub(super) struct Rule {
     pub(super) matches: Box<dyn Fn(&Operation) -> bool + Send>,
     pub(super) fault: Fault,
-    /// Number of operations that still succeed before the first one fails. Counts only operations for which `matches`
-    /// returns true.
+    /// Number of operations that still succeed before the first one fails. Counts only operations
+    /// for which `matches` returns true.
     pub(super) skip: u64,
     /// Number of matching operations that fail once `skip` has reached 0.
     pub(super) times: u64,
@@ -41,7 +41,8 @@ pub(super) struct State {
     pub(super) rules: Vec<Rule>,
     pub(super) locks: BTreeSet<PathBuf>,
     pub(super) capacity: Option<u64>,
-    /// The number of the operation at which the power fails, and the number of bytes that this operation still writes.
+    /// The number of the operation at which the power fails, and the number of bytes that this
+    /// operation still writes.
     pub(super) crash_at: Option<(u64, usize)>,
     pub(super) crashed: bool,
     pub(super) syncs_held: bool,

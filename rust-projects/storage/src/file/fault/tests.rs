@@ -96,8 +96,8 @@ fn any_version_of_a_page_can_survive_a_crash() {
             (bytes[0], bytes[99])
         })
         .collect();
-    // Each pair is the first and the last byte of the file. (1, 3) never occurs, because the page cache never contained
-    // the write of 3 without the earlier write of 2.
+    // Each pair is the first and the last byte of the file. (1, 3) never occurs, because the page
+    // cache never contained the write of 3 without the earlier write of 2.
     assert_eq!(seen, [(1, 1), (2, 1), (2, 3)].into());
 }
 

@@ -26,12 +26,12 @@ impl Builder {
     /// Number of keys in a new leaf. The remaining room is for later writes.
     const LEAF_FILL: usize = LEAF_MAX * 6 / 7;
     const MID_FILL: usize = MID_MAX * 3 / 4;
-    /// Number of additional keys for which a new leaf has memory, so that the first write does not have to copy the
-    /// leaf.
+    /// Number of additional keys for which a new leaf has memory, so that the first write does not
+    /// have to copy the leaf.
     const ROOM: usize = 2;
 
-    /// Appends a key, which must be greater than all keys appended before. `stale` is the number of superseded put
-    /// records of the key that are still on disk.
+    /// Appends a key, which must be greater than all keys appended before. `stale` is the number of
+    /// superseded put records of the key that are still on disk.
     pub(crate) fn push(&mut self, key: &[u8], version: Version, stale: u32) {
         self.bytes.extend_from_slice(key);
         self.ends.push(self.bytes.len());

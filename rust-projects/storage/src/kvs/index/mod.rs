@@ -1,11 +1,12 @@
-//! The ordered index in memory. It maps each key to its versions, and each version to a location on disk.
+//! The ordered index in memory. It maps each key to its versions, and each version to a location on
+//! disk.
 //!
 //! # What it is
 //!
-//! A tree of three levels. Its inner nodes do not change once readers can see them: the writer creates a new node and
-//! swaps one pointer (read-copy-update; McKenney and Slingwine, PDCS 1998). Leaves hold at most
-//! [`LEAF_MAX`](leaf::LEAF_MAX) keys. The writer changes them in place, by stores of single words, and replaces them
-//! when they are full (see [`leaf`]).
+//! A tree of three levels. Its inner nodes do not change once readers can see them: the writer
+//! creates a new node and swaps one pointer (read-copy-update; McKenney and Slingwine, PDCS 1998).
+//! Leaves hold at most [`LEAF_MAX`](leaf::LEAF_MAX) keys. The writer changes them in place, by
+//! stores of single words, and replaces them when they are full (see [`leaf`]).
 //!
 //! ```text
 //!   top    [ ""            ...           "m" ... ]      lower bound of each child
@@ -17,19 +18,20 @@
 //!
 //! # What it guarantees
 //!
-//! Readers take no lock and never wait. A point read sees at least every version of its key that was published before
-//! the read began. Versions that a reader can see are kept; the caller passes the readers' [`Positions`].
+//! Readers take no lock and never wait. A point read sees at least every version of its key that
+//! was published before the read began. Versions that a reader can see are kept; the caller passes
+//! the readers' [`Positions`].
 //!
 //! # Limits
 //!
-//! It supports one writer at a time, which the engine's writer lock ensures. Nodes that become small are not
-//! rebalanced: they are merged with a neighbour, or removed when empty.
+//! It supports one writer at a time, which the engine's writer lock ensures. Nodes that become
+//! small are not rebalanced: they are merged with a neighbour, or removed when empty.
 //!
 //! # How a split stays invisible
 //!
-//! A leaf that overflows is replaced by two leaves in a *new* mid; the old mid does not change any more. A reader that
-//! still holds the old mid finds everything there that was published before the read began. It may miss later changes,
-//! but these are concurrent with the read.
+//! A leaf that overflows is replaced by two leaves in a *new* mid; the old mid does not change any
+//! more. A reader that still holds the old mid finds everything there that was published before the
+//! read began. It may miss later changes, but these are concurrent with the read.
 
 mod builder;
 mod leaf;
@@ -52,13 +54,15 @@ use crate::{Direction, KeyRange, Seq};
 
 /// Maximum number of leaves below one node of the middle level. Splitting a leaf copies this node.
 const MID_MAX: usize = 128;
-/// Minimum number of keys at which a full leaf is split. A full leaf with fewer keys is replaced by a compact copy.
+/// Minimum number of keys at which a full leaf is split. A full leaf with fewer keys is replaced by
+/// a compact copy.
 const SPLIT_AT: usize = LEAF_MAX - LEAF_MAX / 8;
 
-/// Maximum length in bytes of a removed key that may stay in memory: in its leaf until the leaf is full, or as a bound of a leaf.
+/// Maximum length in bytes of a removed key that may stay in memory: in its leaf until the leaf is
+/// full, or as a bound of a leaf.
 const MAX_KEPT_KEY: usize = 256;
-/// Number of keys that are looked up together. Each look-up borrows a leaf from arc-swap, which has eight fast slots
-/// for this per thread.
+/// Number of keys that are looked up together. Each look-up borrows a leaf from arc-swap, which has
+/// eight fast slots for this per thread.
 const WARM: usize = 4;
 
 /// The index; see the [module](self).
@@ -78,14 +82,15 @@ impl Default for Index {
     }
 }
 
-/// Returns the shortest byte string that is greater than `before` and at most `first` (suffix truncation; Bayer and
-/// Unterauer, Prefix B-trees, TODS 1977).
+/// Returns the shortest byte string that is greater than `before` and at most `first` (suffix
+/// truncation; Bayer and Unterauer, Prefix B-trees, TODS 1977).
 fn separator<'a>(before: &[u8], first: &'a [u8]) -> &'a [u8] {
     let common = before.iter().zip(first).take_while(|(a, b)| a == b).count();
     &first[..first.len().min(common + 1)]
 }
 
-/// Returns a shorter bound between two neighbouring leaves, if `bound` is long and their keys no longer need its length.
+/// Returns a shorter bound between two neighbouring leaves, if `bound` is long and their keys no
+/// longer need its length.
 fn shorter_bound(left: &Leaf, bound: &[u8], right: &Leaf) -> Option<Box<[u8]>> {
     let (_, stem) = bound.split_last().filter(|_| bound.len() > MAX_KEPT_KEY)?;
     let [left, right] = [left, right].map(|leaf| {
@@ -111,9 +116,9 @@ fn locate(top: &Top, key: &[u8]) -> (Guard<Arc<Leaf>>, u32) {
 
 /// Methods for readers.
 impl Index {
-    /// Speeds up a loop that looks up the `key` of each of `items`; call it before the item with index `at`. It loads the
-    /// memory for the next few keys into the processor's cache. Several loads at the same time take hardly longer than
-    /// one.
+    /// Speeds up a loop that looks up the `key` of each of `items`; call it before the item with
+    /// index `at`. It loads the memory for the next few keys into the processor's cache.
+    /// Several loads at the same time take hardly longer than one.
     pub(super) fn warm<T>(&self, items: &[T], at: usize, key: impl Fn(&T) -> &[u8]) {
         let Some(ahead) = items[at..]
             .first_chunk::<WARM>()
@@ -131,8 +136,8 @@ impl Index {
         }
     }
 
-    /// Returns the locations of the newest values of the first `N` keys. A location may belong to another key with the same
-    /// fingerprint.
+    /// Returns the locations of the newest values of the first `N` keys. A location may belong to
+    /// another key with the same fingerprint.
     pub(super) fn probable_spots<const N: usize>(
         &self,
         keys: &[&[u8]],
@@ -152,8 +157,9 @@ impl Index {
         f(&leaf)
     }
 
-    /// Returns the newest version of `key` at the position that `visible_at` returns. Calls `visible_at` after loading
-    /// the leaf, so that the leaf contains every version up to this position.
+    /// Returns the newest version of `key` at the position that `visible_at` returns. Calls
+    /// `visible_at` after loading the leaf, so that the leaf contains every version up to this
+    /// position.
     pub(super) fn get(&self, key: &[u8], visible_at: impl FnOnce() -> Seq) -> Option<Version> {
         self.with_leaf(key, |leaf| {
             let seq = visible_at();
@@ -161,8 +167,9 @@ impl Index {
         })
     }
 
-    /// Looks up `key` for a reader at position `visible_at()`. `settled()` is the position up to which batches are written to segment
-    /// files. Fast path: if the leaf has no version above either position, returns just the value's location. Otherwise returns the visible
+    /// Looks up `key` for a reader at position `visible_at()`. `settled()` is the position up to
+    /// which batches are written to segment files. Fast path: if the leaf has no version above
+    /// either position, returns just the value's location. Otherwise returns the visible
     /// version.
     pub(super) fn find(
         &self,
@@ -195,8 +202,8 @@ impl Index {
         })
     }
 
-    /// Returns the keys of `range` in the leaf that covers `key`, and the lower bound of the next leaf. Skips leaves in
-    /// which a reader at `seq` finds no value.
+    /// Returns the keys of `range` in the leaf that covers `key`, and the lower bound of the next
+    /// leaf. Skips leaves in which a reader at `seq` finds no value.
     pub(super) fn leaf_from(
         &self,
         key: &[u8],
@@ -231,8 +238,9 @@ impl Index {
         )
     }
 
-    /// One step of a reverse scan: returns the keys of `range` in the last leaf that starts below `key` (`None`: the very last leaf). Also
-    /// returns the leaf's lower bound, or `None` for the first leaf. Skips leaves that have no value at `seq`.
+    /// One step of a reverse scan: returns the keys of `range` in the last leaf that starts below
+    /// `key` (`None`: the very last leaf). Also returns the leaf's lower bound, or `None` for
+    /// the first leaf. Skips leaves that have no value at `seq`.
     pub(super) fn leaf_before(
         &self,
         key: Option<&[u8]>,
@@ -271,8 +279,8 @@ impl Index {
 
 /// Methods for the single writer.
 impl Index {
-    /// Makes `version` the newest version of `key` and returns the previous one. Calls `positions` only if the leaf is
-    /// full, to find out which older versions can be dropped.
+    /// Makes `version` the newest version of `key` and returns the previous one. Calls `positions`
+    /// only if the leaf is full, to find out which older versions can be dropped.
     pub(super) fn set(
         &self,
         key: &[u8],
@@ -296,14 +304,14 @@ impl Index {
         }
     }
 
-    /// Changes the location of version `from` of `key`. Returns whether `from` is the key's newest version; `None` if
-    /// `from` does not exist.
+    /// Changes the location of version `from` of `key`. Returns whether `from` is the key's newest
+    /// version; `None` if `from` does not exist.
     pub(super) fn relocate(&self, key: &[u8], from: Version, to: Version) -> Option<bool> {
         self.with_leaf(key, |leaf| leaf.relocate(key, fingerprint(key), from, to))
     }
 
-    /// Subtracts one from the number of superseded put records of `key` on disk. Returns the new number and the newest
-    /// version of `key`.
+    /// Subtracts one from the number of superseded put records of `key` on disk. Returns the new
+    /// number and the newest version of `key`.
     pub(super) fn forget_stale(&self, key: &[u8]) -> Option<(u32, Version)> {
         self.with_leaf(key, |leaf| {
             let record = leaf.newest_record(key, fingerprint(key))?;
@@ -328,8 +336,9 @@ impl Index {
         }
     }
 
-    /// Shortens the lower bound (`side` 0) or the upper bound (`side` 1) of the leaf of `key`, if possible. The bound may be a copy of the
-    /// removed key, whose memory nothing counts any more.
+    /// Shortens the lower bound (`side` 0) or the upper bound (`side` 1) of the leaf of `key`, if
+    /// possible. The bound may be a copy of the removed key, whose memory nothing counts any
+    /// more.
     fn shorten_bound(&self, key: &[u8], side: usize) {
         let top = self.top.load();
         let mid_at = top.child_for(key);
@@ -399,8 +408,8 @@ impl Index {
         let leaf = mid.children[leaf_at].load();
         let replace = |new: Mid| top.children[mid_at].store(Arc::new(new));
         if leaf.len() == 0 && mid.children.len() > 1 {
-            // The left neighbour takes over the key range of the removed leaf. If the first leaf is removed, the right
-            // neighbour does.
+            // The left neighbour takes over the key range of the removed leaf. If the first leaf is
+            // removed, the right neighbour does.
             return replace(mid.splice(leaf_at, 1, &[]));
         }
         if leaf.len() == 0 && top.children.len() > 1 {
@@ -663,8 +672,8 @@ mod tests {
         assert_eq!(index.forget_stale(b"k").unwrap().0, 1);
     }
 
-    /// Returns the result of a read at position `seq`, if all batches up to position `settled` are in their segment
-    /// files.
+    /// Returns the result of a read at position `seq`, if all batches up to position `settled` are
+    /// in their segment files.
     fn found(index: &Index, key: &[u8], seq: Seq, settled: Seq) -> Option<Found> {
         index.find(key, || seq, || settled)
     }

@@ -1,4 +1,5 @@
-//! The inner nodes of the tree. Once readers can see a node, only the pointers to its children change.
+//! The inner nodes of the tree. Once readers can see a node, only the pointers to its children
+//! change.
 
 use std::cmp::Ordering;
 use std::sync::Arc;
@@ -13,19 +14,20 @@ use crate::Seq;
 
 const PREFIX_MAX: usize = 28;
 
-/// The lower bounds of a node's children, in order. The first child has no bound: it covers everything below the
-/// second.
+/// The lower bounds of a node's children, in order. The first child has no bound: it covers
+/// everything below the second.
 ///
-/// A search compares the common prefix of all bounds, at most [`PREFIX_MAX`] bytes, only once. The next eight bytes of
-/// each bound are stored side by side as numbers, so a search reads few cache lines and rarely the bounds themselves
-/// (Graefe and Larson, B-tree indexes and CPU caches, ICDE 2001).
+/// A search compares the common prefix of all bounds, at most [`PREFIX_MAX`] bytes, only once. The
+/// next eight bytes of each bound are stored side by side as numbers, so a search reads few cache
+/// lines and rarely the bounds themselves (Graefe and Larson, B-tree indexes and CPU caches, ICDE
+/// 2001).
 #[derive(Debug)]
 pub(super) struct Bounds {
     prefix: [u8; PREFIX_MAX],
     prefix_len: u32,
     heads: Box<[u64]>,
-    /// First the end offsets of the bounds, each as a little-endian `u32`. Then the bounds themselves, which are keys.
-    /// A bound that is longer than [`MAX_KEPT_KEY`] is empty here.
+    /// First the end offsets of the bounds, each as a little-endian `u32`. Then the bounds
+    /// themselves, which are keys. A bound that is longer than [`MAX_KEPT_KEY`] is empty here.
     bytes: Box<[u8]>,
     /// The long bounds with their indexes. The copies of a node share them.
     long: Box<[(usize, Arc<[u8]>)]>,
@@ -53,7 +55,8 @@ pub(in crate::kvs) fn head(key: &[u8]) -> u64 {
     if let Some(&bytes) = key.first_chunk() {
         return u64::from_be_bytes(bytes);
     }
-    // Copying the bytes to an array is slower: the processor cannot load the number until the copy is complete.
+    // Copying the bytes to an array is slower: the processor cannot load the number until the copy
+    // is complete.
     let number = key
         .iter()
         .fold(0, |number, &byte| number << 8 | u64::from(byte));
@@ -95,7 +98,8 @@ impl Bounds {
         }
     }
 
-    /// Returns the number of bounds that are less than `key`; with `or_equal` also counts an equal one.
+    /// Returns the number of bounds that are less than `key`; with `or_equal` also counts an equal
+    /// one.
     #[inline]
     fn count_below(&self, key: &[u8], or_equal: bool) -> usize {
         let len = self.heads.len();
@@ -116,12 +120,14 @@ impl Bounds {
         self.count_below_from(sure, key, or_equal)
     }
 
-    /// Continues [`Bounds::count_below`] at bound `sure`, which is the first one with the same head as `key`.
+    /// Continues [`Bounds::count_below`] at bound `sure`, which is the first one with the same head
+    /// as `key`.
     #[inline(never)]
     fn count_below_from(&self, sure: usize, key: &[u8], or_equal: bool) -> usize {
         let head = self.heads[sure];
         let alike = self.heads[sure..].partition_point(|&other| other == head);
-        // Compare all bytes of those bounds whose first eight bytes after the prefix are equal to the key's.
+        // Compare all bytes of those bounds whose first eight bytes after the prefix are equal to
+        // the key's.
         let (mut low, mut high) = (sure, sure + alike);
         while low < high {
             let middle = low.midpoint(high);
@@ -190,7 +196,8 @@ pub(super) struct Node<T> {
 
 /// A leaf or a middle node.
 pub(super) trait Subtree {
-    /// Returns the position from which readers find no value here, or `None` if there may be values.
+    /// Returns the position from which readers find no value here, or `None` if there may be
+    /// values.
     fn empty_since(&self) -> Option<Seq>;
 }
 
@@ -266,8 +273,8 @@ impl<T: Subtree> Node<T> {
         self.bounds.count_below(key, true)
     }
 
-    /// Returns the index of the last child that can hold keys below `key`; without a `key`, the index of the last
-    /// child.
+    /// Returns the index of the last child that can hold keys below `key`; without a `key`, the
+    /// index of the last child.
     pub(super) fn child_before(&self, key: Option<&[u8]>) -> usize {
         key.map_or(self.children.len() - 1, |key| {
             self.bounds.count_below(key, false)

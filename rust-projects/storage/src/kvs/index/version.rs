@@ -4,8 +4,8 @@ use crate::Seq;
 
 /// The value of `Version::len` that marks a version that deletes its key.
 const TOMBSTONE: u32 = u32::MAX;
-/// The value of `Version::len` that marks a key deleted by a range deletion. `Version::segment` is then the id of the
-/// range deletion.
+/// The value of `Version::len` that marks a key deleted by a range deletion. `Version::segment` is
+/// then the id of the range deletion.
 const RANGE_TOMBSTONE: u32 = u32::MAX - 1;
 
 /// One version of a key: the batch that wrote it, and the location of its value.
@@ -13,7 +13,8 @@ const RANGE_TOMBSTONE: u32 = u32::MAX - 1;
 pub(crate) struct Version {
     /// Position of the batch that wrote the version.
     pub(crate) seq: Seq,
-    /// Number of the segment that contains the value; for a range tombstone, the id of the range deletion.
+    /// Number of the segment that contains the value; for a range tombstone, the id of the range
+    /// deletion.
     pub(crate) segment: u32,
     /// Offset of the value in the segment.
     pub(crate) offset: u32,
@@ -58,8 +59,8 @@ impl Version {
         self.len < RANGE_TOMBSTONE
     }
 
-    /// Returns the id of the range deletion that removed the key; `None` if this version is a value or the deletion of
-    /// a single key.
+    /// Returns the id of the range deletion that removed the key; `None` if this version is a value
+    /// or the deletion of a single key.
     pub(crate) fn range_id(&self) -> Option<u32> {
         (self.len == RANGE_TOMBSTONE).then_some(self.segment)
     }
@@ -73,8 +74,8 @@ impl Version {
         }
     }
 
-    /// Encodes the version and `stale` as the first three words of a record in a leaf. `stale` is the number of
-    /// superseded put records of the key on disk.
+    /// Encodes the version and `stale` as the first three words of a record in a leaf. `stale` is
+    /// the number of superseded put records of the key on disk.
     pub(super) fn words(self, stale: u32) -> [u64; 3] {
         let pair = |high: u32, low: u32| u64::from(high) << 32 | u64::from(low);
         [
@@ -95,14 +96,15 @@ impl Version {
     }
 }
 
-/// The location of a short value, in one word. In the segment, the key precedes the value, and the checksum follows it.
+/// The location of a short value, in one word. In the segment, the key precedes the value, and the
+/// checksum follows it.
 ///
 /// ```text
 ///   segment: 20 bits | offset of the value: 32 bits | length of the value: 12 bits
 /// ```
 ///
-/// A version has no such location if its value is too long for 12 bits, or if the number of its segment is too large
-/// for 20 bits (after 64 TiB were written).
+/// A version has no such location if its value is too long for 12 bits, or if the number of its
+/// segment is too large for 20 bits (after 64 TiB were written).
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct ValueLocation {
     pub(crate) segment: u32,
@@ -114,7 +116,8 @@ impl ValueLocation {
     const SEGMENT_BITS: u32 = 20;
     const LEN_BITS: u32 = 12;
 
-    /// Encodes the location of `version`; 0 if the version has no such location. (No value is at the start of a file.)
+    /// Encodes the location of `version`; 0 if the version has no such location. (No value is at
+    /// the start of a file.)
     pub(super) fn word(version: Version) -> u64 {
         if version.segment >> Self::SEGMENT_BITS != 0 || version.len >> Self::LEN_BITS != 0 {
             return 0;

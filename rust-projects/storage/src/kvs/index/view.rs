@@ -1,4 +1,5 @@
-//! The keys of a leaf that are in the range of a scan, in order, as they were when the scan reached the leaf.
+//! The keys of a leaf that are in the range of a scan, in order, as they were when the scan reached
+//! the leaf.
 
 use std::sync::Arc;
 
@@ -8,7 +9,8 @@ use super::leaf::{At, Leaf};
 use super::version::Version;
 use crate::{KeyRange, Seq};
 
-/// The keys of a leaf in a range, in order, with all versions that were published before the view was created.
+/// The keys of a leaf in a range, in order, with all versions that were published before the view
+/// was created.
 #[derive(Debug)]
 pub(crate) struct LeafView {
     leaf: Arc<Leaf>,
@@ -16,7 +18,8 @@ pub(crate) struct LeafView {
 }
 
 impl LeafView {
-    /// Creates the view for a reader at `seq`. It is empty if this reader finds no value in the leaf.
+    /// Creates the view for a reader at `seq`. It is empty if this reader finds no value in the
+    /// leaf.
     pub(super) fn new(leaf: Arc<Leaf>, range: &KeyRange, seq: Seq) -> Self {
         let records = match leaf.shows_nothing(seq) {
             true => Vec::new(),

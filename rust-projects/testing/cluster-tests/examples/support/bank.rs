@@ -1,7 +1,8 @@
-//! A test of transactions: transfers money between accounts, reads all accounts, and records the reads and writes of each transaction.
-//! `history::snapshot` then checks snapshot isolation.
+//! A test of transactions: transfers money between accounts, reads all accounts, and records the
+//! reads and writes of each transaction. `history::snapshot` then checks snapshot isolation.
 //!
-//! The value of an account contains the balance, and the number of the transaction that wrote the value. So all values are different.
+//! The value of an account contains the balance, and the number of the transaction that wrote the
+//! value. So all values are different.
 
 mod unsent;
 
@@ -22,13 +23,14 @@ use tikv_client::{
 
 /// Initial balance of each account.
 const OPENING: u64 = 100;
-/// Maximum time until an acknowledged commit can be read. The reader may have to wait until the lock of an optimistic transaction expires, so this is
-/// longer than the lock's time to live.
+/// Maximum time until an acknowledged commit can be read. The reader may have to wait until the
+/// lock of an optimistic transaction expires, so this is longer than the lock's time to live.
 const READING: Duration = Duration::from_secs(10);
 /// Pause between two attempts to read an acknowledged commit.
 const PAUSE: Duration = Duration::from_millis(20);
 
-/// The number of an account, and the transaction that wrote the value read there. `None` stands for the initial value.
+/// The number of an account, and the transaction that wrote the value read there. `None` stands for
+/// the initial value.
 type Seen = (u64, Option<Writer>);
 
 /// The accounts, the TiKV client, and the history of all transactions.
@@ -47,7 +49,8 @@ pub(crate) struct Counts {
     pub(crate) looks: AtomicU64,
     pub(crate) aborted: AtomicU64,
     pub(crate) unknown: AtomicU64,
-    /// Transfers that the client reported as committed although it had not sent all requests, and that are missing in the cluster.
+    /// Transfers that the client reported as committed although it had not sent all requests, and
+    /// that are missing in the cluster.
     pub(crate) false_commits: AtomicU64,
 }
 
@@ -64,9 +67,10 @@ fn parse(value: &[u8]) -> Option<(u64, Writer)> {
     Some((balance.parse().ok()?, writer.parse().ok()?))
 }
 
-/// Returns random options for a transaction, and whether it uses two-phase commit. Only few transactions are pessimistic, because a node that dies
-/// during a lock request can leave a lock that blocks the key for 20 seconds. Heartbeats are disabled, because they would keep locks forever if the
-/// client panics during a commit.
+/// Returns random options for a transaction, and whether it uses two-phase commit. Only few
+/// transactions are pessimistic, because a node that dies during a lock request can leave a lock
+/// that blocks the key for 20 seconds. Heartbeats are disabled, because they would keep locks
+/// forever if the client panics during a commit.
 fn options(rng: &mut SmallRng) -> (TransactionOptions, bool) {
     let options = match rng.random_range(0..10) {
         0 => TransactionOptions::new_pessimistic(),
@@ -167,7 +171,8 @@ impl Bank {
             .await;
         if written.is_err() {
             give_up(transaction).await;
-            // Ignore what a pessimistic transaction has read: it may have lost its locks, and then the reads do not belong to one snapshot.
+            // Ignore what a pessimistic transaction has read: it may have lost its locks, and then
+            // the reads do not belong to one snapshot.
             let reads = if lock { Vec::new() } else { seen };
             self.end(writer, Fate::Aborted, reads, Vec::new());
             count(&self.counts.aborted);
@@ -176,12 +181,13 @@ impl Bank {
         // Record the writes before the commit, because other transactions may read them at once.
         self.end(writer, Fate::Unknown, Vec::new(), seen.clone());
         let unsent = unsent::count();
-        // Commit in a separate task, because the client sometimes panics if a node dies during an asynchronous commit.
+        // Commit in a separate task, because the client sometimes panics if a node dies during an
+        // asynchronous commit.
         let committing = tokio::spawn(async move {
             let ended = transaction.commit().await;
             match &ended {
-                // Roll back only if the commit was certainly refused. If the primary key may be committed, a rollback could delete the write to the
-                // other key.
+                // Roll back only if the commit was certainly refused. If the primary key may be
+                // committed, a rollback could delete the write to the other key.
                 Err(error) if two_phases && says_no(error) => give_up(transaction).await,
                 _ => {}
             }
@@ -194,7 +200,8 @@ impl Bank {
                 let at = at.expect("a transaction with writes has a commit timestamp");
                 self.reported(writer, from, &at, all_sent).await
             }
-            // The error is final only with two-phase commit. With other kinds of commit, an earlier attempt may have succeeded.
+            // The error is final only with two-phase commit. With other kinds of commit, an earlier
+            // attempt may have succeeded.
             Ok(Err(error)) if two_phases && says_no(&error) => {
                 (Fate::Aborted, &self.counts.aborted)
             }
@@ -210,9 +217,10 @@ impl Bank {
         matches!(fate, Fate::Committed(_))
     }
 
-    /// Checks that a transaction was really committed if the client reports a commit at timestamp `at`. The cluster must return the value that the
-    /// transaction wrote to account `number`, unless the client did not send all requests. Returns the transaction's outcome, and the counter to
-    /// increment.
+    /// Checks that a transaction was really committed if the client reports a commit at timestamp
+    /// `at`. The cluster must return the value that the transaction wrote to account `number`,
+    /// unless the client did not send all requests. Returns the transaction's outcome, and the
+    /// counter to increment.
     ///
     /// # Panics
     /// Panics if an acknowledged commit is lost.
@@ -239,12 +247,14 @@ impl Bank {
         }
     }
 
-    /// Returns the transaction that wrote the value of account `number` at timestamp `at`. Returns `None` if the account could not be read in time.
+    /// Returns the transaction that wrote the value of account `number` at timestamp `at`. Returns
+    /// `None` if the account could not be read in time.
     async fn writer_at(&self, number: u64, at: &Timestamp) -> Option<Option<Writer>> {
         let began = Instant::now();
         while began.elapsed() < READING {
             let options = TransactionOptions::new_optimistic().drop_check(CheckLevel::None);
-            // Use a new snapshot for each attempt, because a snapshot caches the values that it has read.
+            // Use a new snapshot for each attempt, because a snapshot caches the values that it has
+            // read.
             let mut snapshot = self.client.snapshot(at.clone(), options);
             if let Ok(found) = snapshot.get(account(number)).await {
                 return Some(found.as_deref().and_then(parse).map(|(_, writer)| writer));
@@ -286,7 +296,8 @@ impl Bank {
         Ok(())
     }
 
-    /// Reads all accounts at one timestamp, and checks that their sum has not changed. If `backwards` is true, uses a reverse scan.
+    /// Reads all accounts at one timestamp, and checks that their sum has not changed. If
+    /// `backwards` is true, uses a reverse scan.
     ///
     /// # Errors
     /// Returns an error if the accounts could not be read.
@@ -320,7 +331,8 @@ impl Bank {
         Ok(())
     }
 
-    /// Returns the values of all accounts, ordered by account number. If `backwards` is true, reads them with a reverse scan.
+    /// Returns the values of all accounts, ordered by account number. If `backwards` is true, reads
+    /// them with a reverse scan.
     async fn read_all(&self, backwards: bool) -> Result<Vec<Vec<u8>>, Error> {
         let options = TransactionOptions::new_optimistic().drop_check(CheckLevel::None);
         let mut transaction = self.client.begin_with_options(options).await?;
@@ -347,7 +359,8 @@ impl Bank {
         check(&self.history()).map_err(|anomaly| anomaly.to_string())
     }
 
-    /// Writes the history of all transactions to a file, for the analysis of an anomaly. Each line is a JSON object for one transaction.
+    /// Writes the history of all transactions to a file, for the analysis of an anomaly. Each line
+    /// is a JSON object for one transaction.
     ///
     /// # Errors
     /// I/O errors.
@@ -373,7 +386,8 @@ impl Bank {
     }
 }
 
-/// Converts account numbers, with the transactions that wrote their values, to JSON. `null` stands for the initial value.
+/// Converts account numbers, with the transactions that wrote their values, to JSON. `null` stands
+/// for the initial value.
 fn seen(seen: &[Seen]) -> Vec<serde_json::Value> {
     let object = |&(account, writer): &Seen| {
         let version_of = writer.map(|writer| format!("T{writer}"));

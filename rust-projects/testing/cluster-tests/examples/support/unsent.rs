@@ -1,7 +1,7 @@
 //! Counts how often the published TiKV client reported success for a request that it had not sent.
 //!
-//! Version 0.4.0 of the client does this if it cannot find the region of the keys. The only sign is a line in the client's log at level debug (from
-//! `request/plan.rs`).
+//! Version 0.4.0 of the client does this if it cannot find the region of the keys. The only sign is
+//! a line in the client's log at level debug (from `request/plan.rs`).
 
 use std::sync::Once;
 use std::sync::atomic::{AtomicU64, Ordering};

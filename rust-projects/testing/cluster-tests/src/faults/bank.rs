@@ -1,5 +1,5 @@
-//! The load with transactions: runs the example program `bank` as a process. The program transfers money with the published TiKV client, and checks
-//! the results itself.
+//! The load with transactions: runs the example program `bank` as a process. The program transfers
+//! money with the published TiKV client, and checks the results itself.
 
 use std::path::Path;
 use std::process::Stdio;
@@ -15,10 +15,12 @@ use super::load::Shared;
 use super::{Arguments, locked};
 use test_support::{Error, Result, doing};
 
-/// Maximum time for the program's last read and its check of the history, after all faults have ended.
+/// Maximum time for the program's last read and its check of the history, after all faults have
+/// ended.
 const PATIENCE: Duration = Duration::from_secs(300);
 
-/// The results of the program `bank`. Until the end of the run, they contain only the number of transactions by outcome.
+/// The results of the program `bank`. Until the end of the run, they contain only the number of
+/// transactions by outcome.
 #[derive(Clone, Copy, Debug, Default, Deserialize, Serialize)]
 pub(crate) struct Figures {
     /// Number of transfers that were committed.
@@ -31,11 +33,12 @@ pub(crate) struct Figures {
     pub(crate) unknown: u64,
     /// Number of transfers that the client wrongly reported as committed.
     pub(crate) false_commits: u64,
-    /// Number of committed transactions, including reads of all accounts, that the check of the history found; 0 until the end.
+    /// Number of committed transactions, including reads of all accounts, that the check of the
+    /// history found; 0 until the end.
     #[serde(default)]
     pub(crate) committed: u64,
-    /// Number of transfers whose outcome was unknown to the client, but which were certainly committed: other transactions have read their
-    /// writes.
+    /// Number of transfers whose outcome was unknown to the client, but which were certainly
+    /// committed: other transactions have read their writes.
     #[serde(default)]
     pub(crate) told_by_others: u64,
     /// Number of dependencies between transactions that the check of the history examined.
@@ -52,8 +55,8 @@ pub(crate) struct Bank {
 }
 
 impl Bank {
-    /// Starts the program `bank`. It writes its log to `bank.log` in `dir`. If it finds an anomaly, it writes the history of all transactions to
-    /// `bank-history.jsonl` in `dir`.
+    /// Starts the program `bank`. It writes its log to `bank.log` in `dir`. If it finds an anomaly,
+    /// it writes the history of all transactions to `bank-history.jsonl` in `dir`.
     pub(crate) fn start(
         program: &Path,
         arguments: &Arguments,
@@ -93,15 +96,16 @@ impl Bank {
         *locked(&self.figures)
     }
 
-    /// Stops the run if the program `bank` has ended by itself, because this means that it has found an error.
+    /// Stops the run if the program `bank` has ended by itself, because this means that it has
+    /// found an error.
     pub(crate) fn watch(&self, shared: &Shared) {
         if self.reading.is_finished() && shared.violations().is_empty() {
             shared.violated("the bank program exited too early; its output is in bank.log".into());
         }
     }
 
-    /// Asks the program `bank` to end, waits until it has checked the history, and returns the results. Call this function only after all
-    /// faults have ended.
+    /// Asks the program `bank` to end, waits until it has checked the history, and returns the
+    /// results. Call this function only after all faults have ended.
     pub(crate) async fn end(self, shared: &Shared) -> Result<Figures> {
         let Self {
             mut child,

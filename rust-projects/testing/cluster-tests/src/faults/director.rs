@@ -1,4 +1,5 @@
-//! Injects the planned faults into real nodes: stops and starts processes, cuts links, fills disks, and sets clocks.
+//! Injects the planned faults into real nodes: stops and starts processes, cuts links, fills disks,
+//! and sets clocks.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
@@ -17,7 +18,8 @@ use super::proxy::Link;
 use super::requests::{ExpiringKey, send, send_expensive};
 use test_support::{Info, Process, Result, doing};
 
-/// Maximum time until a started node serves requests, and until all nodes agree after the last fault.
+/// Maximum time until a started node serves requests, and until all nodes agree after the last
+/// fault.
 pub(crate) const PATIENCE: Duration = Duration::from_secs(60);
 /// Time between two checks whether a node has exited.
 const WATCH: Duration = Duration::from_millis(200);
@@ -28,8 +30,8 @@ pub(crate) struct Programs {
     pub(crate) admin: PathBuf,
 }
 
-/// The running cluster. Each node has a place, numbered from 1, with fixed addresses and links. If a node is replaced, the new node gets the place of
-/// the old node.
+/// The running cluster. Each node has a place, numbered from 1, with fixed addresses and links. If
+/// a node is replaced, the new node gets the place of the old node.
 pub(crate) struct Director {
     members: Members,
     nodes: BTreeMap<Node, Process>,
@@ -113,7 +115,8 @@ impl Director {
                 }
                 Change::End => self.end(step.number).await?,
             }
-            // Some steps wait for nodes. Shift the start time, so that the following faults are not shortened.
+            // Some steps wait for nodes. Shift the start time, so that the following faults are not
+            // shortened.
             began += began.elapsed() - due;
         }
         Ok(())
@@ -125,7 +128,8 @@ impl Director {
         self.reconcile()
     }
 
-    /// Waits until all nodes have applied the same entries and have the same state. Returns a description of the differences if this takes too long.
+    /// Waits until all nodes have applied the same entries and have the same state. Returns a
+    /// description of the differences if this takes too long.
     pub(crate) async fn agreement(&mut self) -> Result<Option<String>> {
         let began = Instant::now();
         loop {
@@ -219,7 +223,8 @@ impl Director {
         Ok(())
     }
 
-    /// Returns the number of the leader's place in the cluster, or `None` if there is no leader for half a second.
+    /// Returns the number of the leader's place in the cluster, or `None` if there is no leader for
+    /// half a second.
     async fn leader(&self) -> Option<Node> {
         let search = async {
             loop {
@@ -236,8 +241,8 @@ impl Director {
         tokio::time::timeout(limit, search).await.ok()
     }
 
-    /// Kills a node, deletes its data, and removes it from the cluster. Then adds a new node in its place, as a voter. Returns false if one of these
-    /// steps failed.
+    /// Kills a node, deletes its data, and removes it from the cluster. Then adds a new node in its
+    /// place, as a voter. Returns false if one of these steps failed.
     async fn replace(&mut self, place: Node) -> Result<bool> {
         let Some(process) = self.nodes.get_mut(&place) else {
             return Ok(false);
@@ -256,15 +261,16 @@ impl Director {
         if !self.order(place, &["promote", &new]).await? {
             return Ok(false);
         }
-        // The new node and the other nodes know each other's real addresses. Restart them, so that they use the proxies again.
+        // The new node and the other nodes know each other's real addresses. Restart them, so that
+        // they use the proxies again.
         for (&place, process) in &mut self.nodes {
             process.set_command(self.members.command(place)?);
         }
         self.rolling_restart().await
     }
 
-    /// Repeats a command of `kvs-admin cluster` until it succeeds. Sends the command to any node except `except`. Returns false if this takes too
-    /// long, or if the run is stopped.
+    /// Repeats a command of `kvs-admin cluster` until it succeeds. Sends the command to any node
+    /// except `except`. Returns false if this takes too long, or if the run is stopped.
     async fn order(&mut self, except: Node, order: &[&str]) -> Result<bool> {
         let began = Instant::now();
         loop {
@@ -287,7 +293,8 @@ impl Director {
         }
     }
 
-    /// Restarts one node after another, and waits each time until the node serves requests. Returns false if a node does not serve requests in time.
+    /// Restarts one node after another, and waits each time until the node serves requests. Returns
+    /// false if a node does not serve requests in time.
     async fn rolling_restart(&mut self) -> Result<bool> {
         for id in self.nodes.keys().copied().collect::<Vec<_>>() {
             let Some(node) = self.nodes.get_mut(&id) else {

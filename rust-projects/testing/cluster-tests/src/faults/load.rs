@@ -1,5 +1,5 @@
-//! The load with single keys. Each client sends one request at a time to one node. After a failure, and sometimes at random, it connects to another
-//! node.
+//! The load with single keys. Each client sends one request at a time to one node. After a failure,
+//! and sometimes at random, it connects to another node.
 
 use std::net::SocketAddr;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -17,7 +17,8 @@ use super::record::{Outcome, Recorder, Ticket, Verdicts, name, outcome};
 use test_support::Resp;
 
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
-/// Time after which a client gives up a request. Half of the clients use the first value, which is shorter than a node's own time limit.
+/// Time after which a client gives up a request. Half of the clients use the first value, which is
+/// shorter than a node's own time limit.
 const PATIENCE: [Duration; 2] = [Duration::from_millis(1500), Duration::from_secs(8)];
 /// Pause of a client after a request that failed or was refused.
 const PAUSE: Duration = Duration::from_millis(50);
@@ -64,8 +65,9 @@ impl Shared {
         self.stop.load(Ordering::Relaxed)
     }
 
-    /// Checks whether the history of a key is linearizable, and records the result. A later result for the same key replaces an earlier one. `when`
-    /// is a text for the description of a violation, such as "during the run".
+    /// Checks whether the history of a key is linearizable, and records the result. A later result
+    /// for the same key replaces an earlier one. `when` is a text for the description of a
+    /// violation, such as "during the run".
     pub(crate) fn judge(&self, key: usize, calls: &[Call], when: &str) {
         let verdict = history::search(calls, MAX_STATES);
         let is_violated = locked(&self.verdicts).add(key, verdict);
@@ -78,7 +80,8 @@ impl Shared {
     }
 }
 
-/// Runs the clients until the run is stopped. All clients together send up to `per_s` requests per second.
+/// Runs the clients until the run is stopped. All clients together send up to `per_s` requests per
+/// second.
 pub(crate) async fn run(shared: Arc<Shared>, clients: usize, per_s: u32, seed: u64) {
     let pace = Duration::from_secs(1) * u32::try_from(clients).unwrap_or(u32::MAX) / per_s;
     let mut tasks = JoinSet::new();
@@ -130,7 +133,8 @@ async fn one(shared: Arc<Shared>, mut rng: SmallRng, pace: Duration, patience: D
     }
 }
 
-/// Sends a request to a node. Returns the outcome, and the connection if the client can use it again.
+/// Sends a request to a node. Returns the outcome, and the connection if the client can use it
+/// again.
 async fn ask(
     shared: &Shared,
     mut node: Resp,
@@ -145,7 +149,8 @@ async fn ask(
         shared.refused_by_full_disk.fetch_add(1, Ordering::Relaxed);
     }
     match outcome(ticket.operation, &reply) {
-        // Keep the connection only if the node has executed the request. Otherwise the client connects to another node.
+        // Keep the connection only if the node has executed the request. Otherwise the client
+        // connects to another node.
         Ok(outcome @ Outcome::Told(_)) => (outcome, Some(node)),
         Ok(outcome) => (outcome, None),
         Err(what) => {
@@ -155,8 +160,9 @@ async fn ask(
     }
 }
 
-/// Reads each key once more at the end of a run, and checks all histories again. Records a violation if a key cannot be read within `patience`. All
-/// nodes must serve requests, and no other client may be active.
+/// Reads each key once more at the end of a run, and checks all histories again. Records a
+/// violation if a key cannot be read within `patience`. All nodes must serve requests, and no other
+/// client may be active.
 pub(crate) async fn read_all(shared: &Arc<Shared>, patience: Duration) {
     judge_all(shared, "during the run").await;
     let deadline = Instant::now() + patience;

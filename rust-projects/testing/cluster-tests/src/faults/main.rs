@@ -2,20 +2,25 @@
 //!
 //! # What it is
 //!
-//! The program runs `kvs-node` processes on loopback, with a [`proxy`] for each directed link. A seed determines a [`mod@plan`] of faults.
-//! There are two loads. With keys, clients record what they see, and each key's history must be linearizable (crate `history`). With
-//! transactions, TiKV's published client transfers money, and the transactions must see snapshot isolation ([`mod@bank`]).
+//! The program runs `kvs-node` processes on loopback, with a [`proxy`] for each directed link. A
+//! seed determines a [`mod@plan`] of faults. There are two loads. With keys, clients record what
+//! they see, and each key's history must be linearizable (crate `history`). With transactions,
+//! TiKV's published client transfers money, and the transactions must see snapshot isolation
+//! ([`mod@bank`]).
 //!
 //! # What it guarantees
 //!
-//! A run fails if one of the following happens: a history has no valid order; a read at the end does not find an acknowledged write; a node
-//! ends by itself; the nodes do not agree after the last fault; a client gets an invalid reply; a clock jump changes a TTL; a node
-//! refuses writes after its disk has space again; no fault was injected. A check of a history that takes too long counts as inconclusive.
+//! A run fails if one of the following happens: a history has no valid order; a read at the end
+//! does not find an acknowledged write; a node ends by itself; the nodes do not agree after the
+//! last fault; a client gets an invalid reply; a clock jump changes a TTL; a node refuses writes
+//! after its disk has space again; no fault was injected. A check of a history that takes too long
+//! counts as inconclusive.
 //!
 //! # Limits
 //!
-//! A seed determines the plan and the clients' requests, but not the timing of processes and network. So the same seed gives the same
-//! faults, not the same run. SIGKILL does not lose the page cache; power failures are simulated in `raft-sim`.
+//! A seed determines the plan and the clients' requests, but not the timing of processes and
+//! network. So the same seed gives the same faults, not the same run. SIGKILL does not lose the
+//! page cache; power failures are simulated in `raft-sim`.
 //!
 //! # How it works
 //!
@@ -84,7 +89,8 @@ pub(crate) struct Arguments {
     /// Directory for the data, on a disk [default: below the build directory]
     #[arg(long, value_name = "DIR")]
     dir: Option<PathBuf>,
-    /// Directory with kvs-node, kvs-admin and, for --load transactions, examples/bank [default: build them]
+    /// Directory with kvs-node, kvs-admin and, for --load transactions, examples/bank [default:
+    /// build them]
     #[arg(long, value_name = "DIR")]
     programs: Option<PathBuf>,
     /// File for the results, as JSON
@@ -157,12 +163,14 @@ fn run(arguments: &Arguments) -> Result<(), Error> {
     })
 }
 
-/// Locks a mutex, even if another task panicked while it held the lock. The summary reports this panic.
+/// Locks a mutex, even if another task panicked while it held the lock. The summary reports this
+/// panic.
 fn locked<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-/// Calls `run` with a temporary directory. If it fails, keeps the directory, which contains the nodes' logs.
+/// Calls `run` with a temporary directory. If it fails, keeps the directory, which contains the
+/// nodes' logs.
 fn keep_if_failed(dir: TempDir, run: impl FnOnce(&Path) -> Result<(), Error>) -> Result<(), Error> {
     let outcome = run(dir.path());
     if outcome.is_err() {
@@ -187,14 +195,16 @@ fn data_dir(given: Option<&Path>) -> Result<TempDir, Error> {
     made.map_err(doing("create a directory for the data"))
 }
 
-/// Mounts a disk for each node if possible. Returns the disks, the kinds of faults that can be injected, and descriptions of those that cannot.
+/// Mounts a disk for each node if possible. Returns the disks, the kinds of faults that can be
+/// injected, and descriptions of those that cannot.
 fn possible(dir: &Path, nodes: usize) -> (Vec<SmallDisk>, Vec<Kind>, Vec<String>) {
     let mut kinds = Kind::ALL.to_vec();
     let mut skipped = vec![
         "network namespaces (TCP proxies cut the links instead)".to_owned(),
         "netem (TCP proxies delay the messages instead)".to_owned(),
     ];
-    // 768 MiB are enough for the log and the data of a node, as long as nothing else is on the disk.
+    // 768 MiB are enough for the log and the data of a node, as long as nothing else is on the
+    // disk.
     let mount =
         |place| SmallDisk::mount(members::node_dir(dir, place).parent().unwrap_or(dir), 768);
     let disks: Result<_, _> = (1..=nodes).map(mount).collect();

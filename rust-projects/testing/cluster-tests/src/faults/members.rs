@@ -1,4 +1,5 @@
-//! Knows which node is in which place of the cluster, and creates the commands that start the nodes.
+//! Knows which node is in which place of the cluster, and creates the commands that start the
+//! nodes.
 
 use std::collections::BTreeMap;
 use std::io::ErrorKind;
@@ -10,14 +11,15 @@ use super::director::Programs;
 use super::plan::Node;
 use test_support::{FakeClock, Result, doing, initial_token, node_command};
 
-/// The nodes of the cluster. Each node has a place, numbered from 1, with fixed addresses. If a node is replaced, the new node gets the same place
-/// and a new id, because ids are never reused.
+/// The nodes of the cluster. Each node has a place, numbered from 1, with fixed addresses. If a
+/// node is replaced, the new node gets the same place and a new id, because ids are never reused.
 pub(crate) struct Members {
     programs: Programs,
     dir: PathBuf,
     /// For each place in the cluster, the address for clients and the address for other nodes.
     addrs: Vec<[SocketAddr; 2]>,
-    /// For each link, the address of its proxy. The key is the place of the sending node in the cluster, and the place of the receiving node.
+    /// For each link, the address of its proxy. The key is the place of the sending node in the
+    /// cluster, and the place of the receiving node.
     proxies: BTreeMap<(Node, Node), SocketAddr>,
     ids: BTreeMap<Node, usize>,
     /// The wall clock of each node; empty if libfaketime is not installed.
@@ -69,8 +71,8 @@ impl Members {
         }
     }
 
-    /// Returns the command that starts the node at `place`. The node must already be a member or an initial member. The node connects to
-    /// the other nodes through proxies.
+    /// Returns the command that starts the node at `place`. The node must already be a member or an
+    /// initial member. The node connects to the other nodes through proxies.
     pub(crate) fn command(&self, place: Node) -> Result<Command> {
         let mut command = self.common_command(place)?;
         command.arg("--token-file").arg(initial_token(&self.dir));
@@ -81,8 +83,8 @@ impl Members {
         Ok(command)
     }
 
-    /// Returns the command that starts a new node at `place`. The new node joins the cluster, and learns the addresses of the other nodes
-    /// from a member.
+    /// Returns the command that starts a new node at `place`. The new node joins the cluster, and
+    /// learns the addresses of the other nodes from a member.
     pub(crate) fn joining_command(&self, place: Node) -> Result<Command> {
         let other = place % self.addrs.len() + 1;
         let mut command = self.common_command(place)?;
@@ -97,7 +99,8 @@ impl Members {
         let log = self.dir.join(format!("node-{place}.log"));
         let (program, addrs) = (&self.programs.node, self.addrs[place - 1]);
         let mut command = node_command(program, self.id(place), &data_dir, addrs, &log)?;
-        // Use small log files. A full disk is then noticed soon, and a node that was down for a few seconds needs a snapshot.
+        // Use small log files. A full disk is then noticed soon, and a node that was down for a few
+        // seconds needs a snapshot.
         command.args(["--cluster=faults", "--segment-mib=1"]);
         if let Some(clock) = self.clocks.get(&place) {
             clock.attach(&mut command);
@@ -109,7 +112,8 @@ impl Members {
         node_dir(&self.dir, place).join("TOKEN")
     }
 
-    /// Runs a command of `kvs-admin cluster` through the node at `place`. The inner result contains the error message if the command fails.
+    /// Runs a command of `kvs-admin cluster` through the node at `place`. The inner result contains
+    /// the error message if the command fails.
     pub(crate) async fn order(
         &self,
         place: Node,

@@ -1,7 +1,8 @@
 //! The plan of the faults in a run. The seed determines the whole plan.
 //!
-//! [`plan`] returns a list of [`Step`]s with their times. [`desired`] returns the state of nodes and links that the active faults require. The tests
-//! of these functions need neither processes nor a clock.
+//! [`plan`] returns a list of [`Step`]s with their times. [`desired`] returns the state of nodes
+//! and links that the active faults require. The tests of these functions need neither processes
+//! nor a clock.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -13,7 +14,8 @@ use serde::Serialize;
 
 use super::proxy::Cut;
 
-/// Number of a node in the test, from 1. A new node gets the number of the node that it replaces, but another id.
+/// Number of a node in the test, from 1. A new node gets the number of the node that it replaces,
+/// but another id.
 pub(crate) type Node = usize;
 
 /// A kind of fault.
@@ -42,7 +44,8 @@ pub(crate) enum Kind {
     Replace,
     /// The disk of a node is full.
     FullDisk,
-    /// The disks of all nodes are full, and a client writes large values. Afterwards, each node must accept writes again.
+    /// The disks of all nodes are full, and a client writes large values. Afterwards, each node
+    /// must accept writes again.
     AllDisksFull,
     /// The wall clock of a node jumps, and is corrected later.
     ClockJump,
@@ -71,8 +74,8 @@ impl Kind {
         Self::ExpensiveRequests,
     ];
 
-    /// Returns true if a fault of this kind must not overlap with other faults. Such a fault ends only when nodes serve requests, and another fault
-    /// could prevent that.
+    /// Returns true if a fault of this kind must not overlap with other faults. Such a fault ends
+    /// only when nodes serve requests, and another fault could prevent that.
     fn is_alone(self) -> bool {
         matches!(
             self,
@@ -83,7 +86,8 @@ impl Kind {
     /// Returns the maximum duration of a fault of this kind, in milliseconds.
     fn longest_ms(self) -> u64 {
         match self {
-            // Nodes ignore a wrong clock for some seconds, and a full disk still has a reserve. So these faults must last longer.
+            // Nodes ignore a wrong clock for some seconds, and a full disk still has a reserve. So
+            // these faults must last longer.
             Self::ClockJump | Self::AllClocksJump | Self::AllDisksFull => 12_000,
             _ => 5000,
         }
@@ -176,8 +180,8 @@ impl Fault {
         }
     }
 
-    /// Returns the nodes that do not work normally during this fault. `nodes` is the number of nodes in the cluster. If links are cut, this is only
-    /// the sender of the first link.
+    /// Returns the nodes that do not work normally during this fault. `nodes` is the number of
+    /// nodes in the cluster. If links are cut, this is only the sender of the first link.
     fn disturbed(&self, nodes: Node) -> BTreeSet<Node> {
         match self {
             Self::Kill(node) | Self::Pause(node) | Self::FullDisk(node) => [*node].into(),
@@ -200,7 +204,8 @@ pub(crate) struct Step {
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Change {
-    /// Starts a fault. If `on_leader` is a node, the fault affects the current leader instead of this node.
+    /// Starts a fault. If `on_leader` is a node, the fault affects the current leader instead of
+    /// this node.
     Begin {
         fault: Fault,
         on_leader: Option<Node>,
@@ -211,8 +216,9 @@ pub(crate) enum Change {
 /// Time between the start of a run and its first fault.
 const WARM_UP: Duration = Duration::from_secs(1);
 
-/// Returns a random plan for a run of this length, ordered by time. All faults end within the run. Each kind in `kinds` occurs once before any kind
-/// occurs again, except for additional faults that overlap with others.
+/// Returns a random plan for a run of this length, ordered by time. All faults end within the run.
+/// Each kind in `kinds` occurs once before any kind occurs again, except for additional faults that
+/// overlap with others.
 pub(crate) fn plan(seed: u64, nodes: Node, length: Duration, kinds: &[Kind]) -> Vec<Step> {
     let mut rng = SmallRng::seed_from_u64(seed);
     let mut steps = Vec::new();
@@ -283,7 +289,8 @@ fn add(
     });
 }
 
-/// Returns a random fault of this kind in a cluster with `nodes` nodes. `node` is the affected node, unless the fault affects all nodes.
+/// Returns a random fault of this kind in a cluster with `nodes` nodes. `node` is the affected
+/// node, unless the fault affects all nodes.
 fn fault(rng: &mut SmallRng, kind: Kind, node: Node, nodes: Node) -> Fault {
     let others: Vec<_> = (1..=nodes).filter(|&other| other != node).collect();
     let other = others[rng.random_range(0..others.len())];
@@ -353,8 +360,8 @@ pub(crate) struct Desired {
     pub(crate) majority: bool,
 }
 
-/// Returns the state that these active faults require together, for a cluster with `nodes` nodes. If a node is killed by one fault, it is dead
-/// regardless of the other faults.
+/// Returns the state that these active faults require together, for a cluster with `nodes` nodes.
+/// If a node is killed by one fault, it is dead regardless of the other faults.
 pub(crate) fn desired<'a>(nodes: Node, faults: impl Iterator<Item = &'a Fault>) -> Desired {
     let ids = || 1..=nodes;
     let links = ids().flat_map(|from| ids().map(move |to| (from, to)));

@@ -1,7 +1,9 @@
-//! A TCP proxy for the messages from one node to another. It can delay data, cut the link, and close connections.
+//! A TCP proxy for the messages from one node to another. It can delay data, cut the link, and
+//! close connections.
 //!
-//! Each node opens its own connection to each other node. So cutting the link from A to B affects only the messages from A to B. There are two kinds
-//! of cuts. A *silent* cut is like packet loss: connections stay open, and the data arrives when the cut ends. A *refused* link closes all
+//! Each node opens its own connection to each other node. So cutting the link from A to B affects
+//! only the messages from A to B. There are two kinds of cuts. A *silent* cut is like packet loss:
+//! connections stay open, and the data arrives when the cut ends. A *refused* link closes all
 //! connections, old and new.
 
 use std::io;
@@ -15,7 +17,8 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::{mpsc, watch};
 use tokio::time::Instant;
 
-/// Maximum number of data blocks in transit per direction of a connection. If it is reached, the sender has to wait, as with full socket buffers.
+/// Maximum number of data blocks in transit per direction of a connection. If it is reached, the
+/// sender has to wait, as with full socket buffers.
 const PIECES: usize = 1024;
 const PIECE_BYTES: usize = 64 << 10;
 
@@ -90,7 +93,8 @@ async fn closed(rules: &mut watch::Receiver<Rule>) {
     while rules.changed().await.is_ok() {}
 }
 
-/// Forwards data in both directions until one end closes the connection, or until a change of the settings closes it.
+/// Forwards data in both directions until one end closes the connection, or until a change of the
+/// settings closes it.
 async fn carry(
     stream: TcpStream,
     target: SocketAddr,
@@ -158,7 +162,8 @@ async fn pipe(
 mod tests {
     use super::*;
 
-    /// Returns a link, the listener that is its target, and both ends of a connection through the link.
+    /// Returns a link, the listener that is its target, and both ends of a connection through the
+    /// link.
     async fn connected() -> (Link, TcpListener, TcpStream, TcpStream) {
         let target = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await.unwrap();
         let link = Link::to(target.local_addr().unwrap()).await.unwrap();
@@ -191,7 +196,8 @@ mod tests {
         let (link, _target, mut here, mut there) = connected().await;
         link.set(Duration::ZERO, Some(Cut::Silent));
         send(&mut here, b"late").await;
-        // This test waits only a short time for data that must not arrive. The following lines show that the data was only delayed.
+        // This test waits only a short time for data that must not arrive. The following lines show
+        // that the data was only delayed.
         let mut found = [0; 1];
         let early = tokio::time::timeout(Duration::from_millis(50), there.peek(&mut found)).await;
         assert!(

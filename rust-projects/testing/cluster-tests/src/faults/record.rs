@@ -1,7 +1,8 @@
 //! Records the history of each key during a run, and the times of acknowledged writes.
 //!
-//! There are two kinds of keys: registers (SET with unique values, GET, DEL) and counters (INCR, GET). A few keys are in use at a time.
-//! After a fixed number of operations, a key is replaced by a new one, and its history is checked once all its operations have ended.
+//! There are two kinds of keys: registers (SET with unique values, GET, DEL) and counters (INCR,
+//! GET). A few keys are in use at a time. After a fixed number of operations, a key is replaced by
+//! a new one, and its history is checked once all its operations have ended.
 
 use std::collections::BTreeMap;
 use std::sync::{Mutex, MutexGuard};
@@ -18,7 +19,8 @@ use super::locked;
 pub(crate) const MAX_OPERATIONS: usize = 999;
 /// Number of keys that clients use at the same time.
 const KEYS: usize = 12;
-/// Length of a value in bytes. Values are numbers, padded with zeros so that they fill files and disks.
+/// Length of a value in bytes. Values are numbers, padded with zeros so that they fill files and
+/// disks.
 const VALUE_BYTES: usize = 1000;
 /// Number of counters among the keys that clients use. The other keys are registers.
 const COUNTERS: usize = 3;
@@ -63,7 +65,8 @@ struct Key {
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Unavailable {
     pub(crate) longest: Duration,
-    /// The longest time without an acknowledged write during which a majority of the nodes always worked normally.
+    /// The longest time without an acknowledged write during which a majority of the nodes always
+    /// worked normally.
     pub(crate) longest_with_majority: Duration,
 }
 
@@ -142,7 +145,8 @@ impl Recorder {
         self.inner().call(key, Operation::Get, self.now())
     }
 
-    /// Records the outcome of an operation. If this was the last operation on a key that is not used any more, returns the key and its history.
+    /// Records the outcome of an operation. If this was the last operation on a key that is not
+    /// used any more, returns the key and its history.
     pub(crate) fn end(&self, ticket: &Ticket, outcome: Outcome) -> Option<(usize, Vec<Call>)> {
         let mut inner = self.inner();
         let now = self.now();
@@ -158,7 +162,8 @@ impl Recorder {
         match outcome {
             Outcome::Told(told) => call.returned = Some((nanos(now), told)),
             Outcome::Unknown => {}
-            // Replace an operation without effect by a read without a result. Such a read fits into every history.
+            // Replace an operation without effect by a read without a result. Such a read fits into
+            // every history.
             Outcome::NotDone => call.operation = Operation::Get,
         }
         let is_done = key.is_retired && key.under_way == 0;
@@ -208,7 +213,8 @@ impl Inner {
         if known.calls.len() == MAX_OPERATIONS {
             known.is_retired = true;
             let slot = key % KEYS;
-            // The new key gets the old number plus `KEYS`. So two keys never have the same number, but some smaller numbers may not be used yet.
+            // The new key gets the old number plus `KEYS`. So two keys never have the same number,
+            // but some smaller numbers may not be used yet.
             let next = key + KEYS;
             self.keys
                 .resize_with(self.keys.len().max(next + 1), Key::default);
@@ -252,7 +258,8 @@ fn nanos(time: Duration) -> u64 {
     u64::try_from(time.as_nanos()).expect("no run lasts 500 years")
 }
 
-/// Returns the outcome of an operation, given the node's reply. Returns an error if no correct node sends this reply.
+/// Returns the outcome of an operation, given the node's reply. Returns an error if no correct node
+/// sends this reply.
 pub(crate) fn outcome(operation: Operation, reply: &Reply) -> Result<Outcome, String> {
     let number = |text: &[u8]| std::str::from_utf8(text).ok()?.parse::<i64>().ok();
     let told = match (operation, reply) {
@@ -276,14 +283,14 @@ pub(crate) fn outcome(operation: Operation, reply: &Reply) -> Result<Outcome, St
 #[derive(Debug, Default)]
 pub(crate) struct Verdicts {
     last: BTreeMap<usize, Verdict>,
-    /// Number of keys whose history became invalid only with the last read. In this case an acknowledged write was lost, or a refused write took
-    /// effect.
+    /// Number of keys whose history became invalid only with the last read. In this case an
+    /// acknowledged write was lost, or a refused write took effect.
     pub(crate) lost: usize,
 }
 
 impl Verdicts {
-    /// Records the result of a check of a key's history, which replaces an earlier result. Returns true if the history is now invalid and was not
-    /// before.
+    /// Records the result of a check of a key's history, which replaces an earlier result. Returns
+    /// true if the history is now invalid and was not before.
     pub(crate) fn add(&mut self, key: usize, verdict: Verdict) -> bool {
         let before = self.last.insert(key, verdict);
         let is_new = verdict == Verdict::Impossible && before != Some(Verdict::Impossible);

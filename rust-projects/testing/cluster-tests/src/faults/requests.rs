@@ -1,4 +1,5 @@
-//! Requests that belong to faults: expensive requests, and the measurement of a TTL while clocks jump.
+//! Requests that belong to faults: expensive requests, and the measurement of a TTL while clocks
+//! jump.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -16,7 +17,8 @@ const TIMEOUT: Duration = Duration::from_secs(2);
 const TTL_TOLERANCE: Duration = Duration::from_millis(500);
 const TTL: Duration = Duration::from_secs(600);
 
-/// Sends commands on one connection; spaces separate their arguments. Returns the last reply, or `None` if it is an error or does not arrive in time.
+/// Sends commands on one connection; spaces separate their arguments. Returns the last reply, or
+/// `None` if it is an error or does not arrive in time.
 pub(crate) async fn send(addr: SocketAddr, commands: &[&str]) -> Option<Reply> {
     let mut node = Resp::connect(addr, TIMEOUT).await.ok()?;
     let mut last = None;
@@ -27,7 +29,8 @@ pub(crate) async fn send(addr: SocketAddr, commands: &[&str]) -> Option<Reply> {
     last.filter(|reply| !matches!(reply, Reply::Error(_)))
 }
 
-/// Sends requests that need much time, memory or disk space to all nodes in turn, until the task is cancelled. The nodes may refuse them.
+/// Sends requests that need much time, memory or disk space to all nodes in turn, until the task is
+/// cancelled. The nodes may refuse them.
 pub(crate) async fn send_expensive(shared: Arc<Shared>) {
     let large_value = format!("SET expensive:a {}", "x".repeat(8 << 20));
     let large_reply = format!("MGET{}", " expensive:a".repeat(8));
@@ -63,7 +66,8 @@ pub(crate) struct ExpiringKey {
 }
 
 impl ExpiringKey {
-    /// Writes the key `expiring:{fault}` with a TTL. Returns `None` if the node does not execute the request.
+    /// Writes the key `expiring:{fault}` with a TTL. Returns `None` if the node does not execute
+    /// the request.
     pub(crate) async fn set(addr: SocketAddr, fault: usize) -> Option<Self> {
         let (name, sent) = (format!("expiring:{fault}"), Instant::now());
         send(addr, &[&format!("SET {name} x EX {}", TTL.as_secs())]).await?;
@@ -75,7 +79,8 @@ impl ExpiringKey {
         })
     }
 
-    /// Records a violation unless the TTL has decreased by the time that has passed. Returns false if the node does not answer.
+    /// Records a violation unless the TTL has decreased by the time that has passed. Returns false
+    /// if the node does not answer.
     pub(crate) async fn check(&self, addr: SocketAddr, shared: &Shared) -> bool {
         let most = TTL.saturating_sub(self.answered.elapsed()) + TTL_TOLERANCE;
         let Some(Reply::Integer(ms)) = send(addr, &[&format!("PTTL {}", self.name)]).await else {

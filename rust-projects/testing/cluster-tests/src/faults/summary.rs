@@ -29,7 +29,8 @@ pub(crate) struct Summary {
     unknown: u64,
     not_done: u64,
     refused_by_full_disk: u64,
-    /// Number of keys whose history became invalid with the last read, because an acknowledged write was lost or a refused one took effect.
+    /// Number of keys whose history became invalid with the last read, because an acknowledged
+    /// write was lost or a refused one took effect.
     lost_acknowledged_writes: usize,
     faults: BTreeMap<Kind, u64>,
     ttls_measured: u64,

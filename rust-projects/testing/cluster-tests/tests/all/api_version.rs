@@ -1,4 +1,5 @@
-//! Tests of clients without a keyspace, which use version 1 of TiKV's API, and of programs that contain such clients.
+//! Tests of clients without a keyspace, which use version 1 of TiKV's API, and of programs that
+//! contain such clients.
 
 use tikv_client::{Config, KvPair};
 
@@ -15,7 +16,8 @@ async fn one_cluster_serves_clients_with_and_without_a_keyspace() {
         cluster.transactions_with(Config::default()).await,
         cluster.transactions().await,
     ];
-    // The node's internal keys also begin with these letters. They must not conflict with those of clients.
+    // The node's internal keys also begin with these letters. They must not conflict with those of
+    // clients.
     let keys = ["a", "o", "s", "z"];
     for (version, (raw, transactional)) in raw.iter().zip(&transactional).enumerate() {
         let mut transaction = transactional.begin_optimistic().await.unwrap();

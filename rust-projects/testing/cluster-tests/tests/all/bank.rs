@@ -1,5 +1,5 @@
-//! Tests with transfers between accounts. The sum of all accounts must stay constant, and the transactions must have snapshot isolation, even while
-//! nodes are killed and restarted.
+//! Tests with transfers between accounts. The sum of all accounts must stay constant, and the
+//! transactions must have snapshot isolation, even while nodes are killed and restarted.
 
 #[path = "../../examples/support/bank.rs"]
 mod accounts;
@@ -31,7 +31,8 @@ async fn more_transfers(bank: &Bank, what: &str) {
     .await;
 }
 
-/// Creates the accounts. Repeats this until it succeeds, because the client may request a timestamp from a node that is no longer the leader.
+/// Creates the accounts. Repeats this until it succeeds, because the client may request a timestamp
+/// from a node that is no longer the leader.
 async fn open(cluster: &Cluster) -> Arc<Bank> {
     let bank = until("the accounts are opened", async || {
         let client = cluster.transactions().await;
@@ -133,7 +134,8 @@ async fn without_faults_every_reported_commit_can_be_read() {
     assert_eq!(committed, checked.committed - checked.told_by_others);
 }
 
-/// The store never loses a commit. So the test reports a commit that never happened, which looks the same to the check.
+/// The store never loses a commit. So the test reports a commit that never happened, which looks
+/// the same to the check.
 #[tokio::test(flavor = "multi_thread")]
 async fn bank_test_fails_if_an_acknowledged_commit_is_lost() {
     const NOBODY: usize = 99;

@@ -1,4 +1,5 @@
-//! Tests of the storage engine `tikv`, which stores its data in a cluster: the general tests for all storage engines, and tests of network errors.
+//! Tests of the storage engine `tikv`, which stores its data in a cluster: the general tests for
+//! all storage engines, and tests of network errors.
 
 use std::cell::RefCell;
 use std::path::Path;
@@ -17,7 +18,8 @@ use test_support::{DEADLINE, Place, until};
 use crate::support::Cluster;
 use crate::{Subject, all, get, keys, pairs, put};
 
-/// Opens the engine `tikv` for the general tests. All engines use the same cluster, each with its own namespace.
+/// Opens the engine `tikv` for the general tests. All engines use the same cluster, each with its
+/// own namespace.
 pub(crate) struct Tikv;
 
 impl Subject for Tikv {
@@ -31,7 +33,8 @@ impl Subject for Tikv {
     }
 }
 
-/// Returns a cluster with one node that all tests share. The cluster is stopped after the last test.
+/// Returns a cluster with one node that all tests share. The cluster is stopped after the last
+/// test.
 fn shared_cluster() -> Arc<Cluster> {
     static SHARED: Mutex<Weak<Cluster>> = Mutex::new(Weak::new());
     thread_local! {
@@ -109,7 +112,8 @@ fn tikv_namespaces_are_isolated() {
 #[test]
 fn scan_with_large_values_respects_the_reply_size_limit() {
     let engine = shared_cluster().engine("pages");
-    // Write small values first. After reading them, the engine would request thousands of pairs at once.
+    // Write small values first. After reading them, the engine would request thousands of pairs at
+    // once.
     let mut expected: Vec<_> = (0..200_u32)
         .map(|number| (number.to_be_bytes().to_vec(), vec![1]))
         .collect();
@@ -444,7 +448,8 @@ fn acknowledged_batches_survive_killed_nodes() {
                             acknowledged.lock().unwrap().push(name);
                             written.fetch_add(1, Ordering::Relaxed);
                         }
-                        // It is unknown whether the batch was written. The comparison below accepts both cases.
+                        // It is unknown whether the batch was written. The comparison below accepts
+                        // both cases.
                         Err(Error::Undetermined { .. }) => {}
                         Err(error) => panic!("{error}"),
                     }

@@ -1,4 +1,5 @@
-//! Tests of the example programs. The code in `docs/tikv.md` must be the same as in the tested example.
+//! Tests of the example programs. The code in `docs/tikv.md` must be the same as in the tested
+//! example.
 
 use std::process::Command;
 
@@ -9,7 +10,8 @@ use crate::support::{Cluster, example};
 const PAGE: &str = include_str!("../../../../../docs/tikv.md");
 const GREETING: &str = include_str!("../../examples/greeting.rs");
 
-/// Runs an example program and returns its output. Returns `None` if it fails, for example because there is no leader yet.
+/// Runs an example program and returns its output. Returns `None` if it fails, for example because
+/// there is no leader yet.
 fn prints(name: &str, arguments: &[&str]) -> Option<String> {
     let output = Command::new(example(name)).args(arguments).output();
     let output = output.expect("cargo has built the example");

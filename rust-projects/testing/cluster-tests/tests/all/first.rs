@@ -67,7 +67,8 @@ async fn client_commits_optimistic_and_pessimistic_transactions() {
     }
 }
 
-/// The client splits a large transaction into requests of 16 KiB. All of its writes must take effect together.
+/// The client splits a large transaction into requests of 16 KiB. All of its writes must take
+/// effect together.
 #[tokio::test(flavor = "multi_thread")]
 async fn large_transaction_is_atomic() {
     const KEYS: usize = 5000;

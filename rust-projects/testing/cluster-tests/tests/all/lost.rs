@@ -1,4 +1,5 @@
-//! Tests of transactions whose client has crashed, or that have lost a message. Other transactions must be able to continue.
+//! Tests of transactions whose client has crashed, or that have lost a message. Other transactions
+//! must be able to continue.
 
 use proto::tikv::kvrpcpb::prewrite_request::PessimisticAction;
 use proto::tikv::kvrpcpb::{self, Context, Op};
@@ -9,7 +10,8 @@ use tonic::transport::Channel;
 use crate::support::requests::{channel, context, leader, whole};
 use crate::support::{Cluster, until};
 
-/// A transaction whose client crashes before the end. Its requests are sent without the client library.
+/// A transaction whose client crashes before the end. Its requests are sent without the client
+/// library.
 pub(crate) struct Lost {
     store: TikvClient<Channel>,
     context: Context,
@@ -99,7 +101,8 @@ async fn lock_of_a_crashed_transaction_expires() {
     let mut lost = Lost::begin(&cluster, &client).await;
     lost.prewrite("primary", &["secondary"], 1000, false).await;
     assert_eq!(get(&client, "secondary").await, None);
-    // The reader has rolled back the transaction, so the transaction cannot lock its primary key any more.
+    // The reader has rolled back the transaction, so the transaction cannot lock its primary key
+    // any more.
     let again = lost.store.kv_prewrite(kvrpcpb::PrewriteRequest {
         context: Some(lost.context.clone()),
         mutations: Lost::mutations(&["primary"], Op::Put),
@@ -132,7 +135,8 @@ async fn resolving_expired_locks_keeps_a_committed_transaction() {
         commit_version: client.current_timestamp().await.unwrap().version(),
     });
     assert!(commit.await.unwrap().into_inner().error.is_none());
-    // A client that finds the expired lock resolves all locks of the transaction in the region. This must not undo the commit.
+    // A client that finds the expired lock resolves all locks of the transaction in the region.
+    // This must not undo the commit.
     until("another client writes the key", async || {
         put(&client, "orphan").await.ok()
     })
@@ -182,7 +186,8 @@ async fn late_lock_request_does_not_hide_a_newer_commit() {
     let mut other = client.begin_optimistic().await.unwrap();
     other.put("k".to_owned(), "newer").await.unwrap();
     other.commit().await.unwrap();
-    // The lock of an earlier copy of the request may have been removed: because it has expired, or because its primary has.
+    // The lock of an earlier copy of the request may have been removed: because it has expired, or
+    // because its primary has.
     for (primary, lock_ttl) in [("k", 0), ("other", 60_000)] {
         let copy = late
             .store

@@ -1,4 +1,5 @@
-//! Tests of details of the TiKV protocol that the client's own tests hardly cover. The requests are sent without the client library.
+//! Tests of details of the TiKV protocol that the client's own tests hardly cover. The requests are
+//! sent without the client library.
 
 use std::time::{Duration, Instant};
 
@@ -27,7 +28,8 @@ async fn placement_driver_fails_if_no_leader_is_elected_in_time() {
     assert!(began.elapsed() >= Duration::from_millis(1400), "it waits");
     cluster.run(2);
     cluster.run(3);
-    // Wait until all three nodes are known. A node is known only after it has sent its address to the leader.
+    // Wait until all three nodes are known. A node is known only after it has sent its address to
+    // the leader.
     until("a leader is elected and all are known", async || {
         let members = driver.get_members(GetMembersRequest::default()).await;
         let members = members.ok()?.into_inner();
@@ -283,7 +285,8 @@ async fn readers_remove_the_locks_of_a_crashed_client() {
     }
 }
 
-/// tikv-client 0.4.0 does not finish an asynchronous commit of another client. So the leader must finish it.
+/// tikv-client 0.4.0 does not finish an asynchronous commit of another client. So the leader must
+/// finish it.
 #[tokio::test(flavor = "multi_thread")]
 async fn asynchronous_commit_of_a_crashed_client_is_completed() {
     let cluster = Cluster::start(1);
@@ -358,8 +361,8 @@ async fn asynchronous_commit_of_a_crashed_client_is_completed() {
     );
 }
 
-/// tikv-client 0.4.0 may send the commit request only for the secondary keys, if it cannot find the region of the primary key. The transaction must
-/// still be atomic.
+/// tikv-client 0.4.0 may send the commit request only for the secondary keys, if it cannot find the
+/// region of the primary key. The transaction must still be atomic.
 #[tokio::test(flavor = "multi_thread")]
 async fn transaction_is_atomic_without_a_commit_of_its_primary_key() {
     let cluster = Cluster::start(1);
@@ -386,7 +389,8 @@ async fn transaction_is_atomic_without_a_commit_of_its_primary_key() {
             found.is_some()
         };
         if dies {
-            // Another client reads the primary key. The lock on it has expired, so the transaction is rolled back.
+            // Another client reads the primary key. The lock on it has expired, so the transaction
+            // is rolled back.
             assert!(!read(&keys[0]).await);
         }
         let commit = store.kv_commit(kvrpcpb::CommitRequest {

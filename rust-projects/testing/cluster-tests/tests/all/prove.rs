@@ -75,7 +75,8 @@ fn mixer_stores_deposits_in_the_cluster_but_no_secrets() {
     cluster.kill(1);
     // A deposit does not use the store, which could otherwise link it to the withdrawal.
     done(at, &["mixer", "deposit", "--note", "fourth"]);
-    // The program has stored the address of the cluster, so the option `--store` is not needed any more.
+    // The program has stored the address of the cluster, so the option `--store` is not needed any
+    // more.
     let refused = fails(at, &["mixer", "withdraw", "--note", "fourth", "--to", to]);
     let expected = refused.contains(&format!("{store}/mixer")) && refused.contains("kvs-node dev");
     assert!(expected, "{refused}");

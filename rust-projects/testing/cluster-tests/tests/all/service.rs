@@ -1,4 +1,5 @@
-//! Tests of the services for TiKV clients: a change of leader, unknown methods, clients that disconnect, and separate keys for each kind of client.
+//! Tests of the services for TiKV clients: a change of leader, unknown methods, clients that
+//! disconnect, and separate keys for each kind of client.
 
 use std::io::{Read, Write};
 use std::net::{Shutdown, TcpStream};
@@ -27,7 +28,8 @@ async fn timestamp_stream_ends_when_another_node_becomes_leader() {
         count: 1,
         ..TsoRequest::default()
     };
-    // Repeat this until it succeeds, because the first leader of a new cluster may soon be replaced.
+    // Repeat this until it succeeds, because the first leader of a new cluster may soon be
+    // replaced.
     let (_sender, mut stream) = until("a leader gives timestamps", async || {
         let mut driver = driver(&cluster, leader(&cluster, 1).await).await;
         let (sender, receiver) = mpsc::channel(1);
@@ -162,7 +164,8 @@ async fn cancelled_lock_request_does_not_get_the_lock() {
     assert_eq!(lock(next).await, [], "the lock is free");
 }
 
-/// The client disconnects at a random time: before the request arrives, while the node executes it, or while the reply is sent.
+/// The client disconnects at a random time: before the request arrives, while the node executes it,
+/// or while the reply is sent.
 #[tokio::test(flavor = "multi_thread")]
 async fn cancelled_prewrite_releases_its_latches() {
     let cluster = Cluster::start(1);

@@ -1,4 +1,5 @@
-//! Tests of `kvs-server --store`: servers that keep their data in a cluster, while its regions split and merge.
+//! Tests of `kvs-server --store`: servers that keep their data in a cluster, while its regions
+//! split and merge.
 
 mod scenarios;
 
@@ -76,7 +77,8 @@ struct Counts {
     stop: AtomicBool,
 }
 
-/// Increments counters and moves money, until the test stops or the server is killed. Each change adds 1 to one counter.
+/// Increments counters and moves money, until the test stops or the server is killed. Each change
+/// adds 1 to one counter.
 fn work(number: usize, port: u16, counts: &Counts) {
     let mut client = Client::connect(("127.0.0.1", port), DEADLINE).unwrap();
     for round in (number..).take_while(|_| !counts.stop.load(SeqCst)) {
@@ -195,8 +197,9 @@ fn replies_about_the_server_in_a_transaction_are_limited() {
     assert_eq!(replies[401], Reply::Integer(2));
 }
 
-/// Runs `prepare` on a server with a budget of 64 MiB. Then sends `command` for a key in each of 40 regions at once, from two connections each.
-/// The command gets `further_keys` too. Returns the server's peak memory in MiB.
+/// Runs `prepare` on a server with a budget of 64 MiB. Then sends `command` for a key in each of 40
+/// regions at once, from two connections each. The command gets `further_keys` too. Returns the
+/// server's peak memory in MiB.
 #[cfg(target_os = "linux")]
 fn peak_mib(prepare: &[String], command: &str, further_keys: &[&str]) -> u64 {
     let regions = || (10..50).map(|number| number.to_string());

@@ -1,4 +1,5 @@
-//! Tests of the search with short histories: some that a linearizable store can produce, and some that it cannot.
+//! Tests of the search with short histories: some that a linearizable store can produce, and some
+//! that it cannot.
 
 use history::{Call, Operation, Told, Verdict, search};
 
@@ -187,14 +188,16 @@ fn verdict_does_not_depend_on_the_order_of_the_call_list() {
 
 #[test]
 fn check_that_needs_too_many_search_states_is_inconclusive() {
-    // The last two reads contradict each other, but only a search of all orders of the writes can prove it.
+    // The last two reads contradict each other, but only a search of all orders of the writes can
+    // prove it.
     let mut calls: Vec<_> = (0..30).map(|value| set(value, 1, 100)).collect();
     calls.extend((0..30).map(|value| get(value, 1, 100)));
     calls.extend([get(0, 101, 102), get(1, 103, 104)]);
     assert_eq!(search(&calls, 1000), Verdict::Inconclusive);
 }
 
-/// A history of a thousand operations on one key, of which about seven run at the same time. A tenth of the operations have an unknown outcome.
+/// A history of a thousand operations on one key, of which about seven run at the same time. A
+/// tenth of the operations have an unknown outcome.
 #[test]
 fn long_history_is_checked_with_few_search_states() {
     let mut calls = Vec::new();

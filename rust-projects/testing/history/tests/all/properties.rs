@@ -1,4 +1,5 @@
-//! Histories of a linearizable store pass, and wrong ones fail. For small histories, the search agrees with a trial of all orders.
+//! Histories of a linearizable store pass, and wrong ones fail. For small histories, the search
+//! agrees with a trial of all orders.
 
 use history::{Call, Operation, Told, Verdict, search};
 use proptest::prelude::*;
@@ -82,8 +83,9 @@ fn read_at_end(calls: &mut Vec<Call>, value: Option<i64>) {
     });
 }
 
-/// Tries all orders of the calls that are not in the bit set `done`. Returns whether one of the orders explains all answers. An order can omit calls
-/// that have no answer. `state` is the value of the key before these calls.
+/// Tries all orders of the calls that are not in the bit set `done`. Returns whether one of the
+/// orders explains all answers. An order can omit calls that have no answer. `state` is the value
+/// of the key before these calls.
 fn is_explained(calls: &[Call], done: u32, state: Option<i64>) -> bool {
     let left = |number: &usize| done >> number & 1 == 0;
     let numbers = || (0..calls.len()).filter(left);

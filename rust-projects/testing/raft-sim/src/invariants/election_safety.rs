@@ -1,5 +1,6 @@
-//! Election Safety: at most one leader can be elected in a given term (Raft paper, Figure 3; section 5.2). It depends on two rules that are also
-//! checked: a server's term never decreases, and a server gives one vote in each term, also across crashes (Figure 2).
+//! Election Safety: at most one leader can be elected in a given term (Raft paper, Figure 3;
+//! section 5.2). It depends on two rules that are also checked: a server's term never decreases,
+//! and a server gives one vote in each term, also across crashes (Figure 2).
 
 use std::collections::BTreeMap;
 

@@ -1,5 +1,6 @@
-//! Equal replicas: two state machines that applied the same entries hold the same data (Raft paper, section 2). The hash of a state machine covers
-//! all changes so far, so it is enough to compare the hashes.
+//! Equal replicas: two state machines that applied the same entries hold the same data (Raft paper,
+//! section 2). The hash of a state machine covers all changes so far, so it is enough to compare
+//! the hashes.
 
 use std::collections::BTreeMap;
 
@@ -10,7 +11,8 @@ use super::{Checked, broken};
 
 #[derive(Debug, Default)]
 pub(super) struct EqualReplicas {
-    /// For each log index, the state's hash and time after this entry, and the first server that applied the entry.
+    /// For each log index, the state's hash and time after this entry, and the first server that
+    /// applied the entry.
     states: BTreeMap<Index, (u64, u64, NodeId)>,
 }
 

@@ -1,5 +1,6 @@
-//! Exactly once (Raft paper, section 8; thesis, 6.3): a request is applied once, even if it is sent several times. So two increments of a counter
-//! never return the same value. The counter's final value is at least the number of acknowledged increments, and at most this number plus the number
+//! Exactly once (Raft paper, section 8; thesis, 6.3): a request is applied once, even if it is sent
+//! several times. So two increments of a counter never return the same value. The counter's final
+//! value is at least the number of acknowledged increments, and at most this number plus the number
 //! of increments with an unknown outcome.
 
 use std::collections::{BTreeMap, BTreeSet};

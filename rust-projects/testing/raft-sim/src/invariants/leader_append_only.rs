@@ -1,5 +1,5 @@
-//! Leader Append-Only: a leader never overwrites or deletes entries in its log; it only appends new entries (Raft paper, Figure 3;
-//! section 5.3).
+//! Leader Append-Only: a leader never overwrites or deletes entries in its log; it only appends new
+//! entries (Raft paper, Figure 3; section 5.3).
 
 use raft::Role;
 

@@ -1,5 +1,6 @@
-//! Leader Completeness: if a log entry is committed in a given term, then that entry will be present in the logs of the leaders for all
-//! higher-numbered terms (Raft paper, Figure 3; section 5.4). This file also checks a rule on which Leader Completeness depends: a leader commits
+//! Leader Completeness: if a log entry is committed in a given term, then that entry will be
+//! present in the logs of the leaders for all higher-numbered terms (Raft paper, Figure 3; section
+//! 5.4). This file also checks a rule on which Leader Completeness depends: a leader commits
 //! entries of earlier terms only together with an entry of its own term (section 5.4.2, Figure 8).
 
 use raft::{Index, Role, Term};
@@ -11,7 +12,8 @@ const NAME: &str = "leader completeness";
 
 #[derive(Debug, Default)]
 pub(super) struct LeaderCompleteness {
-    /// For each log index from 1 on: the term of the committed entry, and the term of the leader that committed the entry.
+    /// For each log index from 1 on: the term of the committed entry, and the term of the leader
+    /// that committed the entry.
     committed: Vec<(Term, Term)>,
 }
 
@@ -50,9 +52,11 @@ impl LeaderCompleteness {
         Ok(())
     }
 
-    /// Records that a server knows the entry at `index` to be committed. Checks that all servers have the same committed entry.
+    /// Records that a server knows the entry at `index` to be committed. Checks that all servers
+    /// have the same committed entry.
     fn commit(&mut self, seen: &Seen<'_>, index: Index, counters: &mut Counters) -> Checked {
-        // An entry that is missing in the log came with a snapshot. State Machine Safety checks this case.
+        // An entry that is missing in the log came with a snapshot. State Machine Safety checks
+        // this case.
         let Some(term) = seen.replica.core().term_at(index) else {
             return Ok(());
         };

@@ -1,5 +1,6 @@
-//! Log Matching: if two logs contain an entry with the same index and term, then the logs are identical in all entries up through the given index
-//! (Raft paper, Figure 3; section 5.3). It is enough to check that two entries with the same index and term have the same content and the same
+//! Log Matching: if two logs contain an entry with the same index and term, then the logs are
+//! identical in all entries up through the given index (Raft paper, Figure 3; section 5.3). It is
+//! enough to check that two entries with the same index and term have the same content and the same
 //! previous entry.
 
 use std::collections::BTreeMap;
@@ -11,7 +12,8 @@ use super::{Checked, Seen, broken};
 
 #[derive(Debug, Default)]
 pub(super) struct LogMatching {
-    /// For each entry that a server has ever written, a hash of its content, and the id of the previous entry.
+    /// For each entry that a server has ever written, a hash of its content, and the id of the
+    /// previous entry.
     entries: BTreeMap<LogId, (u64, LogId)>,
 }
 

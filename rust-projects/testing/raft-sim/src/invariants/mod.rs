@@ -46,7 +46,8 @@ pub(crate) struct NodeSummary {
     pub(crate) committed: Index,
     pub(crate) applied: LogId,
     pub(crate) compacted: Index,
-    /// Index of the log entry with the current configuration, and whether the configuration is joint.
+    /// Index of the log entry with the current configuration, and whether the configuration is
+    /// joint.
     pub(crate) configuration: (Index, bool),
 }
 
@@ -104,7 +105,8 @@ impl Invariants {
         self.equal_replicas.check(seen.node, seen.replica.machine())
     }
 
-    /// Checks that the entry with the id `done` was applied. Returns a description if another entry was applied instead.
+    /// Checks that the entry with the id `done` was applied. Returns a description if another entry
+    /// was applied instead.
     pub(crate) fn check_done(&self, done: LogId) -> Result<(), String> {
         let applied = self.state_machine_safety.term_of(done.index);
         if applied == Some(done.term) {

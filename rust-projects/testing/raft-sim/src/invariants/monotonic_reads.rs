@@ -1,5 +1,6 @@
-//! Monotonic reads, and reads of acknowledged writes (Ongaro's thesis, 6.4): for a counter that only grows, a read on any server returns at least the
-//! greatest value that any client received before the read began.
+//! Monotonic reads, and reads of acknowledged writes (Ongaro's thesis, 6.4): for a counter that
+//! only grows, a read on any server returns at least the greatest value that any client received
+//! before the read began.
 
 use std::collections::BTreeMap;
 
@@ -19,7 +20,8 @@ impl MonotonicReads {
         self.told.get(counter).copied().unwrap_or(0)
     }
 
-    /// Checks and records a value that a client has read. `at_least` is the result of [`MonotonicReads::begin`] for this read.
+    /// Checks and records a value that a client has read. `at_least` is the result of
+    /// [`MonotonicReads::begin`] for this read.
     ///
     /// # Errors
     /// Returns an error if the value is smaller than `at_least`.

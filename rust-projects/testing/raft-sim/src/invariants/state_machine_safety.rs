@@ -1,6 +1,7 @@
-//! State Machine Safety: if a server has applied a log entry at a given index to its state machine, no other server will ever apply a different log
-//! entry for the same index (Raft paper, Figure 3; section 5.4.3). It is enough to compare the terms of the entries, because the entry at an index is
-//! unique within a term (Log Matching).
+//! State Machine Safety: if a server has applied a log entry at a given index to its state machine,
+//! no other server will ever apply a different log entry for the same index (Raft paper, Figure 3;
+//! section 5.4.3). It is enough to compare the terms of the entries, because the entry at an index
+//! is unique within a term (Log Matching).
 
 use std::collections::BTreeSet;
 
@@ -15,7 +16,8 @@ const NAME: &str = "state machine safety";
 pub(super) struct StateMachineSafety {
     /// For each log index from 1 on, the term of the applied entry.
     applied: Vec<Term>,
-    /// The requests in the applied entries: the server that received the request, the number of this server's start, and the number of the request.
+    /// The requests in the applied entries: the server that received the request, the number of
+    /// this server's start, and the number of the request.
     requests: BTreeSet<(NodeId, u64, u64)>,
 }
 
@@ -57,7 +59,8 @@ impl StateMachineSafety {
         Ok(())
     }
 
-    /// Returns the term of the entry that was applied at `index`, or `None` if no server has applied it yet.
+    /// Returns the term of the entry that was applied at `index`, or `None` if no server has
+    /// applied it yet.
     pub(super) fn term_of(&self, index: Index) -> Option<Term> {
         let position = usize::try_from(index.checked_sub(1)?).ok()?;
         self.applied.get(position).copied()

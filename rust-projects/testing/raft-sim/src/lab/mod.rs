@@ -1,7 +1,9 @@
-//! The operations on a cluster that the labs of the course need, such as "propose a command" or "disconnect a server".
+//! The operations on a cluster that the labs of the course need, such as "propose a command" or
+//! "disconnect a server".
 //!
-//! All commands append their number to the value of one key, so this value shows the order in which the commands were applied. The simulation checks
-//! the invariants of Raft after every step, and each lab adds checks of its own.
+//! All commands append their number to the value of one key, so this value shows the order in which
+//! the commands were applied. The simulation checks the invariants of Raft after every step, and
+//! each lab adds checks of its own.
 //!
 //! ```text
 //!   lab_2a ... lab_2d  -->  Lab: propose, agree, disconnect, crash   \
@@ -66,7 +68,8 @@ pub struct Lab {
     placed: BTreeMap<Index, u64>,
 }
 
-/// Returns the settings for the labs. A leader sends at most ten heartbeats per second, as the course requires.
+/// Returns the settings for the labs. A leader sends at most ten heartbeats per second, as the
+/// course requires.
 #[must_use]
 pub fn settings() -> Settings {
     let mut settings = Settings::new(0);
@@ -77,7 +80,8 @@ pub fn settings() -> Settings {
     settings
 }
 
-/// Changes the settings so that a log is compacted when it has `bytes` bytes. All entries that are applied and durable are then deleted.
+/// Changes the settings so that a log is compacted when it has `bytes` bytes. All entries that are
+/// applied and durable are then deleted.
 #[must_use]
 pub fn compacting(settings: Settings, bytes: usize) -> Settings {
     Settings {
@@ -88,8 +92,8 @@ pub fn compacting(settings: Settings, bytes: usize) -> Settings {
     }
 }
 
-/// Runs a lab with several seeds. The environment variable `KEYPROOF_LAB_SEEDS` sets the number of seeds (default 3), and `KEYPROOF_LAB_START` the
-/// first seed (default 0).
+/// Runs a lab with several seeds. The environment variable `KEYPROOF_LAB_SEEDS` sets the number of
+/// seeds (default 3), and `KEYPROOF_LAB_START` the first seed (default 0).
 ///
 /// # Panics
 /// If the lab fails with one of the seeds.
@@ -241,7 +245,8 @@ impl Lab {
         terms.max().unwrap_or(0)
     }
 
-    /// Checks that no connected server is the leader. First waits until a leader without a majority has stepped down.
+    /// Checks that no connected server is the leader. First waits until a leader without a majority
+    /// has stepped down.
     ///
     /// # Errors
     /// Returns a [`Violation`] if an invariant does not hold.
@@ -285,7 +290,8 @@ impl Lab {
         }))
     }
 
-    /// Proposes several commands to a server, one after another. Returns those that the server has accepted.
+    /// Proposes several commands to a server, one after another. Returns those that the server has
+    /// accepted.
     ///
     /// # Errors
     /// Returns a [`Violation`] if an invariant does not hold.
@@ -314,7 +320,8 @@ impl Lab {
         })
     }
 
-    /// Waits for the answer to a request, for at most the time `at_most`. Keeps the answers to other requests.
+    /// Waits for the answer to a request, for at most the time `at_most`. Keeps the answers to
+    /// other requests.
     fn answer(&mut self, client: Client, at_most: Duration) -> Stepped<Option<Answer>> {
         let limit = self.cluster.now() + at_most;
         loop {
@@ -331,7 +338,8 @@ impl Lab {
         }
     }
 
-    /// Waits until a command is answered, for at most the time `at_most`. Returns whether the command was applied.
+    /// Waits until a command is answered, for at most the time `at_most`. Returns whether the
+    /// command was applied.
     ///
     /// # Errors
     /// Returns a [`Violation`] if an invariant does not hold.
@@ -341,7 +349,8 @@ impl Lab {
         if applied {
             self.answered.insert(proposed.number);
             let leader = self.cluster.replica(proposed.leader);
-            // Record the index only if the original entry was applied. If a later leader proposed the command again, the index is another one.
+            // Record the index only if the original entry was applied. If a later leader proposed
+            // the command again, the index is another one.
             if leader.and_then(|leader| leader.core().term_at(proposed.at.index))
                 == Some(proposed.at.term)
             {
@@ -351,8 +360,8 @@ impl Lab {
         Ok(applied)
     }
 
-    /// Proposes commands to the leader, one after another, until at least `servers` servers have applied one of them. Returns the index up to which
-    /// they have applied the log.
+    /// Proposes commands to the leader, one after another, until at least `servers` servers have
+    /// applied one of them. Returns the index up to which they have applied the log.
     ///
     /// # Errors
     /// Returns a [`Violation`] if this takes longer than [`AGREEMENT`].
@@ -381,8 +390,9 @@ impl Lab {
         ))
     }
 
-    /// Ends all faults, and waits until all servers have applied one more command. Then checks that no command was applied twice, and that all
-    /// acknowledged commands were applied in the order of the log.
+    /// Ends all faults, and waits until all servers have applied one more command. Then checks that
+    /// no command was applied twice, and that all acknowledged commands were applied in the
+    /// order of the log.
     ///
     /// # Errors
     /// Returns a [`Violation`] if an invariant does not hold.
@@ -421,7 +431,8 @@ impl Lab {
     }
 }
 
-/// Returns the leader among these servers. If several servers believe that they are the leader, returns the one with the highest term.
+/// Returns the leader among these servers. If several servers believe that they are the leader,
+/// returns the one with the highest term.
 fn leader_of(cluster: &Cluster, among: &[NodeId]) -> Option<NodeId> {
     let replicas = || {
         among

@@ -21,7 +21,8 @@ const SETTLING: Duration = Duration::from_secs(20);
 #[derive(Debug)]
 struct Appender {
     key: String,
-    /// For each number that the client appended, true if the append was acknowledged. The value may also contain numbers that were not acknowledged.
+    /// For each number that the client appended, true if the append was acknowledged. The value
+    /// may also contain numbers that were not acknowledged.
     sure: Vec<bool>,
     waits: Option<(Client, NodeId, Asked)>,
     next: Time,
@@ -72,7 +73,8 @@ impl Appender {
         }
     }
 
-    /// Checks that the value contains each number at most once, and all acknowledged numbers in order.
+    /// Checks that the value contains each number at most once, and all acknowledged numbers in
+    /// order.
     fn judge(&self, value: Option<&Reply>) -> Stepped {
         let text = match value {
             Some(Reply::Bulk(bytes)) => String::from_utf8_lossy(bytes).into_owned(),
@@ -105,8 +107,8 @@ impl Appender {
     }
 }
 
-/// A key-value service with two kinds of clients. Some share registers and counters, whose histories must be linearizable. The others append to a key
-/// of their own.
+/// A key-value service with two kinds of clients. Some share registers and counters, whose
+/// histories must be linearizable. The others append to a key of their own.
 #[derive(Debug)]
 pub struct Service {
     /// The cluster of the service.
@@ -156,7 +158,8 @@ impl Service {
         Ok(())
     }
 
-    /// Processes the next event, if it is not later than `end`. Returns false if there is no such event.
+    /// Processes the next event, if it is not later than `end`. Returns false if there is no such
+    /// event.
     fn advance(&mut self, end: Time) -> Stepped<bool> {
         let mine = self
             .appenders
@@ -212,8 +215,9 @@ impl Service {
         Ok(())
     }
 
-    /// Lets the clients send requests for several rounds. `faults` may contain [`Fault::Loss`] (an unreliable network), [`Fault::Partition`] (in each
-    /// round) and [`Fault::CrashAll`] (after each round).
+    /// Lets the clients send requests for several rounds. `faults` may contain [`Fault::Loss`] (an
+    /// unreliable network), [`Fault::Partition`] (in each round) and [`Fault::CrashAll`] (after
+    /// each round).
     ///
     /// # Errors
     /// Returns a [`crate::Violation`] if an invariant does not hold.
@@ -258,7 +262,8 @@ impl Service {
         self.clients.served + appended.filter(|&&sure| sure).count() as u64
     }
 
-    /// Ends all faults, waits for the last answers, and checks all answers that the clients have received.
+    /// Ends all faults, waits for the last answers, and checks all answers that the clients have
+    /// received.
     ///
     /// # Errors
     /// Returns a [`crate::Violation`] if an invariant does not hold.

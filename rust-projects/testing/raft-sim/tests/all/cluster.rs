@@ -1,4 +1,5 @@
-//! Tests of the simulated cluster without random clients and faults, and of the core in the stages of the course.
+//! Tests of the simulated cluster without random clients and faults, and of the core in the stages
+//! of the course.
 
 use std::time::Duration;
 

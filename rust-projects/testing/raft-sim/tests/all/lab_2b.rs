@@ -131,7 +131,8 @@ fn long_conflicting_logs_are_repaired_quickly() {
         let mut lab = Lab::new(5, seed)?;
         lab.agree(5)?;
         let all: Vec<_> = lab.on();
-        // A leader and one follower accept commands that they cannot commit, because the other servers are disconnected.
+        // A leader and one follower accept commands that they cannot commit, because the other
+        // servers are disconnected.
         let first = lab.leader()?;
         let friend = lab.other_than(&[first]).unwrap_or(1);
         let others: Vec<_> = all
@@ -146,7 +147,8 @@ fn long_conflicting_logs_are_repaired_quickly() {
             .into_iter()
             .for_each(|id| lab.disconnect(id));
         others.iter().for_each(|&id| lab.connect(id));
-        // The other three servers commit 50 commands. Then one of them is disconnected, and the other two accept commands that they cannot commit.
+        // The other three servers commit 50 commands. Then one of them is disconnected, and the
+        // other two accept commands that they cannot commit.
         let second = lab.leader()?;
         let agreed = lab.propose_many(second, 50)?;
         all_applied(&mut lab, &agreed)?;
@@ -154,8 +156,8 @@ fn long_conflicting_logs_are_repaired_quickly() {
         lab.disconnect(left);
         lab.propose_many(second, 50)?;
         lab.pass(200)?;
-        // Connect only the first two servers, and the server that was disconnected last. Only this third server has all committed commands, so it
-        // must become the leader.
+        // Connect only the first two servers, and the server that was disconnected last. Only this
+        // third server has all committed commands, so it must become the leader.
         all.iter().for_each(|&id| lab.disconnect(id));
         [first, friend, left]
             .into_iter()

@@ -1,11 +1,13 @@
-//! Lab 2C of the course: crashes, and a network that loses and delays messages. Run it with `cargo test -p raft-sim lab_2c`.
+//! Lab 2C of the course: crashes, and a network that loses and delays messages. Run it with `cargo
+//! test -p raft-sim lab_2c`.
 
 use std::time::Duration;
 
 use raft_sim::lab::{Lab, Proposed, expect, on_seeds};
 use raft_sim::{Network, Sometimes, Stepped, Stop};
 
-/// Lets a random time pass before the next crash. It is usually too short to commit a command, and sometimes longer.
+/// Lets a random time pass before the next crash. It is usually too short to commit a command, and
+/// sometimes longer.
 fn pause(lab: &mut Lab) -> Stepped {
     let millis = if lab.random.chance(100) {
         lab.random.below(500)
@@ -92,8 +94,9 @@ fn uncommitted_entries_of_a_restarted_leader_are_replaced() {
     });
 }
 
-/// Simulates Figure 8 of the Raft paper at random times. Leaders crash after they have proposed a command, often before it is committed, and only a
-/// bare majority of the servers is running. Returns the cluster and the number of accepted commands.
+/// Simulates Figure 8 of the Raft paper at random times. Leaders crash after they have proposed a
+/// command, often before it is committed, and only a bare majority of the servers is running.
+/// Returns the cluster and the number of accepted commands.
 fn figure_8(seed: u64, rounds: u32) -> Stepped<(Lab, u64)> {
     let mut lab = Lab::new(5, seed)?;
     let mut taken = 0;
@@ -189,8 +192,8 @@ fn committed_entries_survive_leader_changes_and_message_loss() {
     });
 }
 
-/// Stops, disconnects and restarts servers at random, while clients propose commands to all servers. The acknowledged commands must not be lost,
-/// which [`Lab::end`] checks.
+/// Stops, disconnects and restarts servers at random, while clients propose commands to all
+/// servers. The acknowledged commands must not be lost, which [`Lab::end`] checks.
 fn churn(seed: u64, network_is_unreliable: bool) -> Stepped {
     let mut lab = Lab::new(5, seed)?;
     if network_is_unreliable {

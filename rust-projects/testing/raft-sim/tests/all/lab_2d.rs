@@ -24,8 +24,9 @@ fn logs_are_compacted_up_to_the_applied_index() {
     });
 }
 
-/// Disconnects ([`Fault::Partition`]) or crashes ([`Fault::Crash`]) a server until the other servers have deleted the log entries that it lacks. It
-/// then needs a snapshot. With [`Fault::Loss`], the network is also unreliable.
+/// Disconnects ([`Fault::Partition`]) or crashes ([`Fault::Crash`]) a server until the other
+/// servers have deleted the log entries that it lacks. It then needs a snapshot. With
+/// [`Fault::Loss`], the network is also unreliable.
 fn miss_much(seed: u64, faults: &[Fault]) -> Stepped {
     let mut lab = Lab::with(3, seed, compacting(settings(), COMPACT_BYTES))?;
     if faults.contains(&Fault::Loss) {

@@ -1,16 +1,17 @@
-//! Lab 3A of the course: a key-value service on top of Raft, which executes each request exactly once. Run it with `cargo test -p raft-sim --test
-//! lab_3a`.
+//! Lab 3A of the course: a key-value service on top of Raft, which executes each request exactly
+//! once. Run it with `cargo test -p raft-sim --test lab_3a`.
 //!
-//! Some clients share keys, and their operations must be linearizable. Others append to a key of their own, whose value must contain each
-//! acknowledged append once. `raft_sim::lab::Service` runs both kinds of clients.
+//! Some clients share keys, and their operations must be linearizable. Others append to a key of
+//! their own, whose value must contain each acknowledged append once. `raft_sim::lab::Service` runs
+//! both kinds of clients.
 
 use raft_sim::lab::{AGREEMENT, ELECTION, Service, expect, impatient, on_seeds};
 use raft_sim::{Fault, Sometimes, Stepped, request};
 use replica::Answer;
 use resp::Reply;
 
-/// Runs a service on five servers, with `clients` clients of each kind and these faults. Checks that the clients are served and that the faults have
-/// happened.
+/// Runs a service on five servers, with `clients` clients of each kind and these faults. Checks
+/// that the clients are served and that the faults have happened.
 fn play(seed: u64, clients: u64, faults: &[Fault]) -> Stepped {
     let mut service = Service::new(5, clients, seed, impatient())?;
     service.lab.leader()?;

@@ -1,15 +1,17 @@
-//! Lab 3B of the course: the key-value service with log compaction and snapshots. Run it with `cargo test -p raft-sim lab_3b`.
+//! Lab 3B of the course: the key-value service with log compaction and snapshots. Run it with
+//! `cargo test -p raft-sim lab_3b`.
 
 use raft_sim::lab::{AGREEMENT, Service, compacting, expect, impatient, on_seeds};
 use raft_sim::{Fault, Sometimes, Stepped, request};
 use replica::Answer;
 use resp::Reply;
 
-/// A log is compacted when it reaches this size in bytes. The course calls this size `maxraftstate`.
+/// A log is compacted when it reaches this size in bytes. The course calls this size
+/// `maxraftstate`.
 const MAX_RAFT_STATE: usize = 1000;
 
-/// Maximum size of a log, as a multiple of `MAX_RAFT_STATE`. A log can exceed that size because only entries that are durable in the state machine
-/// are deleted.
+/// Maximum size of a log, as a multiple of `MAX_RAFT_STATE`. A log can exceed that size because
+/// only entries that are durable in the state machine are deleted.
 const SMALL_MULTIPLE: usize = 8;
 
 fn play(seed: u64, clients: u64, faults: &[Fault]) -> Stepped {
@@ -51,7 +53,8 @@ fn follower_answers_reads_from_a_received_snapshot() {
         lab.connect(away);
         let other = lab.other_than(&[leader, away]).unwrap_or(1);
         lab.disconnect(other);
-        // Only the leader and the server `away` are connected now. A majority needs both of them, so `away` must catch up.
+        // Only the leader and the server `away` are connected now. A majority needs both of them,
+        // so `away` must catch up.
         lab.agree(2)?;
         lab.expect_count(Sometimes::SnapshotInstalled, 1)?;
         let read = lab.cluster.read(away, request(&["GET", "key7"]))?;

@@ -1,4 +1,5 @@
-//! Runs the full simulation with a few seeds. `cargo run --release -p raft-sim --` runs any number of seeds, and writes a trace of a failing run.
+//! Runs the full simulation with a few seeds. `cargo run --release -p raft-sim --` runs any number
+//! of seeds, and writes a trace of a failing run.
 
 use std::thread;
 
@@ -7,7 +8,8 @@ use raft_sim::{Options, run};
 /// Number of events in each run after which its faults stop.
 const EVENTS: u64 = 10_000;
 
-/// Runs the simulation with this seed. If it fails, returns the violation and the command that reproduces it.
+/// Runs the simulation with this seed. If it fails, returns the violation and the command that
+/// reproduces it.
 fn violation(seed: u64) -> Option<String> {
     let options = Options::new(seed, EVENTS);
     let violation = run(&options).violation?;

@@ -37,7 +37,8 @@ fn load(repository: &Repository) -> Option<Saved<String>> {
     serde_json::from_slice(&fs::read(path(repository)).ok()?).ok()
 }
 
-/// Saves the hint for `lesson hint`, or removes it if nothing failed. If the hint is the same as before, the level stays.
+/// Saves the hint for `lesson hint`, or removes it if nothing failed. If the hint is the same as
+/// before, the level stays.
 pub(crate) fn save(repository: &Repository, hint: Option<(Hint, String)>) -> Result<(), Error> {
     match (hint, load(repository)) {
         (Some((hint, stage)), Some(saved))

@@ -14,7 +14,8 @@ use clap::{Parser, Subcommand};
 
 /// Tests the programs that you write for the keyproof course.
 ///
-/// Without a command, it builds your program and runs the stages of your current lesson up to the first failure.
+/// Without a command, it builds your program and runs the stages of your current lesson up to the
+/// first failure.
 #[derive(Parser)]
 #[command(name = "lesson", args_conflicts_with_subcommands = true, after_help = EXAMPLES)]
 #[group(skip)]

@@ -41,7 +41,8 @@ struct Language {
 }
 
 impl Language {
-    /// Returns the name of the chosen language. The default is the last language of the starter, in alphabetical order.
+    /// Returns the name of the chosen language. The default is the last language of the starter, in
+    /// alphabetical order.
     fn name(&self, lesson: &Lesson) -> Result<String, Error> {
         let flags = [
             (self.rust, "rust"),

@@ -123,7 +123,8 @@ fn load() -> Result<Vec<Item>, Error> {
     Ok(plan.item)
 }
 
-/// Returns the repositories in and below `directories`. The default is the current repository, or else the current directory.
+/// Returns the repositories in and below `directories`. The default is the current repository, or
+/// else the current directory.
 fn repositories(directories: &[PathBuf]) -> Result<Vec<Repository>, Error> {
     let mut found = Vec::new();
     if directories.is_empty() {
@@ -164,7 +165,8 @@ fn search(directory: &Path, depth: u32, found: &mut Vec<Repository>) -> Result<(
     Ok(())
 }
 
-/// Returns the number of passed stages for each lesson. If several repositories have the same lesson, the highest number counts.
+/// Returns the number of passed stages for each lesson. If several repositories have the same
+/// lesson, the highest number counts.
 fn passed_stages(repositories: &[Repository]) -> Result<BTreeMap<&'static str, usize>, Error> {
     let mut passed = BTreeMap::new();
     for repository in repositories {

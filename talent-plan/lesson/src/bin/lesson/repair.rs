@@ -1,4 +1,5 @@
-//! `lesson repair`: plants a bug from `repair.toml` in a copy of keyproof, and checks whether the learner has fixed it.
+//! `lesson repair`: plants a bug from `repair.toml` in a copy of keyproof, and checks whether the
+//! learner has fixed it.
 
 use std::fs::{self, File};
 use std::io::{BufRead, BufReader, Write};
@@ -144,7 +145,8 @@ fn create(exercise: &Exercise, directory: &Path) -> Result<(), Error> {
         directory,
         &["apply", &exercise.patch_path()?.to_string_lossy()],
     )?;
-    // A warning about an unused variable would point to the bug, and so would the time of the last change.
+    // A warning about an unused variable would point to the bug, and so would the time of the last
+    // change.
     let mut config = File::options();
     let mut config = config
         .append(true)
@@ -213,7 +215,8 @@ pub(crate) fn check() -> Result<ExitCode, Error> {
         stdout.flush()?;
         let mut shell = Command::new("sh");
         shell.args(["-c", &command]).current_dir(&copy);
-        // In a shared target directory, cargo could confuse the crates of the copy with those of the original.
+        // In a shared target directory, cargo could confuse the crates of the copy with those of
+        // the original.
         shell.env("CARGO_TARGET_DIR", copy.join("target"));
         // Each line is shown at once, because a wrong fix can make the test hang.
         let (mut child, mut printed) = (shell.stdout(Stdio::piped()).spawn()?, String::new());

@@ -84,7 +84,8 @@ type Sources = BTreeMap<PathBuf, Option<SystemTime>>;
 /// Text files with their contents.
 type Texts = BTreeMap<PathBuf, String>;
 
-/// The files that have changed during the last run, each with the number of runs in a row during which it has changed.
+/// The files that have changed during the last run, each with the number of runs in a row during
+/// which it has changed.
 #[derive(Default)]
 struct Changes(BTreeMap<PathBuf, u32>);
 

@@ -1,4 +1,5 @@
-//! Reads the log of `strace`, and finds the changes that a program made to the files in one directory.
+//! Reads the log of `strace`, and finds the changes that a program made to the files in one
+//! directory.
 
 use std::collections::HashMap;
 use std::ffi::OsString;
@@ -8,8 +9,9 @@ use std::path::{Component, Path, PathBuf};
 use super::disk::{Change, Disk};
 use crate::strace;
 
-/// The options of `strace`. `-y` shows the path of each descriptor. `-xx` writes all bytes as `\x..`, so texts contain no punctuation.
-/// A name with `?` is a system call that only some processors have.
+/// The options of `strace`. `-y` shows the path of each descriptor. `-xx` writes all bytes as
+/// `\x..`, so texts contain no punctuation. A name with `?` is a system call that only some
+/// processors have.
 pub(super) const OPTIONS: &[&str] = &[
     "-y",
     "-xx",
@@ -159,7 +161,8 @@ impl Kernel {
     /// Handles a call whose first argument is a descriptor.
     fn use_descriptor(&mut self, call: &Call, disk: &Disk) -> Option<Change> {
         let argument = |index: usize| number(call.arguments.get(index)?);
-        // The descriptor may have been closed and used again, for example for a pipe. Only reads do not show its path.
+        // The descriptor may have been closed and used again, for example for a pipe. Only reads do
+        // not show its path.
         let described = path(&call.arguments[0]);
         if !call.name.starts_with("read") && !described.starts_with(&self.root) {
             return None;

@@ -1,6 +1,7 @@
 //! The stages with crashes.
 //!
-//! They record the system calls of the program, compute which files a crash at each call may leave, and start the program on these files.
+//! They record the system calls of the program, compute which files a crash at each call may leave,
+//! and start the program on these files.
 
 use std::collections::{BTreeMap, HashSet};
 use std::hash::BuildHasher;
@@ -106,7 +107,8 @@ fn crash_during_all(trial: &Trial, crash: Crash) -> Outcome {
     Ok(Some(format!("{count} crashes")))
 }
 
-/// Overwrites a key until the directory shrinks. Returns the files before the last overwrite, and its number.
+/// Overwrites a key until the directory shrinks. Returns the files before the last overwrite, and
+/// its number.
 fn before_compaction(trial: &Trial) -> Outcome<(Files, usize)> {
     let mut store = Store::empty(trial, "`set` must work.", hints::LOG)?;
     store.set("old", "1")?;
@@ -214,7 +216,8 @@ struct Test<'a> {
     disk: Disk,
     allowed: Allowed<'a>,
     timeline: Vec<String>,
-    /// Many crashes leave the same files, and each case is tested only once. These are their hashes.
+    /// Many crashes leave the same files, and each case is tested only once. These are their
+    /// hashes.
     tested: HashSet<u64>,
 }
 

@@ -44,7 +44,8 @@ pub(super) struct Disk {
     contents: Vec<[Vec<u8>; 2]>,
     /// The names that the program has deleted, with their files.
     deleted: Vec<(PathBuf, Option<usize>)>,
-    /// If true, only a sync of a directory saves its names, as POSIX says. If false, every sync saves all names, as on ext4.
+    /// If true, only a sync of a directory saves its names, as POSIX says. If false, every sync
+    /// saves all names, as on ext4.
     is_strict: bool,
 }
 
@@ -101,7 +102,8 @@ impl Disk {
                 for (name, file) in moved {
                     let inside = name.iter().skip(old.iter().count());
                     let target: PathBuf = new.iter().chain(inside).collect();
-                    // The names in a synced directory stay synced. They count once its new name is synced too.
+                    // The names in a synced directory stay synced. They count once its new name is
+                    // synced too.
                     if let Some(synced) = synced_names.get(&name).filter(|_| name != *old) {
                         synced_names.insert(target.clone(), *synced);
                     }

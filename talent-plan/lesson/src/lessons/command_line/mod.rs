@@ -310,7 +310,8 @@ fn flipped_bit(trial: &Trial) -> Outcome {
     Ok(None)
 }
 
-/// Returns the offsets of the current values in a file, and a sample of all other offsets. Each one costs three starts of the program.
+/// Returns the offsets of the current values in a file, and a sample of all other offsets. Each one
+/// costs three starts of the program.
 fn offsets_to_damage(bytes: &[u8]) -> impl Iterator<Item = usize> {
     const MOST_BYTES: usize = 200;
     // Zeros at the end are space that the program has reserved.

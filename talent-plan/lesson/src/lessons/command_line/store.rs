@@ -11,7 +11,8 @@ use tempfile::TempDir;
 use crate::process::last_lines;
 use crate::{Failure, Hint, Outcome, Output, Process, Status, Stop, Trial, quote};
 
-/// The contents of a directory: relative paths, and the bytes of a file or `None` for a subdirectory.
+/// The contents of a directory: relative paths, and the bytes of a file or `None` for a
+/// subdirectory.
 pub(super) type Files = BTreeMap<PathBuf, Option<Vec<u8>>>;
 
 /// After this number of calls of [`Store::overwrite`], a store must have compacted its files.
@@ -226,7 +227,8 @@ impl<'a> Store<'a> {
         self.expect(&["get", key], &allowed)
     }
 
-    /// Sets the key `a` to a [`large`] value. The numbers count up from 1, and a failure shows all these commands as one loop.
+    /// Sets the key `a` to a [`large`] value. The numbers count up from 1, and a failure shows all
+    /// these commands as one loop.
     pub(super) fn overwrite(&mut self, number: usize) -> Outcome<()> {
         let output = self.run(&["set", "a", &large(number)])?;
         self.commands.truncate(self.commands.len() - number.min(2));

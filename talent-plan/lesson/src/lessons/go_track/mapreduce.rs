@@ -103,7 +103,8 @@ fn write(trial: &Trial, name: &str, pages: &[u64]) -> std::io::Result<()> {
     fs::write(trial.directory.join(name), text)
 }
 
-/// Runs a map task on the new file `name`, and checks its counts. Returns the partition of each URL.
+/// Runs a map task on the new file `name`, and checks its counts. Returns the partition of each
+/// URL.
 fn map_task(
     trial: &Trial,
     name: &str,
@@ -224,7 +225,8 @@ fn reduce(trial: &Trial) -> Outcome {
     Ok(None)
 }
 
-/// Checks the whole job on these files, and returns its time in seconds. `what` describes the files.
+/// Checks the whole job on these files, and returns its time in seconds. `what` describes the
+/// files.
 fn top(trial: &Trial, files: &[Vec<u64>], workers: usize, size: Size, what: &str) -> Outcome<f64> {
     let mut arguments = format!("top {workers}");
     for (number, pages) in (1..).zip(files) {

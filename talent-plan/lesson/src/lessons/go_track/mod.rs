@@ -1,4 +1,5 @@
-//! The Go track: three programs that read files and compute a result. Their times are reported, but not judged.
+//! The Go track: three programs that read files and compute a result. Their times are reported, but
+//! not judged.
 
 mod join;
 mod mapreduce;
@@ -28,7 +29,8 @@ struct Run {
 }
 
 impl Run {
-    /// Runs the program with `arguments`, which are separated by spaces. `hint` is for a program that crashes.
+    /// Runs the program with `arguments`, which are separated by spaces. `hint` is for a program
+    /// that crashes.
     fn new(trial: &Trial, arguments: &str, size: Size, hint: Hint) -> Outcome<Self> {
         let mut process = trial.program.command();
         process

@@ -152,7 +152,8 @@ fn run(trial: &Trial, arguments: &str, size: Size, hint: Hint) -> Outcome<Run> {
     Run::new(trial, &format!("{arguments} output"), size, hint)
 }
 
-/// Checks that the file `output` holds `numbers` in ascending order. `input` describes the input files.
+/// Checks that the file `output` holds `numbers` in ascending order. `input` describes the input
+/// files.
 fn check(trial: &Trial, run: &Run, numbers: &[i64], input: &str, hint: Hint) -> Outcome<()> {
     let wrong = |expected: &str, got: &str, show: &str| {
         let why =

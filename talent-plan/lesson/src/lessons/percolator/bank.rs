@@ -1,6 +1,8 @@
-//! The last stage: clients transfer money while the network loses, repeats and delays messages, and clients die.
+//! The last stage: clients transfer money while the network loses, repeats and delays messages, and
+//! clients die.
 //!
-//! A value is a balance and the transaction that wrote it, such as `97 by T12`. So each read shows which write it has seen.
+//! A value is a balance and the transaction that wrote it, such as `97 by T12`. So each read shows
+//! which write it has seen.
 
 use history::snapshot::{self, Anomaly, Fate, Transaction};
 use serde_json::{Value, json};
@@ -20,7 +22,8 @@ const DURATION: u64 = 15_000;
 /// The time between the deaths of two clients, in milliseconds.
 const LIFETIME: u64 = 3000;
 
-/// A transaction that has not ended. It is a transfer if it reads two accounts, and an audit if it reads all.
+/// A transaction that has not ended. It is a transfer if it reads two accounts, and an audit if it
+/// reads all.
 struct Running {
     client: String,
     /// Its index in the history.
@@ -160,7 +163,8 @@ impl<'a> Bank<'a> {
         })
     }
 
-    /// Checks the result of a call, and begins the next call. Returns false if the transaction has ended.
+    /// Checks the result of a call, and begins the next call. Returns false if the transaction has
+    /// ended.
     fn advance(&mut self, it: &mut Running, result: &Value) -> Outcome<bool> {
         let (number, reads) = (it.number, it.accounts.len());
         if it.is_committing() {
@@ -297,7 +301,8 @@ impl<'a> Bank<'a> {
 }
 
 impl Running {
-    /// Returns whether the current call is `commit`. It follows `begin`, the reads, and the two writes of a transfer.
+    /// Returns whether the current call is `commit`. It follows `begin`, the reads, and the two
+    /// writes of a transfer.
     fn is_committing(&self) -> bool {
         let writes = if self.accounts.len() == 2 { 2 } else { 0 };
         self.step == 1 + self.accounts.len() + writes

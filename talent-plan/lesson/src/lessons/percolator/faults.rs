@@ -1,4 +1,5 @@
-//! The stages that disturb one commit. Each stage tries its fault at the first message of the commit, then at the second, and so on.
+//! The stages that disturb one commit. Each stage tries its fault at the first message of the
+//! commit, then at the second, and so on.
 
 use serde_json::{Value, json};
 
@@ -13,7 +14,8 @@ const MOST_MESSAGES: usize = 40;
 const ATOMIC: &str =
     "The writer changes both keys in one transaction, so a reader sees both changes or none.";
 
-/// A commit that changes two keys on different stores from "old" to "new". Its fault has just begun.
+/// A commit that changes two keys on different stores from "old" to "new". Its fault has just
+/// begun.
 struct Case<'a, 'b> {
     cluster: &'a mut Cluster<'b>,
     writer: &'a str,
@@ -109,7 +111,8 @@ impl Case<'_, '_> {
         }
     }
 
-    /// Checks that a new transaction agrees with the writer's outcome, and with the value that an earlier reader has `seen`.
+    /// Checks that a new transaction agrees with the writer's outcome, and with the value that an
+    /// earlier reader has `seen`.
     fn check_end(&mut self, outcome: &Value, seen: &Value) -> Outcome<()> {
         let value = self.read()?;
         let (expected, why) = match outcome.as_str() {
@@ -180,13 +183,15 @@ fn stage(
 
 pub(super) fn slow_writer(trial: &Trial) -> Outcome {
     let scenario = "The network delays the writer's messages for 60 ms.";
-    // The delay is shorter than the timeout of the starters, because repeated requests belong to the next stage.
+    // The delay is shorter than the timeout of the starters, because repeated requests belong to
+    // the next stage.
     stage(trial, hints::WAIT, Action::Hold, scenario, |case| {
         read_during_delay(case, 60)
     })
 }
 
-/// Reads the keys while the writer's messages are held for `delay_ms`. The writer must still commit.
+/// Reads the keys while the writer's messages are held for `delay_ms`. The writer must still
+/// commit.
 fn read_during_delay(case: &mut Case<'_, '_>, delay_ms: u64) -> Outcome<()> {
     let has_returned = !case.cluster.is_busy(case.writer);
     let end = case.cluster.now() + delay_ms;

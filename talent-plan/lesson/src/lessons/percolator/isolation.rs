@@ -55,7 +55,8 @@ impl Cluster<'_> {
         Ok(())
     }
 
-    /// Checks the outcome of a commit. Then it leaves time for messages that the client does not wait for.
+    /// Checks the outcome of a commit. Then it leaves time for messages that the client does not
+    /// wait for.
     fn ends(&mut self, client: &str, expected: &str, why: &str) -> Outcome<()> {
         let got = self.commit(client)?;
         if got != expected {
@@ -71,7 +72,8 @@ impl Cluster<'_> {
         self.ends(client, "committed", NO_CONFLICT)
     }
 
-    /// Begins a scenario in which `bob` and `sue` are "old", and both clients have begun a transaction.
+    /// Begins a scenario in which `bob` and `sue` are "old", and both clients have begun a
+    /// transaction.
     fn two_transactions(&mut self, scenario: &str) -> Outcome<()> {
         self.begin_scenario("");
         self.write(ONE, &["bob", "sue"], "old")?;

@@ -1,4 +1,5 @@
-//! The Percolator lab. The learner's program is a timestamp oracle, a store or a client, and answers JSON events.
+//! The Percolator lab. The learner's program is a timestamp oracle, a store or a client, and
+//! answers JSON events.
 
 mod bank;
 mod cluster;

@@ -152,7 +152,8 @@ impl Cluster<'_> {
             let operation = match self.random.below(5) {
                 _ if id == READER => Operation::Get,
                 0 => Operation::Get,
-                // The values are far apart, so that a reader of the timeline sees which `put` a value comes from.
+                // The values are far apart, so that a reader of the timeline sees which `put` a
+                // value comes from.
                 1 | 2 if key != COUNTER => Operation::Set(100 * (requests.len() as i64 + 1)),
                 _ => Operation::Increment,
             };
@@ -175,7 +176,8 @@ impl Cluster<'_> {
         self.set_timer(id, RETRY_MS);
     }
 
-    /// Ends the waiting request of a client, and checks its result. Clients ignore replies to other requests.
+    /// Ends the waiting request of a client, and checks its result. Clients ignore replies to other
+    /// requests.
     pub(super) fn receive_reply(&mut self, source: Source, reply: &Reply) -> Outcome<()> {
         let Clients { clients, requests } = &mut self.clients;
         let client = clients

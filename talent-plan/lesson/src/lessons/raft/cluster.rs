@@ -1,4 +1,5 @@
-//! Runs several processes of the learner's program as a cluster, with simulated time, network and disks.
+//! Runs several processes of the learner's program as a cluster, with simulated time, network and
+//! disks.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
@@ -16,7 +17,8 @@ use crate::{Failure, JsonLines, Outcome, Rule, Stop, Trial};
 
 /// The number of lines of the timeline that a failure shows.
 const SHOWN_LINES: usize = 14;
-/// More events and sent messages in one simulated second mean that messages cause each other without an end.
+/// More events and sent messages in one simulated second mean that messages cause each other
+/// without an end.
 const EVENTS_PER_SECOND: u64 = 20_000;
 
 /// Identifies one answer of one process.
@@ -189,7 +191,8 @@ impl<'a> Cluster<'a> {
         };
     }
 
-    /// Lets only servers of the same group reach each other. The servers that are not listed form the last group.
+    /// Lets only servers of the same group reach each other. The servers that are not listed form
+    /// the last group.
     pub(super) fn partition(&mut self, groups: &[&[u64]]) {
         let rest = self.others(&groups.concat());
         let groups = [groups, &[&rest]].concat();

@@ -1,6 +1,8 @@
-//! The Raft labs. The learner's program is one server; `raft-protocol.md` of the course describes its events and answers.
+//! The Raft labs. The learner's program is one server; `raft-protocol.md` of the course describes
+//! its events and answers.
 //!
-//! The stages "One server" check the messages of figure 2 in the Raft paper. The stages "Cluster" do not judge the content of messages.
+//! The stages "One server" check the messages of figure 2 in the Raft paper. The stages "Cluster"
+//! do not judge the content of messages.
 
 mod answer;
 mod clients;
@@ -30,7 +32,8 @@ enum Lab {
     StoreWithSnapshots,
 }
 
-/// Runs a cluster through a typical scenario of `lesson`. Returns the events that changed something, and the result of the run.
+/// Runs a cluster through a typical scenario of `lesson`. Returns the events that changed
+/// something, and the result of the run.
 ///
 /// Returns `None` if `lesson` is not a Raft lab.
 pub fn story(lesson: &Lesson, trial: &Trial, seed: u64) -> Option<(Vec<String>, Outcome<()>)> {

@@ -250,7 +250,8 @@ pub(super) fn commit(trial: &Trial) -> Outcome {
     leads_twice(trial)
 }
 
-/// Checks that a leader of five servers does not count the copies that it has heard of in an earlier term.
+/// Checks that a leader of five servers does not count the copies that it has heard of in an
+/// earlier term.
 fn leads_twice(trial: &Trial) -> Outcome {
     let mut server = Script::start(trial, 5)?;
     server.elect()?;
@@ -495,7 +496,8 @@ pub(super) fn repeated(trial: &Trial) -> Outcome {
     Ok(None)
 }
 
-/// Starts a leader with a limit for its log. Client 2 increments `x` once, and then client 1 does so 250 times.
+/// Starts a leader with a limit for its log. Client 2 increments `x` once, and then client 1 does
+/// so 250 times.
 fn after_many_requests(trial: &Trial) -> Outcome<Script<'_>> {
     let mut server = Script::start_with(trial, json!({"servers": [1, 2, 3], "limit": LIMIT}))?;
     server.elect()?;

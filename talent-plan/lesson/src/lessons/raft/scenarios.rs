@@ -1,4 +1,5 @@
-//! The stages that run a cluster. While faults last, they check only safety. They ask for progress only on a network that works.
+//! The stages that run a cluster. While faults last, they check only safety. They ask for progress
+//! only on a network that works.
 
 use super::answer::{Role, log_size};
 use super::cluster::Cluster;
@@ -62,7 +63,8 @@ fn expect_leader(cluster: &mut Cluster<'_>, group: &[u64]) -> Outcome<u64> {
     })
 }
 
-/// Proposes a command, and runs until all servers of `group` have applied it. Tries again if it is lost, for example with its leader.
+/// Proposes a command, and runs until all servers of `group` have applied it. Tries again if it is
+/// lost, for example with its leader.
 fn expect_agreement(cluster: &mut Cluster<'_>, group: &[u64]) -> Outcome<()> {
     for _ in 0..3 {
         let leader = expect_leader(cluster, group)?;
@@ -139,7 +141,8 @@ fn expect_small_logs(cluster: &mut Cluster<'_>, largest: usize, rule: &Rule) -> 
     Ok(())
 }
 
-/// Runs on a bad network with random partitions, which often cut off the leader. From lab 2C on, servers also lose power.
+/// Runs on a bad network with random partitions, which often cut off the leader. From lab 2C on,
+/// servers also lose power.
 fn random_faults(cluster: &mut Cluster<'_>) -> Outcome<()> {
     cluster.spoil_network();
     let all = cluster.ids();
@@ -152,7 +155,8 @@ fn random_faults(cluster: &mut Cluster<'_>) -> Outcome<()> {
             0..=2 => cluster.partition(&[&[victim]]),
             _ => cluster.partition(&[]),
         }
-        // The last commands follow each other quickly, so that the next fault finds them on their way.
+        // The last commands follow each other quickly, so that the next fault finds them on their
+        // way.
         for pause in [250, 250, 250, 100, 15, 15, 15] {
             cluster.run(pause)?;
             for &id in &all {
@@ -259,7 +263,8 @@ pub(super) const LOST_LEADER: Scenario = Scenario::new(Lab::Log, 3, |cluster| {
     propose_many(cluster, first, 4)?;
     let rest = cluster.others(&[first]);
     (0..3).try_for_each(|_| expect_agreement(cluster, &rest))?;
-    // The third leader knows nothing about the log of the first one, and must find out where it differs.
+    // The third leader knows nothing about the log of the first one, and must find out where it
+    // differs.
     let second = expect_leader(cluster, &rest)?;
     cluster.partition(&[&[second]]);
     expect_agreement(cluster, &cluster.others(&[second]))?;
@@ -288,7 +293,8 @@ pub(super) const FEW_MESSAGES: Scenario = Scenario::new(Lab::Log, 3, |cluster| {
 pub(super) const POWER_CUTS: Scenario = Scenario::new(Lab::Disk, 3, |cluster| {
     let all = cluster.ids();
     expect_agreement(cluster, &all)?;
-    // Only the leader and one follower get the next command. Then only the leader and the other follower can form a majority.
+    // Only the leader and one follower get the next command. Then only the leader and the other
+    // follower can form a majority.
     let leader = expect_leader(cluster, &all)?;
     let followers = cluster.others(&[leader]);
     cluster.crash(followers[0]);
@@ -336,7 +342,8 @@ pub(super) const STORE_FAULTS: Scenario = Scenario::new(Lab::Store, 3, |cluster|
     restart_all(cluster)
 });
 
-/// Lets a follower miss many entries, get a snapshot instead, and become the leader. Returns this server.
+/// Lets a follower miss many entries, get a snapshot instead, and become the leader. Returns this
+/// server.
 fn lead_from_snapshot(cluster: &mut Cluster<'_>) -> Outcome<u64> {
     let leader = expect_leader(cluster, &cluster.ids())?;
     let followers = cluster.others(&[leader]);

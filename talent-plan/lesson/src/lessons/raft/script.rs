@@ -97,7 +97,8 @@ impl<'a> Script<'a> {
         self.event(json!({"event": "message", "from": from, "message": message}))
     }
 
-    /// Lets up to `ms` milliseconds pass, until `is_done` holds. Wakes the server when it has asked for it.
+    /// Lets up to `ms` milliseconds pass, until `is_done` holds. Wakes the server when it has asked
+    /// for it.
     pub(super) fn wait(&mut self, ms: u64, is_done: impl Fn(&Self) -> bool) -> Outcome<()> {
         let end = self.now + ms;
         self.sent.clear();
@@ -139,7 +140,8 @@ impl<'a> Script<'a> {
         self.expect_state(Role::Leader, term, &rules::MAJORITY)
     }
 
-    /// Waits for the next heartbeat, unless the server has just sent a message for which `is_wanted` holds. Returns this message.
+    /// Waits for the next heartbeat, unless the server has just sent a message for which
+    /// `is_wanted` holds. Returns this message.
     pub(super) fn next_message(
         &mut self,
         is_wanted: impl Fn(&Outgoing) -> bool,
@@ -182,7 +184,8 @@ impl<'a> Script<'a> {
         self.expect(expected == got, &expected, &got, rule)
     }
 
-    /// Checks that the server has sent a message with the fields of `wanted` to server `to`. The message may have more fields.
+    /// Checks that the server has sent a message with the fields of `wanted` to server `to`. The
+    /// message may have more fields.
     pub(super) fn expect_sent(&self, to: u64, wanted: &Value, rule: &Rule) -> Outcome<()> {
         let messages = self.sent.iter().filter(|sent| sent.to == to);
         let messages: Vec<_> = messages.map(|sent| &sent.message).collect();
@@ -204,7 +207,8 @@ impl<'a> Script<'a> {
         )
     }
 
-    /// Checks the field `apply` of the latest answer. The first of `commands` has the index `first`.
+    /// Checks the field `apply` of the latest answer. The first of `commands` has the index
+    /// `first`.
     pub(super) fn expect_applied(&self, first: u64, commands: &[&str], rule: &Rule) -> Outcome<()> {
         let entry = |(index, command)| json!({"index": index, "command": command});
         let wanted: Value = (first..).zip(commands).map(entry).collect();
@@ -226,7 +230,8 @@ impl<'a> Script<'a> {
         self.expect(wanted == got, &describe(wanted), &describe(got), rule)
     }
 
-    /// Lets server `from` ask for a vote, and checks the reply. `last` is the index and the term of its last entry.
+    /// Lets server `from` ask for a vote, and checks the reply. `last` is the index and the term of
+    /// its last entry.
     pub(super) fn expect_vote(
         &mut self,
         from: u64,
@@ -243,7 +248,8 @@ impl<'a> Script<'a> {
         self.expect_sent(from, &vote(newest, granted), rule)
     }
 
-    /// Gives the server a message from server 2 as leader, and checks that the server accepts it up to the entry `matched`.
+    /// Gives the server a message from server 2 as leader, and checks that the server accepts it up
+    /// to the entry `matched`.
     pub(super) fn expect_accepted(
         &mut self,
         message: &Value,
@@ -269,7 +275,8 @@ pub(super) fn vote(term: u64, granted: bool) -> Value {
     json!({"type": "RequestVoteReply", "term": term, "voteGranted": granted})
 }
 
-/// Returns an `AppendEntries`. `previous` is an index and a term, and each entry is a term and a command.
+/// Returns an `AppendEntries`. `previous` is an index and a term, and each entry is a term and a
+/// command.
 pub(super) fn append(
     term: u64,
     previous: (u64, u64),

@@ -1,4 +1,5 @@
-//! The state machines of the servers in labs 2B to 2D. They check what the servers apply and install.
+//! The state machines of the servers in labs 2B to 2D. They check what the servers apply and
+//! install.
 
 use serde_json::{Value, json};
 
@@ -29,7 +30,8 @@ impl Committed {
         position.map(|position| position as u64 + 1)
     }
 
-    /// Returns the state after the entry at `index`: the number of commands so far, and the last one.
+    /// Returns the state after the entry at `index`: the number of commands so far, and the last
+    /// one.
     fn state(&self, index: u64) -> Option<Value> {
         let entries = self.entries.get(..index as usize)?.iter();
         let commands: Vec<_> = entries
@@ -53,7 +55,8 @@ impl Cluster<'_> {
         Ok(command)
     }
 
-    /// Carries out the fields `install` and `apply` of an answer, and takes a snapshot if one is due.
+    /// Carries out the fields `install` and `apply` of an answer, and takes a snapshot if one is
+    /// due.
     pub(super) fn update_state_machine(&mut self, source: Source, answer: &Answer) -> Outcome<()> {
         if let Some(install) = &answer.install {
             self.install(source, install)?;

@@ -17,7 +17,8 @@ impl Timeline {
         ));
     }
 
-    /// Adds an event of server `id` with its answer. `is_new_state` says that the role or the term has changed.
+    /// Adds an event of server `id` with its answer. `is_new_state` says that the role or the term
+    /// has changed.
     pub(super) fn event(&mut self, id: u64, event: &Value, answer: &Answer, is_new_state: bool) {
         let mut effects = Vec::new();
         if is_new_state {

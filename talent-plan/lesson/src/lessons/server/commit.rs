@@ -10,7 +10,8 @@ use super::session::{Client, ERROR, NULL, OK, PONG, Session};
 use super::trace::{CALLS, Call, Trace};
 use crate::{Hint, Outcome, Rule, Stop, Trial, quote, strace};
 
-/// Makes each sync take 200 ms longer. Then requests arrive during a sync, whatever the speed of the disk.
+/// Makes each sync take 200 ms longer. Then requests arrive during a sync, whatever the speed of
+/// the disk.
 const SLOW_SYNCS: &str = "inject=fsync,fdatasync,sync,syncfs:delay_enter=200000";
 
 /// A part of the time of a slow sync.

@@ -22,7 +22,8 @@ const LIMIT: Duration = Duration::from_secs(60);
 /// The time between two checks whether a silent server is working.
 const CHECK_INTERVAL: Duration = Duration::from_millis(250);
 
-/// The longest wait for a server whose threads all sleep. A slow machine does not put threads to sleep, so this wait can be short.
+/// The longest wait for a server whose threads all sleep. A slow machine does not put threads to
+/// sleep, so this wait can be short.
 const SLEEP_LIMIT: Duration = Duration::from_secs(3);
 
 /// A running server. Dropping it kills the server with SIGKILL.
@@ -35,7 +36,8 @@ pub struct Server {
 }
 
 impl Server {
-    /// Starts `command` with `--addr` in the subdirectory `data` of `directory`. Its output goes to the file `output` in `directory`.
+    /// Starts `command` with `--addr` in the subdirectory `data` of `directory`. Its output goes to
+    /// the file `output` in `directory`.
     pub fn start(mut command: Command, directory: &Path) -> io::Result<Self> {
         let (data, output) = (directory.join("data"), directory.join("output"));
         fs::create_dir_all(&data)?;
@@ -71,7 +73,8 @@ impl Server {
         }
     }
 
-    /// Waits until all threads of the server sleep, but at most one second. Then it has handled all bytes that it was waiting for.
+    /// Waits until all threads of the server sleep, but at most one second. Then it has handled all
+    /// bytes that it was waiting for.
     pub(super) fn settle(&self) {
         let start = Instant::now();
         while is_working(self.id()) && start.elapsed() < Duration::from_secs(1) {
@@ -79,7 +82,8 @@ impl Server {
         }
     }
 
-    /// Returns lines that say whether the server has ended, and what it printed last. Each begins with a line break.
+    /// Returns lines that say whether the server has ended, and what it printed last. Each begins
+    /// with a line break.
     pub fn last_output(&mut self) -> String {
         self.settle();
         let mut text = String::new();
@@ -120,7 +124,8 @@ impl Server {
 
 /// Returns an unused port, and a lock that keeps other runs of this tool from choosing it.
 ///
-/// The port is below the range that Linux gives to clients. It has no closed connections, so the server does not need `SO_REUSEADDR`.
+/// The port is below the range that Linux gives to clients. It has no closed connections, so the
+/// server does not need `SO_REUSEADDR`.
 fn reserve_port() -> io::Result<(u16, UnixListener)> {
     let used = fs::read_to_string("/proc/net/tcp")?
         + &fs::read_to_string("/proc/net/tcp6").unwrap_or_default();
@@ -251,7 +256,8 @@ impl Connection {
     }
 }
 
-/// Returns the length of the reply that begins with `bytes`, if its first line is complete. Bytes that are not RESP count as one reply.
+/// Returns the length of the reply that begins with `bytes`, if its first line is complete. Bytes
+/// that are not RESP count as one reply.
 fn reply_length(bytes: &[u8]) -> Option<usize> {
     if !b"+-:$".contains(bytes.first()?) || bytes.len() > 16 << 20 {
         return Some(bytes.len());

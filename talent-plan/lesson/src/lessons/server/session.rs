@@ -1,4 +1,5 @@
-//! A conversation with the learner's server. It records each step, for the timeline and for a script that repeats the steps.
+//! A conversation with the learner's server. It records each step, for the timeline and for a
+//! script that repeats the steps.
 
 use std::collections::HashMap;
 use std::fs;
@@ -52,7 +53,8 @@ impl<'a> Session<'a> {
         Self::start_with(trial, rule, trial.program.command(), "")
     }
 
-    /// Like [`Self::start`], but with another command. `prefix` is what a shell needs in front of the program for the same effect.
+    /// Like [`Self::start`], but with another command. `prefix` is what a shell needs in front of
+    /// the program for the same effect.
     pub(super) fn start_with(
         trial: &'a Trial,
         rule: &'static Rule,
@@ -101,7 +103,8 @@ impl<'a> Session<'a> {
         Ok(client)
     }
 
-    /// Returns `first` and new clients, `count` in all. Each has got a reply, so the server has accepted them all.
+    /// Returns `first` and new clients, `count` in all. Each has got a reply, so the server has
+    /// accepted them all.
     pub(super) fn group(&mut self, first: Client, count: usize) -> Outcome<Vec<Client>> {
         let mut clients = vec![first];
         self.call(first, &["PING"], PONG)?;
@@ -185,7 +188,8 @@ impl<'a> Session<'a> {
         self.server.settle();
     }
 
-    /// Waits, so that the next request probably arrives later. A correct server passes for any length of the pause.
+    /// Waits, so that the next request probably arrives later. A correct server passes for any
+    /// length of the pause.
     pub(super) fn pause(&mut self, time: Duration) {
         let step = format!("time.sleep({})", time.as_secs_f32());
         self.script.push(step);
@@ -197,7 +201,8 @@ impl<'a> Session<'a> {
         self.timeline.push(event.to_owned());
     }
 
-    /// Replaces the timeline by these events of the server. The script then prints a summary of its system calls.
+    /// Replaces the timeline by these events of the server. The script then prints a summary of its
+    /// system calls.
     pub(super) fn show_trace(&mut self, events: Vec<String>) {
         self.timeline = events;
         self.script.push("show_trace()".into());
@@ -299,7 +304,8 @@ fn matches(expected: &str, got: &Result<Vec<u8>, Incomplete>) -> bool {
     }
 }
 
-/// Returns the reply for the learner. If the shortened text hides the mistake, it says where the mistake is.
+/// Returns the reply for the learner. If the shortened text hides the mistake, it says where the
+/// mistake is.
 fn describe_wrong(reply: &[u8], expected: &[u8]) -> String {
     let same = reply.iter().zip(expected).take_while(|(a, b)| a == b);
     match show(reply) {

@@ -4,7 +4,8 @@ use super::running::{bulk, request};
 use super::session::{NULL, OK, PONG, Session};
 use crate::{Hint, Outcome, Rule, Trial};
 
-/// The number of clients that are connected at the same time. It is small, so that a thread pool can pass.
+/// The number of clients that are connected at the same time. It is small, so that a thread pool
+/// can pass.
 const CLIENTS: usize = 8;
 
 const AT_THE_SAME_TIME: Rule = Rule {

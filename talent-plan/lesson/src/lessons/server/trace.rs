@@ -1,13 +1,15 @@
 //! Finds the order of requests, writes, syncs and replies in the output of `strace`.
 //!
-//! `strace` prints the start of a call before the call runs, and its end before the thread continues.
-//! So if one call causes another one, the end of the first is on an earlier line than the start of the second.
+//! `strace` prints the start of a call before the call runs, and its end before the thread
+//! continues. So if one call causes another one, the end of the first is on an earlier line than
+//! the start of the second.
 
 use std::collections::{HashMap, HashSet};
 
 use crate::strace;
 
-/// The value of the option `-e` for all calls that [`Trace::parse`] needs. A `?` allows that the machine does not have the call.
+/// The value of the option `-e` for all calls that [`Trace::parse`] needs. A `?` allows that the
+/// machine does not have the call.
 pub(super) const CALLS: &str = "trace=read,readv,recvfrom,recvmsg,write,writev,pwrite64,pwritev,pwritev2,sendto,sendmsg,fsync,fdatasync,sync,syncfs,mmap,?open,openat,?io_uring_setup";
 
 #[derive(Clone, Copy, Debug, PartialEq)]
@@ -60,7 +62,8 @@ pub(super) struct Trace {
 }
 
 impl Trace {
-    /// Parses the output of `strace -f -y`. `data` is a part of the paths of all files of the store.
+    /// Parses the output of `strace -f -y`. `data` is a part of the paths of all files of the
+    /// store.
     pub(super) fn parse(output: &str, data: &str) -> Self {
         let mut trace = Self::default();
         for entry in strace::entries(output) {
@@ -117,9 +120,11 @@ impl Trace {
         self.calls.iter().filter(move |call| call.kind == kind)
     }
 
-    /// Returns the last read of each request and the first write of its reply, in the order of the replies.
+    /// Returns the last read of each request and the first write of its reply, in the order of the
+    /// replies.
     ///
-    /// It leaves out the first request of each connection, which must be a PING. A client must wait for each reply.
+    /// It leaves out the first request of each connection, which must be a PING. A client must wait
+    /// for each reply.
     pub(super) fn exchanges(&self) -> Vec<(&Call, &Call)> {
         let (mut requests, mut greeted) = (HashMap::new(), HashSet::new());
         let mut exchanges = Vec::new();
@@ -148,7 +153,8 @@ impl Trace {
         self.of(Kind::Send).find(|call| call.text.contains(text))
     }
 
-    /// Returns what the server did wrong between a request and a reply, or `None` if it wrote to a file and then synced this file.
+    /// Returns what the server did wrong between a request and a reply, or `None` if it wrote to a
+    /// file and then synced this file.
     pub(super) fn missing_step(&self, request: &Call, reply: &Call) -> Option<&'static str> {
         let (from, to) = (request.end, reply.start);
         let writes = self
@@ -169,7 +175,8 @@ impl Trace {
         Some(problem)
     }
 
-    /// Returns a request, the writes and syncs of files that follow, and a reply, as lines for the learner.
+    /// Returns a request, the writes and syncs of files that follow, and a reply, as lines for the
+    /// learner.
     pub(super) fn story(&self, request: &Call, reply: &Call) -> Vec<String> {
         let bytes = |call: &Call| call.text.split('"').nth(1).unwrap_or_default().to_owned();
         let mut events = vec![(request.end, format!("reads {}", bytes(request)))];

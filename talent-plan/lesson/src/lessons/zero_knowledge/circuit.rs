@@ -22,7 +22,8 @@ const LIMIT: Duration = Duration::from_secs(300);
 pub(super) struct Signal {
     /// The name with its indexes, such as `bits[0]`.
     pub(super) name: String,
-    /// The position in a witness. It is unknown for Noir, and if the compiler has removed the signal.
+    /// The position in a witness. It is unknown for Noir, and if the compiler has removed the
+    /// signal.
     pub(super) wire: Option<usize>,
     pub(super) is_public: bool,
 }
@@ -144,7 +145,8 @@ impl Circuit {
         }
     }
 
-    /// Returns the arguments of `zk-prove` that audit the circuit. The last run must have accepted its input.
+    /// Returns the arguments of `zk-prove` that audit the circuit. The last run must have accepted
+    /// its input.
     pub(super) fn audit_arguments(&self) -> Vec<&str> {
         match self.wasm {
             Some(_) => vec!["audit", "--r1cs", &self.file, "--wtns", WITNESS],
@@ -152,7 +154,8 @@ impl Circuit {
         }
     }
 
-    /// Returns shell commands that create and verify a proof: from the file `witness`, or else from the last input.
+    /// Returns shell commands that create and verify a proof: from the file `witness`, or else from
+    /// the last input.
     pub(super) fn proof_commands(&self, witness: Option<&str>) -> Vec<String> {
         let name = Path::new(&self.file).file_stem().unwrap_or_default();
         let key = format!("keys/{}.zkey", name.to_string_lossy());
@@ -210,7 +213,8 @@ impl Circuit {
     }
 }
 
-/// Returns the `zk-prove` that was built or installed with this program, or else the one in `PATH` or in the clone of keyproof.
+/// Returns the `zk-prove` that was built or installed with this program, or else the one in `PATH`
+/// or in the clone of keyproof.
 fn find_zk_prove() -> Outcome<PathBuf> {
     let this = std::env::current_exe()?;
     // Cargo puts tests into a subdirectory of the directory with the programs.

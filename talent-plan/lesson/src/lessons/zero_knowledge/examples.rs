@@ -1,4 +1,5 @@
-//! The inputs with which the stages test a circuit. The hashes in the files are those of circomlib's Poseidon.
+//! The inputs with which the stages test a circuit. The hashes in the files are those of
+//! circomlib's Poseidon.
 
 use serde::Deserialize;
 use serde_json::{Map, Value};
@@ -22,7 +23,8 @@ pub(super) struct User {
     pub(super) name: String,
     /// A valid input.
     pub(super) input: Input,
-    /// Each entry changes one input, and the hashes that depend on it. The result is valid, but only if all values of the entry are applied.
+    /// Each entry changes one input, and the hashes that depend on it. The result is valid, but
+    /// only if all values of the entry are applied.
     pub(super) valid_changes: Vec<Input>,
     /// Each entry leads to the same root, with a position that the tree does not have.
     pub(super) position_attacks: Vec<Input>,
@@ -46,13 +48,15 @@ impl Examples {
 }
 
 impl User {
-    /// Returns changes that each contain only one value of a valid change. Each of them makes the input invalid.
+    /// Returns changes that each contain only one value of a valid change. Each of them makes the
+    /// input invalid.
     pub(super) fn incomplete_changes(&self) -> impl Iterator<Item = Input> {
         let values = self.valid_changes.iter().flat_map(Input::clone);
         values.map(|value| Input::from_iter([value]))
     }
 
-    /// Returns changes that make the input invalid. The value `null` means that the attacker may choose it.
+    /// Returns changes that make the input invalid. The value `null` means that the attacker may
+    /// choose it.
     pub(super) fn invalid_changes(&self) -> Vec<Input> {
         let mut all = self.position_attacks.clone();
         all.extend(self.incomplete_changes());

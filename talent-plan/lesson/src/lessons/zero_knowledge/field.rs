@@ -19,7 +19,8 @@ const R_SQUARED: [u64; 4] = [
     0x0216_d0b1_7f4e_44a5,
 ];
 
-/// An element of the field, multiplied by 2^256 (Montgomery, "Modular Multiplication Without Trial Division", 1985).
+/// An element of the field, multiplied by 2^256 (Montgomery, "Modular Multiplication Without Trial
+/// Division", 1985).
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) struct Element([u64; 4]);
 

@@ -1,8 +1,11 @@
-//! Forges a witness of a circom circuit: [`solve`] computes it from the constraints alone, and [`mix`] from two valid witnesses.
+//! Forges a witness of a circom circuit: [`solve`] computes it from the constraints alone, and
+//! [`mix`] from two valid witnesses.
 //!
-//! To mix them, consider the wires whose values differ in the two witnesses, and call two of them connected if they occur in the same constraint.
-//! Take a connected group of these wires from the second witness, and all other wires from the first. Each constraint then sees the
-//! values of only one witness, so it is still satisfied. If the group contains a hash but not its input, the result proves a false statement.
+//! To mix them, consider the wires whose values differ in the two witnesses, and call two of them
+//! connected if they occur in the same constraint. Take a connected group of these wires from the
+//! second witness, and all other wires from the first. Each constraint then sees the values of only
+//! one witness, so it is still satisfied. If the group contains a hash but not its input, the
+//! result proves a false statement.
 //!
 //! The formats of the files are in `docs/format-zk-files.md`.
 
@@ -12,7 +15,8 @@ use super::field::Element;
 
 /// Size of a field element in bytes.
 const NUMBER: usize = 32;
-/// The section with the constraints of a `.r1cs` file, and the section with the values of a `.wtns` file.
+/// The section with the constraints of a `.r1cs` file, and the section with the values of a `.wtns`
+/// file.
 const CONTENT: usize = 2;
 
 /// A wire and its coefficient.
@@ -29,7 +33,8 @@ pub(super) struct Forgery {
     pub(super) taken: Vec<bool>,
 }
 
-/// Returns the witness `first`, in which `wire` and the wires that are connected to it have the values of `second`.
+/// Returns the witness `first`, in which `wire` and the wires that are connected to it have the
+/// values of `second`.
 ///
 /// Returns `None` if a file is damaged, or if the files belong to different circuits.
 pub(super) fn mix(r1cs: &[u8], first: &[u8], second: &[u8], wire: usize) -> Option<Forgery> {
@@ -62,10 +67,12 @@ pub(super) fn mix(r1cs: &[u8], first: &[u8], second: &[u8], wire: usize) -> Opti
     })
 }
 
-/// Returns a witness that has the values `inputs` on their wires, and satisfies all constraints. `valid` is any witness of the circuit.
+/// Returns a witness that has the values `inputs` on their wires, and satisfies all constraints.
+/// `valid` is any witness of the circuit.
 ///
-/// Repeatedly solves a constraint that has only one unknown wire. If such a constraint has several solutions, as for a bit, the wire
-/// keeps its value in `valid`. Returns `None` if this does not lead to a witness.
+/// Repeatedly solves a constraint that has only one unknown wire. If such a constraint has several
+/// solutions, as for a bit, the wire keeps its value in `valid`. Returns `None` if this does not
+/// lead to a witness.
 pub(super) fn solve(r1cs: &[u8], valid: &[u8], inputs: &[(usize, Element)]) -> Option<Vec<u8>> {
     let (place, constraints) = (section(valid)?, constraints(r1cs)?);
     let mut values = vec![None; valid.get(place.clone())?.len() / NUMBER];
@@ -158,7 +165,8 @@ fn wires(constraint: &Constraint) -> impl Iterator<Item = usize> {
     constraint.iter().flatten().map(|(wire, _)| *wire)
 }
 
-/// Returns the constraints in which each of `count` wires occurs; `None` if a constraint has another wire.
+/// Returns the constraints in which each of `count` wires occurs; `None` if a constraint has
+/// another wire.
 fn uses(constraints: &[Constraint], count: usize) -> Option<Vec<Vec<&Constraint>>> {
     let mut uses = vec![Vec::new(); count];
     for constraint in constraints {
@@ -188,7 +196,8 @@ fn constraints(r1cs: &[u8]) -> Option<Vec<Constraint>> {
     Some(constraints)
 }
 
-/// Returns the position of the section [`CONTENT`]. The header of the file and the header of each section have 12 bytes.
+/// Returns the position of the section [`CONTENT`]. The header of the file and the header of each
+/// section have 12 bytes.
 fn section(file: &[u8]) -> Option<Range<usize>> {
     let mut at = 12;
     loop {

@@ -1,4 +1,5 @@
-//! The lessons on zero knowledge. The learner's program is a compiled circuit, and the stages attack it.
+//! The lessons on zero knowledge. The learner's program is a compiled circuit, and the stages
+//! attack it.
 
 mod circuit;
 mod examples;

@@ -24,7 +24,8 @@ pub(super) struct Rule {
     pub(super) hint: Hint,
 }
 
-/// Checks that the circuit has the inputs of the lesson, and that exactly the right ones are public.
+/// Checks that the circuit has the inputs of the lesson, and that exactly the right ones are
+/// public.
 pub(super) fn inputs(trial: &Trial, lesson: &str, hint: Hint) -> Outcome {
     let (circuit, examples) = Circuit::open(trial, lesson)?;
     let input = &examples.users[0].input;
@@ -95,7 +96,8 @@ pub(super) fn positions(trial: &Trial, lesson: &str, rule: &Rule) -> Outcome {
     Ok(None)
 }
 
-/// Checks that a public input occurs in a constraint. Each user has another value for it, which the circuit must accept.
+/// Checks that a public input occurs in a constraint. Each user has another value for it, which the
+/// circuit must accept.
 pub(super) fn bound(trial: &Trial, lesson: &str, rule: &Rule) -> Outcome {
     let (circuit, examples) = Circuit::open(trial, lesson)?;
     accepts_users(&circuit, &examples, rule)?;
@@ -214,8 +216,8 @@ fn refuses_forgery(
     }))
 }
 
-/// Checks that the constraints refuse invalid inputs by themselves, without the assertions of the witness program. The last run must have
-/// accepted its input.
+/// Checks that the constraints refuse invalid inputs by themselves, without the assertions of the
+/// witness program. The last run must have accepted its input.
 fn refuses_solved_witnesses(
     trial: &Trial,
     circuit: &Circuit,

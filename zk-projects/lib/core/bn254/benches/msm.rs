@@ -1,4 +1,5 @@
-//! Measures multi-scalar multiplications and compares them with arkworks: `cargo bench -p bn254 --bench msm`.
+//! Measures multi-scalar multiplications and compares them with arkworks: `cargo bench -p bn254
+//! --bench msm`.
 
 use ark_bn254::{Fr, G1Projective, G2Projective};
 use ark_ec::short_weierstrass::{Affine, Projective, SWCurveConfig};

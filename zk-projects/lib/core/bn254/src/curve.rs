@@ -9,9 +9,11 @@
 //! | *doubled Montgomery* | 32 bytes, little-endian, times 2^512 mod r | | coefficients in `.zkey` |
 //! | *uncompressed* | 32 bytes, big-endian; in G2 the `u` part comes first | x, y; infinity is all zeros | transcripts that are hashed |
 //!
-//! In G2 a coordinate is `c0 + c1 u`: the Montgomery form writes `c0` first, the uncompressed form `c1` first.
+//! In G2 a coordinate is `c0 + c1 u`: the Montgomery form writes `c0` first, the uncompressed form
+//! `c1` first.
 //!
-//! The Montgomery form is also how arkworks holds numbers in memory, so reading it is a comparison with q and a copy.
+//! The Montgomery form is also how arkworks holds numbers in memory, so reading it is a comparison
+//! with q and a copy.
 
 mod subgroup;
 
@@ -46,7 +48,8 @@ pub trait Point: AffineRepr<ScalarField = Fr> {
     /// Size in bytes of the Montgomery form and of the uncompressed form.
     const BYTES: usize;
 
-    /// Reads a point in the Montgomery form. Checks that it is on the curve, but not that it is in the subgroup.
+    /// Reads a point in the Montgomery form. Checks that it is on the curve, but not that it is in
+    /// the subgroup.
     ///
     /// # Errors
     ///
@@ -63,8 +66,9 @@ pub trait Point: AffineRepr<ScalarField = Fr> {
     /// Appends the point to `out` in the uncompressed form.
     fn write_uncompressed(&self, out: &mut Vec<u8>);
 
-    /// Appends the point to `out` in the compressed form, which contains x as in the uncompressed form. The highest bit is set if y is the
-    /// larger of the two values that are possible for x.
+    /// Appends the point to `out` in the compressed form, which contains x as in the uncompressed
+    /// form. The highest bit is set if y is the larger of the two values that are possible for
+    /// x.
     fn write_compressed(&self, out: &mut Vec<u8>) {
         let start = out.len();
         self.write_uncompressed(out);
@@ -76,11 +80,12 @@ pub trait Point: AffineRepr<ScalarField = Fr> {
         }
     }
 
-    /// Returns whether a point of the curve is in the subgroup of order r. Always true in G1, whose cofactor is 1.
+    /// Returns whether a point of the curve is in the subgroup of order r. Always true in G1, whose
+    /// cofactor is 1.
     fn in_subgroup(&self) -> bool;
 
-    /// Returns the index of the first point that is not in the subgroup. All points must be on the curve. Many points are checked together,
-    /// as module `subgroup` describes.
+    /// Returns the index of the first point that is not in the subgroup. All points must be on the
+    /// curve. Many points are checked together, as module `subgroup` describes.
     fn find_non_subgroup_point(points: &[Self]) -> Option<usize>;
 }
 
@@ -174,7 +179,8 @@ fn on_curve<P>(point: P, holds: impl Fn(&P) -> bool) -> Result<P, EncodingError>
 const COMPRESSED_INFINITY: u8 = 0x40;
 const LARGER_Y: u8 = 0x80;
 
-/// Returns whether a coordinate is larger than its negative. In G2 the `u` part decides unless it is zero.
+/// Returns whether a coordinate is larger than its negative. In G2 the `u` part decides unless it
+/// is zero.
 #[must_use]
 pub fn is_larger<F: Field>(y: F) -> bool {
     y > -y
@@ -202,7 +208,8 @@ fn write_fq(number: Fq, out: &mut Vec<u8>) {
     }
 }
 
-/// Reads a number of the scalar field in the plain form: little-endian, without a Montgomery factor.
+/// Reads a number of the scalar field in the plain form: little-endian, without a Montgomery
+/// factor.
 ///
 /// # Errors
 ///
@@ -216,7 +223,8 @@ pub fn read_plain(bytes: &[u8]) -> Result<Fr, EncodingError> {
     Fr::from_bigint(BigInt(limbs(bytes))).ok_or(EncodingError::NotReduced)
 }
 
-/// Appends a number of the scalar field in the plain form: little-endian, without a Montgomery factor.
+/// Appends a number of the scalar field in the plain form: little-endian, without a Montgomery
+/// factor.
 pub fn write_plain(number: Fr, out: &mut Vec<u8>) {
     for limb in number.into_bigint().0 {
         out.extend(limb.to_le_bytes());
@@ -238,7 +246,8 @@ pub fn read_doubled_montgomery(bytes: &[u8]) -> Result<Fr, EncodingError> {
     if number >= Fr::MODULUS {
         return Err(EncodingError::NotReduced);
     }
-    // Interpreted as the Montgomery form, the bytes are the number times 2^256. The inverse of 2^256 has the Montgomery form 1.
+    // Interpreted as the Montgomery form, the bytes are the number times 2^256. The inverse of
+    // 2^256 has the Montgomery form 1.
     Ok(Fr::new_unchecked(number) * Fr::new_unchecked(BigInt::one()))
 }
 

@@ -1,8 +1,10 @@
-//! Field arithmetic for inner loops. The results are those of `ark-ff`, but they are computed faster.
+//! Field arithmetic for inner loops. The results are those of `ark-ff`, but they are computed
+//! faster.
 //!
-//! `ark-ff` reduces its results with branches, which the processor often predicts wrongly, and it uses the instructions of ADX only if the
-//! whole program is compiled for them. On x86-64, this module has no such branches, and detects ADX when the program runs. WebAssembly
-//! has code of its own. On other processors, the module calls `ark-ff`.
+//! `ark-ff` reduces its results with branches, which the processor often predicts wrongly, and it
+//! uses the instructions of ADX only if the whole program is compiled for them. On x86-64, this
+//! module has no such branches, and detects ADX when the program runs. WebAssembly has code of its
+//! own. On other processors, the module calls `ark-ff`.
 
 #[cfg(any(test, target_family = "wasm"))]
 mod narrow;

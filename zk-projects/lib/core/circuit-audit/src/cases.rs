@@ -1,9 +1,11 @@
-//! Case analysis for products that share a factor: a wire is unique if it is unique both when the factor is zero and when it is not.
+//! Case analysis for products that share a factor: a wire is unique if it is unique both when the
+//! factor is zero and when it is not.
 //!
 //! A test whether the wire `x` is zero has the result `out`, and a helper wire `inverse`.
-//! It consists of two such products, `x * inverse = 1 - out` and `x * out = 0`. If `x` is zero, the first gives `out = 1`; if not,
-//! the second gives `out = 0`. In both cases `out` is unique. `inverse` is unique only in the second case. In the first it is multiplied by
-//! zero in every constraint, so that no other wire depends on it: it is *harmless*.
+//! It consists of two such products, `x * inverse = 1 - out` and `x * out = 0`. If `x` is zero, the
+//! first gives `out = 1`; if not, the second gives `out = 0`. In both cases `out` is unique.
+//! `inverse` is unique only in the second case. In the first it is multiplied by zero in every
+//! constraint, so that no other wire depends on it: it is *harmless*.
 
 use std::collections::BTreeSet;
 
@@ -11,7 +13,8 @@ use super::system::{Lc, Relation, System, coefficient, monic};
 use super::unique::Unique;
 use ark_ff::Zero;
 
-/// Largest number of products with the same factor that are examined together. The limit keeps the time of an audit linear.
+/// Largest number of products with the same factor that are examined together. The limit keeps the
+/// time of an audit linear.
 const MAX_PRODUCTS: usize = 64;
 
 /// The result of the case analysis for one factor.
@@ -19,12 +22,13 @@ const MAX_PRODUCTS: usize = 64;
 pub(super) struct Found {
     /// Wires that have only one possible value in both cases.
     pub(super) unique: BTreeSet<u32>,
-    /// Wires that the prover can sometimes choose, but without any effect: in those cases, every constraint multiplies them by zero.
+    /// Wires that the prover can sometimes choose, but without any effect: in those cases, every
+    /// constraint multiplies them by zero.
     pub(super) harmless: BTreeSet<u32>,
 }
 
-/// Examines the products in `constraints`, which all contain `factor`, and returns the wires that these products prove to be unique or
-/// harmless. All wires of `factor` must be known to be unique.
+/// Examines the products in `constraints`, which all contain `factor`, and returns the wires that
+/// these products prove to be unique or harmless. All wires of `factor` must be known to be unique.
 pub(super) fn examine(system: &System, unique: &Unique, factor: &Lc, constraints: &[u32]) -> Found {
     if constraints.len() > MAX_PRODUCTS {
         return Found::default();
@@ -84,8 +88,8 @@ fn follow(unique: &Unique, step: impl Fn(&BTreeSet<u32>) -> Vec<u32>) -> BTreeSe
     }
 }
 
-/// Returns the only wire in `combinations` that is neither known to be unique nor in `found`. `None` if there is no such wire or more than
-/// one.
+/// Returns the only wire in `combinations` that is neither known to be unique nor in `found`.
+/// `None` if there is no such wire or more than one.
 fn only_open(unique: &Unique, found: &BTreeSet<u32>, combinations: &[&Lc]) -> Option<u32> {
     let wires = combinations
         .iter()

@@ -1,4 +1,5 @@
-//! Finds misused comparisons. All their wires are unique, so the proof of uniqueness cannot show these faults.
+//! Finds misused comparisons. All their wires are unique, so the proof of uniqueness cannot show
+//! these faults.
 //!
 //! `LessThan(n)` splits `x + 2^n - y` into `n + 1` bits, and its result is 1 minus the highest bit.
 
@@ -65,8 +66,9 @@ pub(super) fn ignored(system: &System, facts: &Facts) -> Vec<Finding> {
     comparisons.chain(zero_tests).map(finding).collect()
 }
 
-/// Returns the wires that are computed from `bit` alone, each with whether its relation has a constant, as in `1 - bit`. Returns `None` if
-/// one of them or the bit is public, an input, or used by a relation outside `own`.
+/// Returns the wires that are computed from `bit` alone, each with whether its relation has a
+/// constant, as in `1 - bit`. Returns `None` if one of them or the bit is public, an input, or used
+/// by a relation outside `own`.
 fn unused_copies(system: &System, bit: u32, own: &[u32]) -> Option<Vec<(u32, bool)>> {
     let mut seen: BTreeSet<u32> = own.iter().copied().collect();
     let mut copies = vec![(bit, false)];
@@ -92,8 +94,8 @@ fn unused_copies(system: &System, bit: u32, own: &[u32]) -> Option<Vec<(u32, boo
     Some(copies)
 }
 
-/// Finds private inputs that are compared although no constraint limits their range. With a witness, reports only inputs for which a
-/// negative value is accepted.
+/// Finds private inputs that are compared although no constraint limits their range. With a
+/// witness, reports only inputs for which a negative value is accepted.
 pub(super) fn unbounded(
     system: &System,
     facts: &Facts,
@@ -121,7 +123,8 @@ pub(super) fn unbounded(
     findings
 }
 
-/// Returns the private inputs without a bound in a number of the form `x + offset - y`, where the offset is positive.
+/// Returns the private inputs without a bound in a number of the form `x + offset - y`, where the
+/// offset is positive.
 fn unbounded_operands(system: &System, facts: &Facts, found: &Decomposition) -> Vec<u32> {
     let mut number = found.number.clone();
     let mut used = Vec::new();

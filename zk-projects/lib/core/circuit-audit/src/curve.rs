@@ -1,4 +1,5 @@
-//! Additions on the curve Baby Jubjub in Montgomery form, as in circomlib's `EscalarMulFix`, `BabyPbk` and `Pedersen`.
+//! Additions on the curve Baby Jubjub in Montgomery form, as in circomlib's `EscalarMulFix`,
+//! `BabyPbk` and `Pedersen`.
 //!
 //! The sum of the points P and Q is computed from the slope of the line through them:
 //!
@@ -6,14 +7,17 @@
 //! slope (x2 - x1) = y2 - y1        slope^2 = x1 + x2 + x3 + A        slope (x1 - x3) = y1 + y3
 //! ```
 //!
-//! If P = Q, the first constraint is `slope * 0 = 0`, and the prover can choose the sum. A multiplication of a fixed point G avoids this:
-//! each operand is a multiple `k G`, and the possible `k` of the two operands differ. The audit proves that as follows.
+//! If P = Q, the first constraint is `slope * 0 = 0`, and the prover can choose the sum. A
+//! multiplication of a fixed point G avoids this: each operand is a multiple `k G`, and the
+//! possible `k` of the two operands differ. The audit proves that as follows.
 //!
 //! 1. It checks that G is on the curve and has the prime order l.
-//! 2. If an operand has a truth table ([`super::tables`]), it finds `k` for each row among small multiples of `2^j G`.
-//! 3. If no `k` of P equals a `k` of Q modulo l, then P is not Q. P is not -Q either: the first constraint would be `0 = 2 y2`, but a
-//!    point of odd order has y != 0. So `x2 - x1` is not zero, the three constraints are the group law, and the result is the multiple
-//!    whose `k` is the sum. It has odd order too, so `y3` is not zero.
+//! 2. If an operand has a truth table ([`super::tables`]), it finds `k` for each row among small
+//!    multiples of `2^j G`.
+//! 3. If no `k` of P equals a `k` of Q modulo l, then P is not Q. P is not -Q either: the first
+//!    constraint would be `0 = 2 y2`, but a point of odd order has y != 0. So `x2 - x1` is not
+//!    zero, the three constraints are the group law, and the result is the multiple whose `k` is
+//!    the sum. It has odd order too, so `y3` is not zero.
 //!
 //! The curve is defined in EIP-2494.
 
@@ -32,7 +36,8 @@ pub(super) const A: Fr = MontFp!("168698");
 /// The order l of the curve's subgroup of prime order.
 const ORDER: Fr =
     MontFp!("2736030358979909402780800718157159386076813972158567259200215660948447373041");
-/// Largest `m` for which the points `m 2^j G` are recognised in a table. A window of four bits needs 16.
+/// Largest `m` for which the points `m 2^j G` are recognised in a table. A window of four bits
+/// needs 16.
 const MAX_MULTIPLE: u32 = 16;
 /// Largest number of points that are tried as G. Each takes some milliseconds.
 const MAX_BASES: usize = 128;
@@ -53,7 +58,8 @@ struct Multiples {
     intervals: Vec<(BigInt, BigInt)>,
 }
 
-/// Returns linear combinations that are not zero in any witness: `x2 - x1` and `y3` of each addition whose operands always differ.
+/// Returns linear combinations that are not zero in any witness: `x2 - x1` and `y3` of each
+/// addition whose operands always differ.
 pub(super) fn nonzero(system: &System, tables: &Tables) -> Vec<Lc> {
     let additions: Vec<Addition> = (1..system.wires)
         .filter_map(|slope| additions(system, slope))
@@ -87,7 +93,8 @@ pub(super) fn nonzero(system: &System, tables: &Tables) -> Vec<Lc> {
     nonzero
 }
 
-/// Returns the products in which one factor is a multiple of `wire`, each as `(factor, result)` with `wire * factor = result`.
+/// Returns the products in which one factor is a multiple of `wire`, each as `(factor, result)`
+/// with `wire * factor = result`.
 fn products(system: &System, wire: u32) -> Vec<(Lc, &Lc)> {
     let relations = system.relations_of(wire);
     let products = relations.filter_map(|(_, relation)| {
@@ -101,7 +108,8 @@ fn products(system: &System, wire: u32) -> Vec<(Lc, &Lc)> {
     products.collect()
 }
 
-/// Returns whether the wire is used like the slope of a chord or a tangent: it is squared, and multiplied by two other values.
+/// Returns whether the wire is used like the slope of a chord or a tangent: it is squared, and
+/// multiplied by two other values.
 pub(super) fn is_slope(system: &System, wire: u32) -> bool {
     slope_products(system, wire).is_some()
 }
@@ -118,10 +126,11 @@ fn slope_products(system: &System, slope: u32) -> Option<(Lc, [(Lc, &Lc); 2])> {
     (square.len() > 1).then(|| (scaled(square, inverse(factor[0].1)), others))
 }
 
-/// Returns the addition that has this slope. Either of the two products can be the first equation, so there are two candidates.
+/// Returns the addition that has this slope. Either of the two products can be the first equation,
+/// so there are two candidates.
 ///
-/// The coordinates are defined so that the three relations are the three equations of the module's documentation. Only the factor
-/// `x2 - x1` remains to be checked.
+/// The coordinates are defined so that the three relations are the three equations of the module's
+/// documentation. Only the factor `x2 - x1` remains to be checked.
 fn additions(system: &System, slope: u32) -> Option<[Option<Addition>; 2]> {
     let (square, [first, second]) = slope_products(system, slope)?;
     let read = |(run, rise): &(Lc, &Lc), (back, height): &(Lc, &Lc)| {
@@ -204,7 +213,8 @@ impl Multiples {
     }
 }
 
-/// Maps the points `k base` to `k`, for all `k = m 2^j` with a small `m` of either sign. Empty unless `base` is a point of order l.
+/// Maps the points `k base` to `k`, for all `k = m 2^j` with a small `m` of either sign. Empty
+/// unless `base` is a point of order l.
 fn logarithms(base: Point) -> HashMap<Point, BigInt> {
     let order = BigUint::from(ORDER);
     let [x, y] = base;

@@ -13,16 +13,20 @@ use super::unique::Unique;
 /// Maximum number of candidates to try for the weight of the lowest digit.
 const MAX_UNITS: usize = 8;
 
-/// Largest number of wires in a sum that [`are_exclusive`] examines. The limit keeps the time of an audit linear.
+/// Largest number of wires in a sum that [`are_exclusive`] examines. The limit keeps the time of an
+/// audit linear.
 const MAX_EXCLUSIVE: usize = 256;
 
-/// Returns whether the sum of the terms determines the value of each of its wires, for example the bits of a number.
+/// Returns whether the sum of the terms determines the value of each of its wires, for example the
+/// bits of a number.
 ///
-/// That is the case if each weight is greater than the largest sum of all terms with smaller weights, and the largest sum of all terms is
-/// below the field modulus r: then no two choices of values have the same sum. A negative weight counts by its magnitude, because
-/// `-weight * wire` and `weight * (bound - wire)` differ only by a constant.
+/// That is the case if each weight is greater than the largest sum of all terms with smaller
+/// weights, and the largest sum of all terms is below the field modulus r: then no two choices of
+/// values have the same sum. A negative weight counts by its magnitude, because `-weight * wire`
+/// and `weight * (bound - wire)` differ only by a constant.
 pub(super) fn are_unique(terms: &Lc, facts: &Facts) -> bool {
-    // Divide all weights by the weight of the lowest digit. It can be 1, or any weight that is not twice another weight.
+    // Divide all weights by the weight of the lowest digit. It can be 1, or any weight that is not
+    // twice another weight.
     let weights: HashSet<Fr> = terms.iter().flat_map(|(_, k)| [*k, -*k]).collect();
     let half = Fr::from(2_u8).inverse().expect("r is odd");
     let lowest = terms
@@ -83,8 +87,9 @@ pub(super) fn sum_to_one(lc: &Lc) -> Option<Vec<u32>> {
 }
 
 impl OneHot {
-    /// Returns whether a known sum of `terms` determines which of these bits is 1. This holds if all bits that are not yet known have
-    /// different weights in the sum. A bit that the sum does not contain has the weight 0.
+    /// Returns whether a known sum of `terms` determines which of these bits is 1. This holds if
+    /// all bits that are not yet known have different weights in the sum. A bit that the sum
+    /// does not contain has the weight 0.
     pub(super) fn decides(&self, terms: &Lc, unique: &Unique) -> bool {
         if !terms.iter().all(|(wire, _)| self.bits.contains(wire)) {
             return false;
@@ -96,10 +101,11 @@ impl OneHot {
     }
 }
 
-/// Returns whether at most one of the terms can be nonzero, and known wires select which. The sum then determines all terms.
+/// Returns whether at most one of the terms can be nonzero, and known wires select which. The sum
+/// then determines all terms.
 ///
-/// Each wire `x` has a constraint `x (s - k) = 0`. The known sum `s` is the same for all wires, and the constant `k` is different for each
-/// wire, as in the decoder of an index.
+/// Each wire `x` has a constraint `x (s - k) = 0`. The known sum `s` is the same for all wires, and
+/// the constant `k` is different for each wire, as in the decoder of an index.
 pub(super) fn are_exclusive(terms: &Lc, system: &System, unique: &Unique) -> bool {
     let mut keys = terms
         .iter()
@@ -112,8 +118,8 @@ pub(super) fn are_exclusive(terms: &Lc, system: &System, unique: &Unique) -> boo
         && keys.all(|key| key.is_some_and(|(other, k)| other == sum && constants.insert(k)))
 }
 
-/// Finds a constraint `wire * (sum - constant) = 0` with a known sum, and returns the sum and the constant. The wire is zero unless the sum
-/// equals the constant.
+/// Finds a constraint `wire * (sum - constant) = 0` with a known sum, and returns the sum and the
+/// constant. The wire is zero unless the sum equals the constant.
 fn zero_unless(wire: u32, system: &System, unique: &Unique) -> Option<(Lc, Fr)> {
     let uses = system.uses[wire as usize].iter();
     let factors = uses.filter_map(|(index, _)| match &system.relations[*index as usize] {

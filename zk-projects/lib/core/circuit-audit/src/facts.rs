@@ -1,8 +1,10 @@
-//! Derives facts that hold for every valid witness: upper bounds of wires, and linear combinations that are never zero.
+//! Derives facts that hold for every valid witness: upper bounds of wires, and linear combinations
+//! that are never zero.
 //!
-//! A wire with the bound 1 is a bit. Bounds follow from `wire (wire - 1) = 0`, from a product of bits, from a sum of weighted bits below
-//! the field modulus r, and so on until nothing changes: each constraint bounds the last of its wires that has no bound. A
-//! linear relation can also lower a bound, as the comparison `x < 7` does for a number of three bits.
+//! A wire with the bound 1 is a bit. Bounds follow from `wire (wire - 1) = 0`, from a product of
+//! bits, from a sum of weighted bits below the field modulus r, and so on until nothing changes:
+//! each constraint bounds the last of its wires that has no bound. A linear relation can also lower
+//! a bound, as the comparison `x < 7` does for a number of three bits.
 
 use std::collections::{HashSet, VecDeque};
 
@@ -14,7 +16,8 @@ use super::system::{Lc, Relation, System, coefficient, constant, inverse, monic,
 
 /// Maximum number of bits in a constraint for a brute-force search for a wire's upper bound.
 const TRIED_BITS: usize = 4;
-/// Largest number of times that a wire's bound is lowered, and of wires that are tried in one relation. This keeps the time linear.
+/// Largest number of times that a wire's bound is lowered, and of wires that are tried in one
+/// relation. This keeps the time linear.
 const MAX_LOWERED: usize = 4;
 
 /// The known upper bounds of wires, and the linear combinations that are known to be nonzero.
@@ -27,8 +30,8 @@ pub(super) struct Facts {
 
 /// Two products with a common factor, such as `x * result = 0` and `x * inverse = 1 - result`.
 ///
-/// If `x` is not zero, the first product allows one value for the result. If `x` is zero, the second allows one. So the result has one of
-/// two values, whatever is known about `x`.
+/// If `x` is not zero, the first product allows one value for the result. If `x` is zero, the
+/// second allows one. So the result has one of two values, whatever is known about `x`.
 #[derive(Debug)]
 pub(super) struct ZeroTest {
     pub(super) result: u32,
@@ -69,8 +72,8 @@ fn zero_tests(system: &System) -> Vec<ZeroTest> {
 }
 
 impl Facts {
-    /// Derives upper bounds and nonzero linear combinations from the constraints and from `given`. `given` contains the bounds of wires
-    /// that the verifier enforces.
+    /// Derives upper bounds and nonzero linear combinations from the constraints and from `given`.
+    /// `given` contains the bounds of wires that the verifier enforces.
     pub(super) fn new(system: &System, given: impl Iterator<Item = (u32, BigUint)>) -> Self {
         let mut facts = Self {
             bounds: vec![None; system.wires as usize],
@@ -133,10 +136,11 @@ impl Facts {
         }
     }
 
-    /// Returns a wire of a linear relation for which the bounds of the other wires give a smaller bound.
+    /// Returns a wire of a linear relation for which the bounds of the other wires give a smaller
+    /// bound.
     ///
-    /// Modulo r, the wire equals an integer in `low..=high`. If the difference between the two is always less than r in magnitude, they
-    /// are the same integer, even if `low` is negative.
+    /// Modulo r, the wire equals an integer in `low..=high`. If the difference between the two is
+    /// always less than r in magnitude, they are the same integer, even if `low` is negative.
     fn lower_bound(
         &self,
         relation: &Relation,
@@ -183,7 +187,8 @@ impl Facts {
             })
     }
 
-    /// Returns the least and the greatest sum of the terms as integers, or `None` if a wire has no bound.
+    /// Returns the least and the greatest sum of the terms as integers, or `None` if a wire has no
+    /// bound.
     pub(super) fn interval<'a>(
         &self,
         terms: impl Iterator<Item = &'a (u32, Fr)>,
@@ -225,8 +230,8 @@ impl Facts {
         Some((wire, bound))
     }
 
-    /// Computes the upper bound of a wire from the bounds of the other wires. Returns `None` if the wire could be negative or
-    /// reach the field modulus r.
+    /// Computes the upper bound of a wire from the bounds of the other wires. Returns `None` if the
+    /// wire could be negative or reach the field modulus r.
     fn bound_by_interval(&self, relation: &Relation, wire: u32) -> Option<BigUint> {
         let (low, high) = self.solved(relation, wire)?;
         (low >= BigInt::zero() && high < modulus()).then(|| high.magnitude().clone())
@@ -234,8 +239,9 @@ impl Facts {
 
     /// Returns the lower and upper bound of an integer that equals the wire modulo r.
     ///
-    /// In the relation `a * b = c`, write `c` as `k * wire + rest`: `k` is the wire's coefficient, and `rest` is the sum of the other
-    /// terms. The interval follows from `wire = (a * b - rest) / k`, evaluated over the integers.
+    /// In the relation `a * b = c`, write `c` as `k * wire + rest`: `k` is the wire's coefficient,
+    /// and `rest` is the sum of the other terms. The interval follows from `wire = (a * b -
+    /// rest) / k`, evaluated over the integers.
     fn solved(&self, relation: &Relation, wire: u32) -> Option<(BigInt, BigInt)> {
         let (a, b, c) = relation.parts();
         if !coefficient(a, wire).is_zero() || !coefficient(b, wire).is_zero() {
@@ -276,8 +282,8 @@ pub(super) fn modulus() -> BigInt {
     BigInt::from(BigUint::from(Fr::MODULUS))
 }
 
-/// Returns the relation as a polynomial in one wire: its constant, linear and quadratic coefficient. `at` gives the values of the other
-/// wires.
+/// Returns the relation as a polynomial in one wire: its constant, linear and quadratic
+/// coefficient. `at` gives the values of the other wires.
 pub(super) fn polynomial(relation: &Relation, wire: u32, at: impl Fn(u32) -> Fr) -> [Fr; 3] {
     let split = |lc: &Lc| {
         let rest = lc.iter().filter(|(w, _)| *w != wire);
@@ -298,12 +304,14 @@ pub(super) fn polynomial(relation: &Relation, wire: u32, at: impl Fn(u32) -> Fr)
     }
 }
 
-/// Returns the upper bound of a wire from a relation that contains no other wire, such as `wire = 5` or `wire (wire - 1) = 0`.
+/// Returns the upper bound of a wire from a relation that contains no other wire, such as `wire =
+/// 5` or `wire (wire - 1) = 0`.
 fn bound_of_root(relation: &Relation, wire: u32) -> Option<BigUint> {
     greatest_root(polynomial(relation, wire, |_| Fr::zero()))
 }
 
-/// Finds the upper bound of `wire` by trying all values of `bits`, which are the relation's other wires.
+/// Finds the upper bound of `wire` by trying all values of `bits`, which are the relation's other
+/// wires.
 fn bound_by_trying(relation: &Relation, wire: u32, bits: &[u32]) -> Option<BigUint> {
     let mut bound = BigUint::zero();
     for choice in 0_u32..1 << bits.len() {
@@ -321,7 +329,8 @@ fn bound_by_trying(relation: &Relation, wire: u32, bits: &[u32]) -> Option<BigUi
     Some(bound)
 }
 
-/// Returns the greatest root of a linear polynomial, or of a quadratic one that has the root 0 or 1. Otherwise returns `None`.
+/// Returns the greatest root of a linear polynomial, or of a quadratic one that has the root 0 or
+/// 1. Otherwise returns `None`.
 fn greatest_root([rest, linear, quadratic]: [Fr; 3]) -> Option<BigUint> {
     let root = match quadratic.inverse() {
         None => -rest * linear.inverse()?,

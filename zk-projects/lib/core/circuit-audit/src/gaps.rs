@@ -1,8 +1,9 @@
 //! Finds the places at which the proof of uniqueness stops.
 //!
-//! If a wire is undecided, so is every wire that is computed from it. To find the causes, the audit assumes that one wire of the most
-//! nearly solved relation is unique, continues the propagation, and repeats this. The result only guides the reader and the search for a
-//! second witness. No verdict depends on it.
+//! If a wire is undecided, so is every wire that is computed from it. To find the causes, the audit
+//! assumes that one wire of the most nearly solved relation is unique, continues the propagation,
+//! and repeats this. The result only guides the reader and the search for a second witness. No
+//! verdict depends on it.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BinaryHeap};
@@ -17,7 +18,8 @@ use super::{AuditOptions, curve, names};
 pub(super) struct Gap {
     /// The relation, or `None` for a wire without relations.
     pub(super) relation: Option<u32>,
-    /// The undecided wires of the relation. The first is the most likely to be a hint. Bits of one number are ordered from the lowest.
+    /// The undecided wires of the relation. The first is the most likely to be a hint. Bits of one
+    /// number are ordered from the lowest.
     pub(super) wires: Vec<u32>,
     pub(super) rule: MissingRule,
     /// Number of wires in [`Gaps::order`] that come before this place.
@@ -74,7 +76,8 @@ impl Gaps {
         Self { gaps, order }
     }
 
-    /// Returns the gaps by template, or else by component, and by missing rule. Those with the most undecided wires come first.
+    /// Returns the gaps by template, or else by component, and by missing rule. Those with the most
+    /// undecided wires come first.
     pub(super) fn groups(&self, system: &System, scope: &AuditOptions) -> Vec<GapGroup> {
         let mut groups = BTreeMap::new();
         for gap in &self.gaps {
@@ -105,7 +108,8 @@ impl Gaps {
 ///
 /// 1. the number of undecided wires, where the bits of a wide decomposition count as one;
 /// 2. whether the only undecided wire is the result of another product, which may still decide it;
-/// 3. whether the relation is `a * b = 0`, which is usually an assertion about wires that are computed elsewhere.
+/// 3. whether the relation is `a * b = 0`, which is usually an assertion about wires that are
+///    computed elsewhere.
 fn distance(spread: &Spread<'_>, index: u32) -> (usize, bool, bool) {
     let system = spread.system;
     let open = wide_bits(spread, index).map_or(spread.open_wires(index), |_| 1);

@@ -1,14 +1,18 @@
-//! Searches for other witnesses near a given one, by linearising the constraints while the inputs stay fixed.
+//! Searches for other witnesses near a given one, by linearising the constraints while the inputs
+//! stay fixed.
 //!
-//! Below, `w` is the witness, `A`, `B` and `C` are the coefficient vectors of one constraint, and `.` is the dot product.
+//! Below, `w` is the witness, `A`, `B` and `C` are the coefficient vectors of one constraint, and
+//! `.` is the dot product.
 //!
-//! With the inputs fixed, a small change `v` of the other wires keeps the constraint `(A.w)(B.w) = C.w` to first order exactly if
-//! `(A.w)(B.v) + (B.w)(A.v) - C.v = 0`. These equations are the Jacobian; each vector of its kernel is such a direction. If moreover
-//! `(A.v)(B.v) = 0` in every constraint, `w + v` is another witness. Otherwise the freedom may end at first order, as in `x^2 = 0`, so
-//! the caller checks `w + v`.
+//! With the inputs fixed, a small change `v` of the other wires keeps the constraint `(A.w)(B.w) =
+//! C.w` to first order exactly if `(A.w)(B.v) + (B.w)(A.v) - C.v = 0`. These equations are the
+//! Jacobian; each vector of its kernel is such a direction. If moreover `(A.v)(B.v) = 0` in every
+//! constraint, `w + v` is another witness. Otherwise the freedom may end at first order, as in `x^2
+//! = 0`, so the caller checks `w + v`.
 //!
-//! Most wires are decided by rows with one remaining wire, as in the propagation of uniqueness. Gaussian elimination, shortest row first,
-//! handles the rest. Its work is limited; if the limit is reached, the result is unknown.
+//! Most wires are decided by rows with one remaining wire, as in the propagation of uniqueness.
+//! Gaussian elimination, shortest row first, handles the rest. Its work is limited; if the limit is
+//! reached, the result is unknown.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -17,7 +21,8 @@ use ark_ff::{Field, One, Zero};
 
 use super::system::{Lc, Relation, System, coefficient, sum};
 
-/// Largest number of vectors of the Jacobian's kernel that are computed. More vectors would not help a reader of the report.
+/// Largest number of vectors of the Jacobian's kernel that are computed. More vectors would not
+/// help a reader of the report.
 const MAX_VECTORS: usize = 16;
 /// Largest number of multiplications in one Gaussian elimination. They take a few seconds.
 const MAX_WORK: usize = 100_000_000;
@@ -25,8 +30,8 @@ const MAX_WORK: usize = 100_000_000;
 /// A vector of the Jacobian's kernel: the change of each wire that changes.
 pub(super) type Direction = BTreeMap<u32, Fr>;
 
-/// Returns up to [`MAX_VECTORS`] basis vectors of the Jacobian's kernel, in which only the wires that `is_open` accepts can change. Returns
-/// `None` if this takes too much work.
+/// Returns up to [`MAX_VECTORS`] basis vectors of the Jacobian's kernel, in which only the wires
+/// that `is_open` accepts can change. Returns `None` if this takes too much work.
 pub(super) fn directions(
     system: &System,
     witness: &[Fr],
@@ -44,8 +49,9 @@ pub(super) fn directions(
     Some(free.map(|wire| direction(*wire, &pivots)).collect())
 }
 
-/// Returns the indexes of the relations that are redundant near the witness: to first order, they follow from the other relations. Here the
-/// inputs can change too. Returns `None` if the search takes too much work.
+/// Returns the indexes of the relations that are redundant near the witness: to first order, they
+/// follow from the other relations. Here the inputs can change too. Returns `None` if the search
+/// takes too much work.
 pub(super) fn dependent(system: &System, witness: &[Fr]) -> Option<Vec<u32>> {
     let rows = system
         .relations
@@ -59,8 +65,8 @@ pub(super) fn dependent(system: &System, witness: &[Fr]) -> Option<Vec<u32>> {
     Some(dependent)
 }
 
-/// Removes each row that contains a wire which no other row contains, and repeats this for the remaining rows. A removed row is linearly
-/// independent of the other rows.
+/// Removes each row that contains a wire which no other row contains, and repeats this for the
+/// remaining rows. A removed row is linearly independent of the other rows.
 fn without_independent(rows: Vec<(u32, Lc)>) -> Vec<(u32, Lc)> {
     let mut uses: BTreeMap<u32, BTreeSet<usize>> = BTreeMap::new();
     for (at, (_, row)) in rows.iter().enumerate() {
@@ -94,7 +100,8 @@ fn without_independent(rows: Vec<(u32, Lc)>) -> Vec<(u32, Lc)> {
     kept.map(|(row, _)| row).collect()
 }
 
-/// Returns the derivatives of a relation at the witness with respect to each wire that `is_open` accepts, ascending by wire.
+/// Returns the derivatives of a relation at the witness with respect to each wire that `is_open`
+/// accepts, ascending by wire.
 fn gradient(relation: &Relation, witness: &[Fr], is_open: &impl Fn(u32) -> bool) -> Lc {
     let value = |lc: &Lc| -> Fr { lc.iter().map(|&(wire, k)| k * witness[wire as usize]).sum() };
     let mut row: BTreeMap<u32, Fr> = BTreeMap::new();
@@ -114,7 +121,8 @@ fn gradient(relation: &Relation, witness: &[Fr], is_open: &impl Fn(u32) -> bool)
     row.into_iter().filter(|(_, k)| !k.is_zero()).collect()
 }
 
-/// Repeatedly removes each wire that is the only unknown of a row, because the row fixes its value. Returns the remaining rows and wires.
+/// Repeatedly removes each wire that is the only unknown of a row, because the row fixes its value.
+/// Returns the remaining rows and wires.
 fn settle_single(rows: Vec<Lc>, mut open: BTreeSet<u32>) -> (Vec<Lc>, BTreeSet<u32>) {
     let mut uses: BTreeMap<u32, Vec<usize>> = BTreeMap::new();
     for (index, row) in rows.iter().enumerate() {
@@ -147,8 +155,9 @@ fn settle_single(rows: Vec<Lc>, mut open: BTreeSet<u32>) -> (Vec<Lc>, BTreeSet<u
 /// The wire that Gaussian elimination chose as the pivot of a row, and this row.
 type Pivot = (u32, Lc);
 
-/// Brings the rows into echelon form. Returns the pivots in order (no row contains an earlier pivot), and the indexes of the rows that
-/// became zero. Returns `None` if this takes too much work.
+/// Brings the rows into echelon form. Returns the pivots in order (no row contains an earlier
+/// pivot), and the indexes of the rows that became zero. Returns `None` if this takes too much
+/// work.
 fn eliminate(rows: Vec<Lc>) -> Option<(Vec<Pivot>, Vec<usize>)> {
     let mut queue: BTreeSet<(usize, usize)> = BTreeSet::new();
     let mut uses: BTreeMap<u32, BTreeSet<usize>> = BTreeMap::new();
@@ -163,7 +172,8 @@ fn eliminate(rows: Vec<Lc>) -> Option<(Vec<Pivot>, Vec<usize>)> {
     let mut work = 0;
     while let Some((_, index)) = queue.pop_first() {
         let row = std::mem::take(&mut rows[index]);
-        // Choose the wire that occurs in the fewest rows, because the elimination then adds the fewest entries to other rows.
+        // Choose the wire that occurs in the fewest rows, because the elimination then adds the
+        // fewest entries to other rows.
         let Some(&(wire, k)) = row.iter().min_by_key(|(wire, _)| uses[wire].len()) else {
             nothing.push(index);
             continue;
@@ -201,7 +211,8 @@ fn eliminate(rows: Vec<Lc>) -> Option<(Vec<Pivot>, Vec<usize>)> {
     Some((pivots, nothing))
 }
 
-/// Returns the vector of the kernel in which the wire `free` changes by one, and all other wires that are not pivots stay the same.
+/// Returns the vector of the kernel in which the wire `free` changes by one, and all other wires
+/// that are not pivots stay the same.
 fn direction(free: u32, pivots: &[(u32, Lc)]) -> Direction {
     let mut vector = BTreeMap::from([(free, Fr::one())]);
     let at = |vector: &BTreeMap<u32, Fr>, wire: u32| vector.get(&wire).copied().unwrap_or_default();

@@ -1,21 +1,24 @@
-//! Audit of a constraint system: if all public and private inputs are fixed, is every other wire *unique*, that is, does it have only one
-//! possible value?
+//! Audit of a constraint system: if all public and private inputs are fixed, is every other wire
+//! *unique*, that is, does it have only one possible value?
 //!
-//! If not, the prover can choose a value that the circuit's author wanted to determine: a signal that is assigned but not constrained, a
-//! division whose hint is not checked, a bit decomposition with two solutions (bug classes Z8 and Z9 in `docs/security.md`). In addition,
-//! `lints` search for faults that uniqueness cannot show: selectors that are not bits (Z7), public inputs that no constraint uses (Z11),
-//! ranges that are not enforced, comparisons that are misused.
+//! If not, the prover can choose a value that the circuit's author wanted to determine: a signal
+//! that is assigned but not constrained, a division whose hint is not checked, a bit decomposition
+//! with two solutions (bug classes Z8 and Z9 in `docs/security.md`). In addition, `lints` search
+//! for faults that uniqueness cannot show: selectors that are not bits (Z7), public inputs that no
+//! constraint uses (Z11), ranges that are not enforced, comparisons that are misused.
 //!
-//! After [Picus] (Pailoor et al., *Automated Detection of Under-Constrained Circuits*, PLDI 2023, section 4) and [Ecne] (Wang, 2022),
-//! without their SMT solver: propagation by rules (`unique`), then a search for a second witness (`search`) at the places where the rules
-//! stop (`gaps`).
+//! After [Picus] (Pailoor et al., *Automated Detection of Under-Constrained Circuits*, PLDI 2023,
+//! section 4) and [Ecne] (Wang, 2022), without their SMT solver: propagation by rules (`unique`),
+//! then a search for a second witness (`search`) at the places where the rules stop (`gaps`).
 //!
-//! The audit guarantees that [`Verdict::FullyConstrained`] holds for every value of the inputs, except for hints that are multiplied by
-//! zero (`cases`). [`Verdict::Underconstrained`] needs a second witness that satisfies every constraint, or a wire without constraints. An
-//! undecided wire can still be correct.
+//! The audit guarantees that [`Verdict::FullyConstrained`] holds for every value of the inputs,
+//! except for hints that are multiplied by zero (`cases`). [`Verdict::Underconstrained`] needs a
+//! second witness that satisfies every constraint, or a wire without constraints. An undecided wire
+//! can still be correct.
 //!
-//! A fully constrained circuit can still be wrong: if no constraint compares the computed root with the public root, every wire is still
-//! unique. `docs/zk-audit.md` lists what the audit cannot find.
+//! A fully constrained circuit can still be wrong: if no constraint compares the computed root with
+//! the public root, every wire is still unique. `docs/zk-audit.md` lists what the audit cannot
+//! find.
 //!
 //! ```text
 //! inputs a, b        b * q = a            q is single, its coefficient b may be zero:  undecided
@@ -72,14 +75,16 @@ pub struct AuditOptions {
     pub names: BTreeMap<u32, String>,
     /// Names of the templates that declare the wires, for the report.
     pub templates: BTreeMap<u32, String>,
-    /// Declared ranges: maps the number of a wire to `bits` if the wire's value must be below 2^bits. The verifier checks the ranges of
-    /// public inputs, so the audit relies on them. The audit still reports ranges that the circuit does not enforce itself.
+    /// Declared ranges: maps the number of a wire to `bits` if the wire's value must be below
+    /// 2^bits. The verifier checks the ranges of public inputs, so the audit relies on them.
+    /// The audit still reports ranges that the circuit does not enforce itself.
     pub ranges: BTreeMap<u32, u32>,
-    /// Public inputs that the private inputs must determine, such as a nullifier. If the constraints do not determine one of these inputs,
-    /// the audit reports it.
+    /// Public inputs that the private inputs must determine, such as a nullifier. If the
+    /// constraints do not determine one of these inputs, the audit reports it.
     pub computed: BTreeSet<u32>,
-    /// Number of private inputs of the source that have no wire, because the compiler removed them. A second witness may then belong to
-    /// other values of these inputs, so the audit does not report it as a fault.
+    /// Number of private inputs of the source that have no wire, because the compiler removed
+    /// them. A second witness may then belong to other values of these inputs, so the audit
+    /// does not report it as a fault.
     pub removed_inputs: u32,
 }
 
@@ -127,8 +132,8 @@ pub enum AuditError {
     },
 }
 
-/// Audits a constraint system. With a witness, it also searches for a second witness. A witness contains the values of all wires. The
-/// first wire is the constant 1.
+/// Audits a constraint system. With a witness, it also searches for a second witness. A witness
+/// contains the values of all wires. The first wire is the constant 1.
 ///
 /// # Errors
 ///
@@ -220,7 +225,8 @@ impl Analysis {
         let public = system.public_inputs.clone();
         let computed = public.filter(|w| spread.unique.is_known(*w)).collect();
         spread.assume(&Vec::from_iter(system.public_inputs.clone()));
-        // A wire that the simplification removed from all its relations is multiplied by zero in each of them.
+        // A wire that the simplification removed from all its relations is multiplied by zero in
+        // each of them.
         let has_vanished = |wire: &u32| {
             system.uses[*wire as usize].is_empty() && !original.uses[*wire as usize].is_empty()
         };
@@ -261,10 +267,11 @@ fn mentioned_names(
     wires.into_iter().filter_map(named).collect()
 }
 
-/// Returns constraints whose removal changes nothing near a witness, because the other constraints imply them to first order. `None` if the
-/// search takes too long.
+/// Returns constraints whose removal changes nothing near a witness, because the other constraints
+/// imply them to first order. `None` if the search takes too long.
 ///
-/// A redundant constraint costs time. It may also be a sign that its author meant another constraint.
+/// A redundant constraint costs time. It may also be a sign that its author meant another
+/// constraint.
 ///
 /// # Errors
 ///
@@ -294,8 +301,9 @@ fn check_witness(r1cs: &R1cs, witness: &[Fr]) -> Result<(), AuditError> {
     }
 }
 
-/// Returns the ranges that the verifier checks, as bounds. Leaves out ranges that are looser than the bounds from the constraints, because
-/// [`Facts::new`] does not always lower a bound that it was given.
+/// Returns the ranges that the verifier checks, as bounds. Leaves out ranges that are looser than
+/// the bounds from the constraints, because [`Facts::new`] does not always lower a bound that it
+/// was given.
 fn given(
     system: &System,
     scope: &AuditOptions,
@@ -310,7 +318,8 @@ fn given(
         .filter(|(wire, bound)| own_facts.bound(*wire).is_none_or(|own| bound < own))
 }
 
-/// Rewrites a finding in terms of the original constraint system, without the wires and constraints that the audit added.
+/// Rewrites a finding in terms of the original constraint system, without the wires and constraints
+/// that the audit added.
 fn in_own_terms(system: &System, finding: &mut Finding) {
     finding.wires.retain(|wire| *wire < system.own_wires);
     for constraint in &mut finding.constraints {

@@ -1,7 +1,7 @@
 //! Finds bugs that the uniqueness analysis cannot detect.
 //!
-//! Uniqueness does not restrict the inputs themselves: a selector that is an input is unique, even if it is neither 0 nor 1. These rules
-//! check how a wire is used.
+//! Uniqueness does not restrict the inputs themselves: a selector that is an input is unique, even
+//! if it is neither 0 nor 1. These rules check how a wire is used.
 
 use std::collections::{BTreeSet, HashMap, HashSet};
 
@@ -19,7 +19,8 @@ const MAX_POLYNOMIAL_WIRES: usize = 32;
 
 /// Finds public inputs and other wires that no constraint depends on.
 ///
-/// The compiler may have replaced each of the `removed_inputs` by one other wire, which then needs no constraint.
+/// The compiler may have replaced each of the `removed_inputs` by one other wire, which then needs
+/// no constraint.
 pub(super) fn unused(system: &System, removed_inputs: u32) -> Vec<Finding> {
     let unused = (1..system.own_wires).filter(|wire| system.uses[*wire as usize].is_empty());
     let (public, mut other): (Vec<u32>, _) = unused.partition(|w| system.public_inputs.contains(w));
@@ -45,7 +46,8 @@ pub(super) fn unused(system: &System, removed_inputs: u32) -> Vec<Finding> {
         .collect()
 }
 
-/// Finds declared ranges that the constraints do not enforce. `facts` must not be derived from the declared ranges.
+/// Finds declared ranges that the constraints do not enforce. `facts` must not be derived from the
+/// declared ranges.
 pub(super) fn ranges<'a>(
     declared: impl Iterator<Item = (&'a u32, &'a u32)>,
     facts: &Facts,
@@ -90,7 +92,8 @@ pub(super) fn unsatisfiable(system: &System) -> Vec<Finding> {
     never.map(finding).collect()
 }
 
-/// Returns a note about constraints that always hold or repeat an earlier one. They cost time, but are not a fault.
+/// Returns a note about constraints that always hold or repeat an earlier one. They cost time, but
+/// are not a fault.
 pub(super) fn idle(system: &System) -> Option<String> {
     let mut seen = HashSet::from([Default::default()]);
     let relations = (0..).zip(&system.relations);
@@ -101,8 +104,8 @@ pub(super) fn idle(system: &System) -> Option<String> {
         .then(|| format!("these constraints always hold or repeat an earlier one: {numbers}"))
 }
 
-/// Finds selectors that can have other values than 0 and 1. A selector is the wire `s` in `out = left + s (right - left)`, or one of
-/// several wires whose sum must be 1.
+/// Finds selectors that can have other values than 0 and 1. A selector is the wire `s` in `out =
+/// left + s (right - left)`, or one of several wires whose sum must be 1.
 ///
 /// Considers only inputs. If the prover can choose another wire, that wire is not unique.
 pub(super) fn selectors(system: &System, facts: &Facts) -> Vec<Finding> {
@@ -154,10 +157,11 @@ pub(super) fn selectors(system: &System, facts: &Facts) -> Vec<Finding> {
     findings
 }
 
-/// Returns whether `selector * difference = result` selects between two values, in this constraint or where the result is used.
+/// Returns whether `selector * difference = result` selects between two values, in this constraint
+/// or where the result is used.
 ///
-/// With `difference = right - left`, the selection is `left + selector * (right - left)`: it contains some of the terms of `difference`
-/// with the opposite sign.
+/// With `difference = right - left`, the selection is `left + selector * (right - left)`: it
+/// contains some of the terms of `difference` with the opposite sign.
 fn is_choice(system: &System, index: u32, selector: u32, difference: &Lc, result: &Lc) -> bool {
     if !coefficient(difference, selector).is_zero() {
         return false;
@@ -165,8 +169,9 @@ fn is_choice(system: &System, index: u32, selector: u32, difference: &Lc, result
     let outside = result
         .iter()
         .filter(|(wire, _)| *wire != 0 && coefficient(difference, *wire).is_zero());
-    // Let `out` be a wire of `result`, `k` its coefficient, and `rest` the other terms. Then `out` is `(selector * difference - rest) / k`.
-    // Search for a wire `out` that is a selection between two values.
+    // Let `out` be a wire of `result`, `k` its coefficient, and `rest` the other terms. Then `out`
+    // is `(selector * difference - rest) / k`. Search for a wire `out` that is a selection
+    // between two values.
     let here = outside.clone().any(|&(_, k)| {
         k.inverse()
             .is_some_and(|k| is_mixed(&scaled(difference, k), &scaled(result, -k)))
@@ -197,7 +202,8 @@ fn is_mixed(difference: &Lc, rest: &Lc) -> bool {
     wires > 0 && difference.iter().any(|term| !taken_back(&term))
 }
 
-/// Returns the only wire of a linear combination, its coefficient and the constant. Returns `None` if there is not exactly one wire.
+/// Returns the only wire of a linear combination, its coefficient and the constant. Returns `None`
+/// if there is not exactly one wire.
 fn single(lc: &Lc) -> Option<(u32, Fr, Fr)> {
     match lc.as_slice() {
         [(0, offset), (wire, slope)] => Some((*wire, *slope, *offset)),
@@ -206,7 +212,8 @@ fn single(lc: &Lc) -> Option<(u32, Fr, Fr)> {
     }
 }
 
-/// Returns the result of each product in which one factor contains only `wire`, and the other factor does not contain `wire`.
+/// Returns the result of each product in which one factor contains only `wire`, and the other
+/// factor does not contain `wire`.
 fn products_with_factor(system: &System, wire: u32) -> impl Iterator<Item = &Lc> {
     system.relations_of(wire).filter_map(move |(_, relation)| {
         let (a, b, c) = relation.parts();
@@ -217,8 +224,8 @@ fn products_with_factor(system: &System, wire: u32) -> impl Iterator<Item = &Lc>
     })
 }
 
-/// Returns whether `wire` is a root of a polynomial that takes several constraints, such as `t = wire (wire - 1)` and `t (wire - 2) = 0`. The
-/// author has then chosen its values.
+/// Returns whether `wire` is a root of a polynomial that takes several constraints, such as `t =
+/// wire (wire - 1)` and `t (wire - 2) = 0`. The author has then chosen its values.
 fn is_in_polynomial(system: &System, wire: u32) -> bool {
     // The list grows by each wire that is a polynomial of the earlier ones.
     let mut powers = vec![wire];

@@ -1,4 +1,5 @@
-//! Names of signals from circom's `.sym` file. Each line is `label,wire,template,name`; the wire of a removed signal is -1.
+//! Names of signals from circom's `.sym` file. Each line is `label,wire,template,name`; the wire of
+//! a removed signal is -1.
 
 use std::collections::BTreeMap;
 
@@ -15,7 +16,8 @@ pub enum NamesError {
     OtherCircuit(usize),
 }
 
-/// Returns the name of each wire, for [`AuditOptions::names`](crate::AuditOptions::names). `labels` come from the `.r1cs` file.
+/// Returns the name of each wire, for [`AuditOptions::names`](crate::AuditOptions::names). `labels`
+/// come from the `.r1cs` file.
 ///
 /// # Errors
 ///
@@ -41,7 +43,8 @@ pub fn read_names(sym: &str, labels: &Labels) -> Result<BTreeMap<u32, String>, N
     Ok(names)
 }
 
-/// Returns the template of each wire, for [`AuditOptions::templates`](crate::AuditOptions::templates). `templates` are the names for the
+/// Returns the template of each wire, for
+/// [`AuditOptions::templates`](crate::AuditOptions::templates). `templates` are the names for the
 /// numbers in the third column of `sym`. The result is empty if they belong to another circuit.
 #[must_use]
 pub fn read_templates(sym: &str, templates: &BTreeMap<u32, String>) -> BTreeMap<u32, String> {
@@ -58,7 +61,8 @@ pub fn read_templates(sym: &str, templates: &BTreeMap<u32, String>) -> BTreeMap<
         .collect()
 }
 
-/// Returns the component of a signal without indexes: `main.adders[].sum` for `main.adders[3].sum.out[0]`.
+/// Returns the component of a signal without indexes: `main.adders[].sum` for
+/// `main.adders[3].sum.out[0]`.
 pub(super) fn component(name: &str) -> String {
     let path = name.rsplit_once('.').map_or(name, |(path, _)| path);
     let parts = path.split('[');

@@ -1,8 +1,10 @@
-//! Divisions in the field: `divisor * q = dividend` has at most one solution `q`, unless divisor and dividend are both zero.
+//! Divisions in the field: `divisor * q = dividend` has at most one solution `q`, unless divisor
+//! and dividend are both zero.
 //!
-//! To show that they are never both zero, the audit writes them as polynomials in the wires from which they were computed. This decides
-//! the addition on a complete twisted Edwards curve, such as circomlib's `BabyAdd`, even for operands that are not on the curve (compare
-//! Bernstein and Lange, *Faster addition and doubling on elliptic curves*, 2007, theorem 3.3).
+//! To show that they are never both zero, the audit writes them as polynomials in the wires from
+//! which they were computed. This decides the addition on a complete twisted Edwards curve, such as
+//! circomlib's `BabyAdd`, even for operands that are not on the curve (compare Bernstein and Lange,
+//! *Faster addition and doubling on elliptic curves*, 2007, theorem 3.3).
 
 use std::collections::BTreeMap;
 
@@ -22,8 +24,9 @@ type Monomial = Vec<u32>;
 /// The monomials of a polynomial with their coefficients, none of which is zero.
 type Polynomial = BTreeMap<Monomial, Fr>;
 
-/// Returns whether no witness makes both linear combinations zero. `definition` returns a relation that contains the wire only outside its
-/// factors. Every relation holds in every witness, so replacing a wire by its definition does not change the value of a polynomial.
+/// Returns whether no witness makes both linear combinations zero. `definition` returns a relation
+/// that contains the wire only outside its factors. Every relation holds in every witness, so
+/// replacing a wire by its definition does not change the value of a polynomial.
 pub(super) fn are_never_both_zero<'a>(
     divisor: &Lc,
     dividend: &Lc,
@@ -44,7 +47,8 @@ fn has_no_common_root(p: &Polynomial, q: &Polynomial) -> bool {
     differs_by_a_constant(p, q) || is_constant_at_roots(p, q) || needs_missing_root(p, q)
 }
 
-/// Returns whether `p - k q` is a constant other than zero for some `k`. At a common root it would be zero.
+/// Returns whether `p - k q` is a constant other than zero for some `k`. At a common root it would
+/// be zero.
 fn differs_by_a_constant(p: &Polynomial, q: &Polynomial) -> bool {
     let k = q.last_key_value().and_then(|(m, k)| Some(*p.get(m)? / k));
     let k = k.unwrap_or_default();
@@ -55,8 +59,8 @@ fn differs_by_a_constant(p: &Polynomial, q: &Polynomial) -> bool {
     difference.len() == 1 && difference.contains_key(&Monomial::new())
 }
 
-/// Returns whether `q` is a monomial, and `p` is a constant other than zero plus terms that contain all wires of `q`. If `q` is zero, one
-/// of these wires is zero, and `p` is that constant.
+/// Returns whether `q` is a monomial, and `p` is a constant other than zero plus terms that contain
+/// all wires of `q`. If `q` is zero, one of these wires is zero, and `p` is that constant.
 fn is_constant_at_roots(p: &Polynomial, q: &Polynomial) -> bool {
     let (1, Some(wires)) = (q.len(), q.keys().next()) else {
         return false;
@@ -65,7 +69,8 @@ fn is_constant_at_roots(p: &Polynomial, q: &Polynomial) -> bool {
     p.contains_key(&Monomial::new()) && p.keys().skip(1).all(vanishes)
 }
 
-/// Returns whether `p = c + d u v` and `q = a u + b v` for monomials `u` and `v`, and `b c / (a d)` is not a square.
+/// Returns whether `p = c + d u v` and `q = a u + b v` for monomials `u` and `v`, and `b c / (a d)`
+/// is not a square.
 ///
 /// `q = 0` gives `v = -a u / b`. Then `p = 0` gives `u^2 = b c / (a d)`.
 fn needs_missing_root(p: &Polynomial, q: &Polynomial) -> bool {

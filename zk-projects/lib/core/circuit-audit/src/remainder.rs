@@ -1,7 +1,8 @@
 //! Division of integers: `q * divisor + rest = dividend` with `rest < divisor`.
 //!
-//! If `q * divisor + rest` is always below the field modulus r, the equation holds for integers. Quotient and remainder of an integer
-//! division are unique. A constant divisor needs no rule of its own: quotient and remainder are then digits ([`super::digits`]).
+//! If `q * divisor + rest` is always below the field modulus r, the equation holds for integers.
+//! Quotient and remainder of an integer division are unique. A constant divisor needs no rule of
+//! its own: quotient and remainder are then digits ([`super::digits`]).
 
 use std::collections::VecDeque;
 
@@ -13,10 +14,12 @@ use super::facts::{Facts, modulus};
 use super::system::{Lc, Relation, System, coefficient, eliminated, inverse, scaled, sum};
 use super::unique::Unique;
 
-/// Largest number of linear combinations that are examined to show that the remainder is below the divisor.
+/// Largest number of linear combinations that are examined to show that the remainder is below the
+/// divisor.
 const MAX_FORMS: usize = 64;
 
-/// Returns the quotient and the remainder if the product is part of a division that determines both.
+/// Returns the quotient and the remainder if the product is part of a division that determines
+/// both.
 ///
 /// The remainder is in the product's result, or in a linear relation with that result.
 pub(super) fn decided(
@@ -52,8 +55,8 @@ pub(super) fn decided(
 
 /// Returns whether the bounded wire `rest` is always less than `divisor`.
 ///
-/// Rewrites `gap = divisor - rest - 1` with linear relations, until its bounds show `gap >= 0` and `rest + 1 + gap < r`. That sum is then
-/// the divisor as an integer.
+/// Rewrites `gap = divisor - rest - 1` with linear relations, until its bounds show `gap >= 0` and
+/// `rest + 1 + gap < r`. That sum is then the divisor as an integer.
 fn is_below(system: &System, facts: &Facts, rest: u32, divisor: &Lc) -> bool {
     let Some(most) = facts.bound(rest).cloned().map(BigInt::from) else {
         return false;

@@ -1,5 +1,5 @@
-//! The report of an audit, as JSON and as text. Names in JSON stay the same as in earlier versions, so some differ from the names in the
-//! code.
+//! The report of an audit, as JSON and as text. Names in JSON stay the same as in earlier versions,
+//! so some differ from the names in the code.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -17,22 +17,27 @@ pub(super) const LISTED: usize = 8;
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[serde(rename_all = "snake_case")]
 pub enum FindingKind {
-    /// A public input that no constraint depends on (bug class Z11 in `docs/security.md`): a proof for one value is a proof for all.
+    /// A public input that no constraint depends on (bug class Z11 in `docs/security.md`): a proof
+    /// for one value is a proof for all.
     UnusedPublicInput,
-    /// A wire that no constraint depends on, other than a public input (bug class Z8 in `docs/security.md`).
+    /// A wire that no constraint depends on, other than a public input (bug class Z8 in
+    /// `docs/security.md`).
     UnusedWire,
-    /// Wires that can have other values than in the witness while the inputs stay the same (bug class Z8 in `docs/security.md`).
+    /// Wires that can have other values than in the witness while the inputs stay the same (bug
+    /// class Z8 in `docs/security.md`).
     #[serde(rename = "freedom")]
     Underconstrained,
-    /// A wire that selects between two values, but can have other values than 0 and 1 (bug class Z7 in `docs/security.md`).
+    /// A wire that selects between two values, but can have other values than 0 and 1 (bug class Z7
+    /// in `docs/security.md`).
     SelectorNotBoolean,
-    /// Weighted bits that can represent both a number and the same number plus the modulus (bug class Z9 in `docs/security.md`).
+    /// Weighted bits that can represent both a number and the same number plus the modulus (bug
+    /// class Z9 in `docs/security.md`).
     WideDecomposition,
-    /// A public input should be computed from the private inputs, but a step of the computation is not constrained (bug class Z8 in
-    /// `docs/security.md`).
+    /// A public input should be computed from the private inputs, but a step of the computation is
+    /// not constrained (bug class Z8 in `docs/security.md`).
     NotComputed,
-    /// A private input that is compared although its range is not limited, so that a huge value counts as small (bug class Z9 in
-    /// `docs/security.md`).
+    /// A private input that is compared although its range is not limited, so that a huge value
+    /// counts as small (bug class Z9 in `docs/security.md`).
     UnboundedComparison,
     /// A comparison whose result no constraint uses.
     IgnoredComparison,
@@ -58,8 +63,9 @@ pub struct Finding {
     pub constraints: Vec<u32>,
     /// An explanation in one or two sentences.
     pub explanation: String,
-    /// The differences between the given witness and a second one that shows the fault, ascending by wire. The audit has checked the
-    /// second witness with every constraint. Empty if there is none. JSON contains the first eight.
+    /// The differences between the given witness and a second one that shows the fault, ascending
+    /// by wire. The audit has checked the second witness with every constraint. Empty if there
+    /// is none. JSON contains the first eight.
     #[serde(
         serialize_with = "first_changes",
         skip_serializing_if = "Vec::is_empty"
@@ -112,7 +118,8 @@ impl Finding {
         Self { changes, ..self }
     }
 
-    /// Returns the second witness that shows the fault, if there is one. `witness` must be the witness that the audit got.
+    /// Returns the second witness that shows the fault, if there is one. `witness` must be the
+    /// witness that the audit got.
     #[must_use]
     pub fn second_witness(&self, witness: &[Fr]) -> Option<Vec<Fr>> {
         self.changes.first()?;
@@ -167,13 +174,15 @@ impl fmt::Display for MissingRule {
 pub struct GapGroup {
     /// The name of the template, if it is known.
     pub template: Option<String>,
-    /// The path of the first place's component without indexes, such as `main.adders[]`, if the names of the wires are known.
+    /// The path of the first place's component without indexes, such as `main.adders[]`, if the
+    /// names of the wires are known.
     pub component: Option<String>,
     /// The fact that a reviewer must check at each place.
     pub rule: MissingRule,
     /// Number of places.
     pub places: usize,
-    /// Number of undecided wires at these places, and computed from them. Each wire counts for only one group.
+    /// Number of undecided wires at these places, and computed from them. Each wire counts for
+    /// only one group.
     pub signals: usize,
     /// An undecided wire at the first place.
     pub wire: Option<u32>,
@@ -188,13 +197,14 @@ pub enum Verdict {
     /// For all inputs, every wire has only one possible value. The rules of the audit prove this.
     #[serde(rename = "unique")]
     FullyConstrained,
-    /// The rules cannot decide whether the listed wires have only one possible value, and no other witness was found. Review the
-    /// constraints of these wires yourself.
+    /// The rules cannot decide whether the listed wires have only one possible value, and no other
+    /// witness was found. Review the constraints of these wires yourself.
     Undecided {
         /// The undecided wires.
         wires: Vec<u32>,
     },
-    /// The listed wires can take other values for the same inputs: no constraint contains them, or a finding has a second witness.
+    /// The listed wires can take other values for the same inputs: no constraint contains them, or
+    /// a finding has a second witness.
     #[serde(rename = "freedom")]
     Underconstrained {
         /// The underconstrained wires.
@@ -211,7 +221,8 @@ pub enum LocalSearch {
     /// No other witness was found.
     #[serde(rename = "trivial")]
     NoneFound,
-    /// There are other witnesses; the findings describe them, or a note if the compiler removed inputs.
+    /// There are other witnesses; the findings describe them, or a note if the compiler removed
+    /// inputs.
     #[serde(rename = "not_trivial")]
     Found,
     /// The search was stopped because it takes too long.
@@ -227,7 +238,8 @@ pub struct Report {
     pub wires: u32,
     /// Number of inputs, public and private.
     pub inputs: u32,
-    /// Number of wires, apart from the inputs and the constant, that are proved to be unique or are in `ignored_hints`.
+    /// Number of wires, apart from the inputs and the constant, that are proved to be unique or
+    /// are in `ignored_hints`.
     pub decided: usize,
     /// The audit's conclusion: whether the inputs determine all other wires.
     #[serde(flatten)]
@@ -235,16 +247,18 @@ pub struct Report {
     /// The result of the search for a second witness.
     #[serde(rename = "kernel")]
     pub local_search: LocalSearch,
-    /// Public inputs that the private inputs alone determine, in other words outputs. If a public input should be computed but is missing
-    /// here, the prover can choose its value.
+    /// Public inputs that the private inputs alone determine, in other words outputs. If a public
+    /// input should be computed but is missing here, the prover can choose its value.
     pub computed: BTreeSet<u32>,
-    /// Wires that the prover can sometimes choose, but without any effect: in those cases, every constraint multiplies them by zero.
-    /// An example is the inverse in an is-zero gadget when the input is 0.
+    /// Wires that the prover can sometimes choose, but without any effect: in those cases, every
+    /// constraint multiplies them by zero. An example is the inverse in an is-zero gadget when
+    /// the input is 0.
     #[serde(rename = "harmless")]
     pub ignored_hints: BTreeSet<u32>,
     /// The findings, sorted by kind.
     pub findings: Vec<Finding>,
-    /// The places at which the proof of uniqueness stopped, those with the most undecided wires first.
+    /// The places at which the proof of uniqueness stopped, those with the most undecided wires
+    /// first.
     pub gaps: Vec<GapGroup>,
     /// Remarks that are not faults of the circuit.
     pub notes: Vec<String>,
@@ -253,7 +267,8 @@ pub struct Report {
 }
 
 impl Report {
-    /// Returns whether the audit proved that every wire has only one possible value, and found no faults.
+    /// Returns whether the audit proved that every wire has only one possible value, and found no
+    /// faults.
     #[must_use]
     pub fn is_clean(&self) -> bool {
         self.verdict == Verdict::FullyConstrained && self.findings.is_empty()

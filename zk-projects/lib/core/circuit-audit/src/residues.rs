@@ -1,11 +1,14 @@
 //! Comparisons of bits with a constant by a sum, as in circomlib's `CompConstant` and `AliasCheck`.
 //!
-//! Each pair of bits contributes a *part* to a sum: 0 if it equals the constant's pair, `2^i` if it is less, and `2^128 - 2^i` if it is
-//! greater. The sum is split into bits, and bit 127 must be 0. The audit does not rely on these details. It uses this rule:
+//! Each pair of bits contributes a *part* to a sum: 0 if it equals the constant's pair, `2^i` if it
+//! is less, and `2^128 - 2^i` if it is greater. The sum is split into bits, and bit 127 must be 0.
+//! The audit does not rely on these details. It uses this rule:
 //!
-//! Take a linear equation in which each wire has a truth table ([`super::tables`]). If the magnitudes of its terms add up to less than the
-//! field modulus r, the equation holds for integers, and therefore modulo every number. Replace each term by its residue nearest to zero.
-//! If the interval of the possible sums contains no multiple of that number, the equation has no solution.
+//! Take a linear equation in which each wire has a truth table ([`super::tables`]). If the
+//! magnitudes of its terms add up to less than the field modulus r, the equation holds for
+//! integers, and therefore modulo every number. Replace each term by its residue nearest to zero.
+//! If the interval of the possible sums contains no multiple of that number, the equation has no
+//! solution.
 
 use std::collections::{BTreeSet, HashMap};
 
@@ -80,7 +83,8 @@ pub(super) fn congruences(system: &System, tables: &Tables, bits: &[u32]) -> Vec
     congruences
 }
 
-/// Returns the terms of the equation, divided by `unit`, as integers. Returns `None` unless their sum is always between -r and r.
+/// Returns the terms of the equation, divided by `unit`, as integers. Returns `None` unless their
+/// sum is always between -r and r.
 fn integer_terms(tables: &Tables, equation: &Lc, unit: Fr) -> Option<Vec<Table<BigInt>>> {
     let scale = inverse(unit);
     let term = |&(wire, k): &(u32, Fr)| {
@@ -96,7 +100,8 @@ fn integer_terms(tables: &Tables, equation: &Lc, unit: Fr) -> Option<Vec<Table<B
     (BigInt::from(largest.sum::<num_bigint::BigUint>()) < modulus()).then_some(terms)
 }
 
-/// Returns the equation modulo `2^(i + 1)` for each `i` at which its bits have a gap: the weight `2^(i - 1)` occurs, and `2^i` does not.
+/// Returns the equation modulo `2^(i + 1)` for each `i` at which its bits have a gap: the weight
+/// `2^(i - 1)` occurs, and `2^i` does not.
 fn reduced(terms: &[Table<BigInt>]) -> Vec<Congruence> {
     let weights = terms.iter().filter_map(|term| match term.rows.as_slice() {
         [zero, weight] if zero.is_zero() => weight.trailing_zeros(),

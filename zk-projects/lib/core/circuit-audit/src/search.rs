@@ -1,4 +1,5 @@
-//! Searches for a second witness. A witness is reported only after it was checked with the original constraints.
+//! Searches for a second witness. A witness is reported only after it was checked with the original
+//! constraints.
 //!
 //! | change | finds |
 //! |---|---|
@@ -131,7 +132,8 @@ impl<'a> Search<'a> {
         values.map(|value| vec![(wire, value)]).collect()
     }
 
-    /// Returns the finding for a second witness, unless it is invalid or its changes have no effect.
+    /// Returns the finding for a second witness, unless it is invalid or its changes have no
+    /// effect.
     fn finding(&self, other: &[Fr], gap: Option<&Gap>) -> Option<Finding> {
         let changes = self.checked(other)?;
         let is_public = |change: &Change| self.analysis.system.is_public(change.wire);
@@ -150,8 +152,9 @@ impl<'a> Search<'a> {
         Some(Finding::new(kind, wires, constraints, explanation).with(changes))
     }
 
-    /// Returns whether the changes end in a multiplication by zero: all changed wires are only multiplied by zero, as the inverse in a zero
-    /// test is, or a value computed from them is multiplied by a unique zero, as in a check that is disabled.
+    /// Returns whether the changes end in a multiplication by zero: all changed wires are only
+    /// multiplied by zero, as the inverse in a zero test is, or a value computed from them is
+    /// multiplied by a unique zero, as in a check that is disabled.
     fn is_switched_off(&self, changes: &[Change], other: &[Fr]) -> bool {
         let Analysis { system, unique, .. } = self.analysis;
         let uses = |change: &Change| system.uses[change.wire as usize].iter();
@@ -169,7 +172,8 @@ impl<'a> Search<'a> {
         all_uses.all(|place| zero_factor(place).is_some()) || changes.iter().any(is_disabled)
     }
 
-    /// Returns the differences from the given witness if `other` satisfies the original constraints.
+    /// Returns the differences from the given witness if `other` satisfies the original
+    /// constraints.
     fn checked(&self, other: &[Fr]) -> Option<Vec<Change>> {
         let other = &other[..self.r1cs.wires as usize];
         if self.r1cs.first_unsatisfied(other).is_some() {
@@ -181,7 +185,8 @@ impl<'a> Search<'a> {
         Some(changes.collect())
     }
 
-    /// Searches for a witness in which one private input has another value, and all other inputs stay.
+    /// Searches for a witness in which one private input has another value, and all other inputs
+    /// stay.
     pub(super) fn with_input(&mut self, input: u32, value: Fr) -> Option<Vec<Change>> {
         let system = &self.analysis.system;
         self.solver.keep(|w| w != input && system.is_fixed(w));
@@ -194,7 +199,8 @@ impl<'a> Search<'a> {
         self.witness[wire as usize]
     }
 
-    /// Finds private inputs that the public inputs determine only up to their sign, although an output depends on the sign.
+    /// Finds private inputs that the public inputs determine only up to their sign, although an
+    /// output depends on the sign.
     pub(super) fn second_secrets(&mut self) -> Vec<Finding> {
         let system = &self.analysis.system;
         if system.inputs.start == 1 || system.public_inputs.is_empty() {
@@ -220,7 +226,8 @@ impl<'a> Search<'a> {
         {
             return None;
         }
-        // Report it only if a public input is what excludes other secrets. A sign that the prover may choose is not a fault.
+        // Report it only if a public input is what excludes other secrets. A sign that the prover
+        // may choose is not a fault.
         let private = system.private_inputs();
         self.solver.keep(|w| w != secret && private.contains(&w));
         self.solver.solve(&[(secret, next)])?;
@@ -238,7 +245,8 @@ struct Found {
 }
 
 impl Found {
-    /// Returns whether the report has room for another second witness, and no earlier one changes these wires.
+    /// Returns whether the report has room for another second witness, and no earlier one changes
+    /// these wires.
     fn wants(&self, wires: &[u32]) -> bool {
         self.findings.len() < MAX_FOUND && !wires.iter().any(|wire| self.changed.contains(wire))
     }

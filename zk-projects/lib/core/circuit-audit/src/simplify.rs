@@ -1,7 +1,8 @@
-//! Replaces wires that are constant, or equal to another wire, so that the rules need not follow such wires.
+//! Replaces wires that are constant, or equal to another wire, so that the rules need not follow
+//! such wires.
 //!
-//! The result has the same witnesses: the relation `x = y` or `x = 5` stays, and `x` is replaced only in the other relations. Wires and
-//! relations keep their numbers.
+//! The result has the same witnesses: the relation `x = y` or `x = 5` stays, and `x` is replaced
+//! only in the other relations. Wires and relations keep their numbers.
 
 use std::collections::VecDeque;
 
@@ -10,10 +11,12 @@ use ark_ff::{Field, Zero};
 
 use super::system::{Lc, Relation, System, inverse, merged};
 
-/// A term that replaces a wire: another wire with the coefficient 1, or a multiple of the constant wire.
+/// A term that replaces a wire: another wire with the coefficient 1, or a multiple of the constant
+/// wire.
 type Replacement = (u32, Fr);
 
-/// Returns an equivalent system in which each constant wire and each copy of a wire occurs in only one relation.
+/// Returns an equivalent system in which each constant wire and each copy of a wire occurs in only
+/// one relation.
 pub(super) fn simplified(system: &System) -> System {
     let mut relations = system.relations.clone();
     let mut replaced: Vec<Option<Replacement>> = vec![None; system.wires as usize];
@@ -55,7 +58,8 @@ fn substituted(lc: &Lc, replaced: &[Option<Replacement>]) -> Lc {
     merged(lc.iter().map(follow).collect())
 }
 
-/// Returns the wire that the relation makes a constant or a copy. Of two equal wires, an input or else the lower one stays.
+/// Returns the wire that the relation makes a constant or a copy. Of two equal wires, an input or
+/// else the lower one stays.
 fn replacement(system: &System, relation: &Relation) -> Option<(u32, Replacement)> {
     let Relation::Linear(lc) = relation else {
         return None;

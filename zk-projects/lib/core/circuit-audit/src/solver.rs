@@ -1,7 +1,8 @@
 //! Completes a witness after some of its values were changed.
 //!
-//! The solver computes each wire that a relation determines, and splits numbers into bits. If no relation determines a further wire, it
-//! gives the next wire its old value. It does not try all possibilities, so a failure proves nothing.
+//! The solver computes each wire that a relation determines, and splits numbers into bits. If no
+//! relation determines a further wire, it gives the next wire its old value. It does not try all
+//! possibilities, so a failure proves nothing.
 
 use std::collections::{BTreeMap, HashMap, VecDeque};
 
@@ -80,7 +81,8 @@ impl<'a> Solver<'a> {
         self.work > MAX_WORK
     }
 
-    /// Searches for a witness in which the given wires, which must not be kept, have the given values.
+    /// Searches for a witness in which the given wires, which must not be kept, have the given
+    /// values.
     pub(super) fn solve(&mut self, changes: &[(u32, Fr)]) -> Option<Vec<Fr>> {
         let is_solved = self.assume(changes) && self.complete();
         let found = is_solved.then(|| self.values.iter().copied().collect());
@@ -107,7 +109,8 @@ impl<'a> Solver<'a> {
         left_out.iter().all(has_value)
     }
 
-    /// Sets wires and derives others. After a conflict, restores the previous state and returns `false`.
+    /// Sets wires and derives others. After a conflict, restores the previous state and returns
+    /// `false`.
     fn assume(&mut self, changes: &[(u32, Fr)]) -> bool {
         let before = self.trail.len();
         let set = |&(wire, value): &(u32, Fr)| self.set(wire, value);

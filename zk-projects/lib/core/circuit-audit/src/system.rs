@@ -1,4 +1,5 @@
-//! The constraints in the form that the audit uses: products of linear combinations, and linear relations.
+//! The constraints in the form that the audit uses: products of linear combinations, and linear
+//! relations.
 
 use ark_bn254::Fr;
 use ark_ff::{Field, Zero};
@@ -6,19 +7,22 @@ use ark_ff::{Field, Zero};
 use super::{AuditError, AuditOptions};
 use proof::r1cs::{Matrix, R1cs, Term};
 
-/// A linear combination: wires in ascending order, each once, without coefficients of zero. The constant is the coefficient of wire 0.
+/// A linear combination: wires in ascending order, each once, without coefficients of zero. The
+/// constant is the coefficient of wire 0.
 pub(super) type Lc = Vec<(u32, Fr)>;
 
 /// One constraint.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) enum Relation {
-    /// The linear combination is zero. A product with a constant factor is also stored in this form.
+    /// The linear combination is zero. A product with a constant factor is also stored in this
+    /// form.
     Linear(Lc),
     /// `a * b = c`, where neither factor is constant.
     Product { a: Lc, b: Lc, c: Lc },
 }
 
-/// The parts of a relation `a * b = c` that contain a wire. A linear relation has only the part `c`.
+/// The parts of a relation `a * b = c` that contain a wire. A linear relation has only the part
+/// `c`.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(super) struct Places {
     pub(super) a: bool,
@@ -54,8 +58,8 @@ impl Relation {
         .into_iter()
     }
 
-    /// Returns the relation's wires in ascending order, each with the parts of the relation that contain it. Leaves out the wire of the
-    /// constant 1.
+    /// Returns the relation's wires in ascending order, each with the parts of the relation that
+    /// contain it. Leaves out the wire of the constant 1.
     pub(super) fn wires(&self) -> Vec<(u32, Places)> {
         let mut wires: Vec<(u32, Places)> = Vec::new();
         let mut add = |lc: &Lc, place: fn(&mut Places) -> &mut bool| {
@@ -86,7 +90,8 @@ impl Relation {
         wires
     }
 
-    /// Returns a form that is the same for all relations that differ only in scale and in the order of the factors.
+    /// Returns a form that is the same for all relations that differ only in scale and in the order
+    /// of the factors.
     pub(super) fn normalised(&self) -> (Lc, Lc, Lc) {
         match self {
             Self::Linear(lc) => (Vec::new(), Vec::new(), monic(lc)),
@@ -102,11 +107,13 @@ impl Relation {
 
 /// All constraints, and the places where each wire is used.
 ///
-/// An optimising compiler may replace a bit by a sum: `s (s - 1) = 0` for a sum `s`. Such a sum gets a new wire `bit` after the others. The
-/// constraint becomes `bit (bit - 1) = 0`, and a relation `bit = s` is added at the end. Other products use `bit` instead of `s` too.
+/// An optimising compiler may replace a bit by a sum: `s (s - 1) = 0` for a sum `s`. Such a sum
+/// gets a new wire `bit` after the others. The constraint becomes `bit (bit - 1) = 0`, and a
+/// relation `bit = s` is added at the end. Other products use `bit` instead of `s` too.
 #[derive(Debug)]
 pub(super) struct System {
-    /// Number of wires, including the wire of the constant 1 and the wires that the audit adds for sums that must be 0 or 1.
+    /// Number of wires, including the wire of the constant 1 and the wires that the audit adds for
+    /// sums that must be 0 or 1.
     pub(super) wires: u32,
     /// Number of wires in the audited constraint system, without the wires that the audit adds.
     pub(super) own_wires: u32,
@@ -115,8 +122,8 @@ pub(super) struct System {
     /// The public input wires.
     pub(super) public_inputs: std::ops::Range<u32>,
     pub(super) relations: Vec<Relation>,
-    /// For each relation that the audit added at the end of `relations`, the index of its constraint. Every other relation has the same
-    /// index as its constraint.
+    /// For each relation that the audit added at the end of `relations`, the index of its
+    /// constraint. Every other relation has the same index as its constraint.
     added: Vec<u32>,
     /// For each wire, the relations that contain it, ascending.
     pub(super) uses: Vec<Vec<(u32, Places)>>,
@@ -164,7 +171,8 @@ impl System {
         })
     }
 
-    /// Returns a copy of this system with other relations. Their number and order must stay the same.
+    /// Returns a copy of this system with other relations. Their number and order must stay the
+    /// same.
     pub(super) fn with_relations(&self, relations: Vec<Relation>) -> Self {
         Self {
             inputs: self.inputs.clone(),
@@ -195,7 +203,8 @@ impl System {
         self.public_inputs.end..self.inputs.end
     }
 
-    /// Returns whether the verifier knows the wire: it is an output, a public input or the constant.
+    /// Returns whether the verifier knows the wire: it is an output, a public input or the
+    /// constant.
     pub(super) fn is_public(&self, wire: u32) -> bool {
         wire < self.public_inputs.end
     }
@@ -209,7 +218,8 @@ impl System {
         }
     }
 
-    /// Returns the values of all wires, including the wires that the audit added. `witness` contains the values of the other wires.
+    /// Returns the values of all wires, including the wires that the audit added. `witness`
+    /// contains the values of the other wires.
     pub(super) fn extended(&self, witness: &[Fr]) -> Vec<Fr> {
         let mut values = witness.to_vec();
         let own = self.relations.len() - self.added.len();
@@ -227,7 +237,8 @@ impl System {
         values
     }
 
-    /// Returns whether the wire is an input or the constant, so that the prover does not compute it.
+    /// Returns whether the wire is an input or the constant, so that the prover does not compute
+    /// it.
     pub(super) fn is_fixed(&self, wire: u32) -> bool {
         wire == 0 || self.inputs.contains(&wire)
     }
@@ -243,7 +254,8 @@ fn uses(relations: &[Relation], wires: u32) -> Vec<Vec<(u32, Places)>> {
     uses
 }
 
-/// Adds a wire for each sum that is constrained to be a bit. Returns the indexes of the constraints that contain these sums.
+/// Adds a wire for each sum that is constrained to be a bit. Returns the indexes of the constraints
+/// that contain these sums.
 fn name_bits(relations: &mut Vec<Relation>, wires: u32) -> Result<Vec<u32>, AuditError> {
     let mut added = Vec::new();
     let mut sums = Vec::new();
@@ -275,7 +287,8 @@ fn name_bits(relations: &mut Vec<Relation>, wires: u32) -> Result<Vec<u32>, Audi
     Ok(added)
 }
 
-/// Writes the new wire instead of its sum wherever that is shorter. `definition` is zero in every witness, so no value changes.
+/// Writes the new wire instead of its sum wherever that is shorter. `definition` is zero in every
+/// witness, so no value changes.
 fn abbreviate(relations: &mut [Relation], uses: &[Vec<(u32, Places)>], definition: &Lc) {
     // One of the wires may also occur beside the sum, so try two.
     let pivots = [definition[1].0, definition[definition.len() - 2].0];
@@ -292,7 +305,8 @@ fn abbreviate(relations: &mut [Relation], uses: &[Vec<(u32, Places)>], definitio
     }
 }
 
-/// Detects a constraint `a b = 0` that limits a sum of wires to two values. Returns the sum, scaled so that these values are 0 and 1.
+/// Detects a constraint `a b = 0` that limits a sum of wires to two values. Returns the sum, scaled
+/// so that these values are 0 and 1.
 fn two_valued_sum(relation: &Relation) -> Option<Lc> {
     let Relation::Product { a, b, c } = relation else {
         return None;
@@ -315,7 +329,8 @@ fn two_valued_sum(relation: &Relation) -> Option<Lc> {
     Some(a.iter().map(|&(wire, k)| (wire, k * scale)).collect())
 }
 
-/// Returns the value of a linear combination that contains no wires, or `None` if it contains a wire.
+/// Returns the value of a linear combination that contains no wires, or `None` if it contains a
+/// wire.
 pub(super) fn constant(lc: &Lc) -> Option<Fr> {
     match lc.as_slice() {
         [] => Some(Fr::zero()),
@@ -330,13 +345,15 @@ pub(super) fn coefficient(lc: &Lc, wire: u32) -> Fr {
         .map_or_else(|_| Fr::zero(), |at| lc[at].1)
 }
 
-/// Returns the linear combination divided by the coefficient of its first wire. The constant does not count as a wire.
+/// Returns the linear combination divided by the coefficient of its first wire. The constant does
+/// not count as a wire.
 pub(super) fn monic(lc: &Lc) -> Lc {
     let leading = lc.iter().find(|(wire, _)| *wire != 0).or(lc.first());
     leading.map_or_else(Lc::new, |(_, k)| scaled(lc, inverse(*k)))
 }
 
-/// Returns the inverse of a coefficient, which is never zero. Most coefficients are 1 or -1, and need no division.
+/// Returns the inverse of a coefficient, which is never zero. Most coefficients are 1 or -1, and
+/// need no division.
 pub(super) fn inverse(k: Fr) -> Fr {
     if k == Fr::ONE || -k == Fr::ONE {
         return k;
@@ -359,7 +376,8 @@ pub(super) fn ratio(x: &Lc, y: &Lc) -> Option<Fr> {
     (*x == scaled(y, k)).then_some(k)
 }
 
-/// Returns a linear combination without `wire` that equals `lc` whenever `relation` is zero. `relation` must contain the wire.
+/// Returns a linear combination without `wire` that equals `lc` whenever `relation` is zero.
+/// `relation` must contain the wire.
 pub(super) fn eliminated(lc: &Lc, wire: u32, relation: &Lc) -> Lc {
     let k = coefficient(lc, wire) * inverse(coefficient(relation, wire));
     sum(lc, Fr::ONE, &scaled(relation, k))

@@ -1,7 +1,9 @@
-//! Truth tables of wires that are functions of a few bits, such as the output of a multiplexer with constant inputs.
+//! Truth tables of wires that are functions of a few bits, such as the output of a multiplexer with
+//! constant inputs.
 //!
-//! A wire with the constraint `x (x - 1) = 0` has the table 0, 1. If all wires of a relation but one have tables, and that wire is not
-//! inside a factor, the relation gives its value for each row. So in every witness, a wire has the value in the row that the bits select.
+//! A wire with the constraint `x (x - 1) = 0` has the table 0, 1. If all wires of a relation but
+//! one have tables, and that wire is not inside a factor, the relation gives its value for each
+//! row. So in every witness, a wire has the value in the row that the bits select.
 
 use ark_bn254::Fr;
 use ark_ff::{Field, Zero};
@@ -80,7 +82,8 @@ impl Tables {
         self.0[wire as usize].as_ref()
     }
 
-    /// Returns the common table of several linear combinations, or `None` if a wire has no table or there are too many bits.
+    /// Returns the common table of several linear combinations, or `None` if a wire has no table or
+    /// there are too many bits.
     pub(super) fn of<const N: usize>(&self, combinations: [&Lc; N]) -> Option<Table<[Fr; N]>> {
         let mut bits = Vec::new();
         for (wire, _) in combinations.into_iter().flatten() {

@@ -1,7 +1,8 @@
-//! Propagates uniqueness from the inputs: finds the wires that have only one possible value, for every value of the inputs.
+//! Propagates uniqueness from the inputs: finds the wires that have only one possible value, for
+//! every value of the inputs.
 //!
-//! The constraints are in a queue, as in [Picus] (section 4) and [Ecne]. Each constraint is examined again when one of its wires becomes
-//! unique. The rules:
+//! The constraints are in a queue, as in [Picus] (section 4) and [Ecne]. Each constraint is
+//! examined again when one of its wires becomes unique. The rules:
 //!
 //! | rule | constraint | makes unique |
 //! |---|---|---|
@@ -28,7 +29,8 @@ use super::tables::Tables;
 use super::wide::Chain;
 use super::{cases, quotient, remainder};
 
-/// Sums with more undecided wires than this are skipped, to keep the audit's time linear. Bit decompositions stay below the limit.
+/// Sums with more undecided wires than this are skipped, to keep the audit's time linear. Bit
+/// decompositions stay below the limit.
 const MAX_OPEN: u32 = 512;
 
 /// Number of wires in a constraint that are not yet known to be unique.
@@ -44,7 +46,8 @@ struct Left {
 #[derive(Debug, Clone)]
 pub(super) struct Unique {
     known: Vec<bool>,
-    /// Wires that the prover can sometimes choose, but without any effect, such as the inverse in an is-zero gadget.
+    /// Wires that the prover can sometimes choose, but without any effect, such as the inverse in
+    /// an is-zero gadget.
     pub(super) harmless: BTreeSet<u32>,
 }
 
@@ -217,8 +220,9 @@ impl<'a> Spread<'a> {
         }
     }
 
-    /// Returns whether a known sum of the terms allows only one value for each of their wires. `index` is the relation that contains the
-    /// sum. `are_bounded` is true if all these wires have an upper bound.
+    /// Returns whether a known sum of the terms allows only one value for each of their wires.
+    /// `index` is the relation that contains the sum. `are_bounded` is true if all these wires
+    /// have an upper bound.
     fn decides(&self, index: u32, terms: &Lc, are_bounded: bool) -> bool {
         if terms.len() < 2 {
             return false;
@@ -232,7 +236,8 @@ impl<'a> Spread<'a> {
         are_bounded && by_digits() || digits::are_exclusive(terms, self.system, &self.unique)
     }
 
-    /// Returns the quotient and the remainder of a division of integers to which the relation belongs, if they are unique.
+    /// Returns the quotient and the remainder of a division of integers to which the relation
+    /// belongs, if they are unique.
     fn division(&self, relation: &Relation) -> Option<[u32; 2]> {
         let decided = |product| remainder::decided(self.system, self.facts, &self.unique, product);
         let Relation::Linear(lc) = relation else {
@@ -247,7 +252,8 @@ impl<'a> Spread<'a> {
         products.find_map(|(_, product)| decided(product))
     }
 
-    /// Returns whether a product has at most one solution for a wire inside its factors when all other wires are fixed.
+    /// Returns whether a product has at most one solution for a wire inside its factors when all
+    /// other wires are fixed.
     fn has_one_solution(&self, product: &Relation, wire: u32) -> bool {
         let (a, b, c) = product.parts();
         let (inside, factor) = match (coefficient(a, wire), coefficient(b, wire)) {
@@ -260,7 +266,8 @@ impl<'a> Spread<'a> {
                 return is_square && bound.is_some_and(|x| x * 2_u8 < *modulus().magnitude());
             }
         };
-        // Subtracting `k * inside` from both sides removes the wire from `c`: `inside * (factor - k) = c - k * inside`.
+        // Subtracting `k * inside` from both sides removes the wire from `c`: `inside * (factor -
+        // k) = c - k * inside`.
         let k = coefficient(c, wire) * inverse(coefficient(inside, wire));
         let divisor = sum(factor, Fr::ONE, &vec![(0, k)]);
         let dividend = sum(c, Fr::ONE, &scaled(inside, k));

@@ -1,11 +1,15 @@
-//! Checks whether a decomposition into 254 or more bits is unique. This requires a comparison with the modulus r.
+//! Checks whether a decomposition into 254 or more bits is unique. This requires a comparison with
+//! the modulus r.
 //!
-//! 254 bits can represent every number x below 2^254 - r also as x + r. A strict decomposition therefore compares the bits with r - 1. The
-//! audit tests whether the constraints do that. A number above r - 1 has the same highest bits as r - 1, down to a bit that is 1 where r -
-//! 1 has 0. For each bit at which r - 1 has a 0, the audit assumes that the number has a 1 there, and the same higher bits as r - 1. From
-//! these values it derives the values of other wires, until two values of one wire contradict each other. If each of these assumptions
-//! leads to a contradiction, no number above r - 1 is possible, whatever form the comparison has. A comparison by a sum has no
-//! such contradiction while the lower bits are unknown; [`super::residues`] covers it.
+//! 254 bits can represent every number x below 2^254 - r also as x + r. A strict decomposition
+//! therefore compares the bits with r - 1. The audit tests whether the constraints do that. A
+//! number above r - 1 has the same highest bits as r - 1, down to a bit that is 1 where r -
+//! 1 has 0. For each bit at which r - 1 has a 0, the audit assumes that the number has a 1 there,
+//! and the same higher bits as r - 1. From these values it derives the values of other wires, until
+//! two values of one wire contradict each other. If each of these assumptions leads to a
+//! contradiction, no number above r - 1 is possible, whatever form the comparison has. A comparison
+//! by a sum has no such contradiction while the lower bits are unknown; [`super::residues`] covers
+//! it.
 
 use std::collections::{BTreeSet, HashMap, HashSet};
 
@@ -28,8 +32,8 @@ pub(super) struct Chain {
 }
 
 impl Chain {
-    /// Returns whether this bit decomposition allows only one value for each wire of `terms`. `terms` are those terms of `constraint` whose
-    /// values are not known yet.
+    /// Returns whether this bit decomposition allows only one value for each wire of `terms`.
+    /// `terms` are those terms of `constraint` whose values are not known yet.
     pub(super) fn decides(&self, constraint: u32, terms: &Lc) -> bool {
         if !self.is_strict || self.constraint != constraint {
             return false;
@@ -58,7 +62,8 @@ pub(super) fn chains(system: &System, facts: &Facts, tables: &Tables) -> Vec<Cha
     chains
 }
 
-/// Returns the longest list of at least `least` bits in which each has twice the weight of the one before.
+/// Returns the longest list of at least `least` bits in which each has twice the weight of the one
+/// before.
 pub(super) fn longest_chain(lc: &Lc, facts: &Facts, least: usize) -> Option<Vec<u32>> {
     if lc.len() < least {
         return None;
@@ -119,7 +124,8 @@ struct Assumed<'a> {
 /// An error: two different values were derived for one wire.
 struct Contradiction;
 
-/// A linear combination, split into the sum of the terms whose wires have known values, and the list of the other terms.
+/// A linear combination, split into the sum of the terms whose wires have known values, and the
+/// list of the other terms.
 struct Known {
     value: Fr,
     open: Vec<(u32, Fr)>,
@@ -188,7 +194,8 @@ impl Assumed<'_> {
         }
     }
 
-    /// Solves `factor * other = product` if exactly one wire has no value yet. If all wires have values, checks the equation.
+    /// Solves `factor * other = product` if exactly one wire has no value yet. If all wires have
+    /// values, checks the equation.
     fn solve(&mut self, factor: Fr, other: &Known, product: &Known) -> Result<(), Contradiction> {
         let scaled = other
             .open

@@ -1,4 +1,5 @@
-//! Measures the search that decrypts the largest totals of a vote: `cargo bench -p gadgets --bench tally`.
+//! Measures the search that decrypts the largest totals of a vote: `cargo bench -p gadgets --bench
+//! tally`.
 
 use std::time::Instant;
 

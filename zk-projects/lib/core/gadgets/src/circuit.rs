@@ -2,18 +2,19 @@
 //!
 //! # What it is
 //!
-//! A [`Variable`] is a linear combination of variables together with its value. Sums and multiples cost nothing; only
-//! [`CircuitBuilder::product`] and the `enforce` functions add constraints. This module is a thin layer over arkworks' constraint system.
+//! A [`Variable`] is a linear combination of variables together with its value. Sums and multiples
+//! cost nothing; only [`CircuitBuilder::product`] and the `enforce` functions add constraints. This
+//! module is a thin layer over arkworks' constraint system.
 //!
 //! # What it guarantees
 //!
-//! The variables and constraints of a circuit depend on which variables are constants, never on the values of the other variables. A
-//! product with a constant is a multiple and adds no constraint.
+//! The variables and constraints of a circuit depend on which variables are constants, never on the
+//! values of the other variables. A product with a constant is a multiple and adds no constraint.
 //!
 //! # Limits
 //!
-//! This module does not check that an assignment satisfies the constraints. The prover detects an invalid witness, because it verifies its
-//! own proof.
+//! This module does not check that an assignment satisfies the constraints. The prover detects an
+//! invalid witness, because it verifies its own proof.
 //!
 //! # How it works
 //!
@@ -23,8 +24,8 @@
 //! z = product(x, y)     z = 1*w2          value 21,   constraint  (w1) * (2 w1 + one) = (w2)
 //! ```
 //!
-//! If only a witness is needed ([`ConstraintSystemRef::should_construct_matrices`] is false), the linear combinations are not recorded,
-//! which saves most of the work.
+//! If only a witness is needed ([`ConstraintSystemRef::should_construct_matrices`] is false), the
+//! linear combinations are not recorded, which saves most of the work.
 
 use std::cell::Cell;
 
@@ -46,7 +47,8 @@ enum Form {
     Constant,
     /// A linear combination that was not recorded, because only the witness is needed.
     Unrecorded,
-    /// The terms: factors and wires. Each wire occurs at most once, and the wires are in ascending order.
+    /// The terms: factors and wires. Each wire occurs at most once, and the wires are in ascending
+    /// order.
     Sum(Vec<(Fr, gr1cs::Variable)>),
 }
 
@@ -229,7 +231,8 @@ impl CircuitBuilder {
         &self.public_inputs
     }
 
-    /// Allocates a private input: a value that the prover may choose. The audit shows that the inputs determine all other variables.
+    /// Allocates a private input: a value that the prover may choose. The audit shows that the
+    /// inputs determine all other variables.
     ///
     /// # Errors
     ///
@@ -237,7 +240,8 @@ impl CircuitBuilder {
     ///
     /// # Panics
     ///
-    /// If the circuit already has a computed variable. The `.r1cs` format requires that all inputs come first.
+    /// If the circuit already has a computed variable. The `.r1cs` format requires that all inputs
+    /// come first.
     pub fn private_input(&self, value: Fr) -> Result<Variable, SynthesisError> {
         let count = self.private_inputs.get();
         assert!(
@@ -254,7 +258,8 @@ impl CircuitBuilder {
         self.private_inputs.get()
     }
 
-    /// Allocates a computed variable, without a constraint on it. The caller must add constraints that determine its value.
+    /// Allocates a computed variable, without a constraint on it. The caller must add constraints
+    /// that determine its value.
     ///
     /// # Errors
     ///
@@ -293,8 +298,8 @@ impl CircuitBuilder {
         }
     }
 
-    /// Returns `dividend / divisor`. Adds one variable and one constraint. If both are 0, the prover can choose the result, so the caller
-    /// must exclude this case.
+    /// Returns `dividend / divisor`. Adds one variable and one constraint. If both are 0, the
+    /// prover can choose the result, so the caller must exclude this case.
     ///
     /// # Errors
     ///
@@ -310,7 +315,8 @@ impl CircuitBuilder {
         Ok(quotient)
     }
 
-    /// Returns `if_one` if `bit` is 1, and `if_zero` if it is 0. Adds one constraint. The caller must constrain `bit` to these values.
+    /// Returns `if_one` if `bit` is 1, and `if_zero` if it is 0. Adds one constraint. The caller
+    /// must constrain `bit` to these values.
     ///
     /// # Errors
     ///

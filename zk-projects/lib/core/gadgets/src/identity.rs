@@ -15,7 +15,8 @@ use crate::poseidon::hash;
 
 const PREFIX: &str = "keyproof-member-1-";
 
-/// A member's secret. Wiped when dropped, never printed. As text it is `keyproof-member-1-<secret, 32 bytes><checksum, 4>`.
+/// A member's secret. Wiped when dropped, never printed. As text it is `keyproof-member-1-<secret,
+/// 32 bytes><checksum, 4>`.
 #[derive(Clone, PartialEq, Eq, ZeroizeOnDrop)]
 pub struct Identity {
     secret: Fr,
@@ -29,7 +30,8 @@ impl Identity {
         }
     }
 
-    /// Returns the leaf that makes this identity a member of a tree: the Poseidon hash of the secret.
+    /// Returns the leaf that makes this identity a member of a tree: the Poseidon hash of the
+    /// secret.
     #[must_use]
     pub fn leaf(&self) -> Fr {
         hash(&[self.secret])

@@ -1,4 +1,5 @@
-//! Building blocks for the statements of zero-knowledge proofs: each exists as native code and as a circuit, with the same results.
+//! Building blocks for the statements of zero-knowledge proofs: each exists as native code and as a
+//! circuit, with the same results.
 //!
 //! # What it is
 //!
@@ -17,9 +18,9 @@
 //!
 //! # What it guarantees
 //!
-//! Native code and circuit have the same result for each input. A property test in each module checks this. The hash is compared with two
-//! independent implementations. The number of constraints of each circuit is in `tests/golden/constraints.txt`, and does not depend on
-//! values.
+//! Native code and circuit have the same result for each input. A property test in each module
+//! checks this. The hash is compared with two independent implementations. The number of
+//! constraints of each circuit is in `tests/golden/constraints.txt`, and does not depend on values.
 //!
 //! # Limits
 //!

@@ -2,19 +2,22 @@
 //!
 //! # What it is
 //!
-//! A public input costs a contract 7,000 gas. A word of a payload costs about 100 gas and 42 constraints, so a payload is cheaper for
-//! four words or more. The contract's part is `Payload.sol`.
+//! A public input costs a contract 7,000 gas. A word of a payload costs about 100 gas and 42
+//! constraints, so a payload is cheaper for four words or more. The contract's part is
+//! `Payload.sol`.
 //!
 //! # What it guarantees
 //!
-//! If a proof is valid for the [`inputs`] of the verifier's words, the circuit had the same words. The commitment fixes the circuit's words
-//! before the prover knows the challenge, and the challenge also depends on the verifier's words. Two different lists of at most n words are two
-//! polynomials, which have the same value for at most n of the r possible challenges (the Schwartz-Zippel lemma).
+//! If a proof is valid for the [`inputs`] of the verifier's words, the circuit had the same words.
+//! The commitment fixes the circuit's words before the prover knows the challenge, and the
+//! challenge also depends on the verifier's words. Two different lists of at most n words are two
+//! polynomials, which have the same value for at most n of the r possible challenges (the
+//! Schwartz-Zippel lemma).
 //!
 //! # Limits
 //!
-//! The verifier must compute challenge and evaluation itself. It may take the commitment from the prover. The commitment is not hiding:
-//! all words must be public.
+//! The verifier must compute challenge and evaluation itself. It may take the commitment from the
+//! prover. The commitment is not hiding: all words must be public.
 //!
 //! # How it works
 //!

@@ -1,10 +1,12 @@
 //! A cache of keys whose points were checked to be in the subgroup.
 //!
-//! The check takes long for a large key, and always has the same result for the same file. So the digest of each file that passed the check
-//! is stored in a directory of the user, as the name of an empty file.
+//! The check takes long for a large key, and always has the same result for the same file. So the
+//! digest of each file that passed the check is stored in a directory of the user, as the name of
+//! an empty file.
 //!
-//! The result is not stored beside the key, because an attacker who distributes a bad key could distribute the result with it. An attacker
-//! who can write into the user's directory could also replace the program.
+//! The result is not stored beside the key, because an attacker who distributes a bad key could
+//! distribute the result with it. An attacker who can write into the user's directory could also
+//! replace the program.
 
 use std::fs::{DirBuilder, File};
 use std::os::unix::fs::DirBuilderExt;
@@ -25,8 +27,8 @@ impl CheckedKeyCache {
         Self::default()
     }
 
-    /// Creates a cache in `folder`. The directory is created when it is first needed, and only its owner has access. The caller must
-    /// make sure that no other user can change the directory.
+    /// Creates a cache in `folder`. The directory is created when it is first needed, and only its
+    /// owner has access. The caller must make sure that no other user can change the directory.
     #[must_use]
     pub fn in_directory(folder: PathBuf) -> Self {
         Self {
@@ -40,7 +42,8 @@ impl CheckedKeyCache {
         self.entry(file).is_some_and(|path| path.is_file())
     }
 
-    /// Adds the digest of a file that was checked. Ignores errors: they only mean that the file is checked again.
+    /// Adds the digest of a file that was checked. Ignores errors: they only mean that the file is
+    /// checked again.
     pub fn add(&self, file: &Digest) {
         let (Some(folder), Some(path)) = (&self.folder, self.entry(file)) else {
             return;

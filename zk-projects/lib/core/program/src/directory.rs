@@ -8,12 +8,14 @@
 //! | `verification_key.json` | verifiers, also snarkjs |
 //! | `manifest.json` | provers and verifiers; it describes the other two files |
 //!
-//! The manifest contains the circuit's name, its public inputs with their ranges, and digests of both files and of the circuit's
-//! constraints ([`R1cs::digest`]). If the caller has the circuit, loading compares all of it, so that a key of another statement, or from
-//! before a change of the circuit, is refused. The matrices A and B in the key are also compared with those of the circuit. A key does not
-//! contain the matrix C: for C, trust the manifest or verify the ceremony.
+//! The manifest contains the circuit's name, its public inputs with their ranges, and digests of
+//! both files and of the circuit's constraints ([`R1cs::digest`]). If the caller has the circuit,
+//! loading compares all of it, so that a key of another statement, or from before a change of the
+//! circuit, is refused. The matrices A and B in the key are also compared with those of the
+//! circuit. A key does not contain the matrix C: for C, trust the manifest or verify the ceremony.
 //!
-//! The manifest also says whether the key is an insecure development key: then its creator can forge proofs.
+//! The manifest also says whether the key is an insecure development key: then its creator can
+//! forge proofs.
 
 use std::fmt::Display;
 use std::fs::{self, OpenOptions};
@@ -139,7 +141,8 @@ impl KeyDirectory {
         }
     }
 
-    /// Returns the path of the proving key of the circuit `name`. The path is always inside the directory.
+    /// Returns the path of the proving key of the circuit `name`. The path is always inside the
+    /// directory.
     #[must_use]
     pub fn zkey_path(&self, name: &str) -> PathBuf {
         self.directory
@@ -171,7 +174,8 @@ impl KeyDirectory {
         }
     }
 
-    /// Writes the key of a circuit. The manifest is written last: a directory without one is incomplete.
+    /// Writes the key of a circuit. The manifest is written last: a directory without one is
+    /// incomplete.
     ///
     /// # Errors
     ///
@@ -208,8 +212,8 @@ impl KeyDirectory {
         Ok(manifest)
     }
 
-    /// Loads a proving key, which must belong to `circuit` if that is given. Checks that its points are in the subgroup, unless the cache
-    /// `remembered` contains the file.
+    /// Loads a proving key, which must belong to `circuit` if that is given. Checks that its points
+    /// are in the subgroup, unless the cache `remembered` contains the file.
     ///
     /// # Errors
     ///
@@ -241,7 +245,8 @@ impl KeyDirectory {
         Ok((prover, manifest))
     }
 
-    /// Loads a verification key, which must belong to `circuit` if that is given. Does not need the `.zkey` file.
+    /// Loads a verification key, which must belong to `circuit` if that is given. Does not need the
+    /// `.zkey` file.
     ///
     /// # Errors
     ///
@@ -297,7 +302,8 @@ fn list(inputs: &[ManifestInput]) -> String {
 }
 
 impl Circuit {
-    /// Checks that a key was created for these constraints, as far as the key shows them. `path` is the key's file, for errors.
+    /// Checks that a key was created for these constraints, as far as the key shows them. `path` is
+    /// the key's file, for errors.
     ///
     /// # Errors
     ///

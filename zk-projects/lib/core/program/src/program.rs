@@ -29,7 +29,8 @@ pub struct Circuit {
 }
 
 impl Circuit {
-    /// Creates a circuit whose public wires have the names `input0`, `input1`, ..., and may be any field elements.
+    /// Creates a circuit whose public wires have the names `input0`, `input1`, ..., and may be any
+    /// field elements.
     #[must_use]
     pub fn new(name: impl Into<String>, r1cs: R1cs) -> Self {
         let input = |index| ManifestInput {
@@ -66,15 +67,17 @@ impl Circuit {
 /// The reason why a program refuses an input. It must not contain private values.
 pub type WitnessError = Box<dyn std::error::Error + Send + Sync>;
 
-/// A program that computes the witnesses of one circuit, such as a statement in Rust or a compiled circom circuit.
+/// A program that computes the witnesses of one circuit, such as a statement in Rust or a compiled
+/// circom circuit.
 pub trait Program {
     /// Returns the circuit, or `None` if the program does not contain its constraints.
     ///
-    /// With the circuit, a key for other constraints is refused before proving. Without it, such a key is detected because the new proof
-    /// does not verify.
+    /// With the circuit, a key for other constraints is refused before proving. Without it, such a
+    /// key is detected because the new proof does not verify.
     fn circuit(&self) -> Option<&Circuit>;
 
-    /// Computes the values of all wires from an input document: the constant 1, the public wires, all others.
+    /// Computes the values of all wires from an input document: the constant 1, the public wires,
+    /// all others.
     ///
     /// # Errors
     ///
@@ -152,7 +155,8 @@ pub struct Proved {
 }
 
 impl KeyDirectory {
-    /// Creates and writes a development key. The caller could forge proofs with it, and the manifest says so.
+    /// Creates and writes a development key. The caller could forge proofs with it, and the
+    /// manifest says so.
     ///
     /// # Errors
     ///

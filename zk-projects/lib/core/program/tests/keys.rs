@@ -58,7 +58,8 @@ struct Private {
     factors: [Fr; 2],
 }
 
-/// The statement `factors[0] * factors[1] * TIMES = product`. No constraint uses `small`; the statement declares that it is below 2^8.
+/// The statement `factors[0] * factors[1] * TIMES = product`. No constraint uses `small`; the
+/// statement declares that it is below 2^8.
 struct Factors<const TIMES: u64>;
 
 impl<const TIMES: u64> Statement for Factors<TIMES> {
@@ -130,7 +131,8 @@ fn load<S: R1csCircuit>(folder: &KeyDirectory) -> Result<(Prover, Manifest), Key
     folder.load_prover(Some(&circuit::<S>()), &CheckedKeyCache::disabled())
 }
 
-/// Expects the error [`KeyDirectoryError::Differs`], and returns the name of the value that differs.
+/// Expects the error [`KeyDirectoryError::Differs`], and returns the name of the value that
+/// differs.
 fn difference<T: std::fmt::Debug>(result: Result<T, KeyDirectoryError>) -> &'static str {
     match result.unwrap_err() {
         KeyDirectoryError::Differs { what, .. } => what,
@@ -204,8 +206,8 @@ fn format_of_the_key_manifest_does_not_change() {
     );
 }
 
-/// No constraint uses the input, but the setup adds a row for it. Otherwise a proof would be valid for any value of the input (bug class
-/// Z11 in `docs/security.md`).
+/// No constraint uses the input, but the setup adds a row for it. Otherwise a proof would be valid
+/// for any value of the input (bug class Z11 in `docs/security.md`).
 #[test]
 fn unused_public_input_of_a_proof_cannot_be_changed() {
     let key = setup::insecure_setup(&circuit::<Ours>().r1cs, &mut seeded(2)).unwrap();
@@ -253,7 +255,8 @@ fn key_of_an_earlier_version_of_the_circuit_is_refused() {
     assert_eq!(difference(load::<Factors<2>>(&folder)), "circuit");
     let verifying = folder.load_verifier(Some(&changed));
     assert_eq!(difference(verifying), "circuit");
-    // The manifest has a false digest of the circuit, but the matrices A and B in the key show the difference.
+    // The manifest has a false digest of the circuit, but the matrices A and B in the key show the
+    // difference.
     let manifest = fs::read_to_string(folder.manifest_path()).unwrap();
     let lying = manifest.replace(
         &circuit::<Ours>().r1cs.digest().to_string(),
@@ -310,7 +313,8 @@ fn subgroup_check_runs_only_once_for_each_key_file() {
     assert!(remembered.contains(&digest()));
     assert!(!CheckedKeyCache::disabled().contains(&digest()));
 
-    // Move a point of the key out of the subgroup, and write the digest of the changed key to the manifest.
+    // Move a point of the key out of the subgroup, and write the digest of the changed key to the
+    // manifest.
     let before = digest();
     let mut key = zkey::read(&fs::read(&path).unwrap()).unwrap();
     key.b_g2[3] = outside_of_subgroup();

@@ -1,4 +1,5 @@
-//! The container that `.r1cs`, `.wtns`, `.zkey` and `.ptau` share: a magic word, a version, and numbered sections.
+//! The container that `.r1cs`, `.wtns`, `.zkey` and `.ptau` share: a magic word, a version, and
+//! numbered sections.
 //!
 //! ```text
 //! magic  4 bytes          "r1cs", "wtns", "zkey", "ptau"
@@ -7,8 +8,9 @@
 //! each:     number u32, bytes u64, content
 //! ```
 //!
-//! All numbers are little-endian. Sections may come in any order. [`Sections::parse`] checks every header before any content is read, so
-//! that a truncated file, one with extra bytes or one of another kind is refused at once, with the offset of the error.
+//! All numbers are little-endian. Sections may come in any order. [`Sections::parse`] checks every
+//! header before any content is read, so that a truncated file, one with extra bytes or one of
+//! another kind is refused at once, with the offset of the error.
 
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -38,7 +40,8 @@ impl<'a> Sections<'a> {
     ///
     /// # Errors
     ///
-    /// The file has another magic word or version, a section that occurs twice or reaches beyond the end, or bytes after the last section.
+    /// The file has another magic word or version, a section that occurs twice or reaches beyond
+    /// the end, or bytes after the last section.
     pub fn parse(magic: &'static str, version: u32, bytes: &'a [u8]) -> Result<Self, FormatError> {
         let mut cursor = Cursor::new(magic, bytes, 0);
         let found = cursor.take(4)?;
@@ -108,7 +111,8 @@ impl<'a> Sections<'a> {
         })
     }
 
-    /// Checks that there are no sections except those in `known`. An unknown section could change the meaning of the others.
+    /// Checks that there are no sections except those in `known`. An unknown section could change
+    /// the meaning of the others.
     ///
     /// # Errors
     ///
@@ -242,7 +246,8 @@ impl<'a> Cursor<'a> {
         }
     }
 
-    /// Checks that exactly `count` items of `bytes` bytes each are left. Call it before allocating memory for the items.
+    /// Checks that exactly `count` items of `bytes` bytes each are left. Call it before allocating
+    /// memory for the items.
     ///
     /// # Errors
     ///
@@ -257,7 +262,8 @@ impl<'a> Cursor<'a> {
         )))
     }
 
-    /// Checks that enough bytes are left for `count` items of at least `bytes` bytes each. Call it before allocating memory for the items.
+    /// Checks that enough bytes are left for `count` items of at least `bytes` bytes each. Call it
+    /// before allocating memory for the items.
     ///
     /// # Errors
     ///

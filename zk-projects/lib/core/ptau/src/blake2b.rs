@@ -1,11 +1,12 @@
 //! Blake2b-512 with a state that can be saved and restored ([RFC 7693]).
 //!
-//! A `.ptau` contains, for each contribution, the state of a hash over all points. With this state, the hash can be completed later,
-//! without the points. Well-maintained libraries for Blake2b do not expose this state, so this module computes the hash itself. All other
-//! code uses the `blake2` crate, and a test compares both.
+//! A `.ptau` contains, for each contribution, the state of a hash over all points. With this state,
+//! the hash can be completed later, without the points. Well-maintained libraries for Blake2b do
+//! not expose this state, so this module computes the hash itself. All other code uses the `blake2`
+//! crate, and a test compares both.
 //!
-//! The state's bytes are those of snarkjs 0.7.6: the buffered block of 128 bytes, the eight words of the chain value, bytes
-//! compressed so far, bytes in the block, all little-endian.
+//! The state's bytes are those of snarkjs 0.7.6: the buffered block of 128 bytes, the eight words
+//! of the chain value, bytes compressed so far, bytes in the block, all little-endian.
 //!
 //! [RFC 7693]: https://www.rfc-editor.org/rfc/rfc7693
 
@@ -24,7 +25,8 @@ const IV: [u64; 8] = [
     0x5be0_cd19_137e_2179,
 ];
 
-/// The order of the message's words in each round (RFC 7693, section 2.7); rounds 11 and 12 repeat the first two.
+/// The order of the message's words in each round (RFC 7693, section 2.7); rounds 11 and 12 repeat
+/// the first two.
 const SIGMA: [[usize; 16]; 10] = [
     [0, 1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15],
     [14, 10, 4, 8, 9, 15, 13, 6, 1, 12, 0, 2, 11, 7, 5, 3],
@@ -45,7 +47,8 @@ pub(crate) struct Blake2b {
     /// Number of message bytes compressed so far.
     compressed: u64,
     block: [u8; BLOCK],
-    /// Number of bytes in the block. A full block waits for the next byte, because the last block is compressed differently.
+    /// Number of bytes in the block. A full block waits for the next byte, because the last block
+    /// is compressed differently.
     filled: usize,
 }
 
@@ -87,7 +90,8 @@ impl Blake2b {
         hash
     }
 
-    /// Returns the state of the hash in the format of a `.ptau` file. Unused bytes of the buffered block are zero.
+    /// Returns the state of the hash in the format of a `.ptau` file. Unused bytes of the buffered
+    /// block are zero.
     pub(crate) fn suspend(&self) -> [u8; STATE_BYTES] {
         let mut state = [0; STATE_BYTES];
         state[..self.filled].copy_from_slice(&self.block[..self.filled]);
@@ -99,7 +103,8 @@ impl Blake2b {
         state
     }
 
-    /// Restores a saved state. Returns `None` if the state is invalid: more bytes in the block than it can hold.
+    /// Restores a saved state. Returns `None` if the state is invalid: more bytes in the block than
+    /// it can hold.
     pub(crate) fn resume(state: &[u8; STATE_BYTES]) -> Option<Self> {
         let mut words = [0; 10];
         for (word, bytes) in words.iter_mut().zip(state[BLOCK..].chunks_exact(8)) {
@@ -118,7 +123,8 @@ impl Blake2b {
         })
     }
 
-    /// Compresses the block (RFC 7693, section 3.2). `last` is true for the last block of the message.
+    /// Compresses the block (RFC 7693, section 3.2). `last` is true for the last block of the
+    /// message.
     fn compress(&mut self, last: bool) {
         let mut message = [0; 16];
         for (word, bytes) in message.iter_mut().zip(self.block.chunks_exact(8)) {
@@ -148,7 +154,8 @@ impl Blake2b {
     }
 }
 
-/// Mixes the message words `x` and `y` into the state's words with the indexes `a`, `b`, `c` and `d` (RFC 7693, section 3.1).
+/// Mixes the message words `x` and `y` into the state's words with the indexes `a`, `b`, `c` and
+/// `d` (RFC 7693, section 3.1).
 fn mix(v: &mut [u64; 16], [a, b, c, d]: [usize; 4], x: u64, y: u64) {
     v[a] = v[a].wrapping_add(v[b]).wrapping_add(x);
     v[d] = (v[d] ^ v[a]).rotate_right(32);

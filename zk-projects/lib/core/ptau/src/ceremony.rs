@@ -1,4 +1,5 @@
-//! Code that the ceremonies of both phases share: errors, progress, names, secrets, beacons, published hashes.
+//! Code that the ceremonies of both phases share: errors, progress, names, secrets, beacons,
+//! published hashes.
 
 use ark_bn254::{Fr, G1Affine};
 use ark_ff::{UniformRand, Zero};
@@ -13,7 +14,8 @@ use bn254::curve::Point;
 
 /// Minimum number of hash iterations of a beacon, as a base-2 logarithm.
 pub const MIN_BEACON_LOG2: u32 = 10;
-/// Maximum number of hash iterations of a beacon, as a base-2 logarithm. They take about a day, for the contributor and for each verifier.
+/// Maximum number of hash iterations of a beacon, as a base-2 logarithm. They take about a day, for
+/// the contributor and for each verifier.
 pub const MAX_BEACON_LOG2: u32 = 40;
 /// Longest name of a contributor in characters (UTF-16 units, as snarkjs counts).
 pub const MAX_NAME: usize = 64;
@@ -74,7 +76,8 @@ impl Progress for Quiet {
     fn report(&self, _: &'static str, _: u64, _: u64) {}
 }
 
-/// Formats a hash as ceremonies publish it, and as snarkjs prints it: four lines of four groups of eight hexadecimal digits.
+/// Formats a hash as ceremonies publish it, and as snarkjs prints it: four lines of four groups of
+/// eight hexadecimal digits.
 #[must_use]
 pub fn format_hash(hash: &[u8; 64]) -> String {
     let line = |bytes: &[u8]| {
@@ -105,8 +108,8 @@ pub fn beacon_source(
     })
 }
 
-/// Derives `N` secrets and `N` random points from a beacon's value. A contribution to a key needs one secret and one point, a contribution
-/// to powers of tau needs three of each.
+/// Derives `N` secrets and `N` random points from a beacon's value. A contribution to a key needs
+/// one secret and one point, a contribution to powers of tau needs three of each.
 ///
 /// # Errors
 ///

@@ -1,4 +1,5 @@
-//! Parts of sections that several formats share: the modulus, which identifies the curve, and lists of points.
+//! Parts of sections that several formats share: the modulus, which identifies the curve, and lists
+//! of points.
 
 use std::io::{self, Write};
 
@@ -8,7 +9,8 @@ use rayon::prelude::*;
 use crate::binary::{Cursor, FormatError, Writer};
 use bn254::curve::{NUMBER_BYTES, Point};
 
-/// Reads the size of a field's elements in bytes and the field's modulus, and checks that both are those of `F`.
+/// Reads the size of a field's elements in bytes and the field's modulus, and checks that both are
+/// those of `F`.
 ///
 /// # Errors
 ///
@@ -42,7 +44,8 @@ pub fn write_modulus<F: PrimeField>(out: &mut Vec<u8>) {
 ///
 /// # Errors
 ///
-/// Fewer bytes are left, a number is not reduced, or the point is not on the curve. The subgroup is not checked.
+/// Fewer bytes are left, a number is not reduced, or the point is not on the curve. The subgroup is
+/// not checked.
 pub fn read_point<P: Point>(cursor: &mut Cursor<'_>) -> Result<P, FormatError> {
     let at = cursor.offset();
     let bytes = cursor.take(P::BYTES)?;
@@ -66,7 +69,8 @@ pub fn read_points<P: Point>(cursor: &mut Cursor<'_>, count: usize) -> Result<Ve
         .collect();
     match all {
         Ok(points) => Ok(points),
-        // The threads do not read the points in order. Read them again, one after the other, to find the first invalid point.
+        // The threads do not read the points in order. Read them again, one after the other, to
+        // find the first invalid point.
         Err(_) => (0..count).map(|_| read_point(&mut one_by_one)).collect(),
     }
 }

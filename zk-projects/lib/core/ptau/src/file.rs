@@ -10,8 +10,9 @@
 //!  7  contributions
 //! ```
 //!
-//! Points are in the Montgomery form. A file that is prepared for the second phase also has the sections 12 to 15. [`Ptau::parse`] checks
-//! every length against the header and reads the contributions. Points are read on request, from memory or a mapped file, and checked to be
+//! Points are in the Montgomery form. A file that is prepared for the second phase also has the
+//! sections 12 to 15. [`Ptau::parse`] checks every length against the header and reads the
+//! contributions. Points are read on request, from memory or a mapped file, and checked to be
 //! on their curve. [`verify`](crate::powers::verify) checks that they are powers of one tau.
 
 use std::io::{self, Write};
@@ -31,12 +32,14 @@ const BETA_G2: u32 = 6;
 const CONTRIBUTIONS: u32 = 7;
 /// Numbers of the sections of a file that is not prepared for phase 2.
 const PLAIN: [u32; 7] = [1, 2, 3, 4, 5, BETA_G2, CONTRIBUTIONS];
-/// Numbers of the sections of a file that is prepared for phase 2, in the order in which the sections are written.
+/// Numbers of the sections of a file that is prepared for phase 2, in the order in which the
+/// sections are written.
 const PREPARED: [u32; 11] = [1, 2, 3, 4, 5, BETA_G2, CONTRIBUTIONS, 12, 13, 14, 15];
 
 /// log2 of the smallest supported ceremony size.
 pub const MIN_POWER: u32 = 1;
-/// log2 of the largest supported ceremony size. The field must have roots of unity for twice the size.
+/// log2 of the largest supported ceremony size. The field must have roots of unity for twice the
+/// size.
 pub const MAX_POWER: u32 = 27;
 
 /// Size in bytes of the Blake2b state that each contribution contains.
@@ -71,7 +74,8 @@ impl List {
         }
     }
 
-    /// Returns log2 of the largest domain with Lagrange points of this list, in a file of size 2^`power`.
+    /// Returns log2 of the largest domain with Lagrange points of this list, in a file of size
+    /// 2^`power`.
     #[must_use]
     pub fn largest_domain(self, power: u32) -> u32 {
         match self {
@@ -80,7 +84,8 @@ impl List {
         }
     }
 
-    /// Returns the number of this list's Lagrange points in a file of size 2^`power`, for all domains together.
+    /// Returns the number of this list's Lagrange points in a file of size 2^`power`, for all
+    /// domains together.
     #[must_use]
     pub fn lagrange(self, power: u32) -> usize {
         (2 << self.largest_domain(power)) - 1
@@ -99,7 +104,8 @@ impl List {
     }
 }
 
-/// The powers and contributions of a ceremony: the content of a `.ptau` file without Lagrange points.
+/// The powers and contributions of a ceremony: the content of a `.ptau` file without Lagrange
+/// points.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Powers {
     /// log2 of the largest domain that the powers support.
@@ -152,13 +158,15 @@ pub struct PowersContribution {
     pub beta: SecretProof,
     /// State of the response's Blake2b hash before the proofs for tau, alpha and beta are added.
     pub response_state: [u8; STATE_BYTES],
-    /// Blake2b-512 hash over the response's hash and all points. The proofs of the next contribution depend on it.
+    /// Blake2b-512 hash over the response's hash and all points. The proofs of the next
+    /// contribution depend on it.
     pub next_challenge: [u8; HASH_BYTES],
     /// The origin of the contribution's secrets: random numbers of a person, or a public beacon.
     pub source: Source,
 }
 
-/// A `.ptau` file in memory or memory-mapped. Its lengths and contributions are already checked, its points are not.
+/// A `.ptau` file in memory or memory-mapped. Its lengths and contributions are already checked,
+/// its points are not.
 #[derive(Debug, Clone)]
 pub struct Ptau<'a> {
     sections: Sections<'a>,
@@ -172,8 +180,9 @@ impl<'a> Ptau<'a> {
     ///
     /// # Errors
     ///
-    /// The file is of another kind or for another curve, its size is not supported, a section is missing, unknown or of a length that does
-    /// not fit the header's size, or a contribution is invalid.
+    /// The file is of another kind or for another curve, its size is not supported, a section is
+    /// missing, unknown or of a length that does not fit the header's size, or a contribution
+    /// is invalid.
     pub fn parse(bytes: &'a [u8]) -> Result<Self, FormatError> {
         let sections = Sections::parse(MAGIC, VERSION, bytes)?;
         sections.expect_only(&PREPARED)?;
@@ -205,7 +214,8 @@ impl<'a> Ptau<'a> {
         self.power
     }
 
-    /// Returns log2 of the ceremony's size, which is larger than [`Self::power`] if the file was truncated.
+    /// Returns log2 of the ceremony's size, which is larger than [`Self::power`] if the file was
+    /// truncated.
     #[must_use]
     pub fn ceremony_power(&self) -> u32 {
         self.ceremony_power
@@ -217,7 +227,8 @@ impl<'a> Ptau<'a> {
         &self.contributions
     }
 
-    /// Returns whether the file has Lagrange points. [`Self::parse`] refuses a file that has only some of them.
+    /// Returns whether the file has Lagrange points. [`Self::parse`] refuses a file that has only
+    /// some of them.
     #[must_use]
     pub fn is_prepared(&self) -> bool {
         self.sections
@@ -286,7 +297,8 @@ impl<'a> Ptau<'a> {
         read_some(section, list, count - 1, count)
     }
 
-    /// Writes this file with new Lagrange points. `lagrange` writes the points of one list, from the smallest domain to the largest.
+    /// Writes this file with new Lagrange points. `lagrange` writes the points of one list, from
+    /// the smallest domain to the largest.
     pub(crate) fn write_prepared<W: Write, E: From<io::Error> + From<FormatError>>(
         &self,
         out: W,
@@ -393,8 +405,8 @@ fn read_contribution(cursor: &mut Cursor<'_>) -> Result<PowersContribution, Form
 ///
 /// # Errors
 ///
-/// Write errors, and [`io::ErrorKind::InvalidInput`] for values that do not fit into the format: a name or a beacon value of more than
-/// 255 bytes, or more than 2^255 iterations.
+/// Write errors, and [`io::ErrorKind::InvalidInput`] for values that do not fit into the format: a
+/// name or a beacon value of more than 255 bytes, or more than 2^255 iterations.
 ///
 /// # Panics
 ///

@@ -1,4 +1,5 @@
-//! Powers of tau, the first phase of a setup: file format, ceremony, verification. Also contains what both phases share.
+//! Powers of tau, the first phase of a setup: file format, ceremony, verification. Also contains
+//! what both phases share.
 
 pub mod binary;
 mod blake2b;

@@ -1,11 +1,13 @@
 //! Derives numbers and points from randomness in the same way as snarkjs' ceremonies.
 //!
-//! Everything is drawn from `ChaCha20` with a seed of eight words. A number consists of four 64-bit words, lowest first, each from two
-//! 32-bit draws, the higher first. Bits above the modulus' length are cleared; a draw that is not below the modulus is repeated. The drawn
-//! value is the number's *Montgomery form*: the number times 2^256.
+//! Everything is drawn from `ChaCha20` with a seed of eight words. A number consists of four 64-bit
+//! words, lowest first, each from two 32-bit draws, the higher first. Bits above the modulus'
+//! length are cleared; a draw that is not below the modulus is repeated. The drawn value is the
+//! number's *Montgomery form*: the number times 2^256.
 //!
-//! For a point, x is drawn first, then one bit that chooses between y and -y (1: the larger one). This is repeated until x belongs to a
-//! point. In G2 the point is multiplied by the cofactor, which moves it into the subgroup of order r.
+//! For a point, x is drawn first, then one bit that chooses between y and -y (1: the larger one).
+//! This is repeated until x belongs to a point. In G2 the point is multiplied by the cofactor,
+//! which moves it into the subgroup of order r.
 //!
 //! This is not a constant-time hash to the curve. All hashed values are public.
 
@@ -17,7 +19,8 @@ use bn254::curve::is_larger;
 use rand_chacha::ChaCha20Rng;
 use rand_chacha::rand_core::{RngCore, SeedableRng};
 
-/// Creates the generator that is seeded with the first 32 bytes of a hash, as eight big-endian words.
+/// Creates the generator that is seeded with the first 32 bytes of a hash, as eight big-endian
+/// words.
 ///
 /// # Panics
 ///

@@ -6,8 +6,8 @@ use ark_ec::{AffineRepr, CurveGroup};
 use ark_ff::{UniformRand, Zero};
 use ark_std::rand::{CryptoRng, RngCore};
 
-/// Returns whether `g1.1 = x g1.0` and `g2.1 = x g2.0` for the same x. Returns false if a point is the identity. Checks `e(g1.0, g2.1) =
-/// e(g1.1, g2.0)`.
+/// Returns whether `g1.1 = x g1.0` and `g2.1 = x g2.0` for the same x. Returns false if a point is
+/// the identity. Checks `e(g1.0, g2.1) = e(g1.1, g2.0)`.
 ///
 /// The points of G2 must be in the subgroup.
 #[must_use]
@@ -21,7 +21,8 @@ pub fn same_ratio(g1: (G1Affine, G1Affine), g2: (G2Affine, G2Affine)) -> bool {
 /// Largest numerator and denominator that [`have_small_ratio`] tries.
 const SMALL: usize = 16;
 
-/// Returns whether `a p = b q` or `a p = -b q` for integers a and b from 1 to 16. Then the ratio of two secrets is publicly known.
+/// Returns whether `a p = b q` or `a p = -b q` for integers a and b from 1 to 16. Then the ratio of
+/// two secrets is publicly known.
 ///
 /// This finds mistakes and simple tricks. It cannot show that a secret is unknown.
 #[must_use]
@@ -36,8 +37,8 @@ pub fn have_small_ratio<P: AffineRepr>(p: P, q: P) -> bool {
         .any(|one| of_q.iter().any(|other| one.x() == other.x()))
 }
 
-/// Draws the factors of a random linear combination. If an attacker cannot predict the factors, invalid points are accepted with a
-/// probability of at most 2^-128.
+/// Draws the factors of a random linear combination. If an attacker cannot predict the factors,
+/// invalid points are accepted with a probability of at most 2^-128.
 pub fn weights<R: RngCore + CryptoRng>(count: usize, random: &mut R) -> Vec<Fr> {
     (0..count).map(|_| Fr::from(u128::rand(random))).collect()
 }

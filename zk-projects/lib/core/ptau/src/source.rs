@@ -65,7 +65,8 @@ mod parameter {
 ///
 /// # Errors
 ///
-/// The kind or a parameter is unknown, the parameters are not in order, or they do not fit the kind.
+/// The kind or a parameter is unknown, the parameters are not in order, or they do not fit the
+/// kind.
 pub fn read_source(cursor: &mut Cursor<'_>) -> Result<Source, FormatError> {
     let at = cursor.offset();
     let kind = cursor.u32()?;

@@ -1,14 +1,16 @@
-//! `input.json`: for each input signal a number, or lists of numbers nested as the signal is declared.
+//! `input.json`: for each input signal a number, or lists of numbers nested as the signal is
+//! declared.
 //!
 //! ```json
 //! { "root": "1234", "secret": -1, "path": [["1", "2"], ["3", "4"]] }
 //! ```
 //!
-//! A number is a decimal string, a hexadecimal string after `0x`, a JSON integer below 2^64, `true` or `false`; a minus sign makes it `r`
-//! minus the number. A number that is not below r is refused, while snarkjs reduces it. Lists are flattened in order. A repeated name is
-//! refused.
+//! A number is a decimal string, a hexadecimal string after `0x`, a JSON integer below 2^64, `true`
+//! or `false`; a minus sign makes it `r` minus the number. A number that is not below r is refused,
+//! while snarkjs reduces it. Lists are flattened in order. A repeated name is refused.
 //!
-//! A bus is an object, or a list of its numbers. The fields of an object become signals with names such as `points[1].x`.
+//! A bus is an object, or a list of its numbers. The fields of an object become signals with names
+//! such as `points[1].x`.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -20,7 +22,8 @@ use zeroize::Zeroize;
 use proof::field_text::{parse, parse_decimal};
 use proof::files::json::{JsonError, read_document};
 
-/// Maximum length of a signal's name. The name of a bus is repeated for each field, so a small file with a long name could fill the memory.
+/// Maximum length of a signal's name. The name of a bus is repeated for each field, so a small file
+/// with a long name could fill the memory.
 const MAX_NAME_BYTES: usize = 1024;
 
 /// The values of a circuit's input signals, by name. Wiped when dropped.

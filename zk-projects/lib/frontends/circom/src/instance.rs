@@ -1,4 +1,5 @@
-//! One run of a witness program: its instance, the functions that it may call, and the numbers in its shared memory.
+//! One run of a witness program: its instance, the functions that it may call, and the numbers in
+//! its shared memory.
 
 use ark_bn254::Fr;
 use ark_ff::{BigInt, PrimeField};
@@ -13,7 +14,8 @@ use super::{CircomError, Exception, Limits, WORDS, failed, native, number_of};
 
 /// Largest total number of characters that are kept from the messages of a witness program.
 const MAX_CHARACTERS: usize = 1000;
-/// Largest size of a witness program's table of functions. circom needs one element for each template.
+/// Largest size of a witness program's table of functions. circom needs one element for each
+/// template.
 const MAX_TABLE_ELEMENTS: usize = 1 << 20;
 /// circom's exception number for a constraint or an assertion that does not hold.
 const ASSERTION_FAILED: i32 = 4;
@@ -94,7 +96,8 @@ impl Run {
             .map_err(|error| failed(error, self.limits, &self.store.data().message))
     }
 
-    /// Returns the number in the witness program's shared memory, through which circom passes field elements.
+    /// Returns the number in the witness program's shared memory, through which circom passes field
+    /// elements.
     pub(super) fn shared_number(&mut self) -> Result<BigInt<4>, CircomError> {
         let mut words = [0; WORDS];
         for (index, word) in (0_i32..).zip(&mut words) {
@@ -104,7 +107,8 @@ impl Run {
         Ok(number_of(words))
     }
 
-    /// Writes a number to the witness program's shared memory, through which circom passes field elements.
+    /// Writes a number to the witness program's shared memory, through which circom passes field
+    /// elements.
     pub(super) fn set_shared_number(&mut self, number: Fr) -> Result<(), CircomError> {
         let limbs = number.into_bigint().0;
         let words = limbs
@@ -150,8 +154,8 @@ impl Run {
     }
 }
 
-/// Defines the functions that the witness program may call: one stops it with an exception, and one reports an error message. The functions
-/// for log messages do nothing.
+/// Defines the functions that the witness program may call: one stops it with an exception, and one
+/// reports an error message. The functions for log messages do nothing.
 fn linker(module: &Module) -> Result<Linker<Host>, LinkerError> {
     let mut linker = Linker::new(module.engine());
     linker.func_wrap("runtime", "exceptionHandler", |code: i32| {
@@ -169,8 +173,9 @@ fn linker(module: &Module) -> Result<Linker<Host>, LinkerError> {
 
 /// Receives an error message from the witness program, character by character up to a zero.
 ///
-/// The witness program can send any number of messages, and its memory limit does not cover the messages. Therefore the total length of all
-/// messages has its own limit. Messages are shown on a terminal, so that only printable characters are kept.
+/// The witness program can send any number of messages, and its memory limit does not cover the
+/// messages. Therefore the total length of all messages has its own limit. Messages are shown on a
+/// terminal, so that only printable characters are kept.
 fn keep_message(mut caller: Caller<'_, Host>) -> Result<(), wasmi::Error> {
     let Some(Extern::Func(next)) = caller.get_export("getMessageChar") else {
         return Ok(());

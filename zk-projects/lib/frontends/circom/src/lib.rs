@@ -1,14 +1,17 @@
-//! Computes witnesses of circom's circuits without Node: runs the WebAssembly program that circom 2 writes beside the constraints.
+//! Computes witnesses of circom's circuits without Node: runs the WebAssembly program that circom 2
+//! writes beside the constraints.
 //!
-//! An interpreter (`wasmi`) runs the program with circom's calling convention. There is no paper; the convention is that of the JavaScript
-//! that circom writes next to the program. Native code replaces the program's field arithmetic.
+//! An interpreter (`wasmi`) runs the program with circom's calling convention. There is no paper;
+//! the convention is that of the JavaScript that circom writes next to the program. Native code
+//! replaces the program's field arithmetic.
 //!
-//! Before the circuit runs, the crate checks that each input is present once and has as many values as the circuit declares. A hostile
-//! program cannot run forever, because its steps and its memory are limited. It has no access to files or the network. Log messages of the
-//! program are not shown, because they may be secret. The program's memory is wiped afterwards.
+//! Before the circuit runs, the crate checks that each input is present once and has as many values
+//! as the circuit declares. A hostile program cannot run forever, because its steps and its memory
+//! are limited. It has no access to files or the network. Log messages of the program are not
+//! shown, because they may be secret. The program's memory is wiped afterwards.
 //!
-//! The crate does not check that the witness satisfies the constraints: the prover does that by verifying its own proof. Programs of circom
-//! 1 are refused.
+//! The crate does not check that the witness satisfies the constraints: the prover does that by
+//! verifying its own proof. Programs of circom 1 are refused.
 //!
 //! The calls for an input `{"a": "3"}`:
 //!
@@ -93,7 +96,8 @@ pub enum CircomError {
     /// The input has no value for these signals.
     #[error("inputs are missing: {}", .0.join(", ").escape_debug())]
     MissingSignals(Vec<String>),
-    /// Inputs are missing. Without [`Calculator::with_names`], their names are unknown: the witness program contains only their hashes.
+    /// Inputs are missing. Without [`Calculator::with_names`], their names are unknown: the witness
+    /// program contains only their hashes.
     #[error(
         "inputs are missing: the circuit takes {expected} values in all, the input has {found}. Compare it with the lines `signal input` of the main template"
     )]
@@ -223,7 +227,8 @@ impl Calculator {
         if bytes > self.limits.memory_bytes {
             return Err(CircomError::TooLarge(self.limits.memory_bytes));
         }
-        // Reserve the full capacity at once: a vector that grows would leave copies of secrets in memory.
+        // Reserve the full capacity at once: a vector that grows would leave copies of secrets in
+        // memory.
         let mut wires = Zeroizing::new(Vec::with_capacity(count as usize));
         program.read_wires(count, &mut wires)?;
         Ok(wires)
@@ -241,7 +246,8 @@ impl Program for Calculator {
     }
 }
 
-/// Checks names and numbers of values before any input is set, because the last input starts the computation.
+/// Checks names and numbers of values before any input is set, because the last input starts the
+/// computation.
 fn check_inputs(program: &mut Run, inputs: &Inputs, signals: &[String]) -> Result<(), CircomError> {
     let mut found = 0;
     for (signal, values) in inputs.iter() {

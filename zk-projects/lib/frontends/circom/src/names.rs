@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 
 use crate::native::function_names;
 
-/// Returns the name of each instance of a template, by the number that the third column of the `.sym` file contains. The result is empty
-/// if the witness program `wasm` contains no names.
+/// Returns the name of each instance of a template, by the number that the third column of the
+/// `.sym` file contains. The result is empty if the witness program `wasm` contains no names.
 #[must_use]
 pub fn template_names(wasm: &[u8]) -> BTreeMap<u32, String> {
     // The function that computes instance 7 of the template `Num2Bits` is called `Num2Bits_7_run`.
@@ -18,7 +18,8 @@ pub fn template_names(wasm: &[u8]) -> BTreeMap<u32, String> {
     names.into_iter().filter_map(template).collect()
 }
 
-/// Returns the names of the main component's signals as `input.json` spells them. They are the first lines of the `.sym` file.
+/// Returns the names of the main component's signals as `input.json` spells them. They are the
+/// first lines of the `.sym` file.
 pub(super) fn main_signals(sym: &[u8]) -> Vec<String> {
     let lines = sym.split(|byte| *byte == b'\n').map_while(|line| {
         let mut fields = str::from_utf8(line).ok()?.trim_end().splitn(4, ',');

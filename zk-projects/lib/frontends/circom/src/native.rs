@@ -1,10 +1,13 @@
 //! Replaces the field arithmetic of a witness program with native code.
 //!
-//! Every program of circom 2 contains the same library for numbers of 256 bits. Interpreting it takes most of the time, mainly for
-//! inversions and products. [`patch`] finds these functions by their names, and replaces their bodies with calls through a new table, which
-//! [`install`] fills with native functions. A new import would be simpler to call, but would change the index of every function.
+//! Every program of circom 2 contains the same library for numbers of 256 bits. Interpreting it
+//! takes most of the time, mainly for inversions and products. [`patch`] finds these functions by
+//! their names, and replaces their bodies with calls through a new table, which [`install`] fills
+//! with native functions. A new import would be simpler to call, but would change the index of
+//! every function.
 //!
-//! The format of modules is that of the [WebAssembly specification], section 5.5. A program without names runs unchanged.
+//! The format of modules is that of the [WebAssembly specification], section 5.5. A program without
+//! names runs unchanged.
 //!
 //! [WebAssembly specification]: https://webassembly.github.io/spec/core/binary/modules.html
 
@@ -28,7 +31,8 @@ struct Native {
     run: fn(&mut [u8], [u32; 4]) -> Option<()>,
 }
 
-/// The functions with `F1m` in their names take and return numbers in the Montgomery form, in which arkworks also stores them.
+/// The functions with `F1m` in their names take and return numbers in the Montgomery form, in which
+/// arkworks also stores them.
 const NATIVE: [Native; 7] = [
     Native {
         name: "Fr_F1m_add",
@@ -198,7 +202,8 @@ const NEW_TYPE: [u8; 7] = [0x60, 4, 0x7f, 0x7f, 0x7f, 0x7f, 0];
 /// The new table: references to functions, with a minimum length and no maximum.
 const NEW_TABLE: [u8; 3] = [0x70, 0, NATIVE.len() as u8];
 
-/// Returns a program that calls the native functions, or `None` if `wasm` is malformed or has no names. The result is not validated.
+/// Returns a program that calls the native functions, or `None` if `wasm` is malformed or has no
+/// names. The result is not validated.
 pub(super) fn patch(wasm: &[u8]) -> Option<Vec<u8>> {
     let (header, rest) = wasm.split_at_checked(8)?;
     let sections = Reader(rest).sections()?;
@@ -248,7 +253,8 @@ fn slots(wasm: &[u8]) -> Option<BTreeMap<u32, u8>> {
     Some(slots.collect())
 }
 
-/// Returns the index and the name of each function, from the custom section `name`. Returns `None` if `wasm` is malformed or has no names.
+/// Returns the index and the name of each function, from the custom section `name`. Returns `None`
+/// if `wasm` is malformed or has no names.
 pub(super) fn function_names(wasm: &[u8]) -> Option<Vec<(u32, &[u8])>> {
     const FUNCTION_NAMES: u8 = 1;
     let mut sections = Reader(wasm.get(8..)?).sections()?.into_iter();
@@ -263,7 +269,8 @@ pub(super) fn function_names(wasm: &[u8]) -> Option<Vec<(u32, &[u8])>> {
         .collect()
 }
 
-/// Returns the body of a function that passes its parameters to the native function in `slot` of the table.
+/// Returns the body of a function that passes its parameters to the native function in `slot` of
+/// the table.
 fn native_call(slot: u8, new_type: u32, new_table: u32) -> Vec<u8> {
     const NO_LOCALS: u8 = 0;
     const END: u8 = 0x0b;

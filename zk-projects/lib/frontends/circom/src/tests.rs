@@ -1,4 +1,5 @@
-//! Tests of a witness program that circom wrote, whose results are compared with snarkjs, and tests of hostile programs.
+//! Tests of a witness program that circom wrote, whose results are compared with snarkjs, and tests
+//! of hostile programs.
 
 use std::fs;
 
@@ -179,8 +180,8 @@ fn wasm(sections: &[(u8, Vec<u8>)]) -> Vec<u8> {
     wasm
 }
 
-/// Returns a program with a memory of `pages` pages and one function, `getVersion`, with the code `body`. If `import` is true, the program
-/// needs a function that circom's programs do not need.
+/// Returns a program with a memory of `pages` pages and one function, `getVersion`, with the code
+/// `body`. If `import` is true, the program needs a function that circom's programs do not need.
 fn program(body: &[u8], import: bool, pages: u32) -> Vec<u8> {
     let mut memory = vec![0x01, 0x00];
     for shift in [0, 7, 14] {
@@ -252,9 +253,11 @@ fn crash_of_the_witness_program_is_an_error() {
     assert!(matches!(error, CircomError::Failed(_)), "{error}");
 }
 
-/// Returns a program whose `getVersion` prints ten messages and then fails with an assertion. Each message repeats `character` without end.
+/// Returns a program whose `getVersion` prints ten messages and then fails with an assertion. Each
+/// message repeats `character` without end.
 fn chatty(character: u8) -> Vec<u8> {
-    // A loop prints ten messages. Then the function throws the exception. Without the exception it would return the version 2.
+    // A loop prints ten messages. Then the function throws the exception. Without the exception it
+    // would return the version 2.
     let body = [
         &[1, 1, 0x7f, 0x03, 0x40, 0x10, 1, 0x20, 0, 0x41, 1, 0x6a][..],
         &[0x22, 0, 0x41, 10, 0x49, 0x0d, 0, 0x0b],

@@ -1,7 +1,8 @@
 //! The types of the parameters of `main`, and their encoding as witnesses.
 //!
-//! The parameters are the witnesses 0, 1, ... in the order of their declaration. Arrays, tuples and structs are flattened, and a string is
-//! an array of bytes. The witnesses of the returned value follow directly.
+//! The parameters are the witnesses 0, 1, ... in the order of their declaration. Arrays, tuples and
+//! structs are flattened, and a string is an array of bytes. The witnesses of the returned value
+//! follow directly.
 
 use std::collections::{BTreeSet, HashMap};
 use std::fmt;
@@ -130,7 +131,8 @@ impl Abi {
         parameters.chain(self.return_type.iter().map(|r| (r, Role::Returned)))
     }
 
-    /// Checks that the ABI and the bytecode agree about which witnesses are public, private and returned.
+    /// Checks that the ABI and the bytecode agree about which witnesses are public, private and
+    /// returned.
     pub(crate) fn check(&self, main: &Function) -> Result<(), NoirError> {
         let mut declared = 0_usize;
         for (declaration, _) in self.declarations() {
@@ -148,7 +150,8 @@ impl Abi {
             (Role::Private, &main.private_parameters),
             (Role::Returned, &main.return_values.0),
         ];
-        // The sizes are compared first, because a damaged ABI can declare more elements than fit into memory.
+        // The sizes are compared first, because a damaged ABI can declare more elements than fit
+        // into memory.
         if declared == actual.iter().map(|(_, set)| set.len()).sum::<usize>() {
             let elements = self.elements();
             let witnesses = |role| -> BTreeSet<_> {
@@ -174,7 +177,8 @@ impl Abi {
         self.declarations().map(describe).collect()
     }
 
-    /// Returns the elements of all parameters and of the returned value. The index of an element is the number of its witness.
+    /// Returns the elements of all parameters and of the returned value. The index of an element is
+    /// the number of its witness.
     pub(crate) fn elements(&self) -> Vec<Element> {
         let mut elements = Vec::new();
         for (declaration, role) in self.declarations() {
@@ -194,7 +198,8 @@ impl Abi {
         self.error_types.get(&selector.to_string())?["string"].as_str()
     }
 
-    /// Parses inputs in TOML or JSON. Returns the values of the first witnesses, which include the returned value if the inputs name it.
+    /// Parses inputs in TOML or JSON. Returns the values of the first witnesses, which include the
+    /// returned value if the inputs name it.
     pub(crate) fn encode(&self, text: &[u8]) -> Result<Vec<Fr>, NoirError> {
         let inputs = parse(text).map_err(NoirError::Input)?;
         let is_declared = |name: &String| self.declarations().any(|(d, _)| d.name == *name);
@@ -212,7 +217,8 @@ impl Abi {
     }
 }
 
-/// Parses TOML or JSON. An error names only the line, because the messages of the parsers quote the text, which is secret.
+/// Parses TOML or JSON. An error names only the line, because the messages of the parsers quote the
+/// text, which is secret.
 fn parse(text: &[u8]) -> Result<Map<String, Value>, String> {
     if text.trim_ascii_start().starts_with(b"{") {
         return serde_json::from_slice(text)
@@ -295,7 +301,8 @@ impl Type {
         Ok(())
     }
 
-    /// Returns the least and the greatest number of a numeric type, and the modulus of its negative numbers.
+    /// Returns the least and the greatest number of a numeric type, and the modulus of its negative
+    /// numbers.
     fn bounds(&self) -> Option<(BigInt, BigInt, BigInt)> {
         let (sign, width) = match self {
             Self::Field => {
@@ -314,7 +321,8 @@ impl Type {
         Some((least.clone(), least + &count - 1, count))
     }
 
-    /// Parses a number in decimal or with `0x`. `acir` has a parser too, but it reduces large hexadecimal numbers without an error.
+    /// Parses a number in decimal or with `0x`. `acir` has a parser too, but it reduces large
+    /// hexadecimal numbers without an error.
     fn number(&self, value: &Value) -> Option<Fr> {
         let (least, greatest, modulus) = self.bounds()?;
         let text = match value {

@@ -27,7 +27,8 @@ impl Artifact {
     pub(crate) fn parse(bytes: &[u8]) -> Result<Self, NoirError> {
         let other = |reason: &str| NoirError::NotAnArtifact(reason.to_owned());
         let json: Value = serde_json::from_slice(bytes).map_err(|_| other("it is not JSON"))?;
-        // The version comes first: other versions have other formats, and would only be reported as damaged.
+        // The version comes first: other versions have other formats, and would only be reported as
+        // damaged.
         let version = json["noir_version"].as_str();
         let version = version.ok_or_else(|| other("it has no `noir_version`"))?;
         let version = version.split('+').next().unwrap_or_default().to_owned();
@@ -51,8 +52,9 @@ impl Artifact {
     }
 }
 
-/// Returns whether the crate `acir` describes the output of this compiler. Later compilers are refused too: `acir` ignores fields that it
-/// does not know, and such a field could contain a constraint.
+/// Returns whether the crate `acir` describes the output of this compiler. Later compilers are
+/// refused too: `acir` ignores fields that it does not know, and such a field could contain a
+/// constraint.
 fn is_supported(version: &str) -> bool {
     let number_after = |prefix| version.strip_prefix(prefix)?.parse::<u32>().ok();
     number_after("1.0.0-beta.").is_some_and(|beta| beta >= 26)
@@ -68,7 +70,8 @@ fn decode(bytecode: &str) -> Option<Program> {
     without_panic(|| Program::deserialize_program(&compressed))?.ok()
 }
 
-/// Returns whether the bytes are gzip data of less than [`MAX_INFLATED`] bytes. `acir` decompresses without a limit.
+/// Returns whether the bytes are gzip data of less than [`MAX_INFLATED`] bytes. `acir` decompresses
+/// without a limit.
 pub(crate) fn is_small_gzip(bytes: &[u8]) -> bool {
     let mut inflated = flate2::read::GzDecoder::new(bytes).take(MAX_INFLATED);
     io::copy(&mut inflated, &mut io::sink()).is_ok_and(|size| size < MAX_INFLATED)

@@ -1,7 +1,8 @@
 //! Checks whether a prover can choose what a program returns or accepts.
 //!
-//! The results of unconstrained functions are called *hints*. A dishonest prover can replace a hint by any value that satisfies the
-//! assertions. The crate `circuit-audit` tries to prove that only one value does, and `search` tries to find a second one.
+//! The results of unconstrained functions are called *hints*. A dishonest prover can replace a hint
+//! by any value that satisfies the assertions. The crate `circuit-audit` tries to prove that only
+//! one value does, and `search` tries to find a second one.
 
 use std::collections::BTreeSet;
 
@@ -23,7 +24,8 @@ pub struct Hint {
     pub function: String,
     /// The source line of the call, such as `src/main.nr:7`.
     pub location: String,
-    /// True if Noir's compiler or standard library added the call and its assertions, for example for a division.
+    /// True if Noir's compiler or standard library added the call and its assertions, for example
+    /// for a division.
     pub built_in: bool,
 }
 
@@ -31,7 +33,8 @@ pub struct Hint {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Verdict {
-    /// For all inputs, each hint and each returned value has only one possible value. The assertions can still be too weak.
+    /// For all inputs, each hint and each returned value has only one possible value. The
+    /// assertions can still be too weak.
     Determined,
     /// The audit has neither proved that the program is determined, nor found a fault.
     Undecided,
@@ -43,7 +46,8 @@ pub enum Verdict {
 pub struct Audit {
     /// The conclusion.
     pub verdict: Verdict,
-    /// Hints that were not proved to have only one possible value. Each source line occurs once for each function.
+    /// Hints that were not proved to have only one possible value. Each source line occurs once
+    /// for each function.
     pub open_hints: Vec<Hint>,
     /// Names of the returned values that were not proved to have only one possible value.
     pub open_results: Vec<String>,
@@ -63,7 +67,8 @@ impl NoirProgram {
     /// If the execution belongs to another program.
     #[must_use]
     pub fn audit(&self, execution: Option<&Execution>) -> Audit {
-        // `circuit-audit` needs the returned values before the inputs, so this R1CS has another order of wires than the one of the key.
+        // `circuit-audit` needs the returned values before the inputs, so this R1CS has another
+        // order of wires than the one of the key.
         let Artifact {
             program, sources, ..
         } = &self.artifact;

@@ -6,7 +6,8 @@ use ark_bn254::Fr;
 use ark_ff::{Field, One, Zero};
 use proof::r1cs::{R1cs, Term};
 
-/// A linear combination of wires. Wire 0 is the constant 1. The terms are sorted by wire, each wire occurs once, and no coefficient is 0.
+/// A linear combination of wires. Wire 0 is the constant 1. The terms are sorted by wire, each wire
+/// occurs once, and no coefficient is 0.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Hash)]
 pub(crate) struct Sum(Vec<(u32, Fr)>);
 
@@ -94,8 +95,9 @@ impl Mul<Fr> for &Sum {
 
 /// An R1CS under construction, with a value for each wire.
 ///
-/// The constraints must not depend on the values: use [`Self::value`] only to compute the value of a new wire. If only the constraints are
-/// needed, the values are arbitrary and do not satisfy them.
+/// The constraints must not depend on the values: use [`Self::value`] only to compute the value of
+/// a new wire. If only the constraints are needed, the values are arbitrary and do not satisfy
+/// them.
 pub(crate) struct Builder {
     pub(crate) r1cs: R1cs,
     pub(crate) wires: Vec<Fr>,
@@ -163,7 +165,8 @@ impl Builder {
         self.multiply_add(a, b, &Sum::default())
     }
 
-    /// Returns `dividend / divisor`. The caller must ensure that the divisor is not 0: the prover could choose the result of 0 / 0.
+    /// Returns `dividend / divisor`. The caller must ensure that the divisor is not 0: the prover
+    /// could choose the result of 0 / 0.
     pub(crate) fn divide(&mut self, dividend: &Sum, divisor: &Sum) -> Sum {
         if let Some(inverse) = divisor.as_constant().and_then(|divisor| divisor.inverse()) {
             return dividend * inverse;

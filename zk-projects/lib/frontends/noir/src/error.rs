@@ -4,9 +4,11 @@ use std::cell::Cell;
 use std::panic::{self, AssertUnwindSafe};
 use std::sync::Once;
 
-/// An error about an artifact, an input or a witness file. No message contains the value of an input.
+/// An error about an artifact, an input or a witness file. No message contains the value of an
+/// input.
 ///
-/// A `location` is a source line such as `src/main.nr:7`, or the number of an opcode if the artifact has no debug symbols.
+/// A `location` is a source line such as `src/main.nr:7`, or the number of an opcode if the
+/// artifact has no debug symbols.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum NoirError {
     /// The file is not an artifact of a Noir program.
@@ -61,8 +63,8 @@ pub enum NoirError {
     WitnessFile(String),
 }
 
-/// Runs code of Noir's libraries, which panic on some malformed programs and values. Returns `None` after a panic, and does not print the
-/// panic's message, because it can contain secret values.
+/// Runs code of Noir's libraries, which panic on some malformed programs and values. Returns `None`
+/// after a panic, and does not print the panic's message, because it can contain secret values.
 pub(crate) fn without_panic<T>(work: impl FnOnce() -> T) -> Option<T> {
     thread_local!(static IS_GUARDED: Cell<bool> = const { Cell::new(false) });
     static HOOK: Once = Once::new();

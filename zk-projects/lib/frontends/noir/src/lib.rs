@@ -1,7 +1,9 @@
-//! Translates compiled [Noir] programs to R1CS, so that the crate `program` can create Groth16 keys and proofs for them.
+//! Translates compiled [Noir] programs to R1CS, so that the crate `program` can create Groth16 keys
+//! and proofs for them.
 //!
-//! The compiler writes an *artifact*: a JSON file with the types of the parameters (the ABI), and with the program in the format [ACIR]. An
-//! ACIR program is a list of *opcodes* over variables that are called *witnesses*.
+//! The compiler writes an *artifact*: a JSON file with the types of the parameters (the ABI), and
+//! with the program in the format [ACIR]. An ACIR program is a list of *opcodes* over variables
+//! that are called *witnesses*.
 //!
 //! ```text
 //! artifact --translate--> R1CS                                 NoirProgram::from_artifact
@@ -12,16 +14,19 @@
 //!
 //! # What it guarantees
 //!
-//! Values of the public inputs satisfy the R1CS only if they satisfy the ACIR program. The tests compare the R1CS with the validator of
-//! Noir's crate `acvm`. The translation checks the range of each operand itself, because the compiler removes range checks that other
-//! opcodes imply. It refuses each opcode that it cannot translate.
+//! Values of the public inputs satisfy the R1CS only if they satisfy the ACIR program. The tests
+//! compare the R1CS with the validator of Noir's crate `acvm`. The translation checks the range of
+//! each operand itself, because the compiler removes range checks that other opcodes imply. It
+//! refuses each opcode that it cannot translate.
 //!
 //! # Limits
 //!
-//! `NoirProgram::execute` runs the unconstrained functions of the artifact without a limit of time or memory. Noir's VM does not erase its
-//! copies of the inputs. `docs/noir.md` lists the opcodes and their costs.
+//! `NoirProgram::execute` runs the unconstrained functions of the artifact without a limit of time
+//! or memory. Noir's VM does not erase its copies of the inputs. `docs/noir.md` lists the opcodes
+//! and their costs.
 //!
-//! The crate is empty without its feature `acvm`. Test it with `cargo test -p noir --features acvm`.
+//! The crate is empty without its feature `acvm`. Test it with `cargo test -p noir --features
+//! acvm`.
 //!
 //! [Noir]: https://noir-lang.org
 //! [ACIR]: https://docs.rs/acir/1.0.0
@@ -49,8 +54,9 @@ pub use search::{SearchEnd, SecondAnswer};
 
 /// A compiled program for demos and comparisons. Its source is `samples/membership.nr`.
 pub mod samples {
-    /// The artifact of the statement `merkle-proof`, written in Noir. Its parameters are `root`, `nullifier`, `scope` and `signal`, which
-    /// are public, and `secret`, `position` and `path`.
+    /// The artifact of the statement `merkle-proof`, written in Noir. Its parameters are `root`,
+    /// `nullifier`, `scope` and `signal`, which are public, and `secret`, `position` and
+    /// `path`.
     pub const MEMBERSHIP: &[u8] = include_bytes!("../samples/membership.json");
     /// Valid inputs of [`MEMBERSHIP`], in TOML.
     pub const MEMBERSHIP_INPUTS: &[u8] = include_bytes!("../samples/membership.toml");

@@ -1,4 +1,5 @@
-//! Computes the values of the witnesses with Noir's VM, or reads them from a file of `nargo execute`.
+//! Computes the values of the witnesses with Noir's VM, or reads them from a file of `nargo
+//! execute`.
 
 use acir::FieldElement;
 use acir::brillig::ForeignCallResult;
@@ -43,15 +44,18 @@ pub(crate) struct Failure {
     pub(crate) is_out_of_bounds: bool,
 }
 
-/// Noir's VM with a limit for its work. The program must have passed the translation, which refuses recursion and missing functions.
+/// Noir's VM with a limit for its work. The program must have passed the translation, which refuses
+/// recursion and missing functions.
 pub(crate) struct Machine<'a> {
     pub(crate) program: &'a Program,
-    /// The remaining work of all runs. A step is about one instruction of an unconstrained function.
+    /// The remaining work of all runs. A step is about one instruction of an unconstrained
+    /// function.
     pub(crate) steps: u64,
 }
 
 impl Machine<'_> {
-    /// Runs a function. With a `forgery`, overwrites witnesses after the opcode with the given index, as a dishonest prover can.
+    /// Runs a function. With a `forgery`, overwrites witnesses after the opcode with the given
+    /// index, as a dishonest prover can.
     pub(crate) fn run(
         &mut self,
         index: usize,
@@ -180,7 +184,8 @@ fn residue(opcode: &Opcode, values: &Values) -> Option<FieldElement> {
 }
 
 impl Run {
-    /// Reads a witness file of `nargo execute`. The caller must check the values against the constraints.
+    /// Reads a witness file of `nargo execute`. The caller must check the values against the
+    /// constraints.
     pub(crate) fn read(program: &Program, bytes: &[u8]) -> Result<Self, NoirError> {
         let error = |reason: &str| NoirError::WitnessFile(reason.to_owned());
         let stack =
@@ -193,7 +198,8 @@ impl Run {
         run.ok_or_else(|| error("its functions or parameters differ"))
     }
 
-    /// Removes the values of a call from the stack. nargo pushes them when the call returns, so `main` is the last entry.
+    /// Removes the values of a call from the stack. nargo pushes them when the call returns, so
+    /// `main` is the last entry.
     fn pop(
         program: &Program,
         index: usize,

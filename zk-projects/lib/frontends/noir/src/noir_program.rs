@@ -19,17 +19,20 @@ use crate::machine::{Failure, Machine, Run, Stop};
 use crate::source::Place;
 use crate::translate::translate;
 
-/// The first bytes of a witness file, which is compressed with gzip. No TOML or JSON document begins with them.
+/// The first bytes of a witness file, which is compressed with gzip. No TOML or JSON document
+/// begins with them.
 const GZIP: &[u8] = &[0x1f, 0x8b];
 
 /// A compiled Noir program and its translation to R1CS.
 ///
-/// The public inputs are the public parameters and then the returned value, in the same order as for Noir's own verifiers.
+/// The public inputs are the public parameters and then the returned value, in the same order as
+/// for Noir's own verifiers.
 pub struct NoirProgram {
     pub(crate) artifact: Artifact,
     pub(crate) elements: Vec<Element>,
     circuit: Circuit,
-    /// The opcodes in the order of their constraints, each with the number of constraints up to its end.
+    /// The opcodes in the order of their constraints, each with the number of constraints up to
+    /// its end.
     origins: Vec<(Place, usize)>,
     /// The calls of unconstrained functions.
     pub(crate) hints: Vec<Place>,
@@ -49,7 +52,8 @@ impl Execution {
         &self.wires
     }
 
-    /// Returns the values of the public inputs, in the order of their names in [`NoirProgram::circuit`].
+    /// Returns the values of the public inputs, in the order of their names in
+    /// [`NoirProgram::circuit`].
     #[must_use]
     pub fn public(&self) -> &[Fr] {
         &self.wires[1..=self.public]
@@ -68,12 +72,13 @@ pub struct Cost {
 }
 
 impl NoirProgram {
-    /// Reads and translates the file `target/NAME.json` of the compiler. Does not run any code of the program. The manifest of a
-    /// key records `name`.
+    /// Reads and translates the file `target/NAME.json` of the compiler. Does not run any code of
+    /// the program. The manifest of a key records `name`.
     ///
     /// # Errors
     ///
-    /// If the file is not a valid artifact of a supported compiler, if an opcode has no translation, or if the program is too large.
+    /// If the file is not a valid artifact of a supported compiler, if an opcode has no
+    /// translation, or if the program is too large.
     pub fn from_artifact(name: &str, json: &[u8]) -> Result<Self, NoirError> {
         let artifact = Artifact::parse(json)?;
         let elements = artifact.abi.elements();
@@ -103,7 +108,8 @@ impl NoirProgram {
         &self.artifact.version
     }
 
-    /// Returns the constraints, and a name for each public input, such as `root`, `table[2]` or `return.fee`.
+    /// Returns the constraints, and a name for each public input, such as `root`, `table[2]` or
+    /// `return.fee`.
     #[must_use]
     pub fn circuit(&self) -> &Circuit {
         &self.circuit
@@ -121,7 +127,8 @@ impl NoirProgram {
         self.costs(|place| Some(kind(self.opcode(place)).to_owned()))
     }
 
-    /// Returns the cost of each source line, from the highest. Omits the opcodes without a line, such as the range checks of parameters.
+    /// Returns the cost of each source line, from the highest. Omits the opcodes without a line,
+    /// such as the range checks of parameters.
     #[must_use]
     pub fn costs_by_line(&self) -> Vec<Cost> {
         self.costs(|place| self.artifact.sources.line(place))
@@ -148,12 +155,14 @@ impl NoirProgram {
         costs
     }
 
-    /// Runs the program. `inputs` is the content of `Prover.toml`, a JSON object with the same keys, or the witness file
-    /// `target/NAME.gz` of `nargo execute`. A witness file is only checked.
+    /// Runs the program. `inputs` is the content of `Prover.toml`, a JSON object with the same
+    /// keys, or the witness file `target/NAME.gz` of `nargo execute`. A witness file is only
+    /// checked.
     ///
     /// # Errors
     ///
-    /// If the inputs do not fit the parameters, if an assertion fails, if the program asks an oracle, or if a witness file is damaged.
+    /// If the inputs do not fit the parameters, if an assertion fails, if the program asks an
+    /// oracle, or if a witness file is damaged.
     pub fn execute(&self, inputs: &[u8]) -> Result<Execution, NoirError> {
         if inputs.starts_with(GZIP) {
             return self.read_witness(inputs);

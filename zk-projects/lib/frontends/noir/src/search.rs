@@ -1,9 +1,10 @@
-//! Searches for a second answer: other results of an unconstrained function that satisfy all constraints, and prove something that an
-//! honest run does not.
+//! Searches for a second answer: other results of an unconstrained function that satisfy all
+//! constraints, and prove something that an honest run does not.
 //!
-//! The search replaces one result of a call by a nearby value, and continues the run. If an equation then fails, it tries to repair the
-//! equation with another result of the call, or with an input. The residues of the equation for two values of this witness give a line, and
-//! the zero of the line is the next value to try.
+//! The search replaces one result of a call by a nearby value, and continues the run. If an
+//! equation then fails, it tries to repair the equation with another result of the call, or with an
+//! input. The residues of the equation for two values of this witness give a line, and the zero of
+//! the line is the next value to try.
 
 use std::collections::BTreeMap;
 
@@ -25,7 +26,8 @@ const STEPS: u64 = 30_000_000;
 /// Maximum number of results of one call that the search changes.
 const MAX_RESULTS: usize = 16;
 
-/// Values that satisfy all constraints, although an honest run with the same inputs fails or returns another value.
+/// Values that satisfy all constraints, although an honest run with the same inputs fails or
+/// returns another value.
 pub struct SecondAnswer {
     /// The call whose results were replaced.
     pub hint: Hint,
@@ -33,7 +35,8 @@ pub struct SecondAnswer {
     pub replaced: Vec<(Fr, Fr)>,
     /// Names of the inputs that differ from the given inputs.
     pub changed_inputs: Vec<String>,
-    /// The public inputs after an honest run with the inputs of `forged`, or `None` if this run fails.
+    /// The public inputs after an honest run with the inputs of `forged`, or `None` if this run
+    /// fails.
     pub honest: Option<Vec<Fr>>,
     /// The forged values. A proof for them is valid.
     pub forged: Execution,
@@ -49,13 +52,15 @@ pub enum SearchEnd {
     Found,
     /// The search tried all its candidates. Other second answers can still exist.
     NoneFound,
-    /// The search tried all its candidates for the author's hints, but not for those that Noir itself adds.
+    /// The search tried all its candidates for the author's hints, but not for those that Noir
+    /// itself adds.
     NoneInOwnHints,
     /// The search reached its limit of work, or the program asks an oracle.
     Stopped,
 }
 
-/// Searches the calls in `main`. The hints of the program's author come first, and then those of Noir itself.
+/// Searches the calls in `main`. The hints of the program's author come first, and then those of
+/// Noir itself.
 pub(crate) fn search(noir: &NoirProgram, honest: &Execution) -> Result<SecondAnswer, SearchEnd> {
     let hints = noir.hints.iter().copied();
     let mut places: Vec<_> = hints.filter(|place| place.function == 0).collect();
@@ -127,7 +132,8 @@ impl Search<'_> {
         Ok(None)
     }
 
-    /// Runs the program with the changes, and tries to repair a failed equation: once with a result, and once with an input.
+    /// Runs the program with the changes, and tries to repair a failed equation: once with a
+    /// result, and once with an input.
     fn explore(&mut self, changes: &[Change]) -> Outcome {
         let (place, residue) = match self.run(changes, true)? {
             End::Solved(run) => return self.judge(changes, run),
@@ -172,7 +178,8 @@ impl Search<'_> {
         Ok(None)
     }
 
-    /// Compares a forged run with the honest run for the same inputs. A forged hint that changes no public input is harmless.
+    /// Compares a forged run with the honest run for the same inputs. A forged hint that changes no
+    /// public input is harmless.
     fn judge(&mut self, changes: &[Change], forged: Run) -> Outcome {
         let public = witnesses(&self.noir.elements, &[Role::Public, Role::Returned]);
         let public = |run: &Run| -> Vec<Fr> {
@@ -204,7 +211,8 @@ impl Search<'_> {
         }))
     }
 
-    /// Runs the program with the changed inputs. If `is_forged`, also replaces the results of the current call.
+    /// Runs the program with the changed inputs. If `is_forged`, also replaces the results of the
+    /// current call.
     fn run(&mut self, changes: &[Change], is_forged: bool) -> Result<End, SearchEnd> {
         let with_value = |witness: &Witness| (*witness, self.value(*witness, changes));
         let inputs: BTreeMap<_, _> = self.inputs.iter().map(with_value).collect();

@@ -82,7 +82,8 @@ impl Sources {
         Some(sources)
     }
 
-    /// Returns the source line of an opcode, such as `src/main.nr:7`. For code of Noir's standard library, returns the line that calls it.
+    /// Returns the source line of an opcode, such as `src/main.nr:7`. For code of Noir's standard
+    /// library, returns the line that calls it.
     pub(crate) fn line(&self, place: Place) -> Option<String> {
         let symbols = self.functions.get(place.function)?;
         let frames = &symbols.location_tree.locations;

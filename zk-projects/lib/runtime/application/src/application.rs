@@ -30,7 +30,8 @@ pub trait Application: Sync {
         Ok(())
     }
 
-    /// Runs the application from key to contract on a new devnet, and tries attacks. `directory` is for temporary files.
+    /// Runs the application from key to contract on a new devnet, and tries attacks. `directory` is
+    /// for temporary files.
     ///
     /// # Errors
     ///
@@ -53,7 +54,8 @@ pub trait Application: Sync {
     }
 }
 
-/// The result of a command, ready to print. Wiped when dropped, because it may be the input of a proof.
+/// The result of a command, ready to print. Wiped when dropped, because it may be the input of a
+/// proof.
 pub struct Report {
     /// The result as text.
     pub text: Zeroizing<String>,
@@ -77,7 +79,8 @@ impl Report {
         })
     }
 
-    /// Creates the report of a command that sent no transaction, with data that only the user may see.
+    /// Creates the report of a command that sent no transaction, with data that only the user may
+    /// see.
     ///
     /// # Errors
     ///

@@ -17,14 +17,16 @@ use crate::{Devnet, DevnetReader, Report, Result};
 
 /// Default of `--dir`.
 const DEFAULT_DIRECTORY: &str = "zk-devnet";
-/// Default of `--dir` in earlier versions. Still used if this directory exists and the new default does not.
+/// Default of `--dir` in earlier versions. Still used if this directory exists and the new default
+/// does not.
 const EARLIER_DIRECTORY: &str = "zk-world";
 
 /// The directory with an application's local EVM.
 #[derive(Debug, Clone, Args)]
 pub struct DevnetArgs {
-    /// Directory with the local EVM, the keys and the applications' data; created if it does not exist, and closed to other users. If `zk-devnet` does not exist, an
-    /// existing `zk-world` is used, which was the default in earlier versions
+    /// Directory with the local EVM, the keys and the applications' data; created if it does not
+    /// exist, and closed to other users. If `zk-devnet` does not exist, an existing `zk-world`
+    /// is used, which was the default in earlier versions
     #[arg(
         long,
         value_name = "DIR",
@@ -35,7 +37,8 @@ pub struct DevnetArgs {
 }
 
 impl DevnetArgs {
-    /// Opens the devnet, and runs `command` on it. An error after [`Devnet::submit`] has the kind [`crate::ErrorKind::TookEffect`].
+    /// Opens the devnet, and runs `command` on it. An error after [`Devnet::submit`] has the kind
+    /// [`crate::ErrorKind::TookEffect`].
     ///
     /// # Errors
     ///
@@ -57,7 +60,8 @@ impl DevnetArgs {
         DevnetReader::open(self.directory())
     }
 
-    /// Opens the devnet. From now on, the process creates only files that other users cannot access.
+    /// Opens the devnet. From now on, the process creates only files that other users cannot
+    /// access.
     fn open(&self, checked_keys: CheckedKeyCache, store: Option<Location>) -> Result<Devnet> {
         rustix::process::umask(Mode::RWXG | Mode::RWXO);
         let devnet = Devnet::open(self.directory(), checked_keys, store)?;
@@ -69,7 +73,8 @@ impl DevnetArgs {
         Ok(devnet)
     }
 
-    /// Returns the directory of the local EVM: `dir`, or the default of earlier versions if only that directory exists.
+    /// Returns the directory of the local EVM: `dir`, or the default of earlier versions if only
+    /// that directory exists.
     fn directory(&self) -> &Path {
         let earlier = Path::new(EARLIER_DIRECTORY);
         let is_default = self.dir == Path::new(DEFAULT_DIRECTORY);
@@ -85,9 +90,11 @@ impl DevnetArgs {
 pub struct StoreArgs {
     #[command(flatten)]
     place: DevnetArgs,
-    /// Store for Merkle trees, the salts and commitments of passwords, and a rollup's accounts and transfers: a directory that you own, or a cluster such as tikv://127.0.0.1:2379/mine. Existing data is
-    /// copied, and the choice is remembered. Chain, keys and wallets stay in --dir. A cluster sees when you run a command, and
-    /// from which network address. Default: inside --dir
+    /// Store for Merkle trees, the salts and commitments of passwords, and a rollup's accounts and
+    /// transfers: a directory that you own, or a cluster such as tikv://127.0.0.1:2379/mine.
+    /// Existing data is copied, and the choice is remembered. Chain, keys and wallets stay in
+    /// --dir. A cluster sees when you run a command, and from which network address. Default:
+    /// inside --dir
     #[arg(
         long,
         value_name = "DIR|tikv://HOST:PORT[/NAMESPACE]",
@@ -110,7 +117,8 @@ impl StoreArgs {
         self.open(checked_keys)?.run(command)
     }
 
-    /// Opens the devnet for one step of a program that keeps running. Other commands wait until the devnet is dropped.
+    /// Opens the devnet for one step of a program that keeps running. Other commands wait until the
+    /// devnet is dropped.
     ///
     /// # Errors
     ///
@@ -120,7 +128,8 @@ impl StoreArgs {
     }
 }
 
-/// A `value_parser` for clap whose errors do not repeat the value. Use it for values that the user hides in environment variables.
+/// A `value_parser` for clap whose errors do not repeat the value. Use it for values that the user
+/// hides in environment variables.
 #[derive(Debug, Clone, Copy)]
 pub struct Unechoed<F>(pub F);
 
@@ -151,7 +160,8 @@ where
 ///
 /// # Errors
 ///
-/// If the text is not `0x` and 40 hexadecimal digits, its checksum is wrong, or it is the address of a precompile.
+/// If the text is not `0x` and 40 hexadecimal digits, its checksum is wrong, or it is the address
+/// of a precompile.
 pub fn parse_address(text: &str) -> std::result::Result<Address, &'static str> {
     const FORM: &str = "expected 0x and 40 hexadecimal digits";
     let digits = text.strip_prefix("0x").ok_or(FORM)?;
@@ -168,7 +178,8 @@ pub fn parse_address(text: &str) -> std::result::Result<Address, &'static str> {
     }
 }
 
-/// Parses a duration such as `90s`, `20m`, `12h` or `3d`, and returns it in seconds. For clap's `value_parser`.
+/// Parses a duration such as `90s`, `20m`, `12h` or `3d`, and returns it in seconds. For clap's
+/// `value_parser`.
 ///
 /// # Errors
 ///

@@ -129,7 +129,8 @@ impl DemoReport {
         self.gas.push(Gas { call, gas });
     }
 
-    /// Adds the outcome of an attack. Only a revert counts as a refusal, because after any other error the attack may not have reached the contract.
+    /// Adds the outcome of an attack. Only a revert counts as a refusal, because after any other
+    /// error the attack may not have reached the contract.
     pub fn attack<T>(&mut self, attempt: &'static str, outcome: &Result<T>) {
         self.attacks.push(Attack {
             attempt,

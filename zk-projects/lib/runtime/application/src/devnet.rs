@@ -53,17 +53,19 @@ pub struct Devnet {
     artifacts: Vec<Artifact>,
     /// True after a transaction of [`Self::submit`] is on the chain.
     took_effect: bool,
-    /// A lock that is held while the program runs. Without it, two programs could overwrite each other's chain.
+    /// A lock that is held while the program runs. Without it, two programs could overwrite each
+    /// other's chain.
     _lock: [File; 2],
 }
 
 impl Devnet {
-    /// Opens or creates a devnet in a directory. `store` is the location that the user chose for the applications' stores, or `None` to
-    /// leave them where they are.
+    /// Opens or creates a devnet in a directory. `store` is the location that the user chose for
+    /// the applications' stores, or `None` to leave them where they are.
     ///
     /// # Errors
     ///
-    /// If the directory is in use, belongs to another user, was created by an earlier version, or has lost its chain.
+    /// If the directory is in use, belongs to another user, was created by an earlier version, or
+    /// has lost its chain.
     pub fn open(
         directory: &Path,
         checked_keys: CheckedKeyCache,
@@ -136,7 +138,8 @@ impl Devnet {
         self.chain.fund(account, wei);
     }
 
-    /// Writes the file `name` in the folder `folder` of the devnet, completely or not at all. Read it with [`DevnetReader::file`].
+    /// Writes the file `name` in the folder `folder` of the devnet, completely or not at all. Read
+    /// it with [`DevnetReader::file`].
     ///
     /// # Errors
     ///
@@ -169,7 +172,8 @@ impl Devnet {
         self.took_effect
     }
 
-    /// Sends a transaction that may be repeated without harm, such as an approval, and saves the chain.
+    /// Sends a transaction that may be repeated without harm, such as an approval, and saves the
+    /// chain.
     ///
     /// # Errors
     ///
@@ -185,11 +189,13 @@ impl Devnet {
         Ok(receipt)
     }
 
-    /// Sends a transaction that the user must not repeat, such as a payment, and saves the chain. `value` is in wei.
+    /// Sends a transaction that the user must not repeat, such as a payment, and saves the chain.
+    /// `value` is in wei.
     ///
     /// # Errors
     ///
-    /// As [`Self::call`]. [`Self::took_effect`] says whether the transaction is on the chain nevertheless.
+    /// As [`Self::call`]. [`Self::took_effect`] says whether the transaction is on the chain
+    /// nevertheless.
     pub fn submit<C: SolCall>(
         &mut self,
         from: Address,
@@ -207,7 +213,8 @@ impl Devnet {
         }
     }
 
-    /// Runs a step outside of the chain that the user must not repeat, such as passing on a signed payment.
+    /// Runs a step outside of the chain that the user must not repeat, such as passing on a signed
+    /// payment.
     ///
     /// # Errors
     ///
@@ -239,8 +246,9 @@ impl Devnet {
             .map_err(|error| self.rejected(&error))
     }
 
-    /// Opens the store of an application's public data: in the devnet's directory, or at the location that the user chose. Other programs
-    /// may see all requests to this store, and may change it.
+    /// Opens the store of an application's public data: in the devnet's directory, or at the
+    /// location that the user chose. Other programs may see all requests to this store, and may
+    /// change it.
     ///
     /// # Errors
     ///
@@ -249,7 +257,8 @@ impl Devnet {
         self.stores.open(name)
     }
 
-    /// Opens a store for secrets, such as a wallet. It is always in the devnet's directory, and only its owner can read it.
+    /// Opens a store for secrets, such as a wallet. It is always in the devnet's directory, and
+    /// only its owner can read it.
     ///
     /// # Errors
     ///
@@ -277,7 +286,8 @@ impl Devnet {
     ///
     /// # Errors
     ///
-    /// If the key is damaged, is for another circuit, or is missing although its verifier is deployed.
+    /// If the key is damaged, is for another circuit, or is missing although its verifier is
+    /// deployed.
     pub fn load_prover<S: R1csCircuit>(&self) -> Result<LoadedProver<S>> {
         files::entry(&self.directory, KEYS)?;
         let path = self.keys_path::<S>();
@@ -293,7 +303,8 @@ impl Devnet {
                     "the directory has no manifest.json: remove it, or import a key with `zk-prove setup --zkey`",
                 ));
             }
-            // Create the key under another name, so that a command that is killed leaves no incomplete key.
+            // Create the key under another name, so that a command that is killed leaves no
+            // incomplete key.
             let unfinished = path.with_added_extension("unfinished");
             if files::exists(&unfinished)? {
                 fs::remove_dir_all(&unfinished).map_err(Error::file(&unfinished))?;
@@ -328,8 +339,9 @@ impl Devnet {
         self.check_verifier::<S>(address, key).map(|()| address)
     }
 
-    /// Checks that the proving key of the deployed verifier of `S` is intact. Call it before a step that only a later proof can complete,
-    /// such as a deposit. It is much faster than [`Self::load_prover`], because it does not build the circuit.
+    /// Checks that the proving key of the deployed verifier of `S` is intact. Call it before a step
+    /// that only a later proof can complete, such as a deposit. It is much faster than
+    /// [`Self::load_prover`], because it does not build the circuit.
     ///
     /// # Errors
     ///
@@ -362,8 +374,8 @@ impl Devnet {
         )
     }
 
-    /// Returns the address of the contract `name`. The first call deploys `artifact` with the constructor's `arguments`, a tuple of values
-    /// of fixed size.
+    /// Returns the address of the contract `name`. The first call deploys `artifact` with the
+    /// constructor's `arguments`, a tuple of values of fixed size.
     ///
     /// # Errors
     ///
@@ -381,13 +393,15 @@ impl Devnet {
         }
     }
 
-    /// Deploys creation code with the ABI-encoded arguments of its constructor, and gives the contract the name `name`.
+    /// Deploys creation code with the ABI-encoded arguments of its constructor, and gives the
+    /// contract the name `name`.
     ///
     /// # Errors
     ///
     /// If the constructor reverts, or the chain cannot be saved.
     pub fn deploy(&mut self, name: &str, code: &[u8], arguments: &[u8]) -> Result<Address> {
-        // All devnets have the same chain id. A random sender gives their contracts different addresses, and so different nullifiers.
+        // All devnets have the same chain id. A random sender gives their contracts different
+        // addresses, and so different nullifiers.
         let mut sender = Address::ZERO;
         OsRng.fill_bytes(sender.as_mut_slice());
         let code = Bytes::from([code, arguments].concat());
@@ -416,7 +430,8 @@ fn creator_name(name: &str) -> String {
     format!("creator of {name}")
 }
 
-/// Returns the address of the contract `name` if [`Devnet::deploy`] has created it from exactly this code and these arguments.
+/// Returns the address of the contract `name` if [`Devnet::deploy`] has created it from exactly
+/// this code and these arguments.
 #[must_use]
 pub fn created_from(chain: &Chain, name: &str, code: &[u8], arguments: &[u8]) -> Option<Address> {
     let expected = chain
@@ -431,7 +446,8 @@ pub fn verifier_name<S: R1csCircuit>() -> String {
     format!("{}-verifier", S::NAME)
 }
 
-/// Locks the directory and the file `LOCK`. A user may remove the file, and earlier versions lock only the file.
+/// Locks the directory and the file `LOCK`. A user may remove the file, and earlier versions lock
+/// only the file.
 fn lock(directory: &Path) -> Result<[File; 2]> {
     let path = files::entry(directory, LOCK)?;
     let file = File::options()
@@ -463,7 +479,8 @@ fn new_chain() -> Chain {
     chain
 }
 
-/// Returns whether the time of a chain is more than a minute ahead of `now`, because the clock was wrong during an earlier command.
+/// Returns whether the time of a chain is more than a minute ahead of `now`, because the clock was
+/// wrong during an earlier command.
 #[must_use]
 pub fn is_ahead(chain: &Chain, now: u64) -> bool {
     chain.block().timestamp > now.saturating_add(60)

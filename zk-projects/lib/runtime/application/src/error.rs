@@ -22,7 +22,8 @@ pub enum ErrorKind {
     InUse,
     /// A contract reverted the transaction, or a verifier refused the proof.
     Rejected,
-    /// The command's transaction is on the chain, or may be, and a later step failed. Repeating the command could pay twice.
+    /// The command's transaction is on the chain, or may be, and a later step failed. Repeating the
+    /// command could pay twice.
     TookEffect,
 }
 

@@ -34,7 +34,8 @@ pub fn read(path: &Path) -> Result<String> {
     text.map_err(Error::file(path))
 }
 
-/// Returns whether `path` exists. Unlike [`Path::exists`], reports an I/O error instead of taking it for a missing file.
+/// Returns whether `path` exists. Unlike [`Path::exists`], reports an I/O error instead of taking
+/// it for a missing file.
 pub(crate) fn exists(path: &Path) -> Result<bool> {
     path.try_exists().map_err(Error::file(path))
 }
@@ -59,7 +60,8 @@ pub fn read_secret_text(path: &Path) -> Result<Zeroizing<String>> {
     }
     refuse_foreign_path(path)?;
     let bytes = Zeroizing::new(secrets::read_private(path)?);
-    // The command that wrote the file may have been killed before this step. A pipe or a read-only directory cannot be synced.
+    // The command that wrote the file may have been killed before this step. A pipe or a read-only
+    // directory cannot be synced.
     let _ = secrets::sync_name(path);
     let text =
         std::str::from_utf8(&bytes).map_err(|_| Error::file(path)("not a text file (UTF-8)"))?;
@@ -70,7 +72,8 @@ pub fn read_secret_text(path: &Path) -> Result<Zeroizing<String>> {
 ///
 /// # Errors
 ///
-/// If the file exists, cannot be written, has a reserved name or a name like a secret, or another user could replace it.
+/// If the file exists, cannot be written, has a reserved name or a name like a secret, or another
+/// user could replace it.
 pub fn write_secret(path: &Path, text: &str) -> Result<()> {
     let is_reserved = |name: &OsStr| {
         name == "chain.json.new"
@@ -87,7 +90,8 @@ pub fn write_secret(path: &Path, text: &str) -> Result<()> {
     Ok(secrets::write_new(path, text.as_bytes())?)
 }
 
-/// Refuses the name of a new or missing file if it looks like a secret or an address, or is `-`. The error does not repeat the name.
+/// Refuses the name of a new or missing file if it looks like a secret or an address, or is `-`.
+/// The error does not repeat the name.
 fn refuse_mistaken_name(path: &Path) -> Result<()> {
     let name = path.file_name().unwrap_or_default().as_encoded_bytes();
     let mut numbers = name.split(|byte| !byte.is_ascii_hexdigit());
@@ -99,11 +103,13 @@ fn refuse_mistaken_name(path: &Path) -> Result<()> {
     }
 }
 
-/// Creates a directory unless it exists, and closes it to other users. Unlike the umask, this also overrides an ACL.
+/// Creates a directory unless it exists, and closes it to other users. Unlike the umask, this also
+/// overrides an ACL.
 ///
 /// # Errors
 ///
-/// If another user owns the directory, may write to it, or could redirect its path, or if the file system ignores modes.
+/// If another user owns the directory, may write to it, or could redirect its path, or if the file
+/// system ignores modes.
 pub fn create_private_directory(path: &Path) -> Result<()> {
     create_own_directory(path)?;
     let mode = || Ok::<_, Error>(path.metadata().map_err(Error::file(path))?.mode());
@@ -120,8 +126,9 @@ pub fn create_private_directory(path: &Path) -> Result<()> {
     }
 }
 
-/// Replaces each file in `directory` that other users may open by a private copy, and returns whether there was one. A new mode would not
-/// be enough: a user who has opened the file could still read all that is appended to it.
+/// Replaces each file in `directory` that other users may open by a private copy, and returns
+/// whether there was one. A new mode would not be enough: a user who has opened the file could
+/// still read all that is appended to it.
 pub(crate) fn replace_exposed_files(directory: &Path) -> Result<bool> {
     let mut exposed = Vec::new();
     for child in fs::read_dir(directory).map_err(Error::file(directory))? {
@@ -138,7 +145,8 @@ pub(crate) fn replace_exposed_files(directory: &Path) -> Result<bool> {
     Ok(!exposed.is_empty())
 }
 
-/// Creates a directory of mode 0700 unless it exists. Refuses a directory in which another user could have replaced files.
+/// Creates a directory of mode 0700 unless it exists. Refuses a directory in which another user
+/// could have replaced files.
 pub(crate) fn create_own_directory(path: &Path) -> Result<()> {
     let found = create_synced(path)
         .and_then(|()| path.metadata())
@@ -149,7 +157,8 @@ pub(crate) fn create_own_directory(path: &Path) -> Result<()> {
     }
 }
 
-/// Creates a directory and its missing parents. Syncs their names, so that a power cut cannot remove them with their content.
+/// Creates a directory and its missing parents. Syncs their names, so that a power cut cannot
+/// remove them with their content.
 fn create_synced(path: &Path) -> io::Result<()> {
     let path = std::path::absolute(path)?;
     let missing = path.ancestors().take_while(|part| !part.is_dir()).count();
@@ -161,8 +170,9 @@ fn create_synced(path: &Path) -> io::Result<()> {
     parents.try_for_each(|parent| File::open(parent)?.sync_all())
 }
 
-/// Returns whether other users may write to a file. The user's primary group does not count, because many systems give each user a group
-/// and the umask 002. With an ACL, the group's bits stand for all users that the ACL names.
+/// Returns whether other users may write to a file. The user's primary group does not count,
+/// because many systems give each user a group and the umask 002. With an ACL, the group's bits
+/// stand for all users that the ACL names.
 fn others_may_write(path: &Path, found: &Metadata) -> bool {
     let has_acl = || rustix::fs::getxattr(path, "system.posix_acl_access", &mut [0_u8; 0]).is_ok();
     match found.gid() == getegid().as_raw() && !has_acl() {
@@ -171,12 +181,14 @@ fn others_may_write(path: &Path, found: &Metadata) -> bool {
     }
 }
 
-/// Refuses a path that another user could redirect. Each part, from the root directory on and also in the target of a link, must exist and
-/// belong to the user or to root. Others may write only to a directory with the sticky bit, such as `/tmp`.
+/// Refuses a path that another user could redirect. Each part, from the root directory on and also
+/// in the target of a link, must exist and belong to the user or to root. Others may write only to
+/// a directory with the sticky bit, such as `/tmp`.
 fn refuse_foreign_path(path: &Path) -> Result<()> {
     let mut owners = vec![0, geteuid().as_raw()];
     if geteuid().is_root() {
-        // In a container or with sudo, root often works in the directory of the person who started it.
+        // In a container or with sudo, root often works in the directory of the person who started
+        // it.
         owners.push(fs::metadata(".")?.uid());
     }
     let mut resolved = std::path::absolute(path).map_err(Error::file(path))?;
@@ -189,8 +201,8 @@ fn refuse_foreign_path(path: &Path) -> Result<()> {
     Err(Error::file(path)("the path contains too many links"))
 }
 
-/// Checks the parts of an absolute path in order, so that no other user can replace a part after its check. At the first link, returns the
-/// path with the link's target in its place.
+/// Checks the parts of an absolute path in order, so that no other user can replace a part after
+/// its check. At the first link, returns the path with the link's target in its place.
 fn check_up_to_link(path: &Path, owners: &[u32]) -> Result<Option<PathBuf>> {
     let (mut part, mut rest) = (PathBuf::new(), path.components());
     while let Some(component) = rest.next() {
@@ -212,7 +224,8 @@ fn check_up_to_link(path: &Path, owners: &[u32]) -> Result<Option<PathBuf>> {
     Ok(None)
 }
 
-/// Refuses a standard output that is a file or a pipe which another user may read, the terminal of another user, or systemd's journal.
+/// Refuses a standard output that is a file or a pipe which another user may read, the terminal of
+/// another user, or systemd's journal.
 pub(crate) fn refuse_exposed_output() -> Result<()> {
     let output = File::from(io::stdout().as_fd().try_clone_to_owned()?).metadata()?;
     let is_foreign = ![0, geteuid().as_raw()].contains(&output.uid());
@@ -229,8 +242,9 @@ pub(crate) fn refuse_exposed_output() -> Result<()> {
     }
 }
 
-/// Returns the path of `name` in `directory`. Refuses a link, because writing to it would change another file. Refuses a file that
-/// another user has created or may write to, because that user may still change it. Also checks the content of a directory.
+/// Returns the path of `name` in `directory`. Refuses a link, because writing to it would change
+/// another file. Refuses a file that another user has created or may write to, because that user
+/// may still change it. Also checks the content of a directory.
 pub(crate) fn entry(directory: &Path, name: impl AsRef<Path>) -> Result<PathBuf> {
     let path = directory.join(name);
     let found = match path.symlink_metadata() {
@@ -253,10 +267,12 @@ pub(crate) fn entry(directory: &Path, name: impl AsRef<Path>) -> Result<PathBuf>
     Ok(path)
 }
 
-/// Writes a file of mode 0600 atomically: after a crash, the file has either the old or the complete new content.
+/// Writes a file of mode 0600 atomically: after a crash, the file has either the old or the
+/// complete new content.
 pub(crate) fn write(path: &Path, bytes: &[u8]) -> Result<()> {
     let unfinished = path.with_added_extension("unfinished");
-    // A process that was killed may have left this file. If it cannot be removed, `create_new` fails.
+    // A process that was killed may have left this file. If it cannot be removed, `create_new`
+    // fails.
     let _ = fs::remove_file(&unfinished);
     let mut options = File::options();
     let file = options

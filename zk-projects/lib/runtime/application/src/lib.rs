@@ -1,20 +1,23 @@
-//! A local EVM with keys, contracts and stores in one directory, and the interface of applications that run on it.
+//! A local EVM with keys, contracts and stores in one directory, and the interface of applications
+//! that run on it.
 //!
 //! # What it is
 //!
-//! An [`Application`] adds a command to `zk-prove`. The command opens a [`Devnet`] with [`DevnetArgs::run`] or [`StoreArgs::run`], which
-//! creates keys and deploys contracts when they are first needed.
+//! An [`Application`] adds a command to `zk-prove`. The command opens a [`Devnet`] with
+//! [`DevnetArgs::run`] or [`StoreArgs::run`], which creates keys and deploys contracts when they
+//! are first needed.
 //!
 //! # What it guarantees
 //!
-//! The parts of a directory belong together: a key is compared with the deployed verifier before it is used, and no transaction goes to an
-//! address without code. If a command fails after [`Devnet::submit`], its error says that the transaction took effect. A command never writes
+//! The parts of a directory belong together: a key is compared with the deployed verifier before it
+//! is used, and no transaction goes to an address without code. If a command fails after
+//! [`Devnet::submit`], its error says that the transaction took effect. A command never writes
 //! through a link in the directory, and refuses a path that another user could redirect.
 //!
 //! # Limits
 //!
-//! The keys are insecure, and the chain checks no signatures. One command at a time can change a directory; a server reads
-//! it with a [`DevnetReader`].
+//! The keys are insecure, and the chain checks no signatures. One command at a time can change a
+//! directory; a server reads it with a [`DevnetReader`].
 //!
 //! # How it works
 //!

@@ -3,8 +3,8 @@
 use std::env;
 use std::path::{Path, PathBuf};
 
-/// Returns the path of the program with this name. Looks beside this program, then in the repository in which this program was
-/// built, then in `PATH`.
+/// Returns the path of the program with this name. Looks beside this program, then in the
+/// repository in which this program was built, then in `PATH`.
 #[must_use]
 pub fn find_program(name: &str) -> Option<PathBuf> {
     let own = env::current_exe().unwrap_or_default();

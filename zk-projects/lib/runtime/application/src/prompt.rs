@@ -1,6 +1,7 @@
 //! Asking for a secret at the terminal.
 //!
-//! The terminal collects the whole line. A program that reads single keys wakes up for each of them, and other users can see when it does.
+//! The terminal collects the whole line. A program that reads single keys wakes up for each of
+//! them, and other users can see when it does.
 
 use std::fs::File;
 use std::io::{self, Read, Write};
@@ -13,11 +14,13 @@ const CTRL_C: u8 = 3;
 /// Longest line of a terminal on Linux, in bytes.
 const MAX_LINE_BYTES: usize = 4096;
 
-/// Shows `prompt` on the user's terminal, and returns the line that the user types, without showing it.
+/// Shows `prompt` on the user's terminal, and returns the line that the user types, without showing
+/// it.
 ///
 /// # Errors
 ///
-/// If there is no terminal, the user presses Ctrl-C or Ctrl-D, or the line is not UTF-8 or contains a key such as an arrow.
+/// If there is no terminal, the user presses Ctrl-C or Ctrl-D, or the line is not UTF-8 or contains
+/// a key such as an arrow.
 pub fn ask_secret(prompt: &str) -> io::Result<Zeroizing<String>> {
     let terminal = File::options().read(true).write(true).open("/dev/tty")?;
     ask_at(&terminal, prompt)
@@ -33,7 +36,8 @@ fn ask_at(mut terminal: &File, prompt: &str) -> io::Result<Zeroizing<String>> {
     // Switch off the echo before the prompt appears, because a program may answer at once.
     tcsetattr(terminal, OptionalActions::Now, &hidden)?;
     let line = write!(terminal, "{prompt}").and_then(|()| read_line(terminal));
-    // After an error, discard what else was typed. The shell would show it, and it may be the secret again.
+    // After an error, discard what else was typed. The shell would show it, and it may be the
+    // secret again.
     let when = match line {
         Ok(_) => OptionalActions::Now,
         Err(_) => OptionalActions::Flush,
@@ -64,7 +68,8 @@ mod tests {
 
     use super::*;
 
-    /// Types `keys` as soon as the prompt appears. Returns the answer, and what the terminal shows after the prompt.
+    /// Types `keys` as soon as the prompt appears. Returns the answer, and what the terminal shows
+    /// after the prompt.
     fn answer(keys: &[u8]) -> (Option<String>, String) {
         let flags = OpenptFlags::RDWR | OpenptFlags::NOCTTY | OpenptFlags::CLOEXEC;
         let mut user = File::from(openpt(flags).unwrap());

@@ -66,7 +66,8 @@ impl<S: R1csCircuit> LoadedProver<S> {
         self.prover.verifier()
     }
 
-    /// Creates a proof. Runs the statement's own check first, because its error says which field is invalid.
+    /// Creates a proof. Runs the statement's own check first, because its error says which field is
+    /// invalid.
     ///
     /// # Errors
     ///

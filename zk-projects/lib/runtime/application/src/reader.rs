@@ -18,9 +18,11 @@ use crate::{Error, Result, created_from, files, now, verifier_name};
 /// The inode, the length, and the time of the last change of a file.
 type FileVersion = (u64, u64, i64, i64);
 
-/// Access to the files of a devnet without its lock, for servers. Commands replace each file atomically, so a reader sees whole files.
+/// Access to the files of a devnet without its lock, for servers. Commands replace each file
+/// atomically, so a reader sees whole files.
 ///
-/// A reader refuses a directory that was replaced after its start, because another user may have created the new one.
+/// A reader refuses a directory that was replaced after its start, because another user may have
+/// created the new one.
 #[derive(Debug, Clone)]
 pub struct DevnetReader {
     directory: PathBuf,
@@ -77,7 +79,8 @@ impl DevnetReader {
     /// If the chain cannot be read.
     pub fn chain(&self) -> Result<Chain> {
         let loaded = Chain::load(&self.directory);
-        // Check after reading, because the directory could be replaced between a check and the read.
+        // Check after reading, because the directory could be replaced between a check and the
+        // read.
         self.check_directory()?;
         let mut chain = loaded?;
         chain.set_block(Block {
@@ -87,7 +90,8 @@ impl DevnetReader {
         Ok(chain)
     }
 
-    /// Runs `work` on the current chain, as [`Self::chain`] returns it. Reads the chain again only if its file has changed.
+    /// Runs `work` on the current chain, as [`Self::chain`] returns it. Reads the chain again only
+    /// if its file has changed.
     ///
     /// # Errors
     ///
@@ -133,7 +137,8 @@ impl DevnetReader {
         Ok(self.keys::<S>().load_verifier(Some(&circuit))?.0)
     }
 
-    /// Returns the address of the verifier contract of the statement `S`, if that contract was created from this devnet's key.
+    /// Returns the address of the verifier contract of the statement `S`, if that contract was
+    /// created from this devnet's key.
     ///
     /// # Errors
     ///
@@ -156,7 +161,8 @@ impl DevnetReader {
         Ok((self.read_zkey::<S>(&manifest)?, manifest.zkey.to_string()))
     }
 
-    /// Reads the `.zkey` file of the statement `S`, and compares it with the digest in its manifest.
+    /// Reads the `.zkey` file of the statement `S`, and compares it with the digest in its
+    /// manifest.
     pub(crate) fn read_zkey<S: R1csCircuit>(&self, manifest: &Manifest) -> Result<Vec<u8>> {
         let path = self.keys::<S>().zkey_path(S::NAME);
         let bytes = fs::read(&path).map_err(Error::file(&path))?;

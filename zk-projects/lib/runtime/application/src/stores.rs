@@ -1,4 +1,5 @@
-//! The locations of the applications' stores: in the devnet's directory, or at the location that the option `--store` sets.
+//! The locations of the applications' stores: in the devnet's directory, or at the location that
+//! the option `--store` sets.
 //!
 //! ```text
 //! DIR/NAME              an application's store, unless it was moved
@@ -7,12 +8,15 @@
 //! STORE/NAME            a store that was moved to STORE, a directory or a cluster's namespace
 //! ```
 //!
-//! A location outside the devnet's directory is used only if it is empty or has this devnet's mark, because a tree with events of two
-//! chains would be useless. Existing data is copied to the new location first. Until the new location is recorded, the mark begins with
-//! `moving`, so that an interrupted copy is repeated. Afterwards the old copy loses its mark. If the store is not at its recorded location, the only
-//! other location that is accepted is one with the mark, such as the same directory after it was renamed.
+//! A location outside the devnet's directory is used only if it is empty or has this devnet's mark,
+//! because a tree with events of two chains would be useless. Existing data is copied to the new
+//! location first. Until the new location is recorded, the mark begins with `moving`, so that an
+//! interrupted copy is repeated. Afterwards the old copy loses its mark. If the store is not at its
+//! recorded location, the only other location that is accepted is one with the mark, such as the
+//! same directory after it was renamed.
 //!
-//! A store's directory and its parent must belong to the user and contain no links, because the engine follows links when it writes.
+//! A store's directory and its parent must belong to the user and contain no links, because the
+//! engine follows links when it writes.
 //!
 //! The lock of the devnet's directory allows one writer at a time.
 
@@ -29,7 +33,8 @@ use crate::{Error, Result, files};
 
 const PLACES: &str = "stores.json";
 const ID: &str = "world-id";
-/// Storage key of the record that marks a store as part of this devnet. No key of an application begins like this.
+/// Storage key of the record that marks a store as part of this devnet. No key of an application
+/// begins like this.
 const MARK: &[u8] = b"zk-prove/world";
 const MOVING: &[u8] = b"moving ";
 /// Maximum number of key-value pairs in one batch when a store is copied.
@@ -43,8 +48,8 @@ pub(crate) struct Stores {
 }
 
 impl Stores {
-    /// Creates a handle for the stores of the devnet in `directory`. `wanted` is the location that the user chose, or `None` to leave every
-    /// store where it is.
+    /// Creates a handle for the stores of the devnet in `directory`. `wanted` is the location that
+    /// the user chose, or `None` to leave every store where it is.
     pub(crate) fn new(directory: &Path, wanted: Option<Location>) -> Self {
         Self {
             directory: directory.to_owned(),
@@ -52,7 +57,8 @@ impl Stores {
         }
     }
 
-    /// Opens the store of an application. If the user chose another location, copies the store there first.
+    /// Opens the store of an application. If the user chose another location, copies the store
+    /// there first.
     pub(crate) fn open(&self, name: &str) -> Result<Box<dyn Engine>> {
         let mut places = self.places()?;
         let source = match places.get(name) {
@@ -84,8 +90,9 @@ impl Stores {
         Ok(engine)
     }
 
-    /// Opens the store at `location` if it exists and has this devnet's mark. Also returns the location, with an absolute path. A recorded
-    /// location contains a complete copy, even if its mark still says `moving`.
+    /// Opens the store at `location` if it exists and has this devnet's mark. Also returns the
+    /// location, with an absolute path. A recorded location contains a complete copy, even if
+    /// its mark still says `moving`.
     fn find(
         &self,
         location: &Location,
@@ -145,7 +152,8 @@ impl Stores {
         ))
     }
 
-    /// Copies the data of `source`, the store in `current`, to `wanted`. The mark of the copy says `moving`.
+    /// Copies the data of `source`, the store in `current`, to `wanted`. The mark of the copy says
+    /// `moving`.
     fn copy(
         &self,
         source: &dyn Engine,
@@ -177,7 +185,8 @@ impl Stores {
     }
 }
 
-/// Returns `location` with an absolute path, and creates its directory. Refuses a directory in which another user could place a link.
+/// Returns `location` with an absolute path, and creates its directory. Refuses a directory in
+/// which another user could place a link.
 fn checked(location: &Location) -> Result<Location> {
     let Location::Directory(path) = location else {
         return Ok(location.clone());
@@ -323,7 +332,8 @@ mod tests {
             assert!(error.to_string().contains("other data"), "{error}");
         }
         open(1, None).unwrap().put(b"b", b"2").unwrap();
-        // The store in another devnet's own directory has no record that marks it as part of that devnet, but must be refused too.
+        // The store in another devnet's own directory has no record that marks it as part of that
+        // devnet, but must be refused too.
         let error = open(0, at(worlds[1].path())).err().unwrap();
         assert!(error.to_string().contains("other data"), "{error}");
         let kept = open(0, None).unwrap();

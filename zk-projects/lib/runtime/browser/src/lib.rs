@@ -1,9 +1,10 @@
-//! The prover as WebAssembly. `cargo xtask wasm` compiles it to `package/prover.wasm`, and `package/instance.js` calls it.
+//! The prover as WebAssembly. `cargo xtask wasm` compiles it to `package/prover.wasm`, and
+//! `package/instance.js` calls it.
 //!
 //! The program imports nothing, so it cannot reach the network or the page. A call has three steps:
 //!
-//! 1. The caller gets room for each argument from [`argument`], and fills it. The first two arguments are the name of the operation and
-//!    a random seed of 32 bytes.
+//! 1. The caller gets room for each argument from [`argument`], and fills it. The first two
+//!    arguments are the name of the operation and a random seed of 32 bytes.
 //! 2. The caller calls [`run`].
 //! 3. The caller reads a text at [`result`]: a JSON document, or an error message.
 
@@ -26,7 +27,8 @@ pub extern "C" fn argument(length: usize) -> *mut u8 {
     ARGUMENTS.with_borrow_mut(|arguments| arguments.push_mut(vec![0; length].into()).as_mut_ptr())
 }
 
-/// Runs the operation, and wipes its arguments. Returns the length of the result in bytes; for an error message, the negative length.
+/// Runs the operation, and wipes its arguments. Returns the length of the result in bytes; for an
+/// error message, the negative length.
 #[unsafe(no_mangle)]
 pub extern "C" fn run() -> isize {
     let arguments = ARGUMENTS.take();

@@ -20,7 +20,8 @@ use zeroize::Zeroizing;
 
 type Result<T> = std::result::Result<T, Box<dyn Error>>;
 
-/// Runs the operation that the first argument names, and returns its result as JSON. `loaded` is the key of the last `load`.
+/// Runs the operation that the first argument names, and returns its result as JSON. `loaded` is
+/// the key of the last `load`.
 pub(crate) fn run(loaded: &mut Option<Prover>, arguments: &[&[u8]]) -> Result<String> {
     let [name, seed, arguments @ ..] = arguments else {
         return Err("the call has no name or no seed".into());

@@ -4,12 +4,13 @@ use ark_std::rand::Rng;
 use ark_std::rand::rngs::OsRng;
 use storage::{Batch, Direction, Engine, KeyRange, Reader};
 
-/// Claims `key`, and returns whether the claim succeeded. Among all processes that share the store, at most one call succeeds for each key.
-/// No key may be a prefix of another one.
+/// Claims `key`, and returns whether the claim succeeded. Among all processes that share the store,
+/// at most one call succeeds for each key. No key may be a prefix of another one.
 ///
-/// The function writes a record whose key is `key` followed by random bytes. It succeeds if it then finds no other record with this prefix.
-/// Each claim writes before it reads, so at least one of two claims sees the other's record. The engine therefore needs no conditional
-/// write. Two simultaneous claims can both fail; they remove their records, and the key is free again.
+/// The function writes a record whose key is `key` followed by random bytes. It succeeds if it then
+/// finds no other record with this prefix. Each claim writes before it reads, so at least one of
+/// two claims sees the other's record. The engine therefore needs no conditional write. Two
+/// simultaneous claims can both fail; they remove their records, and the key is free again.
 ///
 /// # Errors
 ///

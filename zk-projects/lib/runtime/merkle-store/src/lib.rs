@@ -2,22 +2,26 @@
 //!
 //! # What it is
 //!
-//! [`TreeStore`] stores a tree of [`gadgets::merkle`] in an engine of `storage`; [`NullifierSet`] stores used nullifiers and other numbers.
-//! A [`Transaction`] collects changes and reads its own writes, so that related changes are stored together or not at all.
-//! [`claim()`] lets only one of several processes use a nonce, a name or a nullifier.
+//! [`TreeStore`] stores a tree of [`gadgets::merkle`] in an engine of `storage`; [`NullifierSet`]
+//! stores used nullifiers and other numbers. A [`Transaction`] collects changes and reads its own
+//! writes, so that related changes are stored together or not at all. [`claim()`] lets only one of
+//! several processes use a nonce, a name or a nullifier.
 //!
 //! # What it guarantees
 //!
-//! After a crash the tree is that of a committed transaction: leaves, inner nodes, count and root agree. A root stays known, with its number
-//! of leaves, until one of these leaves is changed or removed.
+//! After a crash the tree is that of a committed transaction: leaves, inner nodes, count and root
+//! agree. A root stays known, with its number of leaves, until one of these leaves is changed or
+//! removed.
 //!
-//! The store may belong to an attacker. [`TreeStore::load`] reads all leaves, so the store does not learn which leaf the caller needs, and
-//! compares them with a root that the caller trusts. [`TreeStore::follow`] repairs a tree that differs from the caller's list of leaves.
+//! The store may belong to an attacker. [`TreeStore::load`] reads all leaves, so the store does not
+//! learn which leaf the caller needs, and compares them with a root that the caller trusts.
+//! [`TreeStore::follow`] repairs a tree that differs from the caller's list of leaves.
 //!
 //! # Limits
 //!
-//! Each tree has one writer: of two transactions that began in the same state, the second would overwrite the first. Applications therefore
-//! lock the directory and take `&mut self`. [`TreeStore::path`] shows the store which leaf is read: use it only with a private store.
+//! Each tree has one writer: of two transactions that began in the same state, the second would
+//! overwrite the first. Applications therefore lock the directory and take `&mut self`.
+//! [`TreeStore::path`] shows the store which leaf is read: use it only with a private store.
 //!
 //! # How it works
 //!

@@ -53,8 +53,8 @@ impl NullifierSet {
         transaction.put(self.key(number), Vec::new());
     }
 
-    /// Adds a number to the set, and returns whether it was new. If several processes add the same number, at most one of them gets `true`:
-    /// see [`claim()`].
+    /// Adds a number to the set, and returns whether it was new. If several processes add the same
+    /// number, at most one of them gets `true`: see [`claim()`].
     ///
     /// # Errors
     ///

@@ -5,7 +5,8 @@ use std::collections::BTreeMap;
 use bytes::Bytes;
 use storage::{Batch, Direction, Engine, Entries, KeyRange, Reader};
 
-/// Changes to an engine. Reads show the engine's data with these changes. The engine is changed only by [`Transaction::commit`].
+/// Changes to an engine. Reads show the engine's data with these changes. The engine is changed
+/// only by [`Transaction::commit`].
 ///
 /// A transaction is atomic, but not isolated: it does not detect other writers.
 #[must_use = "the changes are lost without `commit`"]

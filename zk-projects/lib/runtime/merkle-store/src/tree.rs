@@ -7,12 +7,12 @@ use storage::{Direction, Engine, KeyRange, Reader};
 
 use crate::{StoreError, Transaction};
 
-/// Maximum number of leaves that [`TreeStore::follow`] adds in one transaction. Such a transaction, which also contains the new inner
-/// nodes, stays within the limits of every storage engine.
+/// Maximum number of leaves that [`TreeStore::follow`] adds in one transaction. Such a transaction,
+/// which also contains the new inner nodes, stays within the limits of every storage engine.
 const PIECE: usize = 1 << 12;
 
-/// A Merkle tree in a storage engine. All keys of the tree begin with its name. The tree has no state in memory: all data is read from the
-/// engine.
+/// A Merkle tree in a storage engine. All keys of the tree begin with its name. The tree has no
+/// state in memory: all data is read from the engine.
 #[derive(Debug, Clone)]
 pub struct TreeStore<const SIBLINGS: usize> {
     name: &'static str,
@@ -84,8 +84,8 @@ impl<const SIBLINGS: usize> TreeStore<SIBLINGS> {
         Ok((count, root))
     }
 
-    /// Replaces the leaf at `position`, and returns the new root. Roots that contain the old leaf are no longer known, so that a removed
-    /// member cannot use them.
+    /// Replaces the leaf at `position`, and returns the new root. Roots that contain the old leaf
+    /// are no longer known, so that a removed member cannot use them.
     ///
     /// # Errors
     ///
@@ -107,7 +107,8 @@ impl<const SIBLINGS: usize> TreeStore<SIBLINGS> {
         Ok(root)
     }
 
-    /// Removes all leaves after the first `count`. Roots that contain a removed leaf are no longer known.
+    /// Removes all leaves after the first `count`. Roots that contain a removed leaf are no longer
+    /// known.
     ///
     /// # Errors
     ///
@@ -121,7 +122,8 @@ impl<const SIBLINGS: usize> TreeStore<SIBLINGS> {
             return Ok(());
         }
         self.forget_roots_after(transaction, count)?;
-        // Append the last leaf again, which computes the nodes above it. Nodes further to the right stay in the engine, but are not read.
+        // Append the last leaf again, which computes the nodes above it. Nodes further to the right
+        // stay in the engine, but are not read.
         let before = count.saturating_sub(1);
         transaction.put(self.key("leaves", &[]), before.to_be_bytes().to_vec());
         if count > 0 {
@@ -131,12 +133,14 @@ impl<const SIBLINGS: usize> TreeStore<SIBLINGS> {
         Ok(())
     }
 
-    /// Makes the stored tree contain exactly `leaves`, and checks that it then has the root `root`. Keeps the stored leaves up to the first
-    /// difference, such as a deposit that a reorganisation of the chain has dropped. Builds a damaged tree again.
+    /// Makes the stored tree contain exactly `leaves`, and checks that it then has the root `root`.
+    /// Keeps the stored leaves up to the first difference, such as a deposit that a
+    /// reorganisation of the chain has dropped. Builds a damaged tree again.
     ///
     /// # Errors
     ///
-    /// [`StoreError::WrongRoot`] if `leaves` do not lead to `root`. Also if the tree is full or the engine fails.
+    /// [`StoreError::WrongRoot`] if `leaves` do not lead to `root`. Also if the tree is full or the
+    /// engine fails.
     pub fn follow(&self, engine: &impl Engine, leaves: &[Fr], root: Fr) -> Result<(), StoreError> {
         let replace_after = |keep: usize| {
             let mut transaction = Transaction::new(engine);
@@ -174,12 +178,14 @@ impl<const SIBLINGS: usize> TreeStore<SIBLINGS> {
         }
     }
 
-    /// Reads the tree that has the root `root` into memory, and computes its inner nodes again. Ignores leaves that were appended later.
-    /// The requests to the engine depend only on `root`, so the engine does not learn which leaf the caller needs.
+    /// Reads the tree that has the root `root` into memory, and computes its inner nodes again.
+    /// Ignores leaves that were appended later. The requests to the engine depend only on
+    /// `root`, so the engine does not learn which leaf the caller needs.
     ///
     /// # Errors
     ///
-    /// [`StoreError::WrongRoot`] if the stored leaves do not lead to `root`. Also if the engine fails or a stored value is damaged.
+    /// [`StoreError::WrongRoot`] if the stored leaves do not lead to `root`. Also if the engine
+    /// fails or a stored value is damaged.
     pub fn load(&self, reader: &impl Reader, root: Fr) -> Result<Tree<SIBLINGS>, StoreError> {
         let count = self.leaf_count_at_root(reader, root)?.unwrap_or(0);
         let mut local = Tree::new(self.shape);
@@ -190,8 +196,8 @@ impl<const SIBLINGS: usize> TreeStore<SIBLINGS> {
         }
     }
 
-    /// Returns the first `count` stored leaves, or fewer if some are missing. Ignores other keys between them, which [`Self::follow`] could
-    /// not repair.
+    /// Returns the first `count` stored leaves, or fewer if some are missing. Ignores other keys
+    /// between them, which [`Self::follow`] could not repair.
     fn first_leaves(&self, reader: &impl Reader, count: u64) -> Result<Vec<Fr>, StoreError> {
         let range = KeyRange::half_open(self.node_key(0, 0), self.node_key(0, count));
         let mut leaves = Vec::new();
@@ -227,7 +233,8 @@ impl<const SIBLINGS: usize> TreeStore<SIBLINGS> {
         Ok(())
     }
 
-    /// Returns the path from the leaf at `position` to the current root. The store sees which leaf this is; [`Self::load`] hides it.
+    /// Returns the path from the leaf at `position` to the current root. The store sees which leaf
+    /// this is; [`Self::load`] hides it.
     ///
     /// # Errors
     ///
@@ -238,8 +245,8 @@ impl<const SIBLINGS: usize> TreeStore<SIBLINGS> {
         Ok(self.shape.path(count, position, node)?)
     }
 
-    /// Returns the number of leaves that the tree had with this root, or `None` if the tree never had it. The root of the empty tree is
-    /// always known.
+    /// Returns the number of leaves that the tree had with this root, or `None` if the tree never
+    /// had it. The root of the empty tree is always known.
     ///
     /// # Errors
     ///

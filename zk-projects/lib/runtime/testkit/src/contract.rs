@@ -2,13 +2,15 @@
 //!
 //! # What it is
 //!
-//! A [`ContractFixture`] contains a key of one statement, a chain with the verifier of that key, and a prover. A test deploys the
-//! statement's contract on a copy of the chain and sends it proofs. The contracts' own tests prove with a circuit that accepts any public
-//! inputs; the tests that use this module check statement, circuit, key, verifier and contract together.
+//! A [`ContractFixture`] contains a key of one statement, a chain with the verifier of that key,
+//! and a prover. A test deploys the statement's contract on a copy of the chain and sends it
+//! proofs. The contracts' own tests prove with a circuit that accepts any public inputs; the tests
+//! that use this module check statement, circuit, key, verifier and contract together.
 //!
 //! # How it works
 //!
-//! Creating the key takes seconds for the largest statement, so all tests of a program share one fixture.
+//! Creating the key takes seconds for the largest statement, so all tests of a program share one
+//! fixture.
 //!
 //! ```text
 //! static FIXTURE: LazyLock<ContractFixture<Login>> = LazyLock::new(ContractFixture::create);
@@ -126,7 +128,8 @@ fn deploy_verifier(chain: &mut Chain, prover: &Prover) -> Address {
     receipt.expect("the verifier is deployed").created
 }
 
-/// Compares the gas of a call with the figure in the application's README. Zero bytes in a call cost less, so the gas varies a little.
+/// Compares the gas of a call with the figure in the application's README. Zero bytes in a call
+/// cost less, so the gas varies a little.
 ///
 /// # Panics
 ///

@@ -8,7 +8,8 @@ use storage::{
     Batch, Direction, Engine, EngineKind, Entries, KeyRange, Limits, MemoryEngine, Reader,
 };
 
-/// An engine in memory that accepts a limited number of writes and refuses all later ones. Clones share the data and the limit.
+/// An engine in memory that accepts a limited number of writes and refuses all later ones. Clones
+/// share the data and the limit.
 #[derive(Clone)]
 pub struct LimitedEngine {
     engine: Arc<MemoryEngine>,
@@ -43,7 +44,8 @@ impl LimitedEngine {
         std::mem::take(&mut self.observer().reads)
     }
 
-    /// Runs `other` directly before the next write, like another process that uses the store at the same time.
+    /// Runs `other` directly before the next write, like another process that uses the store at the
+    /// same time.
     pub fn before_next_write(&self, other: impl FnOnce() + Send + 'static) {
         self.observer().before_write = Some(Box::new(other));
     }

@@ -16,11 +16,13 @@
 //!
 //! # How it works
 //!
-//! Attackers are simulated in two ways. An attacker with a copied proof changes a public input in the witness, and nothing else. A
-//! malicious prover changes a private input in the JSON document, and computes the whole witness again.
+//! Attackers are simulated in two ways. An attacker with a copied proof changes a public input in
+//! the witness, and nothing else. A malicious prover changes a private input in the JSON document,
+//! and computes the whole witness again.
 //!
-//! [`contract`] tests the proofs of a statement with its contract. [`describe_store`] shows in a test whether the format of an
-//! application's directory changed. [`LimitedEngine`] simulates failed writes.
+//! [`contract`] tests the proofs of a statement with its contract. [`describe_store`] shows in a
+//! test whether the format of an application's directory changed. [`LimitedEngine`] simulates
+//! failed writes.
 
 pub mod contract;
 mod engine;
@@ -37,8 +39,9 @@ mod stored;
 /// }
 /// ```
 ///
-/// A statement with points of Baby Jubjub has `uses_curve` in place of `computed`: see [`only_curve_divisions_are_undecided`]. Its
-/// tests with a contract create the real proofs, because its key takes seconds.
+/// A statement with points of Baby Jubjub has `uses_curve` in place of `computed`: see
+/// [`only_curve_divisions_are_undecided`]. Its tests with a contract create the real proofs,
+/// because its key takes seconds.
 #[macro_export]
 macro_rules! statement_tests {
     ($statement:ty, constraints: $count:expr, digest: $digest:expr, computed: $computed:expr $(,)?) => {
@@ -145,7 +148,8 @@ fn synthesised<S: R1csCircuit>((public, private): &Input<S>) -> (Arc<R1cs>, Vec<
     (constraints, wires)
 }
 
-/// Returns the constraints of the first example. Like a key, they serve for all inputs, so a test program builds them only once.
+/// Returns the constraints of the first example. Like a key, they serve for all inputs, so a test
+/// program builds them only once.
 fn shared_constraints<S: R1csCircuit>() -> Arc<R1cs> {
     static ALL: Mutex<BTreeMap<&str, Arc<R1cs>>> = Mutex::new(BTreeMap::new());
     let mut all = ALL.lock().unwrap_or_else(PoisonError::into_inner);
@@ -158,7 +162,8 @@ fn constraints_of_sample<S: R1csCircuit>(seed: u64) -> R1cs {
     constraints::<S>(&public, &private).expect("constraints are synthesised")
 }
 
-/// Checks that examples pass the statement's check and satisfy the constraints, also after a round trip through JSON.
+/// Checks that examples pass the statement's check and satisfy the constraints, also after a round
+/// trip through JSON.
 ///
 /// # Panics
 ///
@@ -212,8 +217,8 @@ pub fn circuit_still_fits_existing_keys<S: R1csCircuit>(count: usize, digest: &s
     );
 }
 
-/// Checks that the JSON document contains the statement's public inputs in the declared order, that a verifier contract exists for their number, and that each
-/// can be any field element.
+/// Checks that the JSON document contains the statement's public inputs in the declared order, that
+/// a verifier contract exists for their number, and that each can be any field element.
 ///
 /// # Panics
 ///
@@ -271,8 +276,9 @@ pub fn changed_public_inputs_are_refused<S: R1csCircuit>() {
     }
 }
 
-/// Checks that a change of any private input violates a constraint, and that the error of the statement's check names a field. `free`
-/// contains the JSON pointers of fields that may change without an error. A pointer also covers all fields below it.
+/// Checks that a change of any private input violates a constraint, and that the error of the
+/// statement's check names a field. `free` contains the JSON pointers of fields that may change
+/// without an error. A pointer also covers all fields below it.
 ///
 /// # Panics
 ///
@@ -335,8 +341,8 @@ fn next(value: &Value) -> Value {
     }
 }
 
-/// Audits the circuit: all inputs together must determine every other wire. The private inputs alone must determine exactly the public
-/// inputs named in `computed`.
+/// Audits the circuit: all inputs together must determine every other wire. The private inputs
+/// alone must determine exactly the public inputs named in `computed`.
 ///
 /// # Panics
 ///
@@ -359,8 +365,9 @@ pub fn inputs_determine_every_wire<S: R1csCircuit>(computed: &[&str]) {
     assert_eq!(names, computed, "{report}");
 }
 
-/// Audits a circuit with points of Baby Jubjub. The audit cannot prove that the divisions of the curve's formulas are never 0 / 0, which
-/// `gadgets::babyjubjub::Multiples` explains instead. It must find no other gap, and no second witness.
+/// Audits a circuit with points of Baby Jubjub. The audit cannot prove that the divisions of the
+/// curve's formulas are never 0 / 0, which `gadgets::babyjubjub::Multiples` explains instead. It
+/// must find no other gap, and no second witness.
 ///
 /// # Panics
 ///
@@ -381,8 +388,8 @@ pub fn only_curve_divisions_are_undecided<S: R1csCircuit>() {
     assert_eq!(report.local_search, LocalSearch::NoneFound);
 }
 
-/// Checks that no constraint follows from the others. Do not use this check for circuits that split numbers into bits: there it also
-/// reports constraints that are needed.
+/// Checks that no constraint follows from the others. Do not use this check for circuits that split
+/// numbers into bits: there it also reports constraints that are needed.
 ///
 /// # Panics
 ///
@@ -420,7 +427,8 @@ pub fn prove<S: R1csCircuit>(prover: &Prover, public: &S::Public, private: &S::P
         .expect("an input that satisfies the statement can be proved")
 }
 
-/// Creates a proof for an example in any proof system, and checks that the proof verifies only with its own public inputs.
+/// Creates a proof for an example in any proof system, and checks that the proof verifies only with
+/// its own public inputs.
 ///
 /// # Panics
 ///

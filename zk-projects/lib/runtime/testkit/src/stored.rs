@@ -8,7 +8,8 @@ use proof::digest::Digest;
 use storage::kvs::{LogEngine, Options};
 use storage::{Direction, KeyRange, Reader};
 
-/// Describes the records in a directory: the number of records of each kind, and the digest of all keys and values.
+/// Describes the records in a directory: the number of records of each kind, and the digest of all
+/// keys and values.
 ///
 /// # Panics
 ///
@@ -33,7 +34,8 @@ pub fn describe_store(directory: &Path) -> String {
     text + &Digest::of(&records).to_string()
 }
 
-/// Returns the part of a key before its numbers: `mixer/deposits/node` for `mixer/deposits/node/LEVEL POSITION`.
+/// Returns the part of a key before its numbers: `mixer/deposits/node` for
+/// `mixer/deposits/node/LEVEL POSITION`.
 fn kind(key: &[u8]) -> String {
     let is_name = |part: &&[u8]| !part.is_empty() && part.iter().all(u8::is_ascii_lowercase);
     let names: Vec<_> = key

@@ -1,10 +1,12 @@
-//! A small web server for the pages of the applications, their style, and the files of the prover for browsers.
+//! A small web server for the pages of the applications, their style, and the files of the prover
+//! for browsers.
 //!
 //! # What it guarantees
 //!
-//! A [`Site`] listens only on loopback, unless it has a TLS certificate. Its pages cannot load anything from another site, and cannot be
-//! shown in a frame. [`Origin::admits`] refuses requests that another site makes in the user's browser, also after DNS rebinding. The
-//! size of a request, its duration and the number of connections are limited.
+//! A [`Site`] listens only on loopback, unless it has a TLS certificate. Its pages cannot load
+//! anything from another site, and cannot be shown in a frame. [`Origin::admits`] refuses requests
+//! that another site makes in the user's browser, also after DNS rebinding. The size of a request,
+//! its duration and the number of connections are limited.
 //!
 //! # Limits
 //!
@@ -55,13 +57,14 @@ pub const TEXT: &str = "text/plain; charset=utf-8";
 /// Media type of other files.
 pub const BINARY: &str = "application/octet-stream";
 
-/// The address of a site as browsers write it: scheme, host, and the port unless it is the default. It has no slash at the end.
+/// The address of a site as browsers write it: scheme, host, and the port unless it is the default.
+/// It has no slash at the end.
 #[derive(Debug, Clone, Copy)]
 pub struct Origin<'a>(pub &'a str);
 
 impl Origin<'_> {
-    /// Returns whether a request is addressed to this site, and does not come from a page of another site. Browsers name the page's
-    /// site in each request that may change something.
+    /// Returns whether a request is addressed to this site, and does not come from a page of
+    /// another site. Browsers name the page's site in each request that may change something.
     #[must_use]
     pub fn admits(self, request: &Request) -> bool {
         let host = self.0.split_once("://").map(|(_, host)| host);
@@ -121,7 +124,8 @@ pub fn not_found() -> Response {
     )
 }
 
-/// Returns `/style.css`, or a file of the package `keyproof-prover` below `/prover/`. Returns [`not_found`] for other paths.
+/// Returns `/style.css`, or a file of the package `keyproof-prover` below `/prover/`. Returns
+/// [`not_found`] for other paths.
 #[must_use]
 pub fn shared_file(path: &str) -> Response {
     match (path, path.strip_prefix("/prover")) {
@@ -142,7 +146,8 @@ pub fn escape(text: &str) -> String {
     text.replace('"', "&quot;").replace('\'', "&#39;")
 }
 
-/// Returns a row of a table that is a bar chart. `percent` is the length of the bar, and `value` is HTML.
+/// Returns a row of a table that is a bar chart. `percent` is the length of the bar, and `value` is
+/// HTML.
 #[must_use]
 pub fn bar_row(name: &str, percent: f64, value: &str) -> String {
     let name = escape(name);
@@ -151,7 +156,8 @@ pub fn bar_row(name: &str, percent: f64, value: &str) -> String {
     )
 }
 
-/// Replaces each `{{name}}` in a template by its value. Does not search the values, so they cannot contain placeholders themselves.
+/// Replaces each `{{name}}` in a template by its value. Does not search the values, so they cannot
+/// contain placeholders themselves.
 ///
 /// # Panics
 ///

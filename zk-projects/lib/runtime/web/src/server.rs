@@ -53,7 +53,8 @@ type Handler = Arc<dyn Fn(&Request) -> Response + Send + Sync>;
 /// The command-line options of a web server.
 #[derive(Debug, Clone, clap::Args)]
 pub struct ListenArgs {
-    /// Address to listen on; port 0 chooses a free port. An address that other machines can reach needs --tls-cert
+    /// Address to listen on; port 0 chooses a free port. An address that other machines can reach
+    /// needs --tls-cert
     #[arg(long, value_name = "HOST:PORT", value_parser = command_line::address)]
     listen: Option<SocketAddr>,
     /// Address at which browsers reach the site, such as `https://example.com`. Default: a name that ends with .localhost
@@ -152,8 +153,9 @@ fn normalised(url: &str) -> String {
     url.strip_suffix(default_port).unwrap_or(&url).to_owned()
 }
 
-/// Listens on `address`, and returns the actual address. Browsers try a name that ends with `.localhost` on both loopback addresses. So
-/// the server takes the port on both: otherwise another user of the machine could serve a false page on the second one.
+/// Listens on `address`, and returns the actual address. Browsers try a name that ends with
+/// `.localhost` on both loopback addresses. So the server takes the port on both: otherwise another
+/// user of the machine could serve a false page on the second one.
 fn listen(wanted: SocketAddr) -> io::Result<(Vec<TcpListener>, SocketAddr)> {
     let first = TcpListener::bind(wanted)?;
     let (address, mut listeners) = (first.local_addr()?, vec![first]);
@@ -240,7 +242,8 @@ async fn accept(
             continue;
         };
         let (tls, shared) = (tls.clone(), handler.clone());
-        // The handler owns the place. So a request keeps it until it is handled, even if its client has gone.
+        // The handler owns the place. So a request keeps it until it is handled, even if its client
+        // has gone.
         let handler: Handler = Arc::new(move |request| {
             let _ = &place;
             shared(request)

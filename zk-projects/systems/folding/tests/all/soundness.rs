@@ -83,7 +83,8 @@ fn position_cannot_be_skipped() {
 
 #[test]
 fn bits_of_the_position_must_be_0_or_1() {
-    // 2 + 2 * 0 is the position 2, but these bits select -1 times the first child and 2 times the second.
+    // 2 + 2 * 0 is the position 2, but these bits select -1 times the first child and 2 times the
+    // second.
     let mut step = honest(0);
     (step.before.size, step.after.size) = (2, 3);
     step.bits[0] = [Fr::from(2), Fr::ZERO];

@@ -1,4 +1,5 @@
-//! The exported contract in the local EVM. Without a Solidity compiler, these tests print `SKIPPED`.
+//! The exported contract in the local EVM. Without a Solidity compiler, these tests print
+//! `SKIPPED`.
 
 use std::io::Write;
 use std::sync::LazyLock;
@@ -37,7 +38,8 @@ fn with_contract(test: impl FnOnce(Deployed, Vec<u8>)) {
     }
 }
 
-/// Returns the contract's error for each word of the calldata, after `amount` was added to this word.
+/// Returns the contract's error for each word of the calldata, after `amount` was added to this
+/// word.
 fn errors_after_adding(contract: &mut Deployed, calldata: &[u8], amount: U256) -> Vec<String> {
     let call = |at: usize| {
         let mut changed = calldata.to_vec();

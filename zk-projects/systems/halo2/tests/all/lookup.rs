@@ -1,4 +1,5 @@
-//! The example of the lesson: a lookup shows that amounts are between 1 and 200, with one row for each amount and without any bits.
+//! The example of the lesson: a lookup shows that amounts are between 1 and 200, with one row for
+//! each amount and without any bits.
 
 use halo2_axiom::circuit::{Layouter, SimpleFloorPlanner, Value};
 use halo2_axiom::dev::MockProver;
@@ -30,7 +31,8 @@ impl Circuit<Fr> for Amounts {
             let amount = cells.query_advice(amounts, Rotation::cur());
             let used = cells.query_fixed(selector, Rotation::cur());
             let unused = Expression::Constant(Fr::one()) - used.clone();
-            // A lookup applies to every row. Unused rows look up MIN; with `used * amount` alone, the table would have to contain 0.
+            // A lookup applies to every row. Unused rows look up MIN; with `used * amount` alone,
+            // the table would have to contain 0.
             vec![(used * amount + unused * Fr::from(MIN), table)]
         });
         (amounts, selector, table)

@@ -21,8 +21,8 @@ fn satisfies(layout: Layout, table: &Table, public: &[Fr]) -> bool {
     prover.unwrap().verify().is_ok()
 }
 
-/// Returns a table in which all rounds are correct, and its public inputs. `change` can modify the first state of each hash: hash 0 is the
-/// leaf, 1 and 2 are the levels, 3 is the nullifier.
+/// Returns a table in which all rounds are correct, and its public inputs. `change` can modify the
+/// first state of each hash: hash 0 is the leaf, 1 and 2 are the levels, 3 is the nullifier.
 fn table_with(change: impl Fn(usize, &mut Vec<Fr>)) -> (Table, Vec<Fr>) {
     let [secret, scope, signal, sibling] = [4242, 7, 99, 5].map(Fr::from);
     let mut table = Table::default();
@@ -37,7 +37,8 @@ fn table_with(change: impl Fn(usize, &mut Vec<Fr>)) -> (Table, Vec<Fr>) {
     (table, vec![root, nullifier, scope, signal])
 }
 
-/// Returns whether the circuit accepts a table in which 1 is added to one number of the first state of one hash.
+/// Returns whether the circuit accepts a table in which 1 is added to one number of the first state
+/// of one hash.
 fn accepts_other_input(hash: usize, column: usize) -> bool {
     let (table, public) = table_with(|index, state| {
         if index == hash {

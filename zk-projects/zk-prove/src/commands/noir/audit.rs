@@ -63,7 +63,8 @@ pub(super) fn run(
     Ok(Outcome::of(audit.verdict != Verdict::Underconstrained))
 }
 
-/// Audits a program without inputs, and prints a warning to standard error unless the inputs determine all results.
+/// Audits a program without inputs, and prints a warning to standard error unless the inputs
+/// determine all results.
 pub(super) fn warn(program: &NoirProgram) {
     let problem = match audit(program, None).verdict {
         Verdict::Determined => return,

@@ -9,7 +9,8 @@ use crate::commands::Outcome;
 use crate::error::CliError;
 use crate::output::Output;
 
-/// Approximate gas for a call of a verifier contract without public inputs, and for each public input.
+/// Approximate gas for a call of a verifier contract without public inputs, and for each public
+/// input.
 const BASE_GAS: usize = 207_000;
 const INPUT_GAS: usize = 6_600;
 /// Maximum number of source lines in the text.

@@ -1,4 +1,5 @@
-//! `noir`: the commands for compiled Noir programs. They use the same keys, prover and contracts as the other commands.
+//! `noir`: the commands for compiled Noir programs. They use the same keys, prover and contracts as
+//! the other commands.
 
 mod audit;
 mod demo;
@@ -106,7 +107,8 @@ fn verifier_source(
         )
     };
     let source = match source(&names) {
-        // Noir allows names that Solidity reserves, such as `address`. With the position as a prefix, all names are valid and different.
+        // Noir allows names that Solidity reserves, such as `address`. With the position as a
+        // prefix, all names are valid and different.
         Err(ExportError::Name(_)) => {
             for (index, name) in names.iter_mut().enumerate() {
                 *name = format!("input{index}_{name}");

@@ -1,4 +1,5 @@
-//! Tests that each request is checked against the current region of the cluster, and uses the time of the cluster.
+//! Tests that each request is checked against the current region of the cluster, and uses the time
+//! of the cluster.
 
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::{Duration, Instant};
@@ -28,8 +29,8 @@ fn encoded(mode: char, name: &str) -> Bytes {
     percolator::memcomparable_key(&key(mode, name)).into()
 }
 
-/// Returns a region that begins at the first of [`KEYS`] and ends at the third. `mode` is `r` for raw and `x` for transactional keys, and
-/// `version` is the number of changes of the region.
+/// Returns a region that begins at the first of [`KEYS`] and ends at the third. `mode` is `r` for
+/// raw and `x` for transactional keys, and `version` is the number of changes of the region.
 fn region(mode: char, version: u64) -> ([Bytes; 2], Epoch) {
     let epoch = Epoch {
         version,
@@ -120,7 +121,8 @@ async fn about_raw_key(service: &KvService, context: Option<Context>, key: &Byte
     }
 }
 
-/// Sends each kind of request that reads the range `[start, end)`. `mode` is `r` for raw and `x` for transactional keys.
+/// Sends each kind of request that reads the range `[start, end)`. `mode` is `r` for raw and `x`
+/// for transactional keys.
 async fn scans(
     service: &KvService,
     mode: char,
@@ -154,7 +156,8 @@ async fn scans(
     told
 }
 
-/// Sends the request that deletes the range `[start, end)`. `mode` is `r` for raw and `x` for transactional keys.
+/// Sends the request that deletes the range `[start, end)`. `mode` is `r` for raw and `x` for
+/// transactional keys.
 async fn deletions(
     service: &KvService,
     mode: char,

@@ -67,7 +67,8 @@ async fn read_at_an_issued_timestamp_needs_no_leadership_check() {
         before + 1,
         "a read of the newest version must confirm the leadership"
     );
-    // A leader that does not know yet that it was replaced has all commits below its own timestamps, but may lack newer commits.
+    // A leader that does not know yet that it was replaced has all commits below its own
+    // timestamps, but may lack newer commits.
     world.node.leads.store(false, Ordering::Relaxed);
     assert_eq!(world.get(own).await.unwrap().unwrap(), "v");
     let newest = world.get(Timestamp::MAX).await;

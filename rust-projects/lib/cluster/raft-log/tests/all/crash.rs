@@ -1,6 +1,6 @@
-//! Cuts the power at every file operation of a workload, and cuts the log after every byte. Afterwards all synced
-//! batches are there, no batch is there in part, and each sync that returned came after the last write (S1 to S5 and R6
-//! in `docs/security.md`).
+//! Cuts the power at every file operation of a workload, and cuts the log after every byte.
+//! Afterwards all synced batches are there, no batch is there in part, and each sync that returned
+//! came after the last write (S1 to S5 and R6 in `docs/security.md`).
 
 use storage::file::FileSystem;
 use storage::file::fault::{CrashMode, FaultFs, Operation, SplitMix64, Tearing};
@@ -55,8 +55,8 @@ fn power_loss_at_any_operation_keeps_synced_batches() {
 
 #[test]
 fn moving_entries_to_a_new_segment_survives_a_power_loss() {
-    // In this workload one group never purges. The oldest segment is removed only after this group's entries were
-    // copied to a new one.
+    // In this workload one group never purges. The oldest segment is removed only after this
+    // group's entries were copied to a new one.
     cut_everywhere(8, 120, 3);
 }
 

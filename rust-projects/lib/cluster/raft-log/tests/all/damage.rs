@@ -1,5 +1,6 @@
-//! Damage to data that was recorded as durable is reported for exactly the groups that it affects, whichever byte is
-//! damaged. Other damage at the end of the log is cut off and reported (S3 and R6 in `docs/security.md`).
+//! Damage to data that was recorded as durable is reported for exactly the groups that it affects,
+//! whichever byte is damaged. Other damage at the end of the log is cut off and reported (S3 and R6
+//! in `docs/security.md`).
 
 use std::path::PathBuf;
 
@@ -31,8 +32,8 @@ fn intact(recovered: &Recovered) -> Model {
     content(&recovered)
 }
 
-/// Creates a log of one segment: syncs `batches` one by one and then kills the process. Returns the offset of each
-/// batch.
+/// Creates a log of one segment: syncs `batches` one by one and then kills the process. Returns the
+/// offset of each batch.
 fn killed_after(batches: &[&[(GroupId, Write)]]) -> (FaultFs, Vec<u64>) {
     let disk = FaultFs::new();
     let mut log = open(&disk).unwrap().0;
@@ -63,8 +64,8 @@ fn raft_groups_that_may_have_lost_records_count_as_damaged() {
     ]);
     disk.flip_bit(&first_segment(), offsets[1] + 40, 3);
     let (mut log, recovered) = open(&disk).unwrap();
-    // Group 1 lost a record, and group 3 may have lost one. The later records of groups 2 and 5 show that these groups
-    // lost none.
+    // Group 1 lost a record, and group 3 may have lost one. The later records of groups 2 and 5
+    // show that these groups lost none.
     assert_eq!(damaged(&recovered), [1, 3]);
     assert_eq!(recovered.tail, None);
     let Health::Damaged(damage) = recovered.health(1) else {
@@ -183,7 +184,8 @@ fn damaged_last_frame_is_cut_off_only_after_a_crash() {
     assert_eq!(recovered.health(2), &Health::Intact);
 }
 
-/// Creates a log of several segments. Some of them were begun after a clean close. Also returns the log's content.
+/// Creates a log of several segments. Some of them were begun after a clean close. Also returns the
+/// log's content.
 fn long_log() -> (FaultFs, Model) {
     let disk = FaultFs::new();
     let outcome = workload(&disk, 24, 45);

@@ -1,6 +1,8 @@
-//! Tests with directories written by earlier versions, and of the bytes that `docs/format-raft-log.md` shows.
+//! Tests with directories written by earlier versions, and of the bytes that
+//! `docs/format-raft-log.md` shows.
 //!
-//! The fixtures are never changed: those of format 1 have records that the log still reads but does not write any more.
+//! The fixtures are never changed: those of format 1 have records that the log still reads but does
+//! not write any more.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -19,8 +21,8 @@ fn options() -> Options {
     }
 }
 
-/// Returns the content of the fixtures. One of their records removes group 4, another one removes the earlier data of
-/// group 2.
+/// Returns the content of the fixtures. One of their records removes group 4, another one removes
+/// the earlier data of group 2.
 fn expected() -> Model {
     let snapshot = |last| Write {
         snapshot: Some(SnapshotMeta {

@@ -126,7 +126,8 @@ fn failed_sync_poisons_the_log_and_is_never_retried() {
         log.append(&[(1, entries(1, 2..=2))]).unwrap();
         assert!(matches!(log.sync(), Err(Error::Poisoned { .. })));
         let operations = disk.operations();
-        // The disk works again, but the log must not write: a retried sync could succeed although the data is lost.
+        // The disk works again, but the log must not write: a retried sync could succeed although
+        // the data is lost.
         assert!(matches!(log.sync(), Err(Error::Poisoned { .. })));
         assert!(matches!(
             log.append(&[(1, entries(1, 3..=3))]),
@@ -175,8 +176,8 @@ fn opening_an_empty_log_on_a_full_disk_fails_with_disk_full() {
     open(&disk).unwrap();
 }
 
-/// After a crash there may be no free space after the last frame. If the log then changes to the segment created in
-/// advance, there is no room for the footer.
+/// After a crash there may be no free space after the last frame. If the log then changes to the
+/// segment created in advance, there is no room for the footer.
 #[test]
 fn log_stays_usable_if_the_disk_is_too_full_for_a_footer() {
     let disk = FaultFs::new();
@@ -367,7 +368,8 @@ fn log_without_entries_takes_little_disk_space() {
     assert!(disk.used_bytes() < 200_000);
 }
 
-/// Returns a log whose entries 1 to 300 are purged. Those from 101 on are kept, and 200 was overwritten once.
+/// Returns a log whose entries 1 to 300 are purged. Those from 101 on are kept, and 200 was
+/// overwritten once.
 fn with_kept_entries(disk: &FaultFs) -> RaftLog {
     let (mut log, _) = open(disk).unwrap();
     log.keep_purged(1, Some(101));

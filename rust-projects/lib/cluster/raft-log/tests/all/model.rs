@@ -1,5 +1,6 @@
-//! Random batches with reopens, killed processes, power cuts and failed syncs in between. After each of these, the log
-//! contains exactly the changes up to one of the attempted batches, including all synced batches.
+//! Random batches with reopens, killed processes, power cuts and failed syncs in between. After
+//! each of these, the log contains exactly the changes up to one of the attempted batches,
+//! including all synced batches.
 
 use proptest::collection::vec;
 use proptest::prelude::*;
@@ -116,7 +117,8 @@ impl Run {
         self.disk = disk;
         let (log, recovered) = open(&self.disk).unwrap();
         let found = content(&recovered);
-        // If several states are equal, take the last one. The rest of the test is the same for all of them.
+        // If several states are equal, take the last one. The rest of the test is the same for all
+        // of them.
         let index = (least..self.states.len()).rfind(|&at| self.states[at] == found);
         let index = index.unwrap_or_else(|| {
             let any = self.states.iter().rposition(|state| *state == found);

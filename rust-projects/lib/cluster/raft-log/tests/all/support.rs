@@ -178,7 +178,8 @@ impl Pick {
         }
     }
 
-    /// Computes a batch from the random numbers in `picks`; `None` if the batch would change nothing.
+    /// Computes a batch from the random numbers in `picks`; `None` if the batch would change
+    /// nothing.
     pub(crate) fn resolve(picks: &[Self], model: &Model, step: u64) -> Option<Op> {
         let first = picks.first()?;
         match first.kind {
@@ -208,7 +209,8 @@ impl Pick {
 
     fn purge(&self, found: &Group) -> Option<(GroupId, LogId, Configuration)> {
         let count = found.entries.len() as u64;
-        // Purge all entries, or all except the last one or two: with smaller purges the log would only grow.
+        // Purge all entries, or all except the last one or two: with smaller purges the log would
+        // only grow.
         let at = count.checked_sub(1 + self.a % 3)?;
         let last = found.entries[at as usize].id;
         Some((self.group, last, members([1, self.a])))
@@ -301,7 +303,8 @@ pub(crate) struct Outcome {
 /// The group that never purges its entries if the seed of the workload is even.
 pub(crate) const LAGGARD: GroupId = 9;
 
-/// Appends, truncates, resets, purges, syncs from time to time, reclaims, closes and reopens. Stops at the first error.
+/// Appends, truncates, resets, purges, syncs from time to time, reclaims, closes and reopens. Stops
+/// at the first error.
 pub(crate) fn workload(disk: &FaultFs, seed: u64, steps: u64) -> Outcome {
     let mut outcome = Outcome {
         states: vec![Model::new()],

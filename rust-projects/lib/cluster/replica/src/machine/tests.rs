@@ -289,7 +289,8 @@ fn replies_do_not_count_as_read_at_version_0_1() {
     assert_eq!(effects.read_bytes, 0);
 }
 
-/// A restart removes the key from the Bloom filter in `LocalState`, so only the server that does not restart reads the old value for SET.
+/// A restart removes the key from the Bloom filter in `LocalState`, so only the server that does
+/// not restart reads the old value for SET.
 #[test]
 fn reads_of_a_plain_set_do_not_count_towards_the_limit() {
     let hashes = [false, true].map(|restarts| {
@@ -390,7 +391,8 @@ fn watch_of_an_unreadable_value_stops_the_machine() {
     assert!(machine.apply(&entries, SERVER, BOOT, 10_000).is_err());
 }
 
-/// Returns a state machine with twenty values of 60 kB that have an expiry, and an MSET command that replaces them.
+/// Returns a state machine with twenty values of 60 kB that have an expiry, and an MSET command
+/// that replaces them.
 fn with_large_values() -> (Machine, String) {
     let mut machine = upgraded();
     machine.bounds = Bounds::default();
@@ -400,7 +402,8 @@ fn with_large_values() -> (Machine, String) {
     (machine, format!("MSET{pairs}"))
 }
 
-/// A restart removes the keys from the Bloom filter in `LocalState`. The decision must not depend on that.
+/// A restart removes the keys from the Bloom filter in `LocalState`. The decision must not depend
+/// on that.
 #[test]
 fn full_backlog_limits_the_old_values_that_mset_reads() {
     for restarts in [false, true] {

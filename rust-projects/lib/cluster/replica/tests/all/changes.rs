@@ -1,5 +1,5 @@
-//! Tests of changes that a client computes from the leader's state. They are applied only if the leader's term and the region's epoch have not
-//! changed.
+//! Tests of changes that a client computes from the leader's state. They are applied only if the
+//! leader's term and the region's epoch have not changed.
 
 use raft::{NodeId, Refused};
 use replica::{Answer, Changes, Client, Event, Lead};

@@ -1,4 +1,5 @@
-//! Tests of requests that one server forwards to another. A refusal is final, even if the network duplicates messages.
+//! Tests of requests that one server forwards to another. A refusal is final, even if the network
+//! duplicates messages.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -20,7 +21,8 @@ impl Server {
         Self::with(HardState::default())
     }
 
-    /// Returns the only voter of a cluster. It accepts further proposals only after all earlier entries are committed.
+    /// Returns the only voter of a cluster. It accepts further proposals only after all earlier
+    /// entries are committed.
     fn with(hard_state: HardState) -> Self {
         let mut settings = Settings::new(1);
         settings.raft.max_uncommitted_bytes = 1;
@@ -60,12 +62,14 @@ impl Server {
         assert!(self.replica.is_leader());
     }
 
-    /// Forwards the first request of server 2 to this server. Returns whether it was proposed or refused.
+    /// Forwards the first request of server 2 to this server. Returns whether it was proposed or
+    /// refused.
     fn forward(&mut self, term: u64, attempt: u64) -> Fate {
         self.forward_as(ORIGIN, term, attempt)
     }
 
-    /// Forwards a request with the id `origin` from server 2 to this server. Returns whether it was proposed or refused.
+    /// Forwards a request with the id `origin` from server 2 to this server. Returns whether it was
+    /// proposed or refused.
     fn forward_as(&mut self, origin: RequestId, term: u64, attempt: u64) -> Fate {
         let forward = PeerMessage::Forward {
             term,
@@ -152,7 +156,8 @@ fn duplicate_of_a_proposed_request_gets_no_reply() {
     );
 }
 
-/// The server may have proposed an attempt before it restarted, so it must not answer that the attempt will never be in the log.
+/// The server may have proposed an attempt before it restarted, so it must not answer that the
+/// attempt will never be in the log.
 #[test]
 fn request_forwarded_before_a_restart_gets_no_reply() {
     let hard_state = HardState {
@@ -167,7 +172,8 @@ fn request_forwarded_before_a_restart_gets_no_reply() {
     );
 }
 
-/// The ids of requests are stored in the replicated sessions. An invalid id there could block valid requests later.
+/// The ids of requests are stored in the replicated sessions. An invalid id there could block valid
+/// requests later.
 #[test]
 fn forwarded_requests_with_invalid_ids_are_ignored() {
     let mut server = Server::new();

@@ -1,4 +1,5 @@
-//! Tests of operators' commands (add, promote and remove servers; transfer leadership) and of a graceful stop.
+//! Tests of operators' commands (add, promote and remove servers; transfer leadership) and of a
+//! graceful stop.
 
 mod attest;
 mod clocks;
@@ -187,7 +188,8 @@ fn server_joining_by_snapshot_receives_the_member_registry() {
     assert_eq!(registry(4), registry(1));
 }
 
-/// Returns a cluster in which server 3 was unreachable until it needed a snapshot. The snapshot is on its way.
+/// Returns a cluster in which server 3 was unreachable until it needed a snapshot. The snapshot is
+/// on its way.
 fn third_needs_a_snapshot() -> Cluster {
     let mut cluster = founded_by(3);
     let done = cluster.order(Order::Transfer(Some(1)));
@@ -431,7 +433,8 @@ fn leader_transfers_leadership_quickly_when_it_is_stopped() {
 #[test]
 fn backup_restores_into_a_new_single_node_cluster() {
     let mut cluster = founded_by(3);
-    // Make server 1 the leader. The backup then contains a session of server 1, whose numbers server 1 uses again after the restore.
+    // Make server 1 the leader. The backup then contains a session of server 1, whose numbers
+    // server 1 uses again after the restore.
     let done = cluster.order(Order::Transfer(Some(1)));
     assert!(matches!(done, Answer::Done(_)), "{done:?}");
     cluster.set("kept");
@@ -522,7 +525,8 @@ fn server_older_than_the_cluster_version_cannot_join() {
     assert_eq!(refused, Answer::MembershipError(too_old));
 }
 
-/// Changes the settings so that three keys of one byte with values of one byte fit into the memory limit.
+/// Changes the settings so that three keys of one byte with values of one byte fit into the memory
+/// limit.
 fn limited(policy: Policy) -> impl Fn(&mut Settings) {
     move |its| {
         settings(its);

@@ -1,4 +1,5 @@
-//! Scripts and watched transactions, which only the leader executes. The simulation in `raft-sim` tests them with random faults.
+//! Scripts and watched transactions, which only the leader executes. The simulation in `raft-sim`
+//! tests them with random faults.
 
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::time::Duration;
@@ -256,7 +257,8 @@ fn script_replies_of_all_types_count_towards_the_limit() {
         let job = cluster.servers.get_mut(&1).unwrap().take_job().unwrap();
         cluster.step(1, Event::Executed(job.run(&FixedReply(reply))));
         cluster.pass(100);
-        // This error means that the reply was dropped at once, and not kept until the end of the request.
+        // This error means that the reply was dropped at once, and not kept until the end of the
+        // request.
         expect_errors(cluster.answer(client), "would write more than 67108864");
     }
 }

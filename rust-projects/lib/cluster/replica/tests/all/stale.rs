@@ -1,4 +1,5 @@
-//! Tests of stale reads. A server answers them at once from the state that it has applied, even if it cannot reach the other servers.
+//! Tests of stale reads. A server answers them at once from the state that it has applied, even if
+//! it cannot reach the other servers.
 
 use std::time::Duration;
 

@@ -21,7 +21,8 @@ pub(crate) struct Cluster {
     /// For servers with a fast monotonic clock, the time by which it is ahead of `now`.
     pub(crate) gained: BTreeMap<NodeId, Duration>,
     under_way: VecDeque<(NodeId, NodeId, PeerMessage)>,
-    /// Time that each message takes, and the messages that wait for it, each with the time of its arrival.
+    /// Time that each message takes, and the messages that wait for it, each with the time of its
+    /// arrival.
     pub(crate) latency: Duration,
     delayed: VecDeque<(Duration, (NodeId, NodeId, PeerMessage))>,
     answers: BTreeMap<Client, Answer>,
@@ -37,7 +38,8 @@ pub(crate) struct Cluster {
     pub(crate) snapshots: usize,
     /// The data of the snapshot that was last sent to each server.
     sent_snapshots: BTreeMap<NodeId, Snapshot>,
-    /// The log on the disk of each server, including the purged entries that are kept for a follower.
+    /// The log on the disk of each server, including the purged entries that are kept for a
+    /// follower.
     pub(crate) logs: BTreeMap<NodeId, BTreeMap<Index, Entry>>,
     /// Followers about which the operator was warned, because they need another snapshot.
     pub(crate) outrun: Vec<NodeId>,
@@ -79,7 +81,8 @@ impl Cluster {
         Self::of(3, 1..=3, settings)
     }
 
-    /// Creates a cluster whose initial members are the servers 1 to `founders`. Only the servers in `there` are running.
+    /// Creates a cluster whose initial members are the servers 1 to `founders`. Only the servers in
+    /// `there` are running.
     pub(crate) fn of(
         founders: NodeId,
         there: impl Iterator<Item = NodeId>,
@@ -132,7 +135,8 @@ impl Cluster {
         self.servers.insert(node, replica);
     }
 
-    /// Restarts a server with its log and its state, but with new settings. A test can restart each server only once.
+    /// Restarts a server with its log and its state, but with new settings. A test can restart each
+    /// server only once.
     pub(crate) fn restart(&mut self, node: NodeId, settings: impl Fn(&mut Settings)) {
         let mut its = Settings::new(node);
         settings(&mut its);
@@ -173,7 +177,8 @@ impl Cluster {
         self.deliver();
     }
 
-    /// Sends a write request with a single command to a server. Returns the id for [`Cluster::answer`].
+    /// Sends a write request with a single command to a server. Returns the id for
+    /// [`Cluster::answer`].
     pub(crate) fn write(&mut self, node: NodeId, words: &str) -> Client {
         self.writes(node, &[words])[0]
     }
@@ -212,7 +217,8 @@ impl Cluster {
         replies[0].clone()
     }
 
-    /// Returns the answer to the request with this id and forgets it, or returns `None` if there is no answer yet.
+    /// Returns the answer to the request with this id and forgets it, or returns `None` if there is
+    /// no answer yet.
     pub(crate) fn answer(&mut self, client: Client) -> Option<Answer> {
         self.answers.remove(&client)
     }
@@ -226,7 +232,8 @@ impl Cluster {
         self.answer(client).expect("it is answered")
     }
 
-    /// Lets `ms` milliseconds pass, in steps of 10 ms. All servers get ticks, and all messages arrive.
+    /// Lets `ms` milliseconds pass, in steps of 10 ms. All servers get ticks, and all messages
+    /// arrive.
     pub(crate) fn pass(&mut self, ms: u64) {
         for _ in 0..ms / 10 {
             self.now.time += Duration::from_millis(10);

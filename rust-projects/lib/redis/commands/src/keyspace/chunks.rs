@@ -1,7 +1,8 @@
 //! Large values, stored in several records so that a command can read or change a part of them.
 //!
-//! Chunks do not overlap, and each begins at a multiple of the page size. Only the last one can end within a page. Bytes that no chunk covers are
-//! zero. A change writes the pages that it touches as new chunks, and keeps the rest of each old chunk as a chunk of its own. The next change of the
+//! Chunks do not overlap, and each begins at a multiple of the page size. Only the last one can end
+//! within a page. Bytes that no chunk covers are zero. A change writes the pages that it touches as
+//! new chunks, and keeps the rest of each old chunk as a chunk of its own. The next change of the
 //! same page then writes only this page.
 //!
 //! ```text
@@ -35,7 +36,8 @@ pub(crate) struct Chunks {
 }
 
 impl Chunks {
-    /// Stores `payload` under a new id. Before the next call, `reader` must show the changes of this call.
+    /// Stores `payload` under a new id. Before the next call, `reader` must show the changes of
+    /// this call.
     pub(super) fn create(
         reader: &dyn Reader,
         database: Database,
@@ -103,7 +105,8 @@ impl Chunks {
         }
         let last_page_end = self.len.next_multiple_of(PAGE_BYTES);
         if offset >= last_page_end {
-            // Fill the last page. Limits count bytes, so tiny chunks would let a command such as COPY write millions of records.
+            // Fill the last page. Limits count bytes, so tiny chunks would let a command such as
+            // COPY write millions of records.
             self.write(reader, self.len, &vec![0; last_page_end - self.len], batch)?;
         }
         let end = offset + patch.len();
@@ -152,7 +155,8 @@ impl Chunks {
     }
 
     pub(super) fn remove(&self, reader: &dyn Reader, batch: &mut Batch) -> Result<()> {
-        // Delete single keys, because each range deletion slows down all other changes of its batch.
+        // Delete single keys, because each range deletion slows down all other changes of its
+        // batch.
         for chunk_key in reader.scan_keys(&self.keys(0..self.len), Direction::Forward) {
             batch.delete(chunk_key?);
         }
@@ -223,7 +227,8 @@ fn last_number(bytes: &[u8]) -> u64 {
         .fold(0, |number, &byte| number << 8 | u64::from(byte))
 }
 
-/// Copies the bytes that two parts of a value have in common, and returns their number. The parts begin at the offsets `source_at` and `target_at`.
+/// Copies the bytes that two parts of a value have in common, and returns their number. The parts
+/// begin at the offsets `source_at` and `target_at`.
 fn copy_overlap(source: &[u8], source_at: usize, target: &mut [u8], target_at: usize) -> usize {
     let start = source_at.max(target_at);
     let end = (source_at + source.len()).min(target_at + target.len());

@@ -41,12 +41,14 @@ impl Database {
         self.0
     }
 
-    /// Returns the engine key of the head of `key`. Each change of `key` writes or deletes this engine key.
+    /// Returns the engine key of the head of `key`. Each change of `key` writes or deletes this
+    /// engine key.
     pub fn value_key(self, key: &[u8]) -> Bytes {
         self.engine_key(Column::Heads, &[], key)
     }
 
-    /// Returns the database and the user's key if `engine_key` is a result of [`Database::value_key`].
+    /// Returns the database and the user's key if `engine_key` is a result of
+    /// [`Database::value_key`].
     pub fn of_value_key(engine_key: &[u8]) -> Option<(Self, &[u8])> {
         let (database, column, key) = Self::split(engine_key)?;
         (column == Column::Heads).then_some((database, key))
@@ -82,7 +84,8 @@ impl Database {
         }
     }
 
-    /// Returns the database, the column and the other bytes of an engine key, or `None` if the key does not belong to a database.
+    /// Returns the database, the column and the other bytes of an engine key, or `None` if the key
+    /// does not belong to a database.
     pub(crate) fn split(engine_key: &[u8]) -> Option<(Self, Column, &[u8])> {
         let (&first, rest) = engine_key.split_first()?;
         let database = Self(first.saturating_sub(Column::Heads as u8) % Self::COUNT);

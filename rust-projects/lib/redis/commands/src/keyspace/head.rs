@@ -61,14 +61,16 @@ fn decode(key: &[u8], mut envelope: Bytes, known_flags: u8) -> Result<(u8, Value
     Ok((flags, value))
 }
 
-/// Returns the stored expiry time in a record of the engine, or `None` if the record is not the head of a key that expires.
+/// Returns the stored expiry time in a record of the engine, or `None` if the record is not the
+/// head of a key that expires.
 pub fn expiry_in(engine_key: &[u8], record: &[u8]) -> Option<u64> {
     let (flags, mut rest) = record.split_first()?;
     let expires = flags & FLAG_EXPIRES != 0 && Database::of_value_key(engine_key).is_some();
     rest.try_get_u64().ok().filter(|_| expires)
 }
 
-/// Returns the length of a value in bytes if a record of the engine is the head of a value with chunks.
+/// Returns the length of a value in bytes if a record of the engine is the head of a value with
+/// chunks.
 pub fn chunked_len_in(engine_key: &[u8], record: &Bytes) -> Option<usize> {
     let (database, _) = Database::of_value_key(engine_key)?;
     let (flags, value) = decode(engine_key, record.clone(), FLAG_EXPIRES | FLAG_CHUNKS).ok()?;
@@ -182,7 +184,8 @@ impl Head {
         }
     }
 
-    /// Returns the size of all records of `key` as the memory limit counts it, in bytes. Does not read the chunks.
+    /// Returns the size of all records of `key` as the memory limit counts it, in bytes. Does not
+    /// read the chunks.
     pub(crate) fn counted_bytes(&self, reader: &dyn Reader, key: &[u8]) -> Result<u64> {
         let mut usage = Usage::default();
         let content_len = match &self.content {
@@ -217,7 +220,8 @@ impl Head {
         }
     }
 
-    /// Returns the bytes in `range`, which must lie within the value and not be empty. Only error messages use `key`.
+    /// Returns the bytes in `range`, which must lie within the value and not be empty. Only error
+    /// messages use `key`.
     pub(crate) fn part(
         &self,
         reader: &dyn Reader,

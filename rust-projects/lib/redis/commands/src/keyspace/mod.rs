@@ -2,7 +2,8 @@
 //!
 //! # What it is
 //!
-//! The first byte of an engine key is its *column*. Each database has four columns. Numbers are big-endian.
+//! The first byte of an engine key is its *column*. Each database has four columns. Numbers are
+//! big-endian.
 //!
 //! ```text
 //!   column   database 0   database n   rest of the key          value
@@ -12,20 +13,24 @@
 //!   large    0xb0         0xb0 + n     key                      (empty)
 //! ```
 //!
-//! The content of a head is the value itself. For a large value (`flags & 2`), it is three `u64`: the id of the chunks, the length of the value, and
-//! the total length of the chunks. The column `large` lists the keys of these values. The engine key `0xc0` holds the next unused id.
+//! The content of a head is the value itself. For a large value (`flags & 2`), it is three `u64`:
+//! the id of the chunks, the length of the value, and the total length of the chunks. The column
+//! `large` lists the keys of these values. The engine key `0xc0` holds the next unused id.
 //!
-//! If the highest bit of `expires_at_ms` is set, the other bits are a Unix time. Otherwise they are a [steady time](crate::clock).
+//! If the highest bit of `expires_at_ms` is set, the other bits are a Unix time. Otherwise they are
+//! a [steady time](crate::clock).
 //!
 //! # What it guarantees
 //!
-//! Each change of a key writes or deletes its head. The *extra records* of a key, which are those in the other three columns, change in the same
-//! batch. Commands never see an expired value, so the time at which [`expire_due`] removes it does not matter. As in Redis, a value still exists
+//! Each change of a key writes or deletes its head. The *extra records* of a key, which are those
+//! in the other three columns, change in the same batch. Commands never see an expired value, so
+//! the time at which [`expire_due`] removes it does not matter. As in Redis, a value still exists
 //! during the millisecond of its expiry.
 //!
 //! # Limits
 //!
-//! Version 0.1 uses only the columns `r` and `e`, and a plain SET leaves the old expiry entry. Such an outdated entry stays until its time has come.
+//! Version 0.1 uses only the columns `r` and `e`, and a plain SET leaves the old expiry entry. Such
+//! an outdated entry stays until its time has come.
 
 mod chunks;
 mod database;
@@ -57,12 +62,14 @@ pub const VALUE_OVERHEAD_BYTES: usize = 1 + TIME_BYTES;
 const TIME_BYTES: usize = 8;
 /// The engine key of the next unused id for chunks.
 const NEXT_ID_KEY: &[u8] = &[0xc0];
-/// Number of bytes added to the size of each record's key and value, to account for the memory that the server needs to find the
-/// record.
+/// Number of bytes added to the size of each record's key and value, to account for the memory that
+/// the server needs to find the record.
 const RECORD_OVERHEAD_BYTES: u64 = 64;
-/// Number of bytes that a range deletion counts as. Its bounds are short, but it takes as much time as a value of this size.
+/// Number of bytes that a range deletion counts as. Its bounds are short, but it takes as much time
+/// as a value of this size.
 const RANGE_DELETION_BYTES: usize = 1 << 10;
-/// Maximum number of expired keys to examine when keys are counted, so that counting is fast even if many keys expire at once.
+/// Maximum number of expired keys to examine when keys are counted, so that counting is fast even
+/// if many keys expire at once.
 const MAX_EXPIRED_IN_COUNT: usize = 100;
 
 /// Returns the value of `key` unless it has expired at `now`.
@@ -85,7 +92,8 @@ pub fn get(
     }))
 }
 
-/// Sets `key` in database 0 to `payload`, as one record. Does not remove the extra records of the old value.
+/// Sets `key` in database 0 to `payload`, as one record. Does not remove the extra records of the
+/// old value.
 pub fn set(batch: &mut Batch, key: &[u8], payload: &[u8], expires_at_ms: Option<u64>) {
     let database = Database::default();
     batch.put(database.value_key(key), encode(payload, expires_at_ms));
@@ -129,7 +137,8 @@ pub fn op_bytes(op: &Op) -> usize {
     }
 }
 
-/// Returns the size of all databases as the memory limit counts it: the keys and values of all records, and 64 bytes for each record.
+/// Returns the size of all databases as the memory limit counts it: the keys and values of all
+/// records, and 64 bytes for each record.
 ///
 /// # Errors
 /// Reading failed.

@@ -14,15 +14,17 @@ const BATCH_CHANGES: usize = 1000;
 /// The changes that [`repair`] has made.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Repair {
-    /// Number of lost records that were written again: entries of the columns `expiry` and `large`, and the next id for chunks.
+    /// Number of lost records that were written again: entries of the columns `expiry` and
+    /// `large`, and the next id for chunks.
     pub restored_records: u64,
-    /// The keys that were removed because their heads point to the same chunks. The records do not show which key owns them. The third
-    /// element is the new key that has the value now.
+    /// The keys that were removed because their heads point to the same chunks. The records do not
+    /// show which key owns them. The third element is the new key that has the value now.
     pub removed_keys: Vec<(Database, Bytes, Bytes)>,
 }
 
-/// Ensures that a command on one key cannot read or change the value of another key, and that expired keys are removed. Reads all heads, and
-/// ignores those with an unknown format. Nothing else may write to `engine` meanwhile.
+/// Ensures that a command on one key cannot read or change the value of another key, and that
+/// expired keys are removed. Reads all heads, and ignores those with an unknown format. Nothing
+/// else may write to `engine` meanwhile.
 ///
 /// # Errors
 /// Reading or writing failed. The repair can then be repeated.
@@ -51,7 +53,8 @@ pub fn repair(engine: &dyn Engine) -> Result<Repair> {
     Ok(repair)
 }
 
-/// Replaces the keys `owners`, which all point to the chunks with this `id`, by one new key without an expiry. Returns the new key.
+/// Replaces the keys `owners`, which all point to the chunks with this `id`, by one new key without
+/// an expiry. Returns the new key.
 fn move_to_new_key(
     engine: &dyn Engine,
     database: Database,
@@ -80,7 +83,8 @@ fn move_to_new_key(
     Ok(new_key.into())
 }
 
-/// Adds the missing entries to the columns `expiry` and `large`. Returns the keys and heads of the large values, by the id of their chunks.
+/// Adds the missing entries to the columns `expiry` and `large`. Returns the keys and heads of the
+/// large values, by the id of their chunks.
 fn list_heads(
     engine: &dyn Engine,
     database: Database,

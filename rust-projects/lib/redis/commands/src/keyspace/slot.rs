@@ -7,8 +7,8 @@ use super::chunks::{CHUNK_BYTES, Chunks};
 use super::{Content, Head, encode};
 use crate::{Context, Overlay, Result, Version};
 
-/// Maximum length, in bytes, of a value that is rewritten completely when a part of it or its expiry changes. A longer value is moved to
-/// chunks at the first such change.
+/// Maximum length, in bytes, of a value that is rewritten completely when a part of it or its
+/// expiry changes. A longer value is moved to chunks at the first such change.
 const MAX_REWRITTEN_BYTES: usize = 16 << 10;
 
 /// A key that a command is about to change, and the head that is stored for it.
@@ -33,8 +33,8 @@ impl<'a> Slot<'a> {
         })
     }
 
-    /// Prepares to replace the value of `key`. Reads the head only if the key may have extra records, so [`Slot::head`] can return `None`
-    /// although the key exists.
+    /// Prepares to replace the value of `key`. Reads the head only if the key may have extra
+    /// records, so [`Slot::head`] can return `None` although the key exists.
     pub(crate) fn blind(context: &'a Context<'a>, key: &'a [u8]) -> Result<Self> {
         if context.version > Version::V0_1 && context.local.may_have_extra_records(key) {
             return Self::read(context, key);
@@ -92,7 +92,8 @@ impl<'a> Slot<'a> {
         self.update(batch, encode(payload, self.expires_at_ms()))
     }
 
-    /// Writes `patch` at `offset` into the value, and keeps the expiry. A gap before `offset` consists of zero bytes. Returns the new length.
+    /// Writes `patch` at `offset` into the value, and keeps the expiry. A gap before `offset`
+    /// consists of zero bytes. Returns the new length.
     pub(crate) fn write_at(&self, batch: &mut Batch, offset: usize, patch: &[u8]) -> Result<usize> {
         let len = self.len().max(offset + patch.len());
         let empty = Content::Inline(Bytes::new());
@@ -150,7 +151,8 @@ impl<'a> Slot<'a> {
         Ok(self.head().is_some())
     }
 
-    /// Replaces the value and the expiry by those of `source`, another key in the same database. Removes `source`.
+    /// Replaces the value and the expiry by those of `source`, another key in the same database.
+    /// Removes `source`.
     pub(crate) fn take_from(&self, batch: &mut Batch, source: &Slot<'_>) -> Result<()> {
         let Some(head) = source.head() else {
             return Ok(());
@@ -163,7 +165,8 @@ impl<'a> Slot<'a> {
         Ok(())
     }
 
-    /// Replaces the value and the expiry by those of `source`, the head of another key in any database.
+    /// Replaces the value and the expiry by those of `source`, the head of another key in any
+    /// database.
     pub(crate) fn copy_from(&self, batch: &mut Batch, source: &Head) -> Result<()> {
         match &source.content {
             Content::Inline(payload) => self.set(batch, payload, source.expires_at_ms),
@@ -188,7 +191,8 @@ impl<'a> Slot<'a> {
         Chunks::create(self.context.reader, self.context.database, payload, batch)
     }
 
-    /// Returns the content of `head` for a new head. Moves a long value to chunks, so that it is never copied again.
+    /// Returns the content of `head` for a new head. Moves a long value to chunks, so that it is
+    /// never copied again.
     fn reusable_content(&self, batch: &mut Batch, head: &Head) -> Result<Content> {
         match head.inline() {
             Some(payload) if self.needs_chunks(payload.len(), MAX_REWRITTEN_BYTES) => {
@@ -208,7 +212,8 @@ impl<'a> Slot<'a> {
         }
     }
 
-    /// Writes a head that has the current expiry. If the old value has expired, removes its extra records.
+    /// Writes a head that has the current expiry. If the old value has expired, removes its extra
+    /// records.
     fn update(&self, batch: &mut Batch, encoded_head: Bytes) -> Result<()> {
         if self.head().is_none() {
             self.remove_extra_records(batch)?;

@@ -10,7 +10,8 @@ use super::{Column, Database, Head, op_bytes};
 use crate::clock::{ABSOLUTE, StoreTime};
 use crate::{Error, Result};
 
-/// A value for the argument `max_bytes` of [`expire_due`]. The deletions then fit into the space that is reserved for a full disk.
+/// A value for the argument `max_bytes` of [`expire_due`]. The deletions then fit into the space
+/// that is reserved for a full disk.
 pub const EXPIRY_STEP_BYTES: usize = 256 << 10;
 
 /// Numbers of entries and keys that [`expire_due`] removed.
@@ -24,8 +25,9 @@ pub struct Swept {
     pub has_more: bool,
 }
 
-/// Removes up to `limit` due expiry entries, and the values that expire at those times. Takes no further entry once the deleted engine keys have
-/// `max_bytes` bytes. Write the batch to the engine before the next command and before the next call of this function.
+/// Removes up to `limit` due expiry entries, and the values that expire at those times. Takes no
+/// further entry once the deleted engine keys have `max_bytes` bytes. Write the batch to the engine
+/// before the next command and before the next call of this function.
 ///
 /// # Errors
 /// Reading failed, or a value or an expiry entry has an unknown format.
@@ -41,7 +43,8 @@ pub fn expire_due(
     remove(reader, entries, (limit, max_bytes), batch)
 }
 
-/// Works like [`expire_due`], for the expiry entries with the engine keys `entries`. Leaves those that are not due.
+/// Works like [`expire_due`], for the expiry entries with the engine keys `entries`. Leaves those
+/// that are not due.
 ///
 /// # Errors
 /// As [`expire_due`].
@@ -56,7 +59,8 @@ pub fn expire_entries<'a>(
     remove(reader, due.map(Ok), (usize::MAX, usize::MAX), batch)
 }
 
-/// The expiry entries of one database with relative times, or those with absolute times. Their engine keys are sorted by time.
+/// The expiry entries of one database with relative times, or those with absolute times. Their
+/// engine keys are sorted by time.
 #[derive(Debug, Clone, Copy)]
 pub struct ExpiryList {
     database: Database,
@@ -117,7 +121,8 @@ fn remove(
     Ok(swept)
 }
 
-/// Returns the stored expiry time of the key that expires first in all databases, or `None` if no key expires.
+/// Returns the stored expiry time of the key that expires first in all databases, or `None` if no
+/// key expires.
 ///
 /// # Errors
 /// Reading failed, or an expiry entry has an unknown format.
@@ -193,7 +198,8 @@ impl ExpiryEntry {
             })
     }
 
-    /// Returns the entry with the engine key `key`, or `None` if this is not the key of an expiry entry.
+    /// Returns the entry with the engine key `key`, or `None` if this is not the key of an expiry
+    /// entry.
     pub(crate) fn decode(mut key: Bytes) -> Option<Self> {
         let (database, Column::Expiry, _) = Database::split(&key)? else {
             return None;
@@ -220,7 +226,8 @@ impl ExpiryEntry {
         Ok(Self::merged(reader, now, last_database(reader)?, times))
     }
 
-    /// Returns the entries of the databases up to `last` whose stored time is in one of `ranges`, the earliest first.
+    /// Returns the entries of the databases up to `last` whose stored time is in one of `ranges`,
+    /// the earliest first.
     fn merged(
         reader: &dyn Reader,
         now: StoreTime,

@@ -1,4 +1,5 @@
-//! Commands about the connection: HELLO, AUTH, SELECT, RESET, CLIENT, CONFIG, INFO, MONITOR, SLOWLOG.
+//! Commands about the connection: HELLO, AUTH, SELECT, RESET, CLIENT, CONFIG, INFO, MONITOR,
+//! SLOWLOG.
 
 use bytes::Bytes;
 use resp::{Protocol, Reply};
@@ -22,7 +23,8 @@ const DEFAULT_USER: &[u8] = b"default";
 const MAX_NAME_BYTES: usize = 1024;
 /// Number of arguments of INFO after which further ones are ignored. There are far fewer sections.
 const MAX_INFO_SECTIONS: usize = 64;
-/// Maximum length of all patterns of CONFIG GET, in bytes. Compiling a pattern takes up to a microsecond for each byte.
+/// Maximum length of all patterns of CONFIG GET, in bytes. Compiling a pattern takes up to a
+/// microsecond for each byte.
 const MAX_CONFIG_PATTERN_BYTES: usize = 4096;
 
 impl Session {
@@ -114,7 +116,8 @@ impl Session {
         Reply::OK
     }
 
-    /// `HELLO [2 | 3 [AUTH user password] [SETNAME name]]`: selects the protocol version and returns the server's properties.
+    /// `HELLO [2 | 3 [AUTH user password] [SETNAME name]]`: selects the protocol version and
+    /// returns the server's properties.
     fn hello(&mut self, args: &[Bytes], host: &dyn ServerInfo) -> Reply {
         let protocol = match args.get(1).map(|version| parse_i64(version)) {
             None => self.protocol,
@@ -204,7 +207,8 @@ impl Session {
         }
     }
 
-    /// `CLIENT REPLY ON | OFF | SKIP`: chooses which requests get a reply. Only `ON` gets one itself.
+    /// `CLIENT REPLY ON | OFF | SKIP`: chooses which requests get a reply. Only `ON` gets one
+    /// itself.
     fn set_reply_mode(&mut self, mode: &[u8]) -> Reply {
         self.reply_mode = match (&capitals(mode)[..], self.reply_mode) {
             ("ON", _) => ReplyMode::On,
@@ -216,7 +220,8 @@ impl Session {
         Reply::OK
     }
 
-    /// `CLIENT SETINFO attribute value`: stores the name or the version of the client library for CLIENT LIST. Cuts long values.
+    /// `CLIENT SETINFO attribute value`: stores the name or the version of the client library for
+    /// CLIENT LIST. Cuts long values.
     fn set_info(&mut self, attribute: &[u8], value: &[u8]) -> Reply {
         let name = one_line(attribute);
         let field = match &capitals(attribute)[..] {

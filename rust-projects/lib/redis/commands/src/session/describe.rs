@@ -1,5 +1,5 @@
-//! COMMAND: describes the commands of this server, in the format of Redis 7. redis-cli takes its help and hints from there, and clients of Redis
-//! Cluster the positions of the keys.
+//! COMMAND: describes the commands of this server, in the format of Redis 7. redis-cli takes its
+//! help and hints from there, and clients of Redis Cluster the positions of the keys.
 
 use bytes::Bytes;
 use resp::Reply;
@@ -11,7 +11,8 @@ use crate::number::parse_i64;
 use crate::syntax::{Argument, Kind, SYNTAX, Syntax};
 use crate::{Command, CommandKind};
 
-/// Maximum number of names for COMMAND INFO and COMMAND DOCS. A description takes much more memory than its name.
+/// Maximum number of names for COMMAND INFO and COMMAND DOCS. A description takes much more memory
+/// than its name.
 const MAX_NAMES: usize = 1024;
 
 /// Executes COMMAND with its subcommands.

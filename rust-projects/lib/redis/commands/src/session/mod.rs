@@ -2,14 +2,17 @@
 //!
 //! # What it is
 //!
-//! [`Session`] takes the requests of one connection in order. [`Session::admit`] checks each request, and answers it if it needs no data. It changes
-//! the state of the connection: protocol, authentication, name, MULTI queue. [`Session::handle`] also executes the other requests at once, and
-//! returns the changes to the data. A replicated store calls only `admit`, and executes the other requests through its log.
+//! [`Session`] takes the requests of one connection in order. [`Session::admit`] checks each
+//! request, and answers it if it needs no data. It changes the state of the connection: protocol,
+//! authentication, name, MULTI queue. [`Session::handle`] also executes the other requests at once,
+//! and returns the changes to the data. A replicated store calls only `admit`, and executes the
+//! other requests through its log.
 //!
 //! # What it guarantees
 //!
-//! EXEC executes the whole transaction in one call on one state, and returns all changes as one batch. It changes nothing if a watched key has
-//! changed or expired since WATCH. The memory for the state of a connection is limited.
+//! EXEC executes the whole transaction in one call on one state, and returns all changes as one
+//! batch. It changes nothing if a watched key has changed or expired since WATCH. The memory for
+//! the state of a connection is limited.
 //!
 //! # Limits
 //!
@@ -76,7 +79,8 @@ pub enum Admitted<'a> {
     Close(Reply),
     /// Execute this command: it reads or writes data, or is WATCH or ATTEST.
     Execute(Command<'a>),
-    /// Execute the requests of a transaction, without other commands in between. Send their replies as one array.
+    /// Execute the requests of a transaction, without other commands in between. Send their replies
+    /// as one array.
     Exec(Vec<Vec<Bytes>>),
 }
 
@@ -85,13 +89,16 @@ pub trait Connections {
     /// Returns true if clients must authenticate.
     fn requires_password(&self) -> bool;
 
-    /// Returns true if `password` is the password of `user`, which is `default` unless the client names another user. Must compare in constant time.
+    /// Returns true if `password` is the password of `user`, which is `default` unless the client
+    /// names another user. Must compare in constant time.
     fn authenticate(&self, session: &Session, user: &[u8], password: &[u8]) -> bool;
 
-    /// Returns the address at which the client has reached this server; `None` if the connection was closed.
+    /// Returns the address at which the client has reached this server; `None` if the connection
+    /// was closed.
     fn local_addr(&self, session: &Session) -> Option<SocketAddr>;
 
-    /// Executes CLIENT INFO, CLIENT LIST, CLIENT KILL or SLOWLOG. `name` is the command and the subcommand in capitals, and `args` follow them.
+    /// Executes CLIENT INFO, CLIENT LIST, CLIENT KILL or SLOWLOG. `name` is the command and the
+    /// subcommand in capitals, and `args` follow them.
     fn execute(&self, session: &Session, name: (&str, &str), args: &[Bytes]) -> Reply;
 }
 
@@ -105,7 +112,8 @@ pub trait ServerInfo {
         self.connections().requires_password()
     }
 
-    /// Returns the text of INFO for `sections`, in lower case; an empty list selects the default sections.
+    /// Returns the text of INFO for `sections`, in lower case; an empty list selects the default
+    /// sections.
     fn info(&self, sections: &[String]) -> String;
 
     /// Returns the servers for ROLE, SENTINEL and CLUSTER. By default, this server is the only one.
@@ -129,13 +137,14 @@ pub trait ServerInfo {
         Reply::error("ERR this server does not support BGSAVE: use `kvs-admin cluster backup`")
     }
 
-    /// Returns the time at which the last successful BGSAVE ended, in seconds since 1970; 0 if there was none.
+    /// Returns the time at which the last successful BGSAVE ended, in seconds since 1970; 0 if
+    /// there was none.
     fn last_backup_s(&self) -> u64 {
         0
     }
 
-    /// Returns true if commands are executed through a replicated log. Such a server has READONLY, and its transactions contain only commands
-    /// over the data.
+    /// Returns true if commands are executed through a replicated log. Such a server has READONLY,
+    /// and its transactions contain only commands over the data.
     fn is_replicated(&self) -> bool {
         false
     }
@@ -150,7 +159,8 @@ pub trait ServerInfo {
         false
     }
 
-    /// Returns a version that the cluster has certainly reached. At version 0.1, a session refuses to select another database.
+    /// Returns a version that the cluster has certainly reached. At version 0.1, a session refuses
+    /// to select another database.
     fn cluster_version(&self) -> Version {
         Version::LATEST
     }
@@ -160,7 +170,8 @@ pub trait ServerInfo {
 pub struct SessionContext<'a> {
     /// The data, the time and the limits for this call.
     pub context: Context<'a>,
-    /// Receives the changes of the request. Changes that the batch already contains must be visible through `context.reader`.
+    /// Receives the changes of the request. Changes that the batch already contains must be
+    /// visible through `context.reader`.
     pub batch: &'a mut Batch,
     /// The keys watched by all sessions over the same data.
     pub watches: &'a mut WatchTable,
@@ -226,12 +237,14 @@ impl Session {
         self.id
     }
 
-    /// Returns the protocol for the reply. Read it after [`Session::admit`] or [`Session::handle`], which may change it.
+    /// Returns the protocol for the reply. Read it after [`Session::admit`] or [`Session::handle`],
+    /// which may change it.
     pub fn protocol(&self) -> Protocol {
         self.protocol
     }
 
-    /// Returns the protocol for the reply to the last request; `None` if the client has turned this reply off with CLIENT REPLY.
+    /// Returns the protocol for the reply to the last request; `None` if the client has turned this
+    /// reply off with CLIENT REPLY.
     pub fn reply_protocol(&self) -> Option<Protocol> {
         (!self.is_silent).then_some(self.protocol)
     }
@@ -246,7 +259,8 @@ impl Session {
         self.is_authenticated
     }
 
-    /// Returns true if the client accepts outdated data from a replica (READONLY). Read it after [`Session::admit`], which may change it.
+    /// Returns true if the client accepts outdated data from a replica (READONLY). Read it after
+    /// [`Session::admit`], which may change it.
     pub fn reads_stale(&self) -> bool {
         self.reads_stale
     }
@@ -262,13 +276,14 @@ impl Session {
         self.database
     }
 
-    /// Selects a database. A replicated store calls it after it has executed a transaction that contains SELECT.
+    /// Selects a database. A replicated store calls it after it has executed a transaction that
+    /// contains SELECT.
     pub fn select(&mut self, database: Database) {
         self.database = database;
     }
 
-    /// Checks one request, which begins with the command's name. Queues it after MULTI, or answers it if it needs no data. Refuses to queue more than
-    /// `max_transaction_bytes`.
+    /// Checks one request, which begins with the command's name. Queues it after MULTI, or answers
+    /// it if it needs no data. Refuses to queue more than `max_transaction_bytes`.
     #[inline]
     pub fn admit<'a>(
         &mut self,
@@ -314,11 +329,12 @@ impl Session {
         }
     }
 
-    /// Executes one request, which begins with the command's name. Appends its changes to `env.batch` and reports them to `env.watches`.
+    /// Executes one request, which begins with the command's name. Appends its changes to
+    /// `env.batch` and reports them to `env.watches`.
     ///
     /// # Errors
-    /// Reading failed, or the stored data has an unknown format. Then no change is appended, and EXEC discards its transaction. Send
-    /// [`crate::Error::to_reply`] and continue.
+    /// Reading failed, or the stored data has an unknown format. Then no change is appended, and
+    /// EXEC discards its transaction. Send [`crate::Error::to_reply`] and continue.
     pub fn handle(&mut self, args: &[Bytes], env: &mut SessionContext<'_>) -> Result<Decision> {
         env.context.database = self.database;
         let admitted = self.admit(args, env.host, env.context.limits.batch_bytes);
@@ -398,7 +414,8 @@ impl Session {
             return Err(Reply::error("NOAUTH Authentication required."));
         }
         let is_queued = self.transaction.is_some() && !transaction::is_immediate(name);
-        // A node of version 0.1 would ignore a SELECT in a log entry, and write to database 0. UNWATCH is not written to the log.
+        // A node of version 0.1 would ignore a SELECT in a log entry, and write to database 0.
+        // UNWATCH is not written to the log.
         let is_supported = || {
             command.flow() != CommandKind::Connection
                 || name == "UNWATCH"

@@ -1,4 +1,5 @@
-//! The requests that an overloaded server refuses: see [`ServerInfo::is_overloaded`](super::ServerInfo::is_overloaded).
+//! The requests that an overloaded server refuses: see
+//! [`ServerInfo::is_overloaded`](super::ServerInfo::is_overloaded).
 
 use std::sync::atomic::{AtomicUsize, Ordering};
 
@@ -8,7 +9,8 @@ use storage::{Direction, EngineKind, Entries, Error, KeyRange, Keys, Reader, Res
 
 use crate::{Command, CommandKind, Context, keyspace};
 
-/// Number of bytes that a request may read and write, in addition to [`SIZE_FACTOR`] times its own size.
+/// Number of bytes that a request may read and write, in addition to [`SIZE_FACTOR`] times its own
+/// size.
 const FREE_BYTES: usize = 256 << 10;
 const SIZE_FACTOR: usize = 16;
 /// Number of bytes added to the size of each record, to account for the time that a read takes.
@@ -21,7 +23,8 @@ pub fn refusal() -> Reply {
     )
 }
 
-/// Returns true for scripts, for commands with patterns, and for the commands that work on all keys, all connections or all settings.
+/// Returns true for scripts, for commands with patterns, and for the commands that work on all
+/// keys, all connections or all settings.
 pub fn can_be_slow(command: &Command<'_>) -> bool {
     match command.name() {
         "CLIENT" => [b"LIST", b"KILL"]
@@ -85,12 +88,14 @@ struct Limited<'a>(&'a dyn Reader, &'a Allowance);
 
 impl Reader for Limited<'_> {
     fn get(&self, key: &[u8]) -> Result<Option<Bytes>> {
-        // Release 0.1 stored even the largest value in one record, so refuse a record before reading it.
+        // Release 0.1 stored even the largest value in one record, so refuse a record before
+        // reading it.
         if let Some(len) = self.0.known_len(key).filter(|&len| len > self.1.max_bytes) {
             self.1.take(len)?;
         }
         let value = self.0.get(key)?;
-        // Count the whole length of a large value, because its gaps take time although they are not read.
+        // Count the whole length of a large value, because its gaps take time although they are not
+        // read.
         let len = |value: &Bytes| keyspace::chunked_len_in(key, value).unwrap_or(value.len());
         self.1.take(RECORD_BYTES + value.as_ref().map_or(0, len))?;
         Ok(value)

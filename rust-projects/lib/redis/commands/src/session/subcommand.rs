@@ -1,4 +1,5 @@
-//! Subcommands of commands such as CLIENT. An unknown subcommand or a wrong number of arguments is refused at once, even after MULTI.
+//! Subcommands of commands such as CLIENT. An unknown subcommand or a wrong number of arguments is
+//! refused at once, even after MULTI.
 
 use resp::Reply;
 
@@ -11,7 +12,8 @@ pub(super) fn all(command: &str) -> &'static [Syntax] {
     Syntax::of(command).map_or(&[], |syntax| &syntax.subcommands)
 }
 
-/// Returns the subcommand of a request, if it has one. Refuses an unknown subcommand or a wrong number of arguments.
+/// Returns the subcommand of a request, if it has one. Refuses an unknown subcommand or a wrong
+/// number of arguments.
 #[inline]
 pub(crate) fn check(command: &Command<'_>) -> Result<Option<&'static Syntax>, Reply> {
     let (true, Some(given)) = (command.spec.has_subcommands, command.args.get(1)) else {

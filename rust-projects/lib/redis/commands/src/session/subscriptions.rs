@@ -1,4 +1,5 @@
-//! SUBSCRIBE and PSUBSCRIBE for the channels on which Redis Sentinel announces a new master. Clients cannot publish messages.
+//! SUBSCRIBE and PSUBSCRIBE for the channels on which Redis Sentinel announces a new master.
+//! Clients cannot publish messages.
 
 use std::collections::BTreeSet;
 
@@ -59,7 +60,8 @@ impl Session {
         !self.subscriptions.is_empty()
     }
 
-    /// Returns the messages for this client after the master of the cluster `name` has changed from `old` to `new`.
+    /// Returns the messages for this client after the master of the cluster `name` has changed from
+    /// `old` to `new`.
     pub fn failover_messages(&self, name: &str, old: &Endpoint, new: &Endpoint) -> Reply {
         let replica = format!("{}:{}", old.host, old.port);
         let [old, new] = [old, new].map(|node| format!("{} {}", node.host, node.port));
@@ -90,7 +92,8 @@ impl Session {
         }
         let subscription = |name: &Bytes| Subscription::new(name, is_pattern);
         let mut chosen: Vec<_> = names.iter().map(subscription).collect();
-        // Libraries also name other channels of Sentinel in the same request. So refuse only a request that can never receive a message.
+        // Libraries also name other channels of Sentinel in the same request. So refuse only a
+        // request that can never receive a message.
         if adds && chosen.iter().all(|it| it.channels.is_empty()) {
             return Reply::error(format!(
                 "ERR publish/subscribe is not supported, except for the Sentinel channels {NEW_MASTER} and {NEW_REPLICA}"
@@ -119,7 +122,8 @@ impl Session {
         Reply::Push(vec![kind, name, Reply::Integer(count)])
     }
 
-    /// Returns the special reply for a subscriber with RESP2, which cannot tell normal replies from messages; `None` if the command is executed as usual.
+    /// Returns the special reply for a subscriber with RESP2, which cannot tell normal replies from
+    /// messages; `None` if the command is executed as usual.
     pub(super) fn reply_to_subscriber(&self, command: &Command<'_>) -> Option<Reply> {
         if !self.is_subscribed() || self.protocol == Protocol::Resp3 {
             return None;

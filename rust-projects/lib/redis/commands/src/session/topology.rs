@@ -1,7 +1,9 @@
-//! ROLE, SENTINEL and CLUSTER: the commands with which a client library finds another server after a failure.
+//! ROLE, SENTINEL and CLUSTER: the commands with which a client library finds another server after
+//! a failure.
 //!
-//! For a client of Redis Sentinel, every server is a sentinel. For a client of Redis Cluster, the servers are one shard with all slots. For both,
-//! the leader is the master. No server redirects a request, because every server accepts every command.
+//! For a client of Redis Sentinel, every server is a sentinel. For a client of Redis Cluster, the
+//! servers are one shard with all slots. For both, the leader is the master. No server redirects a
+//! request, because every server accepts every command.
 
 use std::iter;
 use std::net::SocketAddr;
@@ -46,8 +48,8 @@ pub struct Topology {
 }
 
 impl Topology {
-    /// Returns the topology of a server without replicas. It has the default name of a cluster, so an application can use the same
-    /// configuration for a single server and a cluster.
+    /// Returns the topology of a server without replicas. It has the default name of a cluster, so
+    /// an application can use the same configuration for a single server and a cluster.
     pub fn single(addr: SocketAddr) -> Self {
         Self {
             name: "keyproof".to_owned(),
@@ -86,7 +88,8 @@ impl Topology {
     fn role(&self) -> Reply {
         let offset = Reply::Integer(self.offset.try_into().unwrap_or(i64::MAX));
         if self.own_id == self.master.id {
-            // Redis lists each replica with its offset here. These offsets are unknown, so the list is empty.
+            // Redis lists each replica with its offset here. These offsets are unknown, so the list
+            // is empty.
             return Reply::Array(vec![
                 Reply::bulk("master"),
                 offset,
@@ -146,7 +149,8 @@ impl Topology {
         ]))
     }
 
-    /// Returns the text of CLUSTER INFO. The state is always `ok`, because a node without a leader replies with an error.
+    /// Returns the text of CLUSTER INFO. The state is always `ok`, because a node without a leader
+    /// replies with an error.
     fn cluster_info(&self) -> String {
         let (nodes, epoch) = (self.all().count(), self.epoch);
         format!(
@@ -155,7 +159,8 @@ impl Topology {
         )
     }
 
-    /// Returns a line of CLUSTER NODES. There is no cluster bus, so its port and the times of its pings are 0.
+    /// Returns a line of CLUSTER NODES. There is no cluster bus, so its port and the times of its
+    /// pings are 0.
     fn node_line(&self, node: &Endpoint) -> String {
         let (id, host, port, epoch) = (redis_id(node.id), &node.host, node.port, self.epoch);
         let myself = if node.id == self.own_id {
@@ -216,7 +221,8 @@ fn first_and_last_slot() -> Vec<Reply> {
     vec![Reply::Integer(0), Reply::Integer(SLOTS - 1)]
 }
 
-/// Returns the fields that Sentinel reports for every server. Some clients read them by position, so the order matters.
+/// Returns the fields that Sentinel reports for every server. Some clients read them by position,
+/// so the order matters.
 fn state(node: &Endpoint, name: &str, role: &str) -> impl Iterator<Item = (&'static str, Reply)> {
     let down = if node.is_down { "s_down," } else { "" };
     [

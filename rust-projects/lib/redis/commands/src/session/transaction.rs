@@ -13,7 +13,8 @@ use crate::{Command, CommandKind, Context, Overlay, Result, keyspace};
 
 /// Approximate memory that a queued argument takes in addition to its content, in bytes.
 const ARGUMENT_OVERHEAD_BYTES: usize = 64;
-/// Time after which EXEC starts no more commands, and discards the transaction. All other clients wait during this time.
+/// Time after which EXEC starts no more commands, and discards the transaction. All other clients
+/// wait during this time.
 const MAX_TIME: Duration = Duration::from_secs(5);
 
 /// The requests that a client has queued since MULTI.
@@ -36,7 +37,8 @@ impl Transaction {
         commands.any(|command| matches(&command))
     }
 
-    /// Queues a request for EXEC. Marks the transaction as failed if it would take more than `max_bytes`.
+    /// Queues a request for EXEC. Marks the transaction as failed if it would take more than
+    /// `max_bytes`.
     pub(super) fn queue(&mut self, args: &[Bytes], max_bytes: usize) -> Reply {
         let bytes: usize = args
             .iter()
@@ -87,7 +89,8 @@ impl Session {
         }
     }
 
-    /// Ends the transaction for EXEC. Returns the queued requests, or an error reply if one of them was refused.
+    /// Ends the transaction for EXEC. Returns the queued requests, or an error reply if one of them
+    /// was refused.
     pub(super) fn take_transaction(&mut self) -> Admitted<'static> {
         match self.transaction.take() {
             None => Admitted::Reply(Reply::error("ERR EXEC without MULTI")),
@@ -98,8 +101,8 @@ impl Session {
         }
     }
 
-    /// Refuses the request `args` with the error `reply`, before its execution. Ends the transaction if the request was EXEC, otherwise marks the
-    /// transaction as failed.
+    /// Refuses the request `args` with the error `reply`, before its execution. Ends the
+    /// transaction if the request was EXEC, otherwise marks the transaction as failed.
     pub(super) fn reject(&mut self, args: &[Bytes], reply: Reply) -> Admitted<'static> {
         let is_exec = |name: &Bytes| name.eq_ignore_ascii_case(b"EXEC");
         if !args.first().is_some_and(is_exec) {
@@ -130,7 +133,8 @@ impl Session {
         if !holds {
             return Ok(Reply::NullArray);
         }
-        // Collect the changes in a separate batch, so that the caller's batch is unchanged if a request fails.
+        // Collect the changes in a separate batch, so that the caller's batch is unchanged if a
+        // request fails.
         let mut batch = Batch::new();
         let outcome = self.run_all(requests, env, allowance, &mut batch);
         if outcome.is_ok() {
@@ -142,8 +146,9 @@ impl Session {
         settle(outcome)
     }
 
-    /// Executes `requests` in order; each one sees the changes of the earlier ones. Refuses a transaction that is too large for one batch of the
-    /// engine or for one reply, or that takes more than [`MAX_TIME`].
+    /// Executes `requests` in order; each one sees the changes of the earlier ones. Refuses a
+    /// transaction that is too large for one batch of the engine or for one reply, or that
+    /// takes more than [`MAX_TIME`].
     fn run_all(
         &mut self,
         requests: &[Vec<Bytes>],
@@ -199,8 +204,9 @@ pub fn check_exec_time(elapsed: Duration) -> std::result::Result<(), Reply> {
     )))
 }
 
-/// The size of the replies and changes of a transaction. Check it after each request: short requests such as APPEND and GET can produce large
-/// results, and many of them would fill the memory.
+/// The size of the replies and changes of a transaction. Check it after each request: short
+/// requests such as APPEND and GET can produce large results, and many of them would fill the
+/// memory.
 #[derive(Debug)]
 pub struct ExecSize {
     reply_bytes: usize,

@@ -16,7 +16,8 @@ fn limit(store: &Store, policy: Policy) {
     });
 }
 
-/// Executes commands and evicts keys after each of them. The word `V` stands for a value of 100 kB. Returns the last reply.
+/// Executes commands and evicts keys after each of them. The word `V` stands for a value of 100 kB.
+/// Returns the last reply.
 fn run(store: &mut Store, lines: &str) -> Reply {
     let mut last = Reply::Null;
     for line in lines.split(", ") {

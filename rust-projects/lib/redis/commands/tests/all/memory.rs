@@ -14,7 +14,8 @@ use crate::support::words;
 const KEYS: usize = 1000;
 const VALUE_BYTES: usize = 1000;
 
-/// A reader that creates each value when it is read, as an engine on disk does, and counts the values in memory.
+/// A reader that creates each value when it is read, as an engine on disk does, and counts the
+/// values in memory.
 #[derive(Default)]
 struct CountingReader {
     living: Arc<Living>,

@@ -1,4 +1,5 @@
-//! Compares the string commands with a simple model, one by one and in transactions. Expired keys are removed at random times.
+//! Compares the string commands with a simple model, one by one and in transactions. Expired keys
+//! are removed at random times.
 
 use std::collections::BTreeMap;
 
@@ -143,7 +144,8 @@ impl Model {
         })
     }
 
-    /// Executes commands that change a value and keep its expiry. Returns `None` for other commands.
+    /// Executes commands that change a value and keep its expiry. Returns `None` for other
+    /// commands.
     fn change(&mut self, words: &[&str]) -> Option<Reply> {
         Some(match *words {
             ["APPEND", key, suffix] => {
@@ -194,7 +196,8 @@ impl Model {
         })
     }
 
-    /// Executes commands that concern two keys or several databases. Returns `None` for other commands.
+    /// Executes commands that concern two keys or several databases. Returns `None` for other
+    /// commands.
     fn transfer(&mut self, words: &[&str]) -> Option<Reply> {
         Some(match *words {
             ["SELECT", index] => {
@@ -302,7 +305,8 @@ impl Model {
     }
 }
 
-/// A step of a random test: run a command, advance the time, remove expired keys, or restart the server.
+/// A step of a random test: run a command, advance the time, remove expired keys, or restart the
+/// server.
 #[derive(Debug, Clone)]
 enum Step {
     Run(Words),
@@ -365,7 +369,8 @@ fn request() -> BoxedStrategy<Words> {
     .boxed()
 }
 
-/// Returns requests with lengths and offsets around the sizes of pages and chunks. [`expand`] replaces the word `#N` by N bytes.
+/// Returns requests with lengths and offsets around the sizes of pages and chunks. [`expand`]
+/// replaces the word `#N` by N bytes.
 fn large_request() -> BoxedStrategy<Words> {
     let key = || word(&["a", "b"]);
     let value = || {

@@ -9,8 +9,8 @@ use proptest::collection::vec;
 use proptest::prelude::*;
 use storage::{Direction, Engine, KeyRange, MemoryEngine, Op, Reader};
 
-/// Generates short keys of few different bytes, so that changes often concern the same key. The empty key and 0xff bytes are special cases for ranges
-/// by prefix.
+/// Generates short keys of few different bytes, so that changes often concern the same key. The
+/// empty key and 0xff bytes are special cases for ranges by prefix.
 fn key() -> impl Strategy<Value = Bytes> {
     vec(
         prop_oneof![Just(b'a'), Just(b'b'), Just(0), Just(0xff)],

@@ -1,6 +1,7 @@
 //! Runs every scenario in `tests/scenarios` and compares the replies.
 //!
-//! `BLESS=1 cargo test -p commands --test all scenarios` writes the expected replies anew; review the difference.
+//! `BLESS=1 cargo test -p commands --test all scenarios` writes the expected replies anew; review
+//! the difference.
 
 use crate::support;
 

@@ -1,4 +1,5 @@
-//! During an upgrade, old and new nodes execute the same log. They must write the same bytes, and read the same amount, because reads have a limit.
+//! During an upgrade, old and new nodes execute the same log. They must write the same bytes, and
+//! read the same amount, because reads have a limit.
 
 use std::fmt::Write;
 
@@ -47,7 +48,8 @@ fn version_0_1_reads_and_writes_like_release_0_1() {
             .unwrap();
         }
     }
-    // The expected FNV-1a hash was computed with the commands of commit 1ab22d9. Never replace it by a result of newer code.
+    // The expected FNV-1a hash was computed with the commands of commit 1ab22d9. Never replace it
+    // by a result of newer code.
     let hash = history
         .bytes()
         .fold(0xcbf2_9ce4_8422_2325_u64, |hash, byte| {

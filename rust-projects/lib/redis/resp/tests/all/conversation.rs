@@ -1,4 +1,5 @@
-//! Tests of the blocking client and the server's connection, over a loopback socket and over a prepared stream.
+//! Tests of the blocking client and the server's connection, over a loopback socket and over a
+//! prepared stream.
 
 use std::collections::VecDeque;
 use std::io::{self, ErrorKind, Read, Write};
@@ -123,7 +124,8 @@ fn a_pipeline_is_answered_in_order_with_one_write_on_each_side() {
         server.write_reply(&Reply::Bulk(args[1].clone())).unwrap();
     }
     assert!(server.read_request().unwrap().is_none());
-    // The first two requests arrived together, and the third one later. So the server wrote two replies at once, and then one.
+    // The first two requests arrived together, and the third one later. So the server wrote two
+    // replies at once, and then one.
     let writes = &server.stream().writes;
     assert_eq!(writes.len(), 2, "{writes:?}");
     assert_eq!(writes[0], b"$1\r\na\r\n$1\r\nb\r\n");

@@ -15,7 +15,8 @@ fn replay(name: &str, check: fn(&[u8])) {
         let path = entry.expect("an entry of the folder").path();
         let seed = fs::read(&path).expect("a readable seed");
         println!("replaying {}", path.display());
-        // The first byte of an input determines how the input is split, and whether the limits are small. Try all combinations.
+        // The first byte of an input determines how the input is split, and whether the limits are
+        // small. Try all combinations.
         for control in 0..32 {
             let mut input = seed.clone();
             input[0] = control;

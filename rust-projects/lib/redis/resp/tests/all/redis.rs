@@ -1,5 +1,5 @@
-//! Compares with a real redis-server: malformed requests get the same errors, inline commands are split into the same words, and replies of all types
-//! can be parsed.
+//! Compares with a real redis-server: malformed requests get the same errors, inline commands are
+//! split into the same words, and replies of all types can be parsed.
 //!
 //! Prints a notice and skips the test if redis-server is not installed.
 

@@ -84,7 +84,8 @@ fn a_stream_cut_at_every_byte_gives_the_same_requests() {
     }
 }
 
-/// Contains every kind of malformed request, with the error message of Redis without the code `ERR`.
+/// Contains every kind of malformed request, with the error message of Redis without the code
+/// `ERR`.
 #[test]
 fn malformed_requests_are_refused_with_the_text_of_redis() {
     let table: [(&[u8], &str); 25] = [
@@ -240,8 +241,8 @@ fn length_announced_by_a_request_allocates_no_memory() {
     }
 }
 
-/// Receives a value of `value_len` bytes in reads of `read_len` bytes. Returns the highest capacity of the buffer, and the number of times that the
-/// buffer moved in memory.
+/// Receives a value of `value_len` bytes in reads of `read_len` bytes. Returns the highest capacity
+/// of the buffer, and the number of times that the buffer moved in memory.
 fn receive_slowly(value_len: usize, read_len: usize) -> (usize, usize) {
     let mut parser = RequestParser::default();
     let mut buf = BytesMut::new();
@@ -385,7 +386,8 @@ fn an_http_request_is_refused_before_commands_in_its_body() {
             assert_eq!(parser.parse(&mut buf), Err(ProtocolError::Http), "{head}");
         }
     }
-    // `POST` and `Host:` are accepted as arguments. `POST` is also accepted in an array, which no browser sends.
+    // `POST` and `Host:` are accepted as arguments. `POST` is also accepted in an array, which no
+    // browser sends.
     assert_eq!(
         parse(b"ECHO POST\nECHO Host:\n*1\r\n$4\r\nPOST\r\n").unwrap(),
         [

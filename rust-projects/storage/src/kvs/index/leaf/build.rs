@@ -27,8 +27,8 @@ pub(in crate::kvs::index) struct LeafBuilder {
 }
 
 impl LeafBuilder {
-    /// Creates a builder for about `keys` keys, whose total size is `words` times 8 bytes. Leaves space for `room`
-    /// more keys of similar size.
+    /// Creates a builder for about `keys` keys, whose total size is `words` times 8 bytes. Leaves
+    /// space for `room` more keys of similar size.
     pub(in crate::kvs::index) fn new(keys: usize, words: usize, room: usize) -> Self {
         let usual = words.div_ceil(keys.max(1)) * room;
         let room_words = usual.max(record_words(INLINE_KEY));
@@ -51,7 +51,8 @@ impl LeafBuilder {
         self.area.extend(words.into_iter().map(AtomicU64::new));
     }
 
-    /// Adds a key with one version. `stale` is the number of superseded put records of the key that are still on disk.
+    /// Adds a key with one version. `stale` is the number of superseded put records of the key that
+    /// are still on disk.
     pub(in crate::kvs::index) fn push(&mut self, key: &[u8], version: Version, stale: u32) {
         let record = At(self.area.len() as u32);
         let is_long = key.len() > INLINE_KEY;
@@ -98,7 +99,8 @@ impl LeafBuilder {
             key_at: at.0 + RECORD as u32,
             key_len: links.key_len,
         };
-        // Order in memory: the key's newest record, the key, and then the records of the older versions.
+        // Order in memory: the key's newest record, the key, and then the records of the older
+        // versions.
         let older: Vec<Version> = leaf.seen(newest, positions).collect();
         let words = stored_key_words(links.key_len);
         let after_key = kept.key_at + words as u32;

@@ -1,4 +1,5 @@
-//! A leaf: up to [`LEAF_MAX`] keys in no order, changed in place by one writer while readers use it.
+//! A leaf: up to [`LEAF_MAX`] keys in no order, changed in place by one writer while readers use
+//! it.
 //!
 //! ```text
 //!   cells   [ - | print|record, spot | - | - | print|record, spot | ... ]    a hash table: two words per key
@@ -8,21 +9,24 @@
 //!   print: the key's fingerprint      spot: the location of the newest value in the log
 //! ```
 //!
-//! The writer appends a new key to the area, and then puts it into the first free cell, starting at the one that its
-//! fingerprint selects. It appends a new version to the area, linked to the previous version, and then makes the cell
-//! refer to it. Each change is published by one store of one word, so readers never wait and never see a part of a
-//! change. When compaction moves a value, its new location is stored in the record, again as one word. Nothing else
-//! that a reader can reach changes. When cells or area are full, the leaf is replaced by a compact copy; readers that
+//! The writer appends a new key to the area, and then puts it into the first free cell, starting at
+//! the one that its fingerprint selects. It appends a new version to the area, linked to the
+//! previous version, and then makes the cell refer to it. Each change is published by one store of
+//! one word, so readers never wait and never see a part of a change. When compaction moves a value,
+//! its new location is stored in the record, again as one word. Nothing else that a reader can
+//! reach changes. When cells or area are full, the leaf is replaced by a compact copy; readers that
 //! hold the old leaf continue to use it.
 //!
 //! # Fast path of a point read
 //!
-//! Looking at a record is one more cache miss, and most reads only need the location of the newest value. So the second
-//! word of the cell contains this location as a [`ValueLocation`]. The two words need not be consistent: a cell belongs
-//! to the same key for the lifetime of the leaf, so every location that a reader finds in the cell is, or was earlier,
-//! the location of the key's newest value. Two checks remain. [`Leaf::newest`] of the whole leaf shows whether the
-//! reader may see the value. The key that is stored before the value in the log shows whether the value belongs to the
-//! requested key, or to another key with the same fingerprint. If a check fails, the reader uses the record.
+//! Looking at a record is one more cache miss, and most reads only need the location of the newest
+//! value. So the second word of the cell contains this location as a [`ValueLocation`]. The two
+//! words need not be consistent: a cell belongs to the same key for the lifetime of the leaf, so
+//! every location that a reader finds in the cell is, or was earlier, the location of the key's
+//! newest value. Two checks remain. [`Leaf::newest`] of the whole leaf shows whether the reader may
+//! see the value. The key that is stored before the value in the log shows whether the value
+//! belongs to the requested key, or to another key with the same fingerprint. If a check fails, the
+//! reader uses the record.
 
 mod build;
 mod order;
@@ -42,26 +46,28 @@ use crate::Seq;
 
 /// Number of cells in the hash table of a leaf.
 const CELLS: usize = 128;
-/// Maximum number of keys in a leaf. The other cells of the hash table stay free, so every search ends at a free cell.
+/// Maximum number of keys in a leaf. The other cells of the hash table stay free, so every search
+/// ends at a free cell.
 pub(super) const LEAF_MAX: usize = CELLS * 7 / 8;
 /// Number of additional keys or versions for which a compact copy of a leaf has memory.
 const ROOM: usize = LEAF_MAX / 4;
 /// Length of a version's record in a leaf, in words of 8 bytes, without the key.
 const RECORD: usize = 4;
-/// Maximum length of a key that is stored inside the leaf, in bytes. A longer key has its own allocation.
+/// Maximum length of a key that is stored inside the leaf, in bytes. A longer key has its own
+/// allocation.
 const INLINE_KEY: usize = 64;
 /// Special key length which means that the key is stored outside the leaf.
 const LONG: u64 = 0xffff;
-/// Number of bits for the position of a record in a leaf. Enough for `LEAF_MAX` keys, each with one version per open
-/// snapshot.
+/// Number of bits for the position of a record in a leaf. Enough for `LEAF_MAX` keys, each with one
+/// version per open snapshot.
 const POSITION_BITS: u32 = 24;
 
 /// An entry of the leaf's hash table. Aligned so that it never spans two cache lines.
 #[derive(Debug, Default)]
 #[repr(align(16))]
 struct Cell {
-    /// The fingerprint of the key and the position of its newest record; position 0 after the key was removed. The
-    /// whole word is 0 in a cell that was never used.
+    /// The fingerprint of the key and the position of its newest record; position 0 after the key
+    /// was removed. The whole word is 0 in a cell that was never used.
     word: AtomicU64,
     /// The [`ValueLocation`] of the newest version; 0 if there is none.
     spot: AtomicU64,
@@ -72,7 +78,8 @@ struct Cell {
 pub(crate) struct Leaf {
     /// The largest sequence number of any version in the leaf.
     newest: AtomicU64,
-    /// Number of hash table cells in use, including cells whose key was removed. Changed only by the writer.
+    /// Number of hash table cells in use, including cells whose key was removed. Changed only by
+    /// the writer.
     count: AtomicU32,
     /// Number of hash table cells whose key was removed. Changed only by the writer.
     removed: AtomicU32,
@@ -98,19 +105,21 @@ pub(super) struct Full;
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct At(u32);
 
-/// Encodes a key's fingerprint and the position of its newest record as the first word of a hash table cell.
+/// Encodes a key's fingerprint and the position of its newest record as the first word of a hash
+/// table cell.
 fn cell_word(print: u32, record: At) -> u64 {
     u64::from(print) << 32 | u64::from(record.0)
 }
 
-/// Returns the indexes of the hash table cells in which a key with fingerprint `print` can be, in the order of the
-/// search.
+/// Returns the indexes of the hash table cells in which a key with fingerprint `print` can be, in
+/// the order of the search.
 fn probe(print: u32) -> impl Iterator<Item = usize> {
     let start = print as usize;
     (start..start + CELLS).map(|at| at % CELLS)
 }
 
-/// Returns the bytes of a key as 64-bit numbers that sort like the bytes. The last number is padded with zeros.
+/// Returns the bytes of a key as 64-bit numbers that sort like the bytes. The last number is padded
+/// with zeros.
 fn words_of(key: &[u8]) -> impl Iterator<Item = u64> + '_ {
     let (whole, rest) = key.as_chunks::<8>();
     let last = (!rest.is_empty()).then(|| head_at(key, key.len() - rest.len()));
@@ -120,11 +129,12 @@ fn words_of(key: &[u8]) -> impl Iterator<Item = u64> + '_ {
         .chain(last)
 }
 
-/// Computes a few bits of a key that distinguish most keys (fingerprints: Oukid et al., FPTree, SIGMOD 2016, section
-/// 4.2).
+/// Computes a few bits of a key that distinguish most keys (fingerprints: Oukid et al., FPTree,
+/// SIGMOD 2016, section 4.2).
 ///
-/// The fingerprint contains the length of the key, if it is below 4095 bytes. Otherwise the fast path of a point read
-/// could mistake the end of a longer key for the requested key: a client can forge both the hash and the checksum.
+/// The fingerprint contains the length of the key, if it is below 4095 bytes. Otherwise the fast
+/// path of a point read could mistake the end of a longer key for the requested key: a client can
+/// forge both the hash and the checksum.
 pub(super) fn fingerprint(key: &[u8]) -> u32 {
     let fold = |hash: u64, word: u64| {
         let product = (hash ^ word).wrapping_mul(0x9e37_79b9_7f4a_7c15);
@@ -143,7 +153,8 @@ pub(super) fn fingerprint(key: &[u8]) -> u32 {
     hash | (key.len().min(0xfff) as u32) << 19 | 1 << 31
 }
 
-/// The last 64 bits of a record: the older record's position, the key's position, and the key's length.
+/// The last 64 bits of a record: the older record's position, the key's position, and the key's
+/// length.
 #[derive(Debug, Clone, Copy)]
 struct Links {
     older: Option<At>,
@@ -183,8 +194,8 @@ impl Leaf {
         Links::of(self.word(record.0 + 3))
     }
 
-    /// Returns the index of the hash table cell of `key`, and the key's newest record. `print` is the fingerprint of
-    /// `key`.
+    /// Returns the index of the hash table cell of `key`, and the key's newest record. `print` is
+    /// the fingerprint of `key`.
     fn find(&self, key: &[u8], print: u32) -> Option<(usize, At)> {
         for at in probe(print) {
             let word = self.cells[at].word.load(Ordering::Acquire);
@@ -199,8 +210,9 @@ impl Leaf {
         None
     }
 
-    /// Returns the location of the newest value for a fingerprint. The caller must verify the key, because fingerprints can collide.
-    /// Returns `None` if no location is stored, or if the leaf has versions newer than `seq`.
+    /// Returns the location of the newest value for a fingerprint. The caller must verify the key,
+    /// because fingerprints can collide. Returns `None` if no location is stored, or if the
+    /// leaf has versions newer than `seq`.
     pub(super) fn spot(&self, print: u32, seq: Seq) -> Option<ValueLocation> {
         for at in probe(print) {
             let cell = &self.cells[at];
@@ -217,9 +229,11 @@ impl Leaf {
         None
     }
 
-    /// Returns true if a reader at `seq` certainly finds no value in this leaf. Scans use it to skip deleted keys.
+    /// Returns true if a reader at `seq` certainly finds no value in this leaf. Scans use it to
+    /// skip deleted keys.
     pub(super) fn shows_nothing(&self, seq: Seq) -> bool {
-        // Load `puts` first: the writer updates `newest` before it subtracts the last value from `puts`.
+        // Load `puts` first: the writer updates `newest` before it subtracts the last value from
+        // `puts`.
         self.puts.load(Ordering::Acquire) == 0 && self.newest.load(Ordering::Acquire) <= seq
     }
 
@@ -233,16 +247,16 @@ impl Leaf {
         self.newest.load(Ordering::Relaxed)
     }
 
-    /// Loads the first hash table cell for the fingerprint `print` into the processor's cache, and also the field
-    /// `used`.
+    /// Loads the first hash table cell for the fingerprint `print` into the processor's cache, and
+    /// also the field `used`.
     pub(super) fn warm_cell(&self, print: u32) {
         let cell = &self.cells[print as usize % CELLS];
         std::hint::black_box(cell.word.load(Ordering::Relaxed));
         std::hint::black_box(self.used.load(Ordering::Relaxed));
     }
 
-    /// Loads into the processor's cache the record in the first hash table cell for `print`, and the memory for the next
-    /// new record.
+    /// Loads into the processor's cache the record in the first hash table cell for `print`, and
+    /// the memory for the next new record.
     pub(super) fn warm_records(&self, print: u32) {
         let record = self.cells[print as usize % CELLS]
             .word
@@ -300,7 +314,8 @@ impl Leaf {
         Version::of_words([self.word(record.0), place, self.word(record.0 + 2)])
     }
 
-    /// Returns the number of superseded put records of the key on disk. A tombstone can be dropped only when it is 0.
+    /// Returns the number of superseded put records of the key on disk. A tombstone can be dropped
+    /// only when it is 0.
     fn stale(&self, record: At) -> u32 {
         self.word(record.0 + 2) as u32
     }
@@ -310,7 +325,8 @@ impl Leaf {
         std::iter::successors(Some(record), |&record| self.links(record).older)
     }
 
-    /// Returns the versions older than `newest` that readers at `positions` can still see, newest first.
+    /// Returns the versions older than `newest` that readers at `positions` can still see, newest
+    /// first.
     fn seen<'a>(
         &'a self,
         newest: At,
@@ -405,10 +421,11 @@ impl Leaf {
         Ok(())
     }
 
-    /// Makes `record` visible to readers as the newest record of hash table cell `at`. The record must be completely written.
+    /// Makes `record` visible to readers as the newest record of hash table cell `at`. The record
+    /// must be completely written.
     fn publish(&self, at: usize, print: u32, record: At, version: Version) {
-        // Keep the order of these stores, because [`Leaf::shows_nothing`] and [`Leaf::spot`] read the fields without a
-        // lock.
+        // Keep the order of these stores, because [`Leaf::shows_nothing`] and [`Leaf::spot`] read
+        // the fields without a lock.
         if version.is_put() {
             self.puts.fetch_add(1, Ordering::Release);
         }
@@ -437,8 +454,8 @@ impl Leaf {
         }
     }
 
-    /// Changes the location of version `from` of a key. Returns whether `from` is the key's newest version; `None` if
-    /// `from` does not exist.
+    /// Changes the location of version `from` of a key. Returns whether `from` is the key's newest
+    /// version; `None` if `from` does not exist.
     pub(super) fn relocate(
         &self,
         key: &[u8],
@@ -460,7 +477,8 @@ impl Leaf {
         Some(record == newest)
     }
 
-    /// Subtracts one from the number of a key's superseded put records on disk. Returns the new number.
+    /// Subtracts one from the number of a key's superseded put records on disk. Returns the new
+    /// number.
     pub(super) fn forget_stale(&self, newest: At) -> u32 {
         let stale = self.stale(newest).saturating_sub(1);
         let [_, _, len] = self.version(newest).words(stale);
@@ -468,8 +486,8 @@ impl Leaf {
         stale
     }
 
-    /// Removes `key`, whose fingerprint is `print`. Returns whether the leaf contained the key. Readers that have
-    /// already found the key's record can still use it.
+    /// Removes `key`, whose fingerprint is `print`. Returns whether the leaf contained the key.
+    /// Readers that have already found the key's record can still use it.
     pub(super) fn remove(&self, key: &[u8], print: u32) -> bool {
         let Some((at, record)) = self.find(key, print) else {
             return false;
@@ -491,7 +509,8 @@ pub(super) fn record_words(len: usize) -> usize {
     RECORD + stored_key_words(if len > INLINE_KEY { LONG } else { len as u64 })
 }
 
-/// Returns the number of 8-byte words that a key needs in a leaf. `len` is the length stored in its record.
+/// Returns the number of 8-byte words that a key needs in a leaf. `len` is the length stored in its
+/// record.
 fn stored_key_words(len: u64) -> usize {
     match len {
         LONG => 1,

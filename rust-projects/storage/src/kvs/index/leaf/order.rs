@@ -1,5 +1,5 @@
-//! The sorted order of a leaf's keys, which scans reuse. If a few keys were added since the last sort, a scan inserts
-//! them one by one; if many were added, it sorts all keys again.
+//! The sorted order of a leaf's keys, which scans reuse. If a few keys were added since the last
+//! sort, a scan inserts them one by one; if many were added, it sorts all keys again.
 
 use std::ops::Bound;
 use std::sync::Arc;
@@ -13,14 +13,15 @@ use crate::KeyRange;
 pub(super) struct Ordered {
     /// Number of keys in the leaf when the order was computed.
     count: u32,
-    /// For each key: the index of its hash table cell, and a record from which the key can be read. This record may be outdated; the cell
-    /// has the newest one.
+    /// For each key: the index of its hash table cell, and a record from which the key can be
+    /// read. This record may be outdated; the cell has the newest one.
     cells: Box<[(u8, At)]>,
 }
 
 /// If at least this number of keys were added since the last sort, a scan sorts all keys again.
 const FRESH: usize = 16;
-/// If a key of more than this many bytes was added, a scan also sorts all keys again, so that later scans need not compare it.
+/// If a key of more than this many bytes was added, a scan also sorts all keys again, so that later
+/// scans need not compare it.
 const MAX_FRESH_KEY_BYTES: usize = 1024;
 
 impl Leaf {
@@ -47,19 +48,22 @@ impl Leaf {
         records
     }
 
-    /// Returns true if the `nth` key that was added to the leaf is longer than [`MAX_FRESH_KEY_BYTES`].
+    /// Returns true if the `nth` key that was added to the leaf is longer than
+    /// [`MAX_FRESH_KEY_BYTES`].
     fn is_slow_to_compare(&self, nth: u32) -> bool {
         self.newest_in(self.came(nth)).is_some_and(|record| {
             self.links(record).key_len == LONG && self.key(record).len() > MAX_FRESH_KEY_BYTES
         })
     }
 
-    /// Returns the hash table cell of the `nth` key that was added to the leaf. 0 is the key that was added first.
+    /// Returns the hash table cell of the `nth` key that was added to the leaf. 0 is the key that
+    /// was added first.
     fn came(&self, nth: u32) -> u8 {
         self.came[nth as usize].load(Ordering::Relaxed)
     }
 
-    /// Returns the newest record of the key in the hash table cell `cell`; `None` if the key was removed.
+    /// Returns the newest record of the key in the hash table cell `cell`; `None` if the key was
+    /// removed.
     fn newest_in(&self, cell: u8) -> Option<At> {
         let word = self.cells[usize::from(cell)].word.load(Ordering::Acquire);
         Some(At(word as u32)).filter(|record| record.0 != 0)

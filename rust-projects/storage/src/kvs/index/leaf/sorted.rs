@@ -1,4 +1,5 @@
-//! Lists the keys of a leaf, sorted if necessary: for scans, and for the new leaves that replace a full leaf.
+//! Lists the keys of a leaf, sorted if necessary: for scans, and for the new leaves that replace a
+//! full leaf.
 
 use std::cmp::Ordering as Order;
 use std::sync::atomic::Ordering;
@@ -17,8 +18,8 @@ pub(in crate::kvs::index) struct Listed<'a> {
 }
 
 impl Leaf {
-    /// Returns the keys of the leaf in arbitrary order. This order is enough to build one new leaf that replaces this
-    /// leaf.
+    /// Returns the keys of the leaf in arbitrary order. This order is enough to build one new leaf
+    /// that replaces this leaf.
     pub(in crate::kvs::index) fn listed(&self) -> Listed<'_> {
         let mut records = [(At(0), 0); LEAF_MAX];
         let mut len = 0;
@@ -53,7 +54,8 @@ impl Leaf {
         listed
     }
 
-    /// Sorts records by their keys. The first element of each tuple is the [`Leaf::key_head`] of the record.
+    /// Sorts records by their keys. The first element of each tuple is the [`Leaf::key_head`] of
+    /// the record.
     pub(super) fn sort<T>(&self, keyed: &mut [(u64, At, T)]) {
         keyed.sort_unstable_by(|(head, record, _), (other, other_record, _)| {
             head.cmp(other)
@@ -121,7 +123,8 @@ impl Listed<'_> {
             .any(|record| self.leaf.links(record).older.is_some())
     }
 
-    /// Returns the number of 8-byte words that a leaf needs for the keys `from..to` and their newest versions.
+    /// Returns the number of 8-byte words that a leaf needs for the keys `from..to` and their
+    /// newest versions.
     pub(in crate::kvs::index) fn words(&self, from: usize, to: usize) -> usize {
         self.records[from..to]
             .iter()
@@ -129,8 +132,8 @@ impl Listed<'_> {
             .sum()
     }
 
-    /// Builds a compact leaf with the keys `from..to`. It keeps the newest version of each key, and older ones that
-    /// readers at `positions` can see.
+    /// Builds a compact leaf with the keys `from..to`. It keeps the newest version of each key, and
+    /// older ones that readers at `positions` can see.
     pub(in crate::kvs::index) fn leaf(
         &self,
         from: usize,

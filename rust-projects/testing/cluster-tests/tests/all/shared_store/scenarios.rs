@@ -1,4 +1,5 @@
-//! Plays all scenarios of the crate `commands` through `kvs-server --store`, and compares the replies byte by byte.
+//! Plays all scenarios of the crate `commands` through `kvs-server --store`, and compares the
+//! replies byte by byte.
 
 use std::collections::BTreeMap;
 use std::io::{BufRead, BufReader, Write};
@@ -14,7 +15,8 @@ use test_support::{DEADLINE, Process, free_ports, show_next_reply, until};
 use super::{cluster, server_command};
 use crate::support::Cluster;
 
-/// Requests for which a scenario contains the placeholder of its fake server, each with a part of the real reply.
+/// Requests for which a scenario contains the placeholder of its fake server, each with a part of
+/// the real reply.
 const ABOUT_THE_SERVER: [(&str, &str); 5] = [
     ("BGSAVE", "-ERR this server has no data of its own"),
     ("BGSAVE SCHEDULE", "-ERR this server has no data of its own"),
@@ -27,7 +29,8 @@ const ABOUT_THE_SERVER: [(&str, &str); 5] = [
 struct Player<'a> {
     cluster: &'a Cluster,
     engine: &'a TikvEngine,
-    /// The server and its port. A change of the settings stops it, and the next request starts it again.
+    /// The server and its port. A change of the settings stops it, and the next request starts it
+    /// again.
     server: Option<(Process, u16)>,
     settings: BTreeMap<&'a str, &'a str>,
     /// The connection with the number `n` is at the index `n - 1`.
@@ -85,7 +88,8 @@ impl<'a> Player<'a> {
         self.server.get_or_insert_with(start).1
     }
 
-    /// Returns a connection. Opens the connections in the order of their numbers, so that these numbers are also their ids.
+    /// Returns a connection. Opens the connections in the order of their numbers, so that these
+    /// numbers are also their ids.
     fn connection(&mut self, number: usize) -> &mut BufReader<TcpStream> {
         let port = self.port();
         let open = || {
@@ -167,7 +171,8 @@ impl<'a> Player<'a> {
         (!is_right).then_some(reply)
     }
 
-    /// Replaces the version, the address and the setting `appendonly` of the scenarios' fake server by those of the real one.
+    /// Replaces the version, the address and the setting `appendonly` of the scenarios' fake server
+    /// by those of the real one.
     fn with_own_settings(&mut self, request: &str, expected: &str) -> String {
         let expected = expected
             .replace("\"7.0.15\"", &format!("\"{REDIS_VERSION}\""))

@@ -8,7 +8,8 @@ use tonic::transport::Channel;
 
 use super::requests::whole;
 
-/// Locks a key for a minute. If another transaction holds the lock, waits for up to a second. Returns the errors in the reply, or nothing on success.
+/// Locks a key for a minute. If another transaction holds the lock, waits for up to a second.
+/// Returns the errors in the reply, or nothing on success.
 pub(crate) async fn lock(
     mut store: TikvClient<Channel>,
     context: Context,
@@ -35,7 +36,8 @@ pub(crate) async fn lock(
     reply.errors
 }
 
-/// Waits forever for a lock that another transaction holds. Repeats the request after each time limit.
+/// Waits forever for a lock that another transaction holds. Repeats the request after each time
+/// limit.
 pub(crate) async fn wait(
     store: TikvClient<Channel>,
     context: Context,

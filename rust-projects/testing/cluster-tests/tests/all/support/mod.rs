@@ -88,7 +88,8 @@ impl Cluster {
         self.patient_engine(namespace, &Options::default())
     }
 
-    /// Opens a namespace with the storage engine `tikv` and these options. Waits until the cluster has a leader.
+    /// Opens a namespace with the storage engine `tikv` and these options. Waits until the cluster
+    /// has a leader.
     pub(crate) fn patient_engine(&self, namespace: &str, options: &Options) -> TikvEngine {
         let address = self.address(namespace);
         test_support::until("an engine connects", || {
@@ -141,8 +142,8 @@ pub(crate) fn example(name: &str) -> PathBuf {
     path
 }
 
-/// Repeats `attempt` until it returns a value. Panics if there is no value within [`DEADLINE`]. `what` describes the expected event in the panic
-/// message.
+/// Repeats `attempt` until it returns a value. Panics if there is no value within [`DEADLINE`].
+/// `what` describes the expected event in the panic message.
 pub(crate) async fn until<T>(what: &str, mut attempt: impl AsyncFnMut() -> Option<T>) -> T {
     let began = Instant::now();
     loop {

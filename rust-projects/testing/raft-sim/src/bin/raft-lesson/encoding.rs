@@ -1,4 +1,5 @@
-//! The entries and messages of `raft` as JSON. The labs need no membership changes, reads or leadership transfers.
+//! The entries and messages of `raft` as JSON. The labs need no membership changes, reads or
+//! leadership transfers.
 
 use raft::{Appended, Configuration, Entry, LogId, Message, Payload, SnapshotMeta};
 use serde_json::{Value, json};

@@ -1,6 +1,8 @@
-//! `raft::Core` as a program for the Raft labs of the course. `talent-plan/raft-protocol.md` describes its input and output.
+//! `raft::Core` as a program for the Raft labs of the course. `talent-plan/raft-protocol.md`
+//! describes its input and output.
 //!
-//! It uses pre-vote and its own messages, so it passes the stages "Cluster", but not the stages "One server".
+//! It uses pre-vote and its own messages, so it passes the stages "Cluster", but not the stages
+//! "One server".
 
 mod encoding;
 mod store;
@@ -222,7 +224,8 @@ impl Server {
         Some(())
     }
 
-    /// Stores `state` as the snapshot up to `index` if it is newer than the latest one. Returns the input that compacts the log.
+    /// Stores `state` as the snapshot up to `index` if it is newer than the latest one. Returns the
+    /// input that compacts the log.
     fn compact(&mut self, index: Index, state: &Value) -> Input {
         if let Some(term) = self
             .core

@@ -13,7 +13,8 @@ pub(crate) struct Store {
 }
 
 impl Store {
-    /// Executes an event `request` unless it was executed before. Returns the reply, or `None` if no client waits for one.
+    /// Executes an event `request` unless it was executed before. Returns the reply, or `None` if
+    /// no client waits for one.
     pub(crate) fn apply(&mut self, request: &Value) -> Option<Value> {
         let (client, number) = (request["client"].as_u64()?, request["number"].as_u64()?);
         if self

@@ -43,8 +43,8 @@ impl<K: Packed> AffineX8<K> {
                 finite.map_or(AdditiveGroup::ZERO, |point| choose(point))
             })
         };
-        // arkworks stores the number 256 as 256 * 2^256 = 2^264. A product in the lanes is divided by 2^260, so a product with this number
-        // multiplies by 2^4 = 16.
+        // arkworks stores the number 256 as 256 * 2^256 = 2^264. A product in the lanes is divided
+        // by 2^260, so a product with this number multiplies by 2^4 = 16.
         let scale = K::Lanes::splat(<K::Lanes as Lanes>::Number::from(256_u64));
         let x = K::Lanes::from_array(coordinate(|point| point.x));
         let y = K::Lanes::from_array(coordinate(|point| point.y));
@@ -94,7 +94,8 @@ impl<K: Packed> AffineX8<K> {
         }
     }
 
-    /// Multiplies the x coordinates by `number`, which must be in the lanes' representation (scaled by 16).
+    /// Multiplies the x coordinates by `number`, which must be in the lanes' representation (scaled
+    /// by 16).
     #[target_feature(enable = "avx512f,avx512dq,avx512ifma")]
     #[inline]
     pub(crate) unsafe fn stretched(self, number: K::Lanes) -> Self {
@@ -120,19 +121,22 @@ impl<K: Packed> AffineX8<K> {
         }
     }
 
-    /// Returns the denominators of the slopes, and the lanes that `plus` must treat as special cases.
+    /// Returns the denominators of the slopes, and the lanes that `plus` must treat as special
+    /// cases.
     #[target_feature(enable = "avx512f,avx512dq,avx512ifma")]
     #[inline]
     pub(crate) unsafe fn denominator(self, other: Self) -> (K::Lanes, __mmask8) {
         let zero = zero();
-        // Infinity has x = 0. Other points with x = 0 are also treated as special cases, which is slower but correct.
+        // Infinity has x = 0. Other points with x = 0 are also treated as special cases, which is
+        // slower but correct.
         let special = self.x.equal(other.x) | self.x.equal(zero) | other.x.equal(zero);
         let difference = other.x.minus(self.x, Above::One);
         (difference.replaced(special, scaled_one()), special)
     }
 
-    /// Returns the sum of `self` and `other` in each lane. `one_over_denominator` contains the inverses of the slopes' denominators.
-    /// `special` is the mask that [`Self::denominator`] returned.
+    /// Returns the sum of `self` and `other` in each lane. `one_over_denominator` contains the
+    /// inverses of the slopes' denominators. `special` is the mask that [`Self::denominator`]
+    /// returned.
     #[target_feature(enable = "avx512f,avx512dq,avx512ifma")]
     #[inline]
     pub(crate) unsafe fn plus(
@@ -154,7 +158,8 @@ impl<K: Packed> AffineX8<K> {
         }
     }
 
-    /// Adds the points in the mask `lanes` one by one. This is the slow path for equal or opposite points.
+    /// Adds the points in the mask `lanes` one by one. This is the slow path for equal or opposite
+    /// points.
     #[cold]
     #[target_feature(enable = "avx512f,avx512dq,avx512ifma")]
     unsafe fn plus_one_by_one(self, other: Self, lanes: __mmask8) -> Self {
@@ -166,7 +171,8 @@ impl<K: Packed> AffineX8<K> {
         Self::from_affine(&sums.each_ref())
     }
 
-    /// Returns the doubled points, given the inverse of 2 y. The double of infinity is infinity, for any inverse.
+    /// Returns the doubled points, given the inverse of 2 y. The double of infinity is infinity,
+    /// for any inverse.
     #[target_feature(enable = "avx512f,avx512dq,avx512ifma")]
     #[inline]
     unsafe fn doubled(self, one_over_denominator: K::Lanes) -> Self {
@@ -175,8 +181,8 @@ impl<K: Packed> AffineX8<K> {
         self.third(slope, self.x)
     }
 
-    /// Returns the sum of `self` and another point in each lane. `slope` is the slope of the line through both points, and `other_x` is the
-    /// x coordinate of the other point.
+    /// Returns the sum of `self` and another point in each lane. `slope` is the slope of the line
+    /// through both points, and `other_x` is the x coordinate of the other point.
     #[target_feature(enable = "avx512f,avx512dq,avx512ifma")]
     #[inline]
     unsafe fn third(self, slope: K::Lanes, other_x: K::Lanes) -> Self {
@@ -257,13 +263,15 @@ impl<K: Packed> Blocks for Crossed<'_, K> {
     }
 }
 
-/// Doubles points. `steps` is a buffer for intermediate results, and must have as many elements as `points`.
+/// Doubles points. `steps` is a buffer for intermediate results, and must have as many elements as
+/// `points`.
 #[target_feature(enable = "avx512f,avx512dq,avx512ifma")]
 pub(crate) unsafe fn double<K: Packed>(points: &mut [AffineX8<K>], steps: &mut [Step<K::Lanes>]) {
     finish_all(&mut Doubled(points), steps);
 }
 
-/// Adds `others` to `points`. `steps` is a buffer for intermediate results, and must have as many elements as `points`.
+/// Adds `others` to `points`. `steps` is a buffer for intermediate results, and must have as many
+/// elements as `points`.
 #[target_feature(enable = "avx512f,avx512dq,avx512ifma")]
 pub(crate) unsafe fn add<K: Packed>(
     points: &mut [AffineX8<K>],
@@ -273,8 +281,9 @@ pub(crate) unsafe fn add<K: Packed>(
     finish_all(&mut Increased(points, others), steps);
 }
 
-/// Replaces the left point of each pair by the sum of both points, and the right point by their difference. `steps` is a buffer for
-/// intermediate results, and must have as many elements as `left`.
+/// Replaces the left point of each pair by the sum of both points, and the right point by their
+/// difference. `steps` is a buffer for intermediate results, and must have as many elements as
+/// `left`.
 #[target_feature(enable = "avx512f,avx512dq,avx512ifma")]
 pub(crate) unsafe fn cross<K: Packed>(
     left: &mut [AffineX8<K>],

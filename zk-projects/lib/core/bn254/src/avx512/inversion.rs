@@ -1,4 +1,5 @@
-//! One inversion for many blocks of eight lanes, by Montgomery's trick in each lane (see `msm::batch`).
+//! One inversion for many blocks of eight lanes, by Montgomery's trick in each lane (see
+//! `msm::batch`).
 
 use std::arch::x86_64::__mmask8;
 
@@ -12,15 +13,17 @@ pub(crate) trait Blocks {
     /// Eight field elements, one in each lane.
     type Lanes: Lanes;
 
-    /// Returns the denominators of block `at`, which are never zero. The mask contains the lanes to which the addition formula does not
-    /// apply. Their denominator is one.
+    /// Returns the denominators of block `at`, which are never zero. The mask contains the lanes to
+    /// which the addition formula does not apply. Their denominator is one.
     unsafe fn denominator(&self, at: usize) -> (Self::Lanes, __mmask8);
 
-    /// Computes the results of block `at` from the inverses of its denominators. `special` is the mask that `denominator` returned.
+    /// Computes the results of block `at` from the inverses of its denominators. `special` is the
+    /// mask that `denominator` returned.
     unsafe fn finish(&mut self, at: usize, one_over_denominator: Self::Lanes, special: __mmask8);
 }
 
-/// Intermediate values of one block, which [`finish_all`] stores in its first pass and uses in its second pass.
+/// Intermediate values of one block, which [`finish_all`] stores in its first pass and uses in its
+/// second pass.
 #[derive(Clone, Copy, Zeroize)]
 pub(crate) struct Step<L> {
     denominator: L,
@@ -42,8 +45,8 @@ impl<L: Lanes> Step<L> {
     }
 }
 
-/// Inverts the denominators of all blocks, and calls `finish` for each block, the last one first. `steps` is a buffer with one element for
-/// each block.
+/// Inverts the denominators of all blocks, and calls `finish` for each block, the last one first.
+/// `steps` is a buffer with one element for each block.
 #[target_feature(enable = "avx512f,avx512dq,avx512ifma")]
 pub(crate) unsafe fn finish_all<B: Blocks>(blocks: &mut B, steps: &mut [Step<B::Lanes>]) {
     let mut product = scaled_one::<B::Lanes>();

@@ -1,11 +1,13 @@
 //! Eight elements of BN254's base field at once, with AVX-512 IFMA.
 //!
-//! An element is five limbs of 52 bits, because `vpmadd52` multiplies 52 by 52 bits; limb i of eight elements is one register. Products are
-//! Montgomery's with R = 2^260 ([Gueron, Krasnov: Software implementation of modular exponentiation, using advanced vector
-//! instructions][gk]), where arkworks has R = 2^256: elements are multiplied by 16 on the way in ([`super::packed`]).
+//! An element is five limbs of 52 bits, because `vpmadd52` multiplies 52 by 52 bits; limb i of
+//! eight elements is one register. Products are Montgomery's with R = 2^260 ([Gueron, Krasnov:
+//! Software implementation of modular exponentiation, using advanced vector instructions][gk]),
+//! where arkworks has R = 2^256: elements are multiplied by 16 on the way in ([`super::packed`]).
 //!
-//! A stored element is *reduced*: below q. In registers it may be *loose*: below 4 q, each limb below 2^52. Sums and differences that are
-//! used in a product or in `reduce` are below 8 q. Products take and return loose elements: with a, b < 8 q, a b / 2^260 + q < 2 q.
+//! A stored element is *reduced*: below q. In registers it may be *loose*: below 4 q, each limb
+//! below 2^52. Sums and differences that are used in a product or in `reduce` are below 8 q.
+//! Products take and return loose elements: with a, b < 8 q, a b / 2^260 + q < 2 q.
 //!
 //! [gk]: https://doi.org/10.1007/978-3-642-31662-3_9
 
@@ -27,7 +29,8 @@ const MASK: u64 = (1 << 52) - 1;
 
 /// The numbers q, 2 q and 4 q in limbs of 52 bits. q is the modulus of the base field.
 const MULTIPLES: [[u64; LIMBS]; 3] = [multiple(0), multiple(1), multiple(2)];
-/// The constant -1 / q modulo 2^52 of Montgomery's multiplication. q is the modulus of the base field.
+/// The constant -1 / q modulo 2^52 of Montgomery's multiplication. q is the modulus of the base
+/// field.
 const NEGATIVE_INVERSE: u64 = negative_inverse();
 
 /// Returns the modulus q of the base field times 2^`shift`, in limbs of 52 bits.
@@ -56,7 +59,8 @@ const fn multiple(shift: u32) -> [u64; LIMBS] {
 
 const fn negative_inverse() -> u64 {
     let q = Fq::MODULUS.0[0];
-    // Each step of Newton's iteration doubles the number of correct bits. q is its own inverse modulo 8.
+    // Each step of Newton's iteration doubles the number of correct bits. q is its own inverse
+    // modulo 8.
     let mut inverse = q;
     let mut round = 0;
     while round < 5 {
@@ -81,7 +85,8 @@ pub enum Above {
 pub trait Lanes: Copy + Zeroize {
     /// One element of the field in memory.
     type Number: Field;
-    /// The 64-bit words of eight elements below the modulus q: the first register contains the first word of each element, and so on.
+    /// The 64-bit words of eight elements below the modulus q: the first register contains the
+    /// first word of each element, and so on.
     type Words;
 
     unsafe fn unpack(words: Self::Words) -> Self;
@@ -96,13 +101,17 @@ pub trait Lanes: Copy + Zeroize {
     unsafe fn mul(self, other: Self) -> Self;
     /// Squares elements below 4 q, where q is the modulus. The result is below 4 q.
     unsafe fn square(self) -> Self;
-    /// Adds elements. The sum must stay below 8 times the modulus q, or below 4 q if the sum becomes a factor in Fq2.
+    /// Adds elements. The sum must stay below 8 times the modulus q, or below 4 q if the sum
+    /// becomes a factor in Fq2.
     unsafe fn plus(self, other: Self) -> Self;
-    /// Returns `self - other + above`, which must be below 8 q. `above` is a multiple of the modulus q, and must be at least `other`.
+    /// Returns `self - other + above`, which must be below 8 q. `above` is a multiple of the
+    /// modulus q, and must be at least `other`.
     unsafe fn minus(self, other: Self, above: Above) -> Self;
-    /// Reduces each lane modulo q. The input must be below 4 q, or have the form `product - a - b` with `a` and `b` below q.
+    /// Reduces each lane modulo q. The input must be below 4 q, or have the form `product - a - b`
+    /// with `a` and `b` below q.
     unsafe fn reduce(self) -> Self;
-    /// Returns the lanes in which the elements of `self` and `other` are equal. All elements must be below the modulus q.
+    /// Returns the lanes in which the elements of `self` and `other` are equal. All elements must
+    /// be below the modulus q.
     unsafe fn equal(self, other: Self) -> __mmask8;
     /// Replaces the elements in the lanes of the mask by those of `other`.
     unsafe fn replaced(self, mask: __mmask8, other: Self) -> Self;
@@ -118,7 +127,8 @@ fn constant(limbs: &[u64; LIMBS]) -> [__m512i; LIMBS] {
     limbs.map(|limb| _mm512_set1_epi64(limb.cast_signed()))
 }
 
-/// Adds the part of each limb above 52 bits to the next limb, or borrows from it if a limb is negative.
+/// Adds the part of each limb above 52 bits to the next limb, or borrows from it if a limb is
+/// negative.
 #[target_feature(enable = "avx512f,avx512dq,avx512ifma")]
 #[inline]
 fn carry(mut limbs: [__m512i; LIMBS]) -> [__m512i; LIMBS] {
@@ -227,7 +237,8 @@ impl Lanes for Fq8 {
         Self::unpack(words)
     }
 
-    // Not inlined: a call costs little compared with a hundred multiplications, and inlined copies would take the compiler minutes.
+    // Not inlined: a call costs little compared with a hundred multiplications, and inlined copies
+    // would take the compiler minutes.
     #[target_feature(enable = "avx512f,avx512dq,avx512ifma")]
     #[inline(never)]
     unsafe fn mul(self, other: Self) -> Self {
@@ -286,7 +297,8 @@ impl Lanes for Fq8 {
     #[target_feature(enable = "avx512f,avx512dq,avx512ifma")]
     #[inline]
     unsafe fn reduce(self) -> Self {
-        // The element is below 4 q: subtract 2 q and then q, each only if the result is not negative.
+        // The element is below 4 q: subtract 2 q and then q, each only if the result is not
+        // negative.
         let below_2 = subtract_if_not_below(self.0, Above::Two);
         Self(subtract_if_not_below(below_2, Above::One))
     }
@@ -367,7 +379,8 @@ impl Lanes for Fq2x8 {
     #[target_feature(enable = "avx512f,avx512dq,avx512ifma")]
     #[inline]
     unsafe fn mul(self, other: Self) -> Self {
-        // Karatsuba: three products. The sums are below 8 q, the products below 2 q, and both parts of the result below 4 q.
+        // Karatsuba: three products. The sums are below 8 q, the products below 2 q, and both parts
+        // of the result below 4 q.
         let low = self.c0.mul(other.c0);
         let high = self.c1.mul(other.c1);
         let left = Fq8(add(self.c0.0, self.c1.0));

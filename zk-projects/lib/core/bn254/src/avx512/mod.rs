@@ -1,8 +1,9 @@
-//! Additions and products of eight points at once, for processors with AVX-512 F, DQ and IFMA. The portable code is in [`crate::msm`] and
-//! [`crate::multiply`].
+//! Additions and products of eight points at once, for processors with AVX-512 F, DQ and IFMA. The
+//! portable code is in [`crate::msm`] and [`crate::multiply`].
 //!
-//! The only requirement of the `unsafe` functions is that the processor has these instructions, so none of the functions has a section on
-//! safety. An [`Ifma`] proves that the processor has them. Accesses to memory are in separate `unsafe` blocks.
+//! The only requirement of the `unsafe` functions is that the processor has these instructions, so
+//! none of the functions has a section on safety. An [`Ifma`] proves that the processor has them.
+//! Accesses to memory are in separate `unsafe` blocks.
 
 #![allow(
     unsafe_op_in_unsafe_fn,
@@ -40,11 +41,13 @@ impl Ifma {
     }
 }
 
-/// Number of blocks of eight pairs that share one inversion. An inversion takes as long as several hundred multiplications. With 512 blocks
-/// this time is small, and the intermediate results still fit into the processor's cache.
+/// Number of blocks of eight pairs that share one inversion. An inversion takes as long as several
+/// hundred multiplications. With 512 blocks this time is small, and the intermediate results still
+/// fit into the processor's cache.
 const TOGETHER: usize = 512;
 
-/// Adds pairs of neighbouring points, eight pairs at once. Writes each sum to the pair's index in `sums`.
+/// Adds pairs of neighbouring points, eight pairs at once. Writes each sum to the pair's index in
+/// `sums`.
 #[target_feature(enable = "avx512f,avx512dq,avx512ifma")]
 unsafe fn add_pairs<K: Packed>(points: &[K], pairs: &[Pair], sums: &mut [K]) {
     let blocks = pairs.len().div_ceil(LANES);
@@ -68,7 +71,8 @@ struct Neighbours<'a, K> {
 }
 
 impl<K: Packed> Neighbours<'_, K> {
-    /// Returns the pairs of a block. If the last block has fewer than eight pairs, its last pair is repeated.
+    /// Returns the pairs of a block. If the last block has fewer than eight pairs, its last pair is
+    /// repeated.
     #[inline]
     fn block(&self, at: usize) -> [Pair; LANES] {
         let last = self.pairs.len() - 1;

@@ -1,8 +1,9 @@
-//! Points in memory, in whole cache lines. The lines of eight points are loaded together and transposed, so that each register gets the
-//! same word of all eight.
+//! Points in memory, in whole cache lines. The lines of eight points are loaded together and
+//! transposed, so that each register gets the same word of all eight.
 //!
-//! Vectors hold field elements times 2^260 (mod q), arkworks has them times 2^256. Both coordinates of a packed point are thus multiplied
-//! by 16. Its words are below q, so that equal coordinates have equal words. Infinity is (0, 0), which is on neither curve.
+//! Vectors hold field elements times 2^260 (mod q), arkworks has them times 2^256. Both coordinates
+//! of a packed point are thus multiplied by 16. Its words are below q, so that equal coordinates
+//! have equal words. Infinity is (0, 0), which is on neither curve.
 
 use std::arch::x86_64::{
     __m512i, _mm512_load_si512, _mm512_shuffle_i64x2, _mm512_store_si512, _mm512_unpackhi_epi64,
@@ -33,7 +34,8 @@ pub trait Packed: Copy + PartialEq + Send + Sync {
 
     /// Loads the x and y coordinates of eight points.
     unsafe fn load(points: [&Self; LANES]) -> (Self::Lanes, Self::Lanes);
-    /// Writes the point with the coordinates in lane i to `points[places[i]]`. The coordinates must be below q.
+    /// Writes the point with the coordinates in lane i to `points[places[i]]`. The coordinates must
+    /// be below q.
     unsafe fn store(x: Self::Lanes, y: Self::Lanes, points: &mut [Self], places: [usize; LANES]);
     /// Creates a point from its coordinates.
     fn new(x: BaseField<Self>, y: BaseField<Self>) -> Self;

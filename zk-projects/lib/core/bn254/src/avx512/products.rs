@@ -1,8 +1,8 @@
-//! Multiplies eight points by scalars at once, in affine coordinates. All points of a batch do each step together, so that a step needs
-//! only one inversion.
+//! Multiplies eight points by scalars at once, in affine coordinates. All points of a batch do each
+//! step together, so that a step needs only one inversion.
 //!
-//! The GLV split writes each scalar as k1 + k2 lambda, where k1 and k2 have at most 127 bits. Multiplying a point P by the constant lambda
-//! takes only one field multiplication.
+//! The GLV split writes each scalar as k1 + k2 lambda, where k1 and k2 have at most 127 bits.
+//! Multiplying a point P by the constant lambda takes only one field multiplication.
 //!
 //! ```text
 //! k1 or k2             5 -3 0 8 ... -7        32 digits of four bits, from -8 to 8
@@ -10,7 +10,8 @@
 //! for each digit       sum = 16 sum + one multiple of P + one of lambda P
 //! ```
 //!
-//! A product takes 131 doublings with 7 multiplications each, and 70 additions with 6 multiplications each.
+//! A product takes 131 doublings with 7 multiplications each, and 70 additions with 6
+//! multiplications each.
 
 use std::array;
 
@@ -24,15 +25,18 @@ use super::lanes::{LANES, Lanes};
 use super::packed::Packed;
 use crate::multiply::{Factor, Split};
 
-/// Number of points that share their inversions. An inversion takes as long as two hundred multiplications in lanes. With 2048 points this
-/// time is small, and the multiples of the points still fit into the processor's cache.
+/// Number of points that share their inversions. An inversion takes as long as two hundred
+/// multiplications in lanes. With 2048 points this time is small, and the multiples of the points
+/// still fit into the processor's cache.
 pub(crate) const TOGETHER: usize = 2048;
-/// Smallest number of products for which this code is faster than computing the products one by one.
+/// Smallest number of products for which this code is faster than computing the products one by
+/// one.
 pub(crate) const FEWEST: usize = 32;
 
 /// Number of bits of a digit.
 const WINDOW: usize = 4;
-/// Number of digits of k1, and of k2. Their absolute values are below 2^127, so the last digit has no carry.
+/// Number of digits of k1, and of k2. Their absolute values are below 2^127, so the last digit has
+/// no carry.
 const WINDOWS: usize = 32;
 /// Number of multiples that are computed for each point: one for each digit from 0 to 8.
 const MULTIPLES: usize = (1 << (WINDOW - 1)) + 1;
@@ -82,11 +86,13 @@ unsafe fn leave<K: Packed>(blocks: &[AffineX8<K>], count: usize) -> Vec<Affine<K
 
 /// A batch of products that is being computed.
 ///
-/// Everything that depends on the scalars is wiped, because they may be secret. The sums are wiped too: intermediate sums reveal digits.
+/// Everything that depends on the scalars is wiped, because they may be secret. The sums are wiped
+/// too: intermediate sums reveal digits.
 struct Walk<C: Split> {
     /// The multiples 0, 1, 2 and so on of each point, and of lambda times the point.
     tables: [Vec<C::Wide>; 2],
-    /// The digits of all scalars, ordered by window (lowest first), then k1 before k2, then by scalar.
+    /// The digits of all scalars, ordered by window (lowest first), then k1 before k2, then by
+    /// scalar.
     digits: Zeroizing<Vec<i8>>,
     sums: Zeroizing<Vec<AffineX8<C::Wide>>>,
     /// The multiples that the next addition adds to the sums.
@@ -110,7 +116,8 @@ impl<C: Split> Walk<C> {
         walk
     }
 
-    /// Fills the tables with multiples of the points, by adding each point repeatedly. `sums` must contain the points.
+    /// Fills the tables with multiples of the points, by adding each point repeatedly. `sums` must
+    /// contain the points.
     #[target_feature(enable = "avx512f,avx512dq,avx512ifma")]
     unsafe fn tabulate(&mut self) {
         self.chosen.clone_from(&self.sums);
@@ -148,7 +155,8 @@ impl<C: Split> Walk<C> {
         }
     }
 
-    /// Looks up the multiples for the digits of one window. `side` selects a part of each scalar's GLV split: 0 for k1, 1 for k2.
+    /// Looks up the multiples for the digits of one window. `side` selects a part of each scalar's
+    /// GLV split: 0 for k1, 1 for k2.
     #[target_feature(enable = "avx512f,avx512dq,avx512ifma")]
     unsafe fn choose(&mut self, window: usize, side: usize) {
         let points = self.sums.len() * LANES;
@@ -166,8 +174,8 @@ impl<C: Split> Walk<C> {
     }
 }
 
-/// Returns the digits of all scalars, ordered by window (lowest first), then k1 before k2, then by scalar. If k1 or k2 is negative,
-/// its digits are negated.
+/// Returns the digits of all scalars, ordered by window (lowest first), then k1 before k2, then by
+/// scalar. If k1 or k2 is negative, its digits are negated.
 fn digits<C: Split>(pairs: &[&(Factor, Affine<C>)], points: usize) -> Zeroizing<Vec<i8>> {
     let mut digits = Zeroizing::new(vec![0; WINDOWS * 2 * points]);
     for (at, (factor, _)) in pairs.iter().enumerate() {

@@ -1,21 +1,25 @@
 //! Checks that many points of G2 are in the subgroup of order r.
 //!
-//! The curve of G2 has h r points with h = 2 q - r; a pairing is only sound on the subgroup of order r. Checking each point on its own
-//! takes 0.1 ms. If one point is outside, then a sum of all points times small random numbers is almost always outside too, and several
-//! sums make the probability of an error as small as needed.
+//! The curve of G2 has h r points with h = 2 q - r; a pairing is only sound on the subgroup of
+//! order r. Checking each point on its own takes 0.1 ms. If one point is outside, then a sum of all
+//! points times small random numbers is almost always outside too, and several sums make the
+//! probability of an error as small as needed.
 //!
-//! Guarantees: points in the subgroup are never refused. Points outside the subgroup are accepted with a probability of at most 2^-128. The
-//! numbers come from a hash of the points, so that the result is always the same, and an attacker must try 2^128 sets of points to find one
+//! Guarantees: points in the subgroup are never refused. Points outside the subgroup are accepted
+//! with a probability of at most 2^-128. The numbers come from a hash of the points, so that the
+//! result is always the same, and an attacker must try 2^128 sets of points to find one
 //! that is accepted.
 //!
-//! Reason: a point P is the sum of a point in the subgroup and a point P' whose order divides h. All prime factors of h are at least 10069
-//! (10069 · 5864401 · 1875725156269 · 197620364512881247228717050342013327560683201906968909), so each P' that is not zero has at least
-//! this order. Let the factors be c_i, each drawn uniformly from 2^w consecutive numbers, 2^w < 10069. If all c_i except that of one such
-//! point are fixed, at most one of its 2^w values makes the sum of the c_i P'_i zero: a sum is in the subgroup with a probability of at
-//! most 2^-w. The sums are the window sums of one [`msm`](crate::msm), whose digits are the c_i.
+//! Reason: a point P is the sum of a point in the subgroup and a point P' whose order divides h.
+//! All prime factors of h are at least 10069 (10069 · 5864401 · 1875725156269 ·
+//! 197620364512881247228717050342013327560683201906968909), so each P' that is not zero has at
+//! least this order. Let the factors be c_i, each drawn uniformly from 2^w consecutive numbers, 2^w
+//! < 10069. If all c_i except that of one such point are fixed, at most one of its 2^w values makes
+//! the sum of the c_i P'_i zero: a sum is in the subgroup with a probability of at most 2^-w. The
+//! sums are the window sums of one [`msm`](crate::msm), whose digits are the c_i.
 //!
-//! [Bellare, Garay, Rabin: Fast Batch Verification for Modular Exponentiation and Digital Signatures][bgr], section 3, describes small
-//! exponents for checking many equations at once.
+//! [Bellare, Garay, Rabin: Fast Batch Verification for Modular Exponentiation and Digital
+//! Signatures][bgr], section 3, describes small exponents for checking many equations at once.
 //!
 //! [bgr]: https://eprint.iacr.org/1998/007
 
@@ -38,7 +42,8 @@ const SMALLEST_FACTOR: usize = 10069;
 /// Cost of one subgroup check, measured in point additions.
 const ONE_CHECK: usize = 250;
 
-/// Returns the index of the first point that is not in the subgroup. All points must be on the curve.
+/// Returns the index of the first point that is not in the subgroup. All points must be on the
+/// curve.
 #[must_use]
 pub(super) fn find_non_subgroup_point(points: &[G2Affine]) -> Option<usize> {
     if points.len() > SECURITY_BITS && random_sums_are_inside(points) {
@@ -75,7 +80,8 @@ fn seed(points: &[G2Affine]) -> [u8; 32] {
     hasher.finalize().into()
 }
 
-/// Returns the size of a window, in bits, with which checking `points` points takes the fewest additions.
+/// Returns the size of a window, in bits, with which checking `points` points takes the fewest
+/// additions.
 fn best_window(points: usize) -> usize {
     let largest = SMALLEST_FACTOR.ilog2() as usize;
     let additions =
@@ -99,7 +105,8 @@ mod tests {
         BigUint::from(Fq::MODULUS) * 2_u32 - BigUint::from(Fr::MODULUS)
     }
 
-    /// Returns a point whose order is the smallest factor of the cofactor. Such a point is the hardest to detect.
+    /// Returns a point whose order is the smallest factor of the cofactor. Such a point is the
+    /// hardest to detect.
     fn of_small_order() -> G2Affine {
         let order = BigUint::from(Fr::MODULUS) * cofactor();
         let rest = (order / SMALLEST_FACTOR).to_u64_digits();
@@ -186,7 +193,8 @@ mod tests {
             .iter()
             .filter(|sum| sum.into_affine().in_subgroup())
             .count();
-        // About 200 of the 3200 sums (one in 16) do not detect the invalid points. The limits are five standard deviations away from 200.
+        // About 200 of the 3200 sums (one in 16) do not detect the invalid points. The limits are
+        // five standard deviations away from 200.
         assert!((130..270).contains(&missed), "{missed} of {windows}");
     }
 

@@ -1,6 +1,7 @@
 //! Field arithmetic for WebAssembly, which has neither a carry flag nor a product of 128 bits.
 //!
-//! The factors of a Montgomery multiplication are split into nine limbs of 29 bits. A sum of 18 products of such limbs fits into 64 bits, so the inner loop needs no carries.
+//! The factors of a Montgomery multiplication are split into nine limbs of 29 bits. A sum of 18
+//! products of such limbs fits into 64 bits, so the inner loop needs no carries.
 
 use ark_ff::{BigInt, Fp256, MontBackend, MontConfig};
 
@@ -9,7 +10,8 @@ type Element<M> = Fp256<MontBackend<M, 4>>;
 const LIMBS: usize = 9;
 const BITS: usize = 29;
 const MASK: u64 = (1 << BITS) - 1;
-/// The loop divides by 2^261, but arkworks' form needs a division by 2^256. So one factor is shifted left by this many bits.
+/// The loop divides by 2^261, but arkworks' form needs a division by 2^256. So one factor is
+/// shifted left by this many bits.
 const EXCESS: usize = LIMBS * BITS - 256;
 
 /// Returns `a * b`. The modulus must be below 2^254.
@@ -47,7 +49,8 @@ pub(super) fn difference<M: MontConfig<4>>(a: &Element<M>, b: &Element<M>) -> El
     subtract::<M>(a.0.0, b.0.0)
 }
 
-/// Returns `a - b`, plus the modulus if that is negative. Has no branch, which the processor would often predict wrongly.
+/// Returns `a - b`, plus the modulus if that is negative. Has no branch, which the processor would
+/// often predict wrongly.
 #[inline(always)]
 fn subtract<M: MontConfig<4>>(mut a: [u64; 4], b: [u64; 4]) -> Element<M> {
     let (mut borrow, mut correction) = (false, M::MODULUS.0);
@@ -102,7 +105,8 @@ fn join(limbs: [u64; LIMBS]) -> [u64; 4] {
     words
 }
 
-/// The functions are not generic, so that they are optimised for speed even if the caller is optimised for size.
+/// The functions are not generic, so that they are optimised for speed even if the caller is
+/// optimised for size.
 #[cfg(target_family = "wasm")]
 macro_rules! arithmetic {
     ($($field:ty),*) => {$(

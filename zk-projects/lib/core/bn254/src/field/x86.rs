@@ -1,4 +1,5 @@
-//! The prime fields in assembly for x86-64. A number has four words, the lowest first, and is below the modulus.
+//! The prime fields in assembly for x86-64. A number has four words, the lowest first, and is below
+//! the modulus.
 
 use std::arch::asm;
 
@@ -21,7 +22,8 @@ impl<M: MontConfig<4>> Arithmetic for Element<M> {
     #[inline(always)]
     fn minus(&self, other: &Self) -> Self {
         let mut t = self.0.0;
-        // SAFETY: the code reads four words at `b` and at `m`, and changes only the listed registers.
+        // SAFETY: the code reads four words at `b` and at `m`, and changes only the listed
+        // registers.
         unsafe {
             asm!(
                 "xor {c0:e}, {c0:e}", "xor {c1:e}, {c1:e}", "xor {c2:e}, {c2:e}", "xor {c3:e}, {c3:e}",
@@ -84,9 +86,10 @@ fn reduced<M: MontConfig<4>>(number: [u64; 4]) -> Element<M> {
 
 /// Returns a number below twice the modulus that is congruent to `a b / 2^256`.
 ///
-/// For each word of `b`, the code adds `a` times this word to the result, adds the multiple of the modulus that makes the lowest word zero, and
-/// drops that word. This is the method CIOS of [Koç, Acar, Kaliski](https://doi.org/10.1109/40.502403), section 5. The modulus is below 2^254, so
-/// five words are enough. `adox` and `adcx` use separate carry flags for the low and the high halves of the products.
+/// For each word of `b`, the code adds `a` times this word to the result, adds the multiple of the
+/// modulus that makes the lowest word zero, and drops that word. This is the method CIOS of [Koç, Acar, Kaliski](https://doi.org/10.1109/40.502403), section 5. The modulus is below 2^254, so
+/// five words are enough. `adox` and `adcx` use separate carry flags for the low and the high
+/// halves of the products.
 ///
 /// # Safety
 ///
@@ -94,7 +97,8 @@ fn reduced<M: MontConfig<4>>(number: [u64; 4]) -> Element<M> {
 #[inline(always)]
 unsafe fn montgomery_product<M: MontConfig<4>>(a: &[u64; 4], b: &[u64; 4]) -> [u64; 4] {
     let mut t = [0; 4];
-    // SAFETY: the code reads four words at `a` and at `b`, and five at `m`. It changes only the listed registers.
+    // SAFETY: the code reads four words at `a` and at `b`, and five at `m`. It changes only the
+    // listed registers.
     unsafe {
         asm!(
             ".irp offset, 0, 8, 16, 24",

@@ -1,4 +1,5 @@
-//! The code that adds points: portable, or for eight points at once if the processor has AVX-512 IFMA.
+//! The code that adds points: portable, or for eight points at once if the processor has AVX-512
+//! IFMA.
 
 use ark_ec::short_weierstrass::{Affine, SWCurveConfig};
 

@@ -1,7 +1,8 @@
 //! Additions of affine points that share one inversion.
 //!
-//! The sum of (x1, y1) and (x2, y2) needs `1 / (x2 - x1)`. Montgomery's trick turns n inversions into one and 3n multiplications
-//! ([Montgomery: Speeding the Pollard and elliptic curve methods][m87], section 10.3.1), so that an addition takes six multiplications.
+//! The sum of (x1, y1) and (x2, y2) needs `1 / (x2 - x1)`. Montgomery's trick turns n inversions
+//! into one and 3n multiplications ([Montgomery: Speeding the Pollard and elliptic curve
+//! methods][m87], section 10.3.1), so that an addition takes six multiplications.
 //!
 //! [m87]: https://doi.org/10.1090/S0025-5718-1987-0866113-7
 
@@ -12,8 +13,9 @@ use ark_ff::{AdditiveGroup, Field};
 use super::backend::{Curve, Pair};
 use crate::field::Arithmetic;
 
-/// Number of pairs that share one inversion. An inversion takes as long as three hundred multiplications. With 2048 pairs this time is
-/// small, and the intermediate results still fit into the processor's cache.
+/// Number of pairs that share one inversion. An inversion takes as long as three hundred
+/// multiplications. With 2048 pairs this time is small, and the intermediate results still fit into
+/// the processor's cache.
 const TOGETHER: usize = 2048;
 
 /// Adds the two points of each pair, and writes the sum to the pair's index in `sums`.

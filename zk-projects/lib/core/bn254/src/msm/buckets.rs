@@ -1,5 +1,5 @@
-//! Computes the sums of a multi-scalar multiplication for a few windows of digits: sorts points into buckets by their digits, adds up each
-//! bucket, and weights the sums.
+//! Computes the sums of a multi-scalar multiplication for a few windows of digits: sorts points
+//! into buckets by their digits, adds up each bucket, and weights the sums.
 
 use std::ops::Range;
 
@@ -45,7 +45,8 @@ impl<'a, F: PointRepr> PreparedPoints<'a, F> {
     }
 }
 
-/// The result of one window, in parts that still must be added: `total + 1 bits[0] + 2 bits[1] + 4 bits[2] + ...`
+/// The result of one window, in parts that still must be added: `total + 1 bits[0] + 2 bits[1] + 4
+/// bits[2] + ...`
 pub(super) struct WindowSum<P: SWCurveConfig> {
     total: Affine<P>,
     bits: Vec<Affine<P>>,
@@ -95,7 +96,8 @@ pub(super) fn bucket(digit: i16) -> usize {
 }
 
 impl<F: PointRepr> Groups<F> {
-    /// Adds the buckets of one window as groups. A point's bucket is the absolute value of its digit. Points with the digit 0 are left out.
+    /// Adds the buckets of one window as groups. A point's bucket is the absolute value of its
+    /// digit. Points with the digit 0 are left out.
     fn sort_in(&mut self, parts: &[PreparedPoints<'_, F>], index: usize, buckets: usize) {
         let first = self.sizes.len();
         self.sizes.resize(first + buckets, 0);
@@ -148,7 +150,8 @@ impl<F: PointRepr> Groups<F> {
                 to: to + at,
             }));
             if *size % 2 == 1 {
-                // If a group has an odd number of points, its last point has no partner and is copied.
+                // If a group has an odd number of points, its last point has no partner and is
+                // copied.
                 points[(to + half) as usize] = self.points[(from + *size - 1) as usize];
             }
             from += *size;
@@ -177,8 +180,9 @@ impl<F> Default for Spare<F> {
 
 /// Computes `1 sums[0] + 2 sums[1] + ...` for each of `count` windows. A window has `2^bits` sums.
 ///
-/// The result is the total of all sums, plus `2^b` times the total of the sums with bit `b` set in their index, for each `b`. For bit 0,
-/// these are the sums at odd indexes. Adding neighbours halves the list and moves the next bit to bit 0. The sums at odd indexes are copied
+/// The result is the total of all sums, plus `2^b` times the total of the sums with bit `b` set in
+/// their index, for each `b`. For bit 0, these are the sums at odd indexes. Adding neighbours
+/// halves the list and moves the next bit to bit 0. The sums at odd indexes are copied
 /// in each round, and the copies are added up together with the list.
 fn weigh<F: PointRepr>(
     processor: F::Processor,

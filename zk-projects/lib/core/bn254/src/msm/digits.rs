@@ -101,8 +101,8 @@ impl SignedDigits {
     }
 }
 
-/// Returns the size of a window, in bits, with which a sum of `points` points takes the least time. Weighting a bucket takes about as long as
-/// one and a half additions.
+/// Returns the size of a window, in bits, with which a sum of `points` points takes the least time.
+/// Weighting a bucket takes about as long as one and a half additions.
 #[must_use]
 pub fn best_window(points: usize) -> usize {
     let additions = |window: usize| BITS.div_ceil(window) * (points + (3 << window) / 4);
@@ -111,7 +111,8 @@ pub fn best_window(points: usize) -> usize {
         .unwrap_or(2)
 }
 
-/// Returns the `count` bits of a scalar that begin at bit `from`. Bits beyond the highest limb are zero.
+/// Returns the `count` bits of a scalar that begin at bit `from`. Bits beyond the highest limb are
+/// zero.
 fn bits(limbs: &[u64; 4], from: usize, count: usize) -> i32 {
     let (limb, shift) = (from / 64, from % 64);
     let low = limbs.get(limb).map_or(0, |limb| limb >> shift);

@@ -1,5 +1,5 @@
-//! Many multiples of one point. A table holds `digit * 2^(window * index) * point` for each digit of each window, so that a product is a sum of
-//! one entry for each window.
+//! Many multiples of one point. A table holds `digit * 2^(window * index) * point` for each digit
+//! of each window, so that a product is a sum of one entry for each window.
 
 use ark_bn254::Fr;
 use ark_ec::short_weierstrass::{Affine, Projective};
@@ -55,7 +55,8 @@ fn multiples_in<F: PointRepr<Curve = P>, P: Curve>(
         .collect()
 }
 
-/// Returns one row for each window. A row contains the multiple for each positive digit, and its negative.
+/// Returns one row for each window. A row contains the multiple for each positive digit, and its
+/// negative.
 fn table<F: PointRepr<Curve = P>, P: Curve>(point: Affine<P>, window: usize) -> Vec<Vec<[F; 2]>> {
     let doubled = std::iter::successors(Some(point.into_group()), |point| Some(point.double()));
     let windows = SignedDigits::new(&[], window).windows();

@@ -1,18 +1,23 @@
-//! Multi-scalar multiplication (MSM): the sum of `scalar * point` over many points. A prover spends most of its time here.
+//! Multi-scalar multiplication (MSM): the sum of `scalar * point` over many points. A prover spends
+//! most of its time here.
 //!
-//! The algorithm is Pippenger's bucket method with signed digits: each scalar is split into windows of a few bits. For each window the
-//! points are sorted into buckets by their digit, every bucket is added up, and the sums are weighted by their digits. [Bernstein, Doumen,
-//! Lange, Oosterwijk: Faster batch forgery identification][bdlo], section 4, describes the method.
+//! The algorithm is Pippenger's bucket method with signed digits: each scalar is split into windows
+//! of a few bits. For each window the points are sorted into buckets by their digit, every bucket
+//! is added up, and the sums are weighted by their digits. [Bernstein, Doumen, Lange, Oosterwijk:
+//! Faster batch forgery identification][bdlo], section 4, describes the method.
 //!
-//! Guarantees: the sum is exact for any scalars and any points, also for infinity and repeated points.
+//! Guarantees: the sum is exact for any scalars and any points, also for infinity and repeated
+//! points.
 //!
-//! Limits: its time depends on the scalars, for example on how many are zero. An attacker who can measure a prover's time to microseconds
-//! may learn this number, as with every Groth16 prover in use.
+//! Limits: its time depends on the scalars, for example on how many are zero. An attacker who can
+//! measure a prover's time to microseconds may learn this number, as with every Groth16 prover in
+//! use.
 //!
-//! Almost all additions are of affine points that share an inversion (`batch`): they take six multiplications each, where the usual
-//! formulas need eleven and more. All buckets are added up together: each round adds neighbouring points, which halves every bucket. The
-//! buckets' sums are weighted by the same method (`buckets`). Several lists of points use the same buckets, so that the buckets are
-//! weighted only once ([`sum`]).
+//! Almost all additions are of affine points that share an inversion (`batch`): they take six
+//! multiplications each, where the usual formulas need eleven and more. All buckets are added up
+//! together: each round adds neighbouring points, which halves every bucket. The buckets' sums are
+//! weighted by the same method (`buckets`). Several lists of points use the same buckets, so that
+//! the buckets are weighted only once ([`sum`]).
 //!
 //! ```text
 //!   scalars  --digits-->  3 -1 0 2 ...      one row of digits for each window
@@ -60,7 +65,8 @@ impl<'a, P: SWCurveConfig> MsmTerm<'a, P> {
 ///
 /// # Panics
 ///
-/// If a part does not have one number for each point, or the parts have windows of different widths.
+/// If a part does not have one number for each point, or the parts have windows of different
+/// widths.
 pub fn sum<P: Curve>(parts: &[MsmTerm<'_, P>]) -> Projective<P> {
     sum_with(Backend::best(), parts)
 }
@@ -69,7 +75,8 @@ pub fn sum<P: Curve>(parts: &[MsmTerm<'_, P>]) -> Projective<P> {
 ///
 /// # Panics
 ///
-/// If a part does not have one number for each point, or the parts have windows of different widths.
+/// If a part does not have one number for each point, or the parts have windows of different
+/// widths.
 pub fn sum_with<P: Curve>(backend: Backend, parts: &[MsmTerm<'_, P>]) -> Projective<P> {
     let Some(first) = parts.first() else {
         return Projective::ZERO;
@@ -123,8 +130,9 @@ fn windows<P: Curve>(
     }
 }
 
-/// Number of points that are processed together. A point counts once for each window that is processed at the same time. More points at
-/// once are faster, because they share inversions, as long as they fit into the processor's cache.
+/// Number of points that are processed together. A point counts once for each window that is
+/// processed at the same time. More points at once are faster, because they share inversions, as
+/// long as they fit into the processor's cache.
 const POINTS_TOGETHER: usize = 1 << 15;
 
 fn windows_in<F: PointRepr>(
@@ -158,7 +166,8 @@ pub fn msm<P: Curve>(points: &[Affine<P>], numbers: &[ark_bn254::Fr]) -> Project
     sum(&[MsmTerm::new(points, &digits)])
 }
 
-/// Counts the products that need an addition in most windows: the point is not infinity, and the scalar is neither 0 nor 1.
+/// Counts the products that need an addition in most windows: the point is not infinity, and the
+/// scalar is neither 0 nor 1.
 #[must_use]
 pub fn long_products<P: Curve>(points: &[Affine<P>], numbers: &[ark_bn254::Fr]) -> usize {
     let pairs = points.iter().zip(numbers);
@@ -176,7 +185,8 @@ mod tests {
 
     use super::*;
 
-    /// Returns test data with many special cases: equal points, opposite points, infinity and small scalars.
+    /// Returns test data with many special cases: equal points, opposite points, infinity and small
+    /// scalars.
     fn crowded<P>(count: usize, random: &mut impl Rng) -> (Vec<Affine<P>>, Vec<Fr>)
     where
         P: SWCurveConfig<ScalarField = Fr>,
@@ -231,7 +241,8 @@ mod tests {
     #[test]
     fn avx512_bucket_sum_matches_the_naive_sum() {
         if Backend::best() == Backend::Portable {
-            // Write to standard error directly: the test runner hides the captured output of tests that pass.
+            // Write to standard error directly: the test runner hides the captured output of tests
+            // that pass.
             let line = b"SKIPPED: this processor has no AVX-512 IFMA: bucket sums\n";
             std::io::Write::write_all(&mut std::io::stderr(), line)
                 .expect("standard error is writable");

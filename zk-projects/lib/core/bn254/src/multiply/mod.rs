@@ -1,12 +1,12 @@
-//! Products of points and scalars, faster than in `ark-ec`: the curve's endomorphism splits a scalar into k1 and k2 ([GLV]), and both are
-//! processed in one sequence of doublings.
+//! Products of points and scalars, faster than in `ark-ec`: the curve's endomorphism splits a
+//! scalar into k1 and k2 ([GLV]), and both are processed in one sequence of doublings.
 //!
 //! ```text
 //! k P = k1 P + k2 (lambda P)      lambda P costs one multiplication of a coordinate; k1, k2 below 2^127
 //! ```
 //!
-//! Many products are computed together, on all cores: eight at once if the processor has AVX-512 IFMA (`avx512`), else one after the other
-//! (`portable`).
+//! Many products are computed together, on all cores: eight at once if the processor has AVX-512
+//! IFMA (`avx512`), else one after the other (`portable`).
 //!
 //! Like `ark-ec`, this code does not run in constant time.
 //!
@@ -25,7 +25,8 @@ use zeroize::Zeroize;
 use crate::avx512::products as avx512;
 use crate::msm::{Backend, Curve};
 
-/// A curve with a GLV endomorphism, which allows splitting a scalar into two short parts, k1 and k2.
+/// A curve with a GLV endomorphism, which allows splitting a scalar into two short parts, k1 and
+/// k2.
 pub trait Split: Curve + GLVConfig {}
 
 impl<C: Curve + GLVConfig> Split for C {}
@@ -46,8 +47,8 @@ impl Factor {
     #[must_use]
     pub fn new<C: Split>(number: Fr) -> Self {
         let half = |(positive, half): (bool, Fr)| {
-            // `half` is at most (a + b) / 2. Here a and b are coordinates of the lattice's two short vectors: one is below 2^127, the other
-            // below 2^64.
+            // `half` is at most (a + b) / 2. Here a and b are coordinates of the lattice's two
+            // short vectors: one is below 2^127, the other below 2^64.
             let [low, high @ ..0x8000_0000_0000_0000, 0, 0] = half.into_bigint().0 else {
                 unreachable!("the lattice's short vectors are below 2^127");
             };
@@ -65,7 +66,8 @@ impl Factor {
     }
 }
 
-/// Multiplies each point by its scalar. Many products together are faster, because they share inversions.
+/// Multiplies each point by its scalar. Many products together are faster, because they share
+/// inversions.
 #[must_use]
 pub fn products<C: Split>(pairs: &[(Factor, Affine<C>)]) -> Vec<Affine<C>> {
     products_with(Backend::best(), pairs)
@@ -91,7 +93,8 @@ fn products_with<C: Split>(backend: Backend, pairs: &[(Factor, Affine<C>)]) -> V
     pairs.iter().map(product).collect()
 }
 
-/// Returns the sum and the difference of the two points of each pair. Many pairs together are faster, because they share inversions.
+/// Returns the sum and the difference of the two points of each pair. Many pairs together are
+/// faster, because they share inversions.
 #[must_use]
 pub fn sums_and_differences<C: Split>(
     pairs: &[(Affine<C>, Affine<C>)],
@@ -112,7 +115,8 @@ fn sums_and_differences_with<C: Split>(
     }
 }
 
-/// Splits the work into parts of at most `most` elements. Each thread gets the same number of parts of the same size, as far as possible.
+/// Splits the work into parts of at most `most` elements. Each thread gets the same number of parts
+/// of the same size, as far as possible.
 fn in_parts<T: Sync, U: Send>(
     all: &[T],
     most: usize,

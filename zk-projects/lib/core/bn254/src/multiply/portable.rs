@@ -1,4 +1,5 @@
-//! Portable scalar multiplication, one point at a time. The GLV parts k1 and k2 use signed digits and share their doublings.
+//! Portable scalar multiplication, one point at a time. The GLV parts k1 and k2 use signed digits
+//! and share their doublings.
 //!
 //! ```text
 //! k0  = ...0 0 0 -3 0 0 0 0 5     at most one of four neighbouring digits is not zero; P, 3 P, 5 P, 7 P are computed first
@@ -10,11 +11,12 @@ use ark_ff::Zero;
 
 use super::{Factor, Split};
 
-/// Number of points whose multiples share one inversion. The inversion converts the multiples to affine coordinates, which makes adding
-/// them a third faster.
+/// Number of points whose multiples share one inversion. The inversion converts the multiples to
+/// affine coordinates, which makes adding them a third faster.
 pub(super) const TOGETHER: usize = 128;
 
-/// Width of a digit's window in bits. A digit is zero, or odd and below 2^(WINDOW - 1) in absolute value.
+/// Width of a digit's window in bits. A digit is zero, or odd and below 2^(WINDOW - 1) in absolute
+/// value.
 const WINDOW: u32 = 4;
 /// Number of odd multiples that are computed for a point: 1, 3, ... 2^(WINDOW - 1) - 1.
 const MULTIPLES: usize = 1 << (WINDOW - 2);
@@ -79,7 +81,8 @@ fn walk<C: Split>(factor: &Factor, multiples: &[Affine<C>]) -> Projective<C> {
     sum
 }
 
-/// Returns the digits of a number, the lowest first: each is zero, or odd and below 2^(WINDOW - 1) in magnitude.
+/// Returns the digits of a number, the lowest first: each is zero, or odd and below 2^(WINDOW - 1)
+/// in magnitude.
 fn signed_digits(number: u128) -> [i8; DIGITS] {
     let mut digits = [0; DIGITS];
     let (mut rest, mut carried) = (number, false);
@@ -91,8 +94,8 @@ fn signed_digits(number: u128) -> [i8; DIGITS] {
             } else {
                 low - (1 << WINDOW)
             };
-            // The number minus its digit is even. The difference can be 2^128, which does not fit into `rest`, so `carried` keeps the
-            // highest bit.
+            // The number minus its digit is even. The difference can be 2^128, which does not fit
+            // into `rest`, so `carried` keeps the highest bit.
             (rest, carried) = if *digit < 0 {
                 rest.overflowing_add(digit.unsigned_abs().into())
             } else {

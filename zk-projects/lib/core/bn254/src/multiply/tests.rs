@@ -6,7 +6,8 @@ use rand_chacha::ChaCha20Rng;
 
 use super::*;
 
-/// Returns zero, one, small and large scalars, scalars near powers of two, and the negatives of all of them.
+/// Returns zero, one, small and large scalars, scalars near powers of two, and the negatives of all
+/// of them.
 fn numbers(random: &mut impl Rng) -> Vec<Fr> {
     let mut numbers: Vec<Fr> = (0..20_u64).map(Fr::from).collect();
     numbers.extend((0..64).map(|shift| Fr::from(u64::MAX >> shift)));
@@ -48,7 +49,8 @@ fn products_agree<C: Split>(backend: Backend) {
     let factors = numbers.iter().map(|number| Factor::new::<C>(*number));
     let pairs: Vec<_> = factors.zip(points).collect();
     assert!(products_with(backend, &pairs) == expected);
-    // Test several blocks of eight with a remainder, whole blocks and one product, less than a block, and no product.
+    // Test several blocks of eight with a remainder, whole blocks and one product, less than a
+    // block, and no product.
     for count in [77, 33, 3, 0] {
         let products = products_with(backend, &pairs[500..500 + count]);
         assert!(products == expected[500..500 + count], "{count}");
@@ -84,7 +86,8 @@ fn point_arithmetic_matches_arkworks() {
 #[test]
 fn avx512_point_arithmetic_matches_arkworks() {
     if Backend::best() == Backend::Portable {
-        // Write to standard error directly: the test runner hides the captured output of tests that pass.
+        // Write to standard error directly: the test runner hides the captured output of tests that
+        // pass.
         let line = b"SKIPPED: this processor has no AVX-512 IFMA: products of points\n";
         std::io::Write::write_all(&mut std::io::stderr(), line)
             .expect("standard error is writable");

@@ -118,8 +118,8 @@ fn bit_decomposition_with_a_modulus_check_is_unique() {
     below_r(&mut circuit, &bits);
     assert!(circuit.audit().is_clean());
 
-    // Remove one constraint of the comparison at a time, for a bit at which r - 1 has a 0. The other constraints of the comparison only
-    // compute products.
+    // Remove one constraint of the comparison at a time, for a bit at which r - 1 has a 0. The
+    // other constraints of the comparison only compute products.
     let limit = BigUint::from(Fr::MODULUS) - 1_u8;
     let lacking = (0..254)
         .rev()
@@ -135,7 +135,8 @@ fn bit_decomposition_with_a_modulus_check_is_unique() {
 
 #[test]
 fn audit_recognises_a_bit_written_as_a_linear_combination() {
-    // With `--O2`, circom replaces a bit by a sum of other wires. Here the middle one of five bits is such a sum.
+    // With `--O2`, circom replaces a bit by a sum of other wires. Here the middle one of five bits
+    // is such a sum.
     let mut circuit = Circuit::new(&[19], &[]);
     let bits: Vec<u32> = [1_u8, 1, 0, 1]
         .iter()

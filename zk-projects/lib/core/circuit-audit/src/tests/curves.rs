@@ -39,7 +39,8 @@ fn montgomery_add(circuit: &mut Circuit, [x1, y1]: &[Sum; 2], [x2, y2]: &[Sum; 2
     [x3, y3]
 }
 
-/// Returns a circuit that adds one of two points for each input bit, and divides the coordinates of the sum. All bits are 0.
+/// Returns a circuit that adds one of two points for each input bit, and divides the coordinates of
+/// the sum. All bits are 0.
 fn windows(choices: &[[Point; 2]]) -> Circuit {
     let mut circuit = Circuit::new(&[], &vec![0; choices.len()]);
     let mut total = None;
@@ -102,7 +103,8 @@ fn multiples_are_not_compared_for_a_point_of_another_order() {
     assert!(!undecided(&of_base(&[[1, 2], [4, 8]], base).audit()).is_empty());
 }
 
-/// Returns the addition of two points of the twisted Edwards curve with the coefficients `a` and `d`, or the doubling of one.
+/// Returns the addition of two points of the twisted Edwards curve with the coefficients `a` and
+/// `d`, or the doubling of one.
 fn edwards_add(a: i64, d: i64, is_doubling: bool) -> Circuit {
     let mut circuit = Circuit::new(&[], if is_doubling { &[2, 3] } else { &[2, 3, 5, 7] });
     let [x1, y1, x2, y2] = if is_doubling {

@@ -15,7 +15,8 @@ fn assert_less(circuit: &mut Circuit, x: &Sum, y: &Sum, bits: u8) {
     circuit.assert(wire(is_less), one(), one());
 }
 
-/// Returns a circuit for 1000 / 7 with the quotient 3 and the remainder 4. It accepts remainders below `divisor + slack`.
+/// Returns a circuit for 1000 / 7 with the quotient 3 and the remainder 4. It accepts remainders
+/// below `divisor + slack`.
 fn division(divisor: &Sum, quotient_bits: usize, slack: i64, in_one: bool) -> Circuit {
     let mut circuit = Circuit::new(&[1000, 7], &[]);
     let [quotient, rest] = [142_u8, 6].map(|value| wire(circuit.hint(Fr::from(value))));
@@ -105,7 +106,8 @@ fn comparison_whose_result_is_unused_is_reported() {
     assert!(circuit.audit().is_clean());
 }
 
-/// Returns 254 bits of 77 with circomlib's comparison `CompConstant(limit)`, whose result must be 0.
+/// Returns 254 bits of 77 with circomlib's comparison `CompConstant(limit)`, whose result must be
+/// 0.
 fn at_most(limit: &BigUint) -> Circuit {
     let mut circuit = Circuit::new(&[], &[77]);
     let bits = circuit.bits(&wire(1), 254);

@@ -1,4 +1,5 @@
-//! Tests of the audit with small circuits: each is audited in a correct version and in a version with a bug.
+//! Tests of the audit with small circuits: each is audited in a correct version and in a version
+//! with a bug.
 
 mod bits;
 mod curves;
@@ -18,7 +19,8 @@ use proof::r1cs::{Matrix, Term};
 /// A linear combination under construction: wires with coefficients; wire 0 is the constant.
 type Sum = Vec<(u32, Fr)>;
 
-/// A constraint system under construction, and the value of each wire. The order of the wires is: constant 1, inputs, all others.
+/// A constraint system under construction, and the value of each wire. The order of the wires is:
+/// constant 1, inputs, all others.
 #[derive(Default, Clone)]
 struct Circuit {
     public: u32,

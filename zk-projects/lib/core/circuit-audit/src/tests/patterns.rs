@@ -2,8 +2,9 @@
 
 use super::*;
 
-/// Audits a circuit with the selection `out = left + selector * (right - left)`. `selector_is_bit` adds the constraint that the selector is
-/// 0 or 1. The selection is one constraint if `in_one` is true, else two.
+/// Audits a circuit with the selection `out = left + selector * (right - left)`. `selector_is_bit`
+/// adds the constraint that the selector is 0 or 1. The selection is one constraint if `in_one` is
+/// true, else two.
 fn choice(selector_is_bit: bool, in_one: bool) -> Report {
     let mut circuit = Circuit::new(&[], &[1, 30, 40]);
     if selector_is_bit {
@@ -170,7 +171,8 @@ fn underconstrained_public_input_is_not_listed_as_computed() {
     circuit.values[1] = circuit.values[power as usize];
     circuit.assert(wire(power), one(), wire(1));
     assert_eq!(circuit.audit().computed, BTreeSet::from([1]));
-    // The fourth power is not constrained. It is unique for a given fifth power, so only the list `computed` in the report shows the fault.
+    // The fourth power is not constrained. It is unique for a given fifth power, so only the list
+    // `computed` in the report shows the fault.
     let report = circuit.without(1).audit();
     assert!(report.is_clean());
     assert_eq!(report.computed, BTreeSet::new());

@@ -125,7 +125,8 @@ fn freedom_that_ends_at_first_order_is_not_reported() {
 
 const SMALL: [i64; 4] = [-1, 0, 1, 2];
 
-/// Returns random constraints over the inputs 1 and 2 and the wires 3 to 5. Most of the wires are bits or products.
+/// Returns random constraints over the inputs 1 and 2 and the wires 3 to 5. Most of the wires are
+/// bits or products.
 fn random_circuit(random: &mut ChaCha12Rng) -> R1cs {
     let mut circuit = Circuit::new(&[0], &[0]);
     circuit.values.resize(6, Fr::zero());
@@ -158,7 +159,8 @@ fn random_circuit(random: &mut ChaCha12Rng) -> R1cs {
     circuit.r1cs()
 }
 
-/// Searches by brute force for two valid witnesses with the same inputs. Ignores differences in the `excused` wires.
+/// Searches by brute force for two valid witnesses with the same inputs. Ignores differences in the
+/// `excused` wires.
 fn two_answers(r1cs: &R1cs, excused: &BTreeSet<u32>) -> Option<[Vec<Fr>; 2]> {
     let mut answers: BTreeMap<Vec<Fr>, Vec<Fr>> = BTreeMap::new();
     for choice in 0..4_usize.pow(5) {

@@ -1,5 +1,5 @@
-//! Tests of complete audits: public outputs of circom circuits, invalid constraint systems, the report, and constraints that are missing or
-//! redundant.
+//! Tests of complete audits: public outputs of circom circuits, invalid constraint systems, the
+//! report, and constraints that are missing or redundant.
 
 use super::*;
 
@@ -66,8 +66,8 @@ fn audit_report_can_be_converted_to_json() {
     assert_eq!(json["names"]["2"], "context");
 }
 
-/// Returns a circuit with one level of a Merkle path, a bit decomposition, a test whether two numbers are equal, and two constraints that
-/// only restrict inputs.
+/// Returns a circuit with one level of a Merkle path, a bit decomposition, a test whether two
+/// numbers are equal, and two constraints that only restrict inputs.
 fn sampler() -> Circuit {
     let mut circuit = Circuit::new(&[0, 77], &[1, 30, 40, 6, 7]);
     circuit.make_bit(3);
@@ -113,8 +113,8 @@ fn constraint_implied_by_others_is_reported_as_redundant() {
         redundant(&circuit.r1cs(), &circuit.values),
         Ok(Some(Vec::new()))
     );
-    // Add a constraint that is the sum of two existing constraints: twice a product, and the sum of the bits. The new constraint follows
-    // from these two together, but not from one of them.
+    // Add a constraint that is the sum of two existing constraints: twice a product, and the sum of
+    // the bits. The new constraint follows from these two together, but not from one of them.
     let (a, b, c) = circuit.rows[2].clone();
     let is_sum = |row: &&(Sum, Sum, Sum)| row.0.len() == 4 && row.1 == one();
     let bits = circuit

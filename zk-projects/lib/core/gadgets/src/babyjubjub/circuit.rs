@@ -1,8 +1,9 @@
 //! Points of Baby Jubjub in a circuit.
 //!
-//! The Edwards addition is *complete*: it is correct for any two points of the curve, also for equal points and for the identity. It
-//! costs six constraints. The addition in Montgomery form costs three, but if both points are equal, the prover can choose the sum. Only
-//! [`Multiples`] uses it, and explains why its points are never equal.
+//! The Edwards addition is *complete*: it is correct for any two points of the curve, also for
+//! equal points and for the identity. It costs six constraints. The addition in Montgomery form
+//! costs three, but if both points are equal, the prover can choose the sum. Only [`Multiples`]
+//! uses it, and explains why its points are never equal.
 
 use std::sync::LazyLock;
 
@@ -102,7 +103,8 @@ impl PointVariable {
         })
     }
 
-    /// Returns `8 * self`, which is a multiple of [`G`]. It is the identity if `self` has the order 1, 2, 4 or 8.
+    /// Returns `8 * self`, which is a multiple of [`G`]. It is the identity if `self` has the order
+    /// 1, 2, 4 or 8.
     ///
     /// # Errors
     ///
@@ -111,7 +113,8 @@ impl PointVariable {
         (0..3).try_fold(self.clone(), |point, _| point.add(circuit, &point))
     }
 
-    /// Returns `if_one` if `bit` is 1, and `if_zero` if it is 0. The caller must constrain `bit` to these values.
+    /// Returns `if_one` if `bit` is 1, and `if_zero` if it is 0. The caller must constrain `bit` to
+    /// these values.
     ///
     /// # Errors
     ///
@@ -155,7 +158,8 @@ static WINDOWS: LazyLock<Vec<Point>> = LazyLock::new(|| {
     ProjectivePoint::normalize_batch(&all)
 });
 
-/// Returns `k * G`. `bits` are the bits of k, lowest first, which the caller must constrain to 0 or 1. Adds three constraints for each bit.
+/// Returns `k * G`. `bits` are the bits of k, lowest first, which the caller must constrain to 0 or
+/// 1. Adds three constraints for each bit.
 ///
 /// # Errors
 ///
@@ -195,8 +199,8 @@ fn look_up(circuit: &CircuitBuilder, bits: &[Variable], table: &[Point]) -> Resu
     })
 }
 
-/// The points `2^i * P` of a point P, from which [`Self::multiply`] computes any multiple of P. Each bit costs four constraints here, and
-/// four in each multiplication.
+/// The points `2^i * P` of a point P, from which [`Self::multiply`] computes any multiple of P.
+/// Each bit costs four constraints here, and four in each multiplication.
 ///
 /// With the bits `b_i` of k and the signs `s_i = 2 b_(i+1) - 1`, the multiple is
 ///
@@ -204,9 +208,11 @@ fn look_up(circuit: &CircuitBuilder, bits: &[Variable], table: &[Point]) -> Resu
 /// k P = (s_0 + 2 s_1 + ... + 2^(m-1) s_(m-1)) P  +  2^m P  -  (1 - b_0) P  +  the terms of the bits after b_m
 /// ```
 ///
-/// Only the sum in parentheses and the doublings use the Montgomery form, and m is at most 250. Before the term `±2^i P` is added, the sum
-/// is `c P` with an odd c and `|c| < 2^i`. So `c + 2^i` and `c - 2^i` are odd, and lie between -l and l. The constraints show that l divides
-/// the order of P. Therefore the two points are neither equal nor opposite, no point has the order 1 or 2, and no divisor is 0.
+/// Only the sum in parentheses and the doublings use the Montgomery form, and m is at most 250.
+/// Before the term `±2^i P` is added, the sum is `c P` with an odd c and `|c| < 2^i`. So `c + 2^i`
+/// and `c - 2^i` are odd, and lie between -l and l. The constraints show that l divides
+/// the order of P. Therefore the two points are neither equal nor opposite, no point has the order
+/// 1 or 2, and no divisor is 0.
 #[derive(Debug, Clone)]
 pub struct Multiples {
     /// P, or G if P is the identity, which has no Montgomery form.
@@ -219,8 +225,8 @@ pub struct Multiples {
 }
 
 impl Multiples {
-    /// Prepares multiplications of `point` by scalars of `bits` bits. The constraints refuse a point that is not on the curve, and the
-    /// points of order 2, 4 and 8.
+    /// Prepares multiplications of `point` by scalars of `bits` bits. The constraints refuse a
+    /// point that is not on the curve, and the points of order 2, 4 and 8.
     ///
     /// # Errors
     ///
@@ -256,7 +262,8 @@ impl Multiples {
         })
     }
 
-    /// Returns `k * P`. `bits` are the bits of k, lowest first, which the caller must constrain to 0 or 1.
+    /// Returns `k * P`. `bits` are the bits of k, lowest first, which the caller must constrain to
+    /// 0 or 1.
     ///
     /// # Errors
     ///
@@ -325,8 +332,9 @@ impl Montgomery {
         self.sum_on_line(circuit, &slope, &self.u)
     }
 
-    /// Returns the sum of this point and a second one, from the slope of the line through both. Allocates both coordinates as variables,
-    /// because their linear combinations would grow with each addition.
+    /// Returns the sum of this point and a second one, from the slope of the line through both.
+    /// Allocates both coordinates as variables, because their linear combinations would grow
+    /// with each addition.
     fn sum_on_line(
         &self,
         circuit: &CircuitBuilder,

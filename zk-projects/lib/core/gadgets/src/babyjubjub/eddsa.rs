@@ -4,10 +4,12 @@
 //! public key A = a G        signature (R, s) of the number M:   s G = R + 8 h A,   h = Poseidon(R.x, R.y, A.x, A.y, M)
 //! ```
 //!
-//! A signature is refused if R or A is not on the curve, if s is not below l, or if A has a small order. Without the last check, 8 h A would
-//! be the identity, and (G, 1) would be a signature of every message.
+//! A signature is refused if R or A is not on the curve, if s is not below l, or if A has a small
+//! order. Without the last check, 8 h A would be the identity, and (G, 1) would be a signature of
+//! every message.
 //!
-//! circomlibjs and this module accept each other's signatures. They derive different keys from the same seed.
+//! circomlibjs and this module accept each other's signatures. They derive different keys from the
+//! same seed.
 
 use ark_bn254::Fr;
 use ark_ec::{AffineRepr, CurveGroup};

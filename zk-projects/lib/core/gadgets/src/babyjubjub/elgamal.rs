@@ -4,9 +4,10 @@
 //! public key Y = x G        ciphertext of m: (A, B) = (r G, r Y + m G)        decryption: B - x A = m G
 //! ```
 //!
-//! The decryption gives `m G`, so m must be small enough for [`logarithms`] to find it. Anyone can change a ciphertext, so its sender must
-//! also prove that they know r. The scheme is from Cramer, Gennaro and Schoenmakers, *A Secure and Optimally Efficient Multi-Authority
-//! Election Scheme*, 1997, section 3.
+//! The decryption gives `m G`, so m must be small enough for [`logarithms`] to find it. Anyone can
+//! change a ciphertext, so its sender must also prove that they know r. The scheme is from Cramer,
+//! Gennaro and Schoenmakers, *A Secure and Optimally Efficient Multi-Authority Election Scheme*,
+//! 1997, section 3.
 
 use ark_bn254::Fr;
 use ark_ec::twisted_edwards::TECurveConfig;
@@ -28,12 +29,14 @@ const INDEX_BITS: u32 = 25;
 /// Average number of entries in a bucket of the table.
 const BUCKET_ENTRIES: usize = 8;
 
-/// Returns the ciphertext (A, B) of `message`. `randomness` must be secret, and must not be used twice.
+/// Returns the ciphertext (A, B) of `message`. `randomness` must be secret, and must not be used
+/// twice.
 pub fn encrypt(key: Point, message: u64, randomness: Scalar) -> [Point; 2] {
     [G * randomness, key * randomness + G * Scalar::from(message)].map(Point::from)
 }
 
-/// Computes [`encrypt`] in a circuit. Takes the bits of message and randomness, lowest first, which the caller must constrain to 0 or 1.
+/// Computes [`encrypt`] in a circuit. Takes the bits of message and randomness, lowest first, which
+/// the caller must constrain to 0 or 1.
 ///
 /// # Errors
 ///
@@ -49,9 +52,11 @@ pub fn encrypt_variables(
     Ok([multiply_base(circuit, randomness)?, masked])
 }
 
-/// For each point, finds the m with `point = m G` and `m <= largest`. Returns `None` if a point has no such m.
+/// For each point, finds the m with `point = m G` and `m <= largest`. Returns `None` if a point has
+/// no such m.
 ///
-/// This is Shanks' baby-step giant-step method. For two points and a `largest` of 2^48, it needs 2^25 additions and 140 MiB.
+/// This is Shanks' baby-step giant-step method. For two points and a `largest` of 2^48, it needs
+/// 2^25 additions and 140 MiB.
 ///
 /// # Panics
 ///
@@ -79,7 +84,8 @@ pub fn logarithms<const N: usize>(points: [Point; N], largest: u64) -> Option<[u
     Some(found)
 }
 
-/// A hash table of the first multiples of [`G`]. A binary search would wait for the memory many times.
+/// A hash table of the first multiples of [`G`]. A binary search would wait for the memory many
+/// times.
 struct BabySteps {
     /// The [`fingerprint`] of `j G`, plus j. Sorted, and so grouped by bucket.
     entries: Vec<u64>,
@@ -123,8 +129,8 @@ impl BabySteps {
 
 /// Returns i and the coordinate y of `start + i * step`, for each i below `count`.
 ///
-/// Each point is the sum of its batch's first point and a multiple of `step`. Computing only its y takes half the multiplications:
-/// `y = (y1 y2 - a x1 x2) / (1 - d x1 y1 x2 y2)`.
+/// Each point is the sum of its batch's first point and a multiple of `step`. Computing only its y
+/// takes half the multiplications: `y = (y1 y2 - a x1 x2) / (1 - d x1 y1 x2 y2)`.
 fn walk(mut start: ProjectivePoint, step: Point, count: u64) -> impl Iterator<Item = (u64, Fr)> {
     let multiples =
         std::iter::successors(Some(ProjectivePoint::ZERO), move |sum| Some(*sum + step));

@@ -2,13 +2,15 @@
 //!
 //! # What it is
 //!
-//! The twisted Edwards curve `168700 x^2 + y^2 = 1 + 168696 x^2 y^2` of [EIP-2494], with circomlib's base point [`G`]. The curve has 8 l
-//! points, and `G` has the prime order l. [`PointVariable`] and [`Multiples`] compute with points in a circuit. [`eddsa`] has signatures,
+//! The twisted Edwards curve `168700 x^2 + y^2 = 1 + 168696 x^2 y^2` of [EIP-2494], with
+//! circomlib's base point [`G`]. The curve has 8 l points, and `G` has the prime order l.
+//! [`PointVariable`] and [`Multiples`] compute with points in a circuit. [`eddsa`] has signatures,
 //! and [`elgamal`] has encryption.
 //!
 //! # Limits
 //!
-//! A point from another party can be off the curve, or have a small order. Read it with [`subgroup_point`].
+//! A point from another party can be off the curve, or have a small order. Read it with
+//! [`subgroup_point`].
 //!
 //! [EIP-2494]: https://eips.ethereum.org/EIPS/eip-2494
 
@@ -78,7 +80,8 @@ impl MontCurveConfig for BabyJubjub {
     type TECurveConfig = Self;
 }
 
-/// Returns the point with these coordinates if it is a multiple of [`G`]. The identity (0, 1) is such a multiple.
+/// Returns the point with these coordinates if it is a multiple of [`G`]. The identity (0, 1) is
+/// such a multiple.
 #[must_use]
 pub fn subgroup_point([x, y]: [Fr; 2]) -> Option<Point> {
     let point = Point::new_unchecked(x, y);
@@ -104,7 +107,8 @@ pub fn from_scalar(scalar: Scalar) -> Fr {
     Fr::new(scalar.into_bigint())
 }
 
-/// Derives a secret scalar from a secret seed and public values. Reduces 512 bits, so that all scalars are equally likely.
+/// Derives a secret scalar from a secret seed and public values. Reduces 512 bits, so that all
+/// scalars are equally likely.
 #[must_use]
 pub fn derive_scalar(seed: &[u8; 32], purpose: &str, values: &[Fr]) -> Scalar {
     use sha3::{Digest, Sha3_512};

@@ -2,19 +2,20 @@
 //!
 //! # What it is
 //!
-//! A proof that a payment is allowed does not contain the recipient. So the contract hashes the other arguments of the call (chain, its own
-//! address, recipient, fee) into one number, and the proof is made for this number. [`hash`] computes it as Solidity does,
-//! `uint256(keccak256(abi.encode(...))) % r`. [`constrain_unused_input`] adds a constraint that uses the input.
+//! A proof that a payment is allowed does not contain the recipient. So the contract hashes the
+//! other arguments of the call (chain, its own address, recipient, fee) into one number, and the
+//! proof is made for this number. [`hash`] computes it as Solidity does, `uint256(keccak256(abi.
+//! encode(...))) % r`. [`constrain_unused_input`] adds a constraint that uses the input.
 //!
 //! # What it guarantees
 //!
-//! A proof that was made for one hash is rejected if the contract computes another hash. keccak256 modulo r keeps more than 253 bits, so
-//! that finding two calls with the same hash is infeasible.
+//! A proof that was made for one hash is rejected if the contract computes another hash. keccak256
+//! modulo r keeps more than 253 bits, so that finding two calls with the same hash is infeasible.
 //!
 //! # Limits
 //!
-//! The circuit does not see the hashed arguments. The verifier must compute the hash itself: if it takes the hash from the caller, nothing
-//! is bound.
+//! The circuit does not see the hashed arguments. The verifier must compute the hash itself: if it
+//! takes the hash from the caller, nothing is bound.
 
 use ark_bn254::Fr;
 use ark_ff::PrimeField;
@@ -54,8 +55,9 @@ pub fn hash(words: &[Word]) -> Fr {
     Fr::from_be_bytes_mod_order(&keccak(words.as_flattened()))
 }
 
-/// Binds the proof to a public input that the circuit does not otherwise use, by adding one constraint. Without it, a proof could be valid
-/// for any value of the input. This project's setup already prevents that, but other tools may not.
+/// Binds the proof to a public input that the circuit does not otherwise use, by adding one
+/// constraint. Without it, a proof could be valid for any value of the input. This project's setup
+/// already prevents that, but other tools may not.
 ///
 /// # Errors
 ///

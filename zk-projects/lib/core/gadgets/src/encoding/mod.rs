@@ -7,7 +7,8 @@ use ark_ff::{BigInt, BigInteger, PrimeField};
 
 pub use text::{ChecksumTextError, decode_checksummed, encode_checksummed};
 
-/// Returns a number as 32 bytes, big-endian, as in Solidity's ABI. The bytes of two numbers compare like the numbers.
+/// Returns a number as 32 bytes, big-endian, as in Solidity's ABI. The bytes of two numbers compare
+/// like the numbers.
 #[must_use]
 pub fn number_bytes(number: Fr) -> [u8; 32] {
     let mut bytes = [0; 32];
@@ -15,7 +16,8 @@ pub fn number_bytes(number: Fr) -> [u8; 32] {
     bytes
 }
 
-/// Reads a number that [`number_bytes`] wrote. Returns `None` for other lengths and for numbers that are not below r.
+/// Reads a number that [`number_bytes`] wrote. Returns `None` for other lengths and for numbers
+/// that are not below r.
 #[must_use]
 pub fn read_number(bytes: &[u8]) -> Option<Fr> {
     read_element(bytes)

@@ -1,11 +1,13 @@
-//! Secrets and addresses as one word of text: a prefix, hexadecimal digits, and a checksum that detects copying errors.
+//! Secrets and addresses as one word of text: a prefix, hexadecimal digits, and a checksum that
+//! detects copying errors.
 //!
 //! ```text
 //! keyproof-mixer-1-<digits of the content><8 digits of the checksum>
 //! ```
 //!
-//! The checksum is the first four bytes of keccak256 over everything before it. Each content has exactly one text: digits in upper case,
-//! blanks inside the text and prefixes of other versions are refused.
+//! The checksum is the first four bytes of keccak256 over everything before it. Each content has
+//! exactly one text: digits in upper case, blanks inside the text and prefixes of other versions
+//! are refused.
 
 use std::fmt::Write;
 
@@ -32,7 +34,8 @@ pub enum ChecksumTextError {
 /// Returns `content` as text: the prefix, hexadecimal digits and a checksum.
 #[must_use]
 pub fn encode_checksummed(prefix: &str, content: &[u8]) -> Zeroizing<String> {
-    // Allocate the full capacity now: a string that grows would leave copies of the secret in memory.
+    // Allocate the full capacity now: a string that grows would leave copies of the secret in
+    // memory.
     let length = prefix.len() + 2 * (content.len() + CHECKSUM_BYTES);
     let mut text = Zeroizing::new(String::with_capacity(length));
     text.push_str(prefix);
@@ -48,7 +51,8 @@ fn push_digits(text: &mut String, bytes: &[u8]) {
     }
 }
 
-/// Returns the content of a text that [`encode_checksummed`] created. Ignores blanks before and after the text.
+/// Returns the content of a text that [`encode_checksummed`] created. Ignores blanks before and
+/// after the text.
 ///
 /// # Errors
 ///

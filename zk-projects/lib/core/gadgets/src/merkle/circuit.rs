@@ -1,15 +1,16 @@
 //! A Merkle path as a circuit.
 //!
-//! For each node on the path, the prover supplies all children and the position of the child that is on the path. The circuit selects this
-//! child, which needs fewer products than inserting it among its siblings. With the bits `b0`, `b1` of the position and the children `c0`
-//! to `c3`, the selected child is
+//! For each node on the path, the prover supplies all children and the position of the child that
+//! is on the path. The circuit selects this child, which needs fewer products than inserting it
+//! among its siblings. With the bits `b0`, `b1` of the position and the children `c0` to `c3`, the
+//! selected child is
 //!
 //! ```text
 //! low + b1 * (high - low)    low = c0 + b0 * (c1 - c0)    high = c2 + b0 * (c3 - c2)
 //! ```
 //!
-//! Bits that are not 0 or 1 would select a sum of children with factors of the prover's choice, which can be any leaf. Therefore
-//! [`CircuitBuilder::enforce_boolean`] constrains each of them.
+//! Bits that are not 0 or 1 would select a sum of children with factors of the prover's choice,
+//! which can be any leaf. Therefore [`CircuitBuilder::enforce_boolean`] constrains each of them.
 
 use ark_bn254::Fr;
 use ark_relations::gr1cs::SynthesisError;
@@ -88,7 +89,8 @@ pub fn path_root(
     Ok(node)
 }
 
-/// Replaces the leaf `old` by `new`, and returns the roots before and after the change. `path` must have been allocated with `old`.
+/// Replaces the leaf `old` by `new`, and returns the roots before and after the change. `path` must
+/// have been allocated with `old`.
 ///
 /// # Errors
 ///
@@ -101,7 +103,8 @@ pub fn update_roots(
 ) -> Result<[Variable; 2], SynthesisError> {
     let (mut old, mut new) = (old.clone(), new.clone());
     for (bits, children) in path.bits.iter().zip(&path.children) {
-        // Move the difference of the two nodes to the selected child, one bit at a time. The changes of the other children are 0.
+        // Move the difference of the two nodes to the selected child, one bit at a time. The
+        // changes of the other children are 0.
         let mut changes = vec![new.minus(&old)];
         for bit in bits {
             let moved = changes.iter().map(|change| circuit.product(change, bit));
@@ -180,7 +183,8 @@ mod tests {
         system.is_satisfied().unwrap()
     }
 
-    /// Regression test for zk-kit.circom issue 24: a selector that was not a bit could select a leaf that is not in the tree.
+    /// Regression test for zk-kit.circom issue 24: a selector that was not a bit could select a
+    /// leaf that is not in the tree.
     #[test]
     fn forged_binary_path_cannot_prove_a_leaf_outside_the_tree() {
         let foreign = Fr::from(1000);
@@ -206,14 +210,14 @@ mod tests {
         let honest = vec![vec![Fr::ONE, Fr::ZERO], vec![Fr::ONE, Fr::ZERO]];
         assert!(accepts(Fr::from(6), &honest, &children, tree.root()));
         for (b0, b1) in [
-            // Forge the lowest bit b0 of the leaf's position, so that the child c0 + b0 (c1 - c0) that the circuit selects is a leaf
-            // outside the tree.
+            // Forge the lowest bit b0 of the leaf's position, so that the child c0 + b0 (c1 - c0)
+            // that the circuit selects is a leaf outside the tree.
             (
                 (foreign - children[0][0]) / (children[0][1] - children[0][0]),
                 Fr::ZERO,
             ),
-            // Forge the second bit b1 of the leaf's position, so that the child c0 + b1 (c2 - c0) that the circuit selects is a leaf
-            // outside the tree.
+            // Forge the second bit b1 of the leaf's position, so that the child c0 + b1 (c2 - c0)
+            // that the circuit selects is a leaf outside the tree.
             (
                 Fr::ZERO,
                 (foreign - children[0][0]) / (children[0][2] - children[0][0]),

@@ -2,18 +2,21 @@
 //!
 //! # What it is
 //!
-//! A node is the [`hash`] of its two or four children. A missing leaf is 0, so that the root of an empty tree of each height is known.
-//! [`MerkleParams`] computes which nodes an append writes and which siblings a path has. The caller stores the nodes; [`Tree`] keeps them in
+//! A node is the [`hash`] of its two or four children. A missing leaf is 0, so that the root of an
+//! empty tree of each height is known. [`MerkleParams`] computes which nodes an append writes and
+//! which siblings a path has. The caller stores the nodes; [`Tree`] keeps them in
 //! memory. [`path_root`] proves a leaf in a circuit, and [`update_roots`] its change.
 //!
 //! # What it guarantees
 //!
-//! All paths have the same length, so an inner node is never accepted as a leaf. In addition, a statement should compute its leaves with a
-//! hash of a different number of inputs than an inner node has, so that no leaf equals an inner node.
+//! All paths have the same length, so an inner node is never accepted as a leaf. In addition, a
+//! statement should compute its leaves with a hash of a different number of inputs than an inner
+//! node has, so that no leaf equals an inner node.
 //!
 //! # Limits
 //!
-//! To remove a leaf, set it to 0. Every tree that is not full contains 0: a statement must not accept 0 as a leaf.
+//! To remove a leaf, set it to 0. Every tree that is not full contains 0: a statement must not
+//! accept 0 as a leaf.
 //!
 //! # How it works
 //!
@@ -25,8 +28,8 @@
 //! level 0    0..3   4 5 - - - - - -                node (0, 6) = l6
 //! ```
 //!
-//! `0'` is the root of an empty subtree. The position of a leaf has two bits for each level (one in a binary tree), lowest first. The bits
-//! of a level say which child leads to the leaf.
+//! `0'` is the root of an empty subtree. The position of a leaf has two bits for each level (one in
+//! a binary tree), lowest first. The bits of a level say which child leads to the leaf.
 
 mod circuit;
 
@@ -49,7 +52,8 @@ pub type Quaternary = MerkleParams<3>;
 /// Largest number of bits of a leaf's position: a tree has at most 2^32 leaves.
 const MAX_BITS: u32 = 32;
 
-/// The shape of a tree: the number of children of a node (`SIBLINGS` + 1, two or four) and the number of levels.
+/// The shape of a tree: the number of children of a node (`SIBLINGS` + 1, two or four) and the
+/// number of levels.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct MerkleParams<const SIBLINGS: usize> {
     depth: u32,
@@ -168,7 +172,8 @@ impl<const SIBLINGS: usize> MerkleParams<SIBLINGS> {
         1 << (self.depth * Self::BITS)
     }
 
-    /// Checks that a path of this length can belong to a leaf at `position`. Does not check the values of the siblings.
+    /// Checks that a path of this length can belong to a leaf at `position`. Does not check the
+    /// values of the siblings.
     ///
     /// # Errors
     ///
@@ -188,7 +193,8 @@ impl<const SIBLINGS: usize> MerkleParams<SIBLINGS> {
     /// Returns the roots of empty trees, from height 0 (an empty leaf) to the tree's depth.
     #[must_use]
     pub fn empty_subtree_roots(self) -> &'static [Fr] {
-        // Compute the roots of empty trees only once for each arity, because every append, path and comparison of roots needs them.
+        // Compute the roots of empty trees only once for each arity, because every append, path and
+        // comparison of roots needs them.
         static BINARY: OnceLock<Vec<Fr>> = OnceLock::new();
         static QUATERNARY: OnceLock<Vec<Fr>> = OnceLock::new();
         let zeros = match SIBLINGS {
@@ -198,15 +204,17 @@ impl<const SIBLINGS: usize> MerkleParams<SIBLINGS> {
         &zeros.get_or_init(Self::compute_empty_subtree_roots)[..=self.depth as usize]
     }
 
-    /// Computes the roots of empty trees of all depths, from 0 to the largest depth that a tree can have.
+    /// Computes the roots of empty trees of all depths, from 0 to the largest depth that a tree can
+    /// have.
     fn compute_empty_subtree_roots() -> Vec<Fr> {
         let up = |zero: &Fr| Some(hash(&[*zero; 4][..=SIBLINGS]));
         let zeros = std::iter::successors(Some(Fr::ZERO), up);
         zeros.take((MAX_BITS / Self::BITS) as usize + 1).collect()
     }
 
-    /// Returns the nodes to write when `leaves` are appended to a tree of `count` leaves, ordered by level, the root last. If `leaves` is
-    /// empty, returns no nodes. `node` reads the node with a given level and position from the existing tree. Each node is hashed only
+    /// Returns the nodes to write when `leaves` are appended to a tree of `count` leaves, ordered
+    /// by level, the root last. If `leaves` is empty, returns no nodes. `node` reads the node
+    /// with a given level and position from the existing tree. Each node is hashed only
     /// once, even if several new leaves are below it.
     ///
     /// # Errors
@@ -235,7 +243,8 @@ impl<const SIBLINGS: usize> MerkleParams<SIBLINGS> {
             if level == self.depth || new.is_empty() {
                 break;
             }
-            // On each level, the first new node can have siblings on its left that existed before the append.
+            // On each level, the first new node can have siblings on its left that existed before
+            // the append.
             let left = first % Self::ARITY;
             let mut children = Vec::with_capacity(new.len() + SIBLINGS);
             for position in first - left..first {
@@ -250,7 +259,8 @@ impl<const SIBLINGS: usize> MerkleParams<SIBLINGS> {
         Ok(nodes)
     }
 
-    /// Returns the path of the leaf at `position` in a tree of `count` leaves. `node` reads the node with a given level and position.
+    /// Returns the path of the leaf at `position` in a tree of `count` leaves. `node` reads the
+    /// node with a given level and position.
     ///
     /// # Errors
     ///
@@ -297,7 +307,8 @@ impl<const SIBLINGS: usize> Path<SIBLINGS> {
         rows.last().map_or(leaf, |row| hash(row))
     }
 
-    /// Returns the nodes to write when the path's leaf is replaced by `leaf`, ordered by level, the root last.
+    /// Returns the nodes to write when the path's leaf is replaced by `leaf`, ordered by level, the
+    /// root last.
     #[must_use]
     pub fn nodes(&self, leaf: Fr) -> Vec<Node> {
         let parents = self.children(leaf).into_iter().map(|row| hash(&row));
@@ -398,14 +409,16 @@ impl<const SIBLINGS: usize> Tree<SIBLINGS> {
         self.shape.path(self.leaves(), position, node)
     }
 
-    /// Returns the path of the first leaf that equals `leaf`, or `None` if the tree does not contain it.
+    /// Returns the path of the first leaf that equals `leaf`, or `None` if the tree does not
+    /// contain it.
     #[must_use]
     pub fn path_of(&self, leaf: Fr) -> Option<Path<SIBLINGS>> {
         let position = self.levels[0].iter().position(|found| *found == leaf)?;
         self.path(position as u64).ok()
     }
 
-    /// Returns the number of leaves as 8 bytes, followed by all nodes from the leaves up, 32 bytes each. All numbers are big-endian.
+    /// Returns the number of leaves as 8 bytes, followed by all nodes from the leaves up, 32 bytes
+    /// each. All numbers are big-endian.
     #[must_use]
     pub fn to_bytes(&self) -> Vec<u8> {
         let nodes = self.levels.iter().flatten().copied().flat_map(number_bytes);
@@ -415,7 +428,8 @@ impl<const SIBLINGS: usize> Tree<SIBLINGS> {
 
     /// Reads the result of [`Self::to_bytes`]. Returns `None` if the bytes have another format.
     ///
-    /// This function computes no hashes, so the inner nodes may be wrong. Compare the [`Path::root`] of a path with a root that you trust.
+    /// This function computes no hashes, so the inner nodes may be wrong. Compare the
+    /// [`Path::root`] of a path with a root that you trust.
     #[must_use]
     pub fn from_bytes(shape: MerkleParams<SIBLINGS>, bytes: &[u8]) -> Option<Self> {
         let (count, mut rest) = bytes.split_first_chunk()?;

@@ -9,13 +9,15 @@
 //!
 //! # What it guarantees
 //!
-//! A member has exactly one nullifier in each scope, and a note has exactly one. An observer without the secret cannot recognise that two
-//! nullifiers belong to the same member. A nullifier is valid in only one scope, because the scope is an input of the hash. A commitment
-//! never equals a nullifier: their hashes have different numbers of inputs.
+//! A member has exactly one nullifier in each scope, and a note has exactly one. An observer
+//! without the secret cannot recognise that two nullifiers belong to the same member. A nullifier
+//! is valid in only one scope, because the scope is an input of the hash. A commitment never equals
+//! a nullifier: their hashes have different numbers of inputs.
 //!
 //! # Limits
 //!
-//! An attacker who learns the secret can recognise every nullifier made from it. The verifier must keep the set of used nullifiers.
+//! An attacker who learns the secret can recognise every nullifier made from it. The verifier must
+//! keep the set of used nullifiers.
 
 use ark_bn254::Fr;
 use ark_ff::PrimeField;
@@ -24,8 +26,8 @@ use ark_relations::gr1cs::SynthesisError;
 use crate::circuit::{CircuitBuilder, Variable};
 use crate::poseidon::{hash, hash_variables};
 
-/// Returns the domain tag of note nullifiers: the text "keyproof nullifier" as a number. It separates nullifiers from inner tree nodes,
-/// which are also hashes of four inputs.
+/// Returns the domain tag of note nullifiers: the text "keyproof nullifier" as a number. It
+/// separates nullifiers from inner tree nodes, which are also hashes of four inputs.
 fn tag() -> Fr {
     Fr::from_be_bytes_mod_order(b"keyproof nullifier")
 }
@@ -49,8 +51,8 @@ pub fn scoped_variables(
     hash_variables(circuit, &[secret.clone(), scope.clone()])
 }
 
-/// Returns `hash("keyproof nullifier", secret_key, commitment, position)`. Two notes with the same content have two positions and therefore
-/// two nullifiers.
+/// Returns `hash("keyproof nullifier", secret_key, commitment, position)`. Two notes with the same
+/// content have two positions and therefore two nullifiers.
 #[must_use]
 pub fn of_note(secret_key: Fr, commitment: Fr, position: u64) -> Fr {
     hash(&[tag(), secret_key, commitment, Fr::from(position)])

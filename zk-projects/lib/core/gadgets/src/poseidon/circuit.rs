@@ -40,7 +40,8 @@ pub fn hash_variables(
     })
 }
 
-/// Returns `x^5`. The fourth power is only a left factor, so that it costs the prover no work in G2.
+/// Returns `x^5`. The fourth power is only a left factor, so that it costs the prover no work in
+/// G2.
 fn fifth_power(circuit: &CircuitBuilder, x: &Variable) -> Result<Variable, SynthesisError> {
     let square = circuit.product(x, x)?;
     let fourth = circuit.product(&square, &square)?;

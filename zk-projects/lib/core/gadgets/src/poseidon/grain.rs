@@ -1,5 +1,6 @@
-//! The generator of Poseidon's constants ([Poseidon], supplementary material F): a Grain LFSR in self-shrinking mode. Its initial state
-//! encodes field, S-box and size, which leaves no freedom to choose weak constants.
+//! The generator of Poseidon's constants ([Poseidon], supplementary material F): a Grain LFSR in
+//! self-shrinking mode. Its initial state encodes field, S-box and size, which leaves no freedom to
+//! choose weak constants.
 //!
 //! [Poseidon]: https://eprint.iacr.org/2019/458
 
@@ -49,7 +50,8 @@ impl Grain {
         new == 1
     }
 
-    /// Returns the next output bit. Reads raw bits in pairs until the first bit of a pair is 1, and returns the second bit of this pair.
+    /// Returns the next output bit. Reads raw bits in pairs until the first bit of a pair is 1, and
+    /// returns the second bit of this pair.
     fn bit(&mut self) -> bool {
         loop {
             let counts = self.step();

@@ -2,14 +2,16 @@
 //!
 //! # What it is
 //!
-//! [`hash`] computes the hash of 1 to 16 numbers with circomlib's parameters for BN254: 8 full rounds, 56 to 70 partial rounds, and x^5 as
-//! the S-box. The state begins with a 0 before the inputs. The first number of the final state is the result. The paper is [Poseidon]; this
+//! [`hash`] computes the hash of 1 to 16 numbers with circomlib's parameters for BN254: 8 full
+//! rounds, 56 to 70 partial rounds, and x^5 as the S-box. The state begins with a 0 before the
+//! inputs. The first number of the final state is the result. The paper is [Poseidon]; this
 //! module generates the constants with the Grain register that the paper prescribes.
 //!
 //! # What it guarantees
 //!
-//! The hashes equal those of circomlib and light-poseidon. Hashes of different numbers of inputs are different functions, so that they
-//! separate domains: a hash of two numbers is never a hash of four.
+//! The hashes equal those of circomlib and light-poseidon. Hashes of different numbers of inputs
+//! are different functions, so that they separate domains: a hash of two numbers is never a hash of
+//! four.
 //!
 //! # Limits
 //!
@@ -25,8 +27,8 @@
 //! result = state[0]
 //! ```
 //!
-//! Numbers and wires use the same code for the permutation. In a circuit only x^5 adds constraints: three, and none while the state is
-//! still the constant 0.
+//! Numbers and wires use the same code for the permutation. In a circuit only x^5 adds constraints:
+//! three, and none while the state is still the constant 0.
 //!
 //! [Poseidon]: https://eprint.iacr.org/2019/458
 
@@ -62,14 +64,15 @@ pub fn hash(inputs: &[Fr]) -> Fr {
     first
 }
 
-/// Returns the round constants of the paper for a state of `width` numbers, in the order in which the rounds use them. Poseidon2 takes its
-/// constants from the same endless sequence.
+/// Returns the round constants of the paper for a state of `width` numbers, in the order in which
+/// the rounds use them. Poseidon2 takes its constants from the same endless sequence.
 pub fn round_constants(width: u32, partial_rounds: u32) -> impl Iterator<Item = Fr> {
     let mut grain = grain::Grain::new(width, FULL_ROUNDS as u32, partial_rounds);
     std::iter::repeat_with(move || grain.uniform())
 }
 
-/// Returns the constants of the permutation that hashes `inputs` numbers. The first call generates the constants, later calls reuse them.
+/// Returns the constants of the permutation that hashes `inputs` numbers. The first call generates
+/// the constants, later calls reuse them.
 ///
 /// # Panics
 ///

@@ -1,15 +1,18 @@
-//! Poseidon's constants, and the same permutation with fewer multiplications ([Poseidon], appendix B).
+//! Poseidon's constants, and the same permutation with fewer multiplications ([Poseidon], appendix
+//! B).
 //!
-//! A partial round adds constants to all numbers, raises only the first to the fifth power, and mixes. Two rewritings leave the
-//! permutation as it is:
+//! A partial round adds constants to all numbers, raises only the first to the fifth power, and
+//! mixes. Two rewritings leave the permutation as it is:
 //!
-//! 1. *Constants.* The constants of the other numbers can be added after the S-box instead. Multiplied by the matrix, they become part of
-//!    the next round's constants. Each partial round keeps one constant. The remaining constants are added in the first full round after
-//!    the partial rounds.
-//! 2. *Sparse matrices.* With `M = [m v; w N]` (m a number, N square), `M = [m v/N; w 1] * [1 0; 0 N]`. The right factor does not touch the
-//!    first number, so it can move before the round's S-box and constant, into the matrix of the round before. If this is done for each
-//!    partial round, beginning with the last one, each partial round has a sparse matrix, and the full round before them has a dense
-//!    matrix.
+//! 1. *Constants.* The constants of the other numbers can be added after the S-box instead.
+//!    Multiplied by the matrix, they become part of the next round's constants. Each partial round
+//!    keeps one constant. The remaining constants are added in the first full round after the
+//!    partial rounds.
+//! 2. *Sparse matrices.* With `M = [m v; w N]` (m a number, N square), `M = [m v/N; w 1] * [1 0; 0
+//!    N]`. The right factor does not touch the first number, so it can move before the round's
+//!    S-box and constant, into the matrix of the round before. If this is done for each partial
+//!    round, beginning with the last one, each partial round has a sparse matrix, and the full
+//!    round before them has a dense matrix.
 //!
 //! A partial round then costs `2 width - 1` multiplications instead of `width^2`.
 
@@ -27,8 +30,8 @@ const PARTIAL_ROUNDS: [usize; 16] = [
 
 pub(super) type Dense = Vec<Vec<Fr>>;
 
-/// A mixing matrix `[corner row; column 1]`: its first row is `corner, row`, its first column is `corner, column`, and all other elements
-/// are those of the identity matrix.
+/// A mixing matrix `[corner row; column 1]`: its first row is `corner, row`, its first column is
+/// `corner, column`, and all other elements are those of the identity matrix.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Sparse {
     /// The top left element of the matrix.
@@ -39,12 +42,14 @@ pub struct Sparse {
     pub column: Vec<Fr>,
 }
 
-/// The constants of the permutation for one number of inputs, converted so that partial rounds need fewer multiplications.
+/// The constants of the permutation for one number of inputs, converted so that partial rounds need
+/// fewer multiplications.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Parameters {
     /// Number of field elements in the state: the number of inputs plus one.
     pub width: usize,
-    /// The constants of the full rounds: a list of `width` numbers for each of the [`FULL_ROUNDS`] rounds.
+    /// The constants of the full rounds: a list of `width` numbers for each of the [`FULL_ROUNDS`]
+    /// rounds.
     pub full: Vec<Vec<Fr>>,
     /// The constant that each partial round adds to the state's first number.
     pub partial: Vec<Fr>,
@@ -81,7 +86,8 @@ impl Parameters {
     }
 }
 
-/// Returns `M[i][j] = 1 / (x_i + y_j)` with different x and y: every square submatrix is invertible (Poseidon paper, section 2.3).
+/// Returns `M[i][j] = 1 / (x_i + y_j)` with different x and y: every square submatrix is invertible
+/// (Poseidon paper, section 2.3).
 fn cauchy(width: usize, grain: &mut Grain) -> Dense {
     loop {
         let numbers: Vec<Fr> = (0..2 * width).map(|_| grain.reduced()).collect();
@@ -98,8 +104,9 @@ fn cauchy(width: usize, grain: &mut Grain) -> Dense {
     }
 }
 
-/// Reduces each partial round to one constant by moving the others to the next round. Returns one constant per partial round. `rounds`
-/// holds the constants of the partial rounds and of the next full round.
+/// Reduces each partial round to one constant by moving the others to the next round. Returns one
+/// constant per partial round. `rounds` holds the constants of the partial rounds and of the next
+/// full round.
 fn first_constants(rounds: &mut [Vec<Fr>], matrix: &Dense) -> Vec<Fr> {
     let mut kept = Vec::with_capacity(rounds.len() - 1);
     for round in 0..rounds.len() - 1 {
@@ -123,8 +130,8 @@ fn sparse_matrices(matrix: &Dense, partial_rounds: usize) -> (Dense, Vec<Sparse>
             row: row_times(&current[0][1..], &inverse),
             column: current[1..].iter().map(|row| row[0]).collect(),
         });
-        // The matrix of the previous round becomes [1 0; 0 rest] * matrix, where `rest` is the current matrix without its first row and
-        // column.
+        // The matrix of the previous round becomes [1 0; 0 rest] * matrix, where `rest` is the
+        // current matrix without its first row and column.
         current = std::iter::once(matrix[0].clone())
             .chain(rest.iter().map(|row| row_times(row, &matrix[1..])))
             .collect();

@@ -2,28 +2,32 @@
 //!
 //! # What it is
 //!
-//! [`bits`] shows that a number is below 2^n, for n up to 253, and gives its bits, lowest first. [`strict_bits`] gives all 254 bits of
-//! any number. [`to_bits`] is the native counterpart.
+//! [`bits`] shows that a number is below 2^n, for n up to 253, and gives its bits, lowest first.
+//! [`strict_bits`] gives all 254 bits of any number. [`to_bits`] is the native counterpart.
 //!
 //! # What it guarantees
 //!
-//! A number has only one list of bits. With 254 bits that needs an extra constraint: 2^254 is larger than r, so the bits of x and of x + r
-//! both sum to x in the field. [`strict_bits`] also shows that the bits, as an integer, are below r.
+//! A number has only one list of bits. With 254 bits that needs an extra constraint: 2^254 is
+//! larger than r, so the bits of x and of x + r both sum to x in the field. [`strict_bits`] also
+//! shows that the bits, as an integer, are below r.
 //!
 //! # Limits
 //!
-//! The sum of numbers in range can leave the range: code that adds them must show that the sum cannot reach r.
+//! The sum of numbers in range can leave the range: code that adds them must show that the sum
+//! cannot reach r.
 //!
 //! # How it works
 //!
-//! Comparing with r - 1 from the highest bit down: as long as the bits equal those of r - 1, a bit must be 0 where r - 1 has 0.
+//! Comparing with r - 1 from the highest bit down: as long as the bits equal those of r - 1, a bit
+//! must be 0 where r - 1 has 0.
 //!
 //! ```text
 //! r - 1    1 1 0 0 ...        equal so far = b253 b252
 //! bits     b253 b252 b251     b251 (1 - equal - b251) = 0: a bit, and 0 if equal so far
 //! ```
 //!
-//! This constraint also shows that the bit is 0 or 1. Only the bits at which r - 1 has a 1 need a second constraint.
+//! This constraint also shows that the bit is 0 or 1. Only the bits at which r - 1 has a 1 need a
+//! second constraint.
 
 use ark_bn254::Fr;
 use ark_ff::{AdditiveGroup, BigInteger, Field, PrimeField};
@@ -111,8 +115,8 @@ fn enforce_at_most(
     largest: Fr,
 ) -> Result<(), SynthesisError> {
     let largest = largest.into_bigint();
-    // Compare the bits with those of `largest`, the highest first. `equal` is 1 while all higher bits are equal. A bit must then be 0 if
-    // the bit of `largest` is 0.
+    // Compare the bits with those of `largest`, the highest first. `equal` is 1 while all higher
+    // bits are equal. A bit must then be 0 if the bit of `largest` is 0.
     let mut equal = Variable::constant(Fr::ONE);
     for (position, bit) in bits.iter().enumerate().rev() {
         if largest.get_bit(position) {
@@ -151,7 +155,8 @@ mod tests {
         (0..NUMBER_BITS).map(|bit| integer.get_bit(bit)).collect()
     }
 
-    /// For a small x, the integer x + r also fits in 254 bits and equals x in the field. Its bits must be refused.
+    /// For a small x, the integer x + r also fits in 254 bits and equals x in the field. Its bits
+    /// must be refused.
     #[test]
     fn bits_of_a_number_outside_the_field_are_refused() {
         let mut last = BigInt([u64::MAX, u64::MAX, u64::MAX, (1 << 62) - 1]);

@@ -93,7 +93,8 @@ pub fn hash_variables(
     Ok(state)
 }
 
-/// Pads a message to whole blocks (FIPS 180-4, section 5.1.1): a bit that is 1, zeros, and the message's length in bits.
+/// Pads a message to whole blocks (FIPS 180-4, section 5.1.1): a bit that is 1, zeros, and the
+/// message's length in bits.
 fn padded(message: &[Word]) -> Vec<Word> {
     let length = message.len() as u64 * WORD_BITS as u64;
     let mut words = message.to_vec();
@@ -247,8 +248,8 @@ fn is_one(bit: &Variable) -> bool {
     bit.value() == Fr::ONE
 }
 
-/// Allocates a bit x with the value `is_one`, and adds the constraint `(factor x - s) (2 s - 3) = sign s`. Here s is `sum`. If s is a
-/// constant, returns a constant.
+/// Allocates a bit x with the value `is_one`, and adds the constraint `(factor x - s) (2 s - 3) =
+/// sign s`. Here s is `sum`. If s is a constant, returns a constant.
 fn function_of_sum(
     circuit: &CircuitBuilder,
     sum: &Variable,
@@ -280,7 +281,8 @@ mod tests {
     type Function =
         fn(&CircuitBuilder, &Variable, &Variable, &Variable) -> Result<Variable, SynthesisError>;
 
-    /// Returns the function's results for all combinations of three bits. Checks that the constraint refuses every other result.
+    /// Returns the function's results for all combinations of three bits. Checks that the
+    /// constraint refuses every other result.
     fn table(function: Function) -> [u8; 8] {
         std::array::from_fn(|input| {
             let system = ConstraintSystem::new_ref();
@@ -330,7 +332,8 @@ mod tests {
     fn bitwise_gadgets_of_sha256_are_fully_constrained() {
         assert_eq!(table(parity), [0, 1, 1, 0, 1, 0, 0, 1]);
         assert_eq!(table(majority), [0, 0, 0, 1, 0, 1, 1, 1]);
-        // The constraint of `choose` is `a * (b - c) = y`. It determines y even if b and c are equal: then y is 0.
+        // The constraint of `choose` is `a * (b - c) = y`. It determines y even if b and c are
+        // equal: then y is 0.
         assert_eq!(table(choose), [0, 1, 0, 1, 0, 0, 1, 1]);
     }
 

@@ -1,4 +1,5 @@
-//! Tests of the curve's circuits with the values that have broken other implementations, and of signatures and encryption.
+//! Tests of the curve's circuits with the values that have broken other implementations, and of
+//! signatures and encryption.
 
 use ark_bn254::Fr;
 use ark_ec::{AffineRepr, CurveGroup};
@@ -116,7 +117,8 @@ fn accepts(key: [Fr; 2], message: Fr, signature: Signature) -> bool {
     accepted
 }
 
-/// The values are from the test "Sign (using Poseidon) a single 10 bytes from 0 to 9" of circomlibjs 0.1.7.
+/// The values are from the test "Sign (using Poseidon) a single 10 bytes from 0 to 9" of
+/// circomlibjs 0.1.7.
 #[test]
 fn signature_of_circomlibjs_is_accepted() {
     let key = [

@@ -42,14 +42,16 @@ impl<T> Solved<T> {
         })
     }
 
-    /// Returns the index of the first constraint that is violated when the value of `wire` is increased by 1.
+    /// Returns the index of the first constraint that is violated when the value of `wire` is
+    /// increased by 1.
     pub(crate) fn unsatisfied_with(&self, wire: usize) -> Option<usize> {
         let mut wires = self.wires.clone();
         wires[wire] += Fr::from(1);
         self.with(wires).unsatisfied()
     }
 
-    /// Returns the number of constraints `q * 0 = 0` that introduce a wire q. The prover can choose such a quotient.
+    /// Returns the number of constraints `q * 0 = 0` that introduce a wire q. The prover can choose
+    /// such a quotient.
     pub(crate) fn divisions_by_zero(&self) -> usize {
         let value = |row: &Row| {
             row.iter()

@@ -1,6 +1,8 @@
-//! The number of constraints of each circuit, compared with a golden file and with circomlib's figures as limits.
+//! The number of constraints of each circuit, compared with a golden file and with circomlib's
+//! figures as limits.
 //!
-//! After an intended change run `BLESS=1 cargo test -p gadgets --test all constraints`, and review the difference.
+//! After an intended change run `BLESS=1 cargo test -p gadgets --test all constraints`, and review
+//! the difference.
 
 use std::fmt::Write;
 
@@ -20,7 +22,8 @@ use gadgets::sha256::{self, Word};
 
 const GOLDEN: &str = "tests/golden/constraints.txt";
 
-/// Numbers of constraints of Poseidon in circomlib 2.0.5, compiled by circom 2.2.3 with `--O2`. Each pair begins with the number of inputs.
+/// Numbers of constraints of Poseidon in circomlib 2.0.5, compiled by circom 2.2.3 with `--O2`.
+/// Each pair begins with the number of inputs.
 const CIRCOMLIB: [(usize, usize); 4] = [(1, 213), (2, 240), (4, 297), (16, 609)];
 /// Number of constraints of circomlib's SHA-256 of 512 bits.
 const CIRCOMLIB_SHA256: usize = 59_281;
@@ -45,8 +48,8 @@ fn strict() -> usize {
     solved.constraints.len()
 }
 
-/// Returns the number of constraints of the SHA-256 circuit for a message of `words` 32-bit words. Includes the constraints that the
-/// message's bits are 0 or 1.
+/// Returns the number of constraints of the SHA-256 circuit for a message of `words` 32-bit words.
+/// Includes the constraints that the message's bits are 0 or 1.
 fn sha256(words: usize) -> usize {
     let solved = solve(|circuit| {
         let message: Result<Vec<_>, _> = (0..words).map(|_| Word::private(circuit, 5)).collect();

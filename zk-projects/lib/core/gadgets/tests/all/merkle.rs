@@ -104,7 +104,8 @@ fn error_says_which_merkle_tree_node_is_missing() {
     assert_eq!(Quaternary::new(2).path(3, 1, node), Err(missing));
 }
 
-/// Without the check of the path's length, an inner node would be accepted as a leaf with a shorter path.
+/// Without the check of the path's length, an inner node would be accepted as a leaf with a shorter
+/// path.
 #[test]
 fn inner_node_is_not_accepted_as_leaf() {
     let shape = Quaternary::new(3);

@@ -29,7 +29,8 @@ fn circuit_accepts_the_inputs_of_its_words() {
     }
 }
 
-/// After seeing the challenge, a prover changes two words of the circuit so that the evaluation stays the same.
+/// After seeing the challenge, a prover changes two words of the circuit so that the evaluation
+/// stays the same.
 #[test]
 fn words_with_the_same_evaluation_are_refused() {
     let (honest, mut forged) = (words(20), words(20));
@@ -41,7 +42,8 @@ fn words_with_the_same_evaluation_are_refused() {
             .unsatisfied()
             .is_some()
     );
-    // The commitment is the only obstacle. A verifier computes another challenge for another commitment.
+    // The commitment is the only obstacle. A verifier computes another challenge for another
+    // commitment.
     assert_eq!(
         solved(&forged, [inputs(&forged)[0], challenge, evaluation]).unsatisfied(),
         None

@@ -1,4 +1,5 @@
-//! Tests of bit decompositions, nullifiers and context hashes: the circuits agree with native code, and refuse invalid values.
+//! Tests of bit decompositions, nullifiers and context hashes: the circuits agree with native code,
+//! and refuse invalid values.
 
 use crate::common::{number, solve};
 use ark_bn254::Fr;
@@ -23,7 +24,8 @@ fn range_check_accepts_only_numbers_up_to_the_maximum() {
     }
 }
 
-/// The invalid bits (2, 0) have the same weighted sum as the valid bits (0, 1). Only the bit constraint can refuse them.
+/// The invalid bits (2, 0) have the same weighted sum as the valid bits (0, 1). Only the bit
+/// constraint can refuse them.
 #[test]
 fn bit_with_the_value_two_is_refused() {
     let solved = solve(|circuit| bits(circuit, &circuit.private(Fr::from(4))?, 8));

@@ -82,7 +82,8 @@ fn changing_any_single_sha256_wire_is_refused() {
     }
 }
 
-/// The invalid bits (2, 0) have the same weighted sum as the valid bits (0, 1). Only the bit constraint can refuse them.
+/// The invalid bits (2, 0) have the same weighted sum as the valid bits (0, 1). Only the bit
+/// constraint can refuse them.
 #[test]
 fn message_bit_with_the_value_two_is_refused() {
     let solved = solve(|circuit| Word::private(circuit, 4).map(|word| word.value()));

@@ -17,7 +17,8 @@ use crate::{List, MAX_POWER, MIN_POWER, Powers, PowersContribution, SecretProof}
 use bn254::curve::Point;
 use bn254::multiply::{Split, multiply};
 
-/// Creates powers of tau for circuits with a domain of up to 2^`power`, without any contribution: all secrets are 1.
+/// Creates powers of tau for circuits with a domain of up to 2^`power`, without any contribution:
+/// all secrets are 1.
 ///
 /// # Errors
 ///
@@ -40,7 +41,8 @@ pub fn new(power: u32) -> Result<Powers, CeremonyError> {
 
 /// Adds a random contribution. Returns the [response's hash](response_hash), to be published.
 ///
-/// The file's Lagrange points become invalid: [`super::prepare`] computes them again. An empty name is the same as no name.
+/// The file's Lagrange points become invalid: [`super::prepare`] computes them again. An empty name
+/// is the same as no name.
 ///
 /// # Errors
 ///
@@ -65,11 +67,13 @@ pub fn contribute<R: RngCore + CryptoRng>(
     ))
 }
 
-/// Adds a beacon: a public random value, hashed 2^`iterations_log2` times. Returns the response's hash.
+/// Adds a beacon: a public random value, hashed 2^`iterations_log2` times. Returns the response's
+/// hash.
 ///
 /// # Errors
 ///
-/// [`CeremonyError::Name`], [`CeremonyError::BeaconValue`], [`CeremonyError::BeaconIterations`], [`CeremonyError::Truncated`].
+/// [`CeremonyError::Name`], [`CeremonyError::BeaconValue`], [`CeremonyError::BeaconIterations`],
+/// [`CeremonyError::Truncated`].
 pub fn beacon(
     powers: &mut Powers,
     name: Option<&str>,
@@ -85,7 +89,8 @@ pub fn beacon(
     ))
 }
 
-/// Returns the hash of a response, which its contributor publishes. `None` if the recorded state of the hash is invalid.
+/// Returns the hash of a response, which its contributor publishes. `None` if the recorded state of
+/// the hash is invalid.
 #[must_use]
 pub fn response_hash(contribution: &PowersContribution) -> Option<[u8; 64]> {
     let mut hash = Blake2b::resume(&contribution.response_state)?;
@@ -102,7 +107,8 @@ pub(super) fn current_challenge(powers: &Powers) -> Result<[u8; 64], CeremonyErr
     Ok(last.map_or_else(|| first_challenge(powers.power), |last| last.next_challenge))
 }
 
-/// Multiplies the powers by the secrets, appends the contribution's record, and returns the response's hash.
+/// Multiplies the powers by the secrets, appends the contribution's record, and returns the
+/// response's hash.
 pub(super) fn apply(
     powers: &mut Powers,
     challenge: &[u8; 64],
@@ -152,7 +158,8 @@ fn times_powers<C: Split>(
     const CHUNK: usize = 1 << 10;
     for (index, chunk) in points.chunks_mut(CHUNK).enumerate() {
         let first = Zeroizing::new(*first * ratio.pow([(index * CHUNK) as u64]));
-        // Reserve the full capacity at once: a vector that grows would leave copies of secrets in memory.
+        // Reserve the full capacity at once: a vector that grows would leave copies of secrets in
+        // memory.
         let mut powers = Zeroizing::new(Vec::with_capacity(chunk.len()));
         let all = std::iter::successors(Some(*first), |power| Some(*power * ratio));
         powers.extend(all.take(chunk.len()));
@@ -186,7 +193,8 @@ pub(super) fn proof_point(
     random::hash_to_g2(&hash.finalize())
 }
 
-/// Returns the challenge of the first contribution: the hash of an empty response and of all points while all secrets are 1.
+/// Returns the challenge of the first contribution: the hash of an empty response and of all points
+/// while all secrets are 1.
 pub(super) fn first_challenge(power: u32) -> [u8; 64] {
     let (mut g1, mut g2) = (Vec::new(), Vec::new());
     G1Affine::generator().write_uncompressed(&mut g1);
@@ -236,7 +244,8 @@ pub(super) fn next_challenge(response: &[u8; 64], powers: &Powers) -> [u8; 64] {
     hash.finalize().into()
 }
 
-/// Returns the proofs for tau, alpha and beta in the format of a response: all points of G1, then all points of G2.
+/// Returns the proofs for tau, alpha and beta in the format of a response: all points of G1, then
+/// all points of G2.
 pub(super) fn proofs_uncompressed(contribution: &PowersContribution) -> Vec<u8> {
     let proofs = [&contribution.tau, &contribution.alpha, &contribution.beta];
     let mut out = Vec::new();
@@ -272,7 +281,8 @@ mod tests {
         values.into_iter().all(|value| seen.insert(value))
     }
 
-    /// An incomplete hash would allow forged or copied contributions (bug class Z13 in `docs/security.md`).
+    /// An incomplete hash would allow forged or copied contributions (bug class Z13 in
+    /// `docs/security.md`).
     #[test]
     fn point_for_the_proof_of_knowledge_depends_on_all_inputs() {
         let [one, two] = [1, 2].map(|seed| random::point_g1(&mut ChaCha20Rng::seed_from_u64(seed)));
@@ -287,7 +297,8 @@ mod tests {
         assert!(differ(points.map(|point| point.to_string())));
     }
 
-    /// An incomplete hash would allow forged or copied contributions (bug class Z13 in `docs/security.md`).
+    /// An incomplete hash would allow forged or copied contributions (bug class Z13 in
+    /// `docs/security.md`).
     #[test]
     fn response_and_challenge_hashes_depend_on_all_points() {
         let powers = contributed();
@@ -318,7 +329,8 @@ mod tests {
         ));
     }
 
-    /// An incomplete hash would allow forged or copied contributions (bug class Z13 in `docs/security.md`).
+    /// An incomplete hash would allow forged or copied contributions (bug class Z13 in
+    /// `docs/security.md`).
     #[test]
     fn response_hash_depends_on_every_proof_of_a_contribution() {
         let powers = contributed();

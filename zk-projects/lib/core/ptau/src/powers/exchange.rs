@@ -1,12 +1,13 @@
-//! Challenge and response files, with which the Perpetual Powers of Tau and other ceremony tools exchange contributions.
+//! Challenge and response files, with which the Perpetual Powers of Tau and other ceremony tools
+//! exchange contributions.
 //!
 //! ```text
 //! challenge   hash of the last response; tau in G1, tau in G2, alpha tau, beta tau, beta in G2, all uncompressed
 //! response    hash of the challenge; the same lists, compressed; the three proofs of knowledge, uncompressed
 //! ```
 //!
-//! The hashes are Blake2b-512 of the whole files. The files have no header: their length determines the size of the ceremony. All points
-//! are held in memory, about 400 bytes for each power.
+//! The hashes are Blake2b-512 of the whole files. The files have no header: their length determines
+//! the size of the ceremony. All points are held in memory, about 400 bytes for each power.
 
 use std::io::{self, Write};
 
@@ -74,7 +75,8 @@ enum Form {
 }
 
 impl Form {
-    /// Returns the length in bytes of points that have `uncompressed` bytes in the uncompressed form.
+    /// Returns the length in bytes of points that have `uncompressed` bytes in the uncompressed
+    /// form.
     fn bytes(self, uncompressed: usize) -> usize {
         match self {
             Self::Compressed => uncompressed / 2,
@@ -109,7 +111,8 @@ pub fn export_challenge(powers: &Powers, mut out: impl Write) -> Result<[u8; 64]
     Ok(challenge)
 }
 
-/// Adds a random contribution to a challenge, and writes the response. Returns the response's hash, to be published.
+/// Adds a random contribution to a challenge, and writes the response. Returns the response's hash,
+/// to be published.
 ///
 /// # Errors
 ///
@@ -141,7 +144,8 @@ pub fn contribute_challenge<R: RngCore + CryptoRng>(
     Ok(response)
 }
 
-/// Verifies a response to the challenge of `before`. Returns the powers with the new contribution, and the response's hash.
+/// Verifies a response to the challenge of `before`. Returns the powers with the new contribution,
+/// and the response's hash.
 ///
 /// # Errors
 ///

@@ -1,9 +1,11 @@
-//! Computes Lagrange points: the Lagrange polynomials at tau of every domain up to the largest, from the powers of tau.
+//! Computes Lagrange points: the Lagrange polynomials at tau of every domain up to the largest,
+//! from the powers of tau.
 //!
 //! # What it is
 //!
-//! With w a root of unity of order n, `L_i(tau) = 1/n * sum of w^(-i j) tau^j`: an inverse transform over points, of which the first
-//! n powers are the input. It is the radix-2 transform that decimates in time ([Cooley-Tukey]):
+//! With w a root of unity of order n, `L_i(tau) = 1/n * sum of w^(-i j) tau^j`: an inverse
+//! transform over points, of which the first n powers are the input. It is the radix-2 transform
+//! that decimates in time ([Cooley-Tukey]):
 //!
 //! ```text
 //! (a, b) -> (a + w^-j b, a - w^-j b)       n/2 * log2 n times; the multiplication is of a point with a number
@@ -11,8 +13,9 @@
 //!
 //! # How it is fast
 //!
-//! A file of size 2^14 takes about 800,000 multiplications in G1 and 200,000 in G2, which are almost all of the work. Three things make
-//! them faster: [`bn254::multiply`] splits each number into halves, multiplications by one are left out, and the division by n is done once
+//! A file of size 2^14 takes about 800,000 multiplications in G1 and 200,000 in G2, which are
+//! almost all of the work. Three things make them faster: [`bn254::multiply`] splits each number
+//! into halves, multiplications by one are left out, and the division by n is done once
 //! for the largest domain. For a smaller domain, the divided points are doubled.
 //!
 //! [Cooley-Tukey]: https://doi.org/10.1090/S0025-5718-1965-0178586-1
@@ -43,10 +46,11 @@ pub enum PrepareError {
     Write(#[from] io::Error),
 }
 
-/// Writes the powers of `ptau` and their Lagrange points, which phase 2 needs. Lagrange points that `ptau` already contains are computed
-/// again.
+/// Writes the powers of `ptau` and their Lagrange points, which phase 2 needs. Lagrange points that
+/// `ptau` already contains are computed again.
 ///
-/// Needs memory for about four times the number of points in the largest domain. If `out` is a file, wrap it in a `BufWriter`.
+/// Needs memory for about four times the number of points in the largest domain. If `out` is a
+/// file, wrap it in a `BufWriter`.
 ///
 /// # Errors
 ///
@@ -93,10 +97,11 @@ where
 /// The data from which the Lagrange points of one list are computed, for domains of all sizes.
 struct Transform<C: Split> {
     largest_log2: u32,
-    /// The powers, each divided by the size of the largest domain. In G1, this domain needs one more power of tau than the file has, so the
-    /// list is padded with the identity.
+    /// The powers, each divided by the size of the largest domain. In G1, this domain needs one
+    /// more power of tau than the file has, so the list is padded with the identity.
     divided: Vec<Affine<C>>,
-    /// `w^-j` for j below half the size of the largest domain, where w is this domain's root of unity.
+    /// `w^-j` for j below half the size of the largest domain, where w is this domain's root of
+    /// unity.
     factors: Vec<Factor>,
 }
 

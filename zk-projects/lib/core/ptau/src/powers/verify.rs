@@ -116,12 +116,14 @@ pub enum PowersProblem {
     /// The contributor did not prove knowledge of the secret.
     #[error("the contributor's proof of knowledge of {0:?} is invalid")]
     Proof(Secret),
-    /// In G1, the secret after the contribution is not the previous secret times the contributor's factor.
+    /// In G1, the secret after the contribution is not the previous secret times the contributor's
+    /// factor.
     #[error(
         "{0:?} in G1 is not the value from the previous contribution multiplied by the contributor's secret"
     )]
     G1(Secret),
-    /// In G2, the secret after the contribution is not the previous secret times the contributor's factor.
+    /// In G2, the secret after the contribution is not the previous secret times the contributor's
+    /// factor.
     #[error(
         "{0:?} in G2 is not the value from the previous contribution multiplied by the contributor's secret"
     )]
@@ -139,7 +141,8 @@ pub enum PowersProblem {
 
 /// Checks all contributions, all powers and, if there are any, all Lagrange points.
 ///
-/// Checks sums of many points, with random factors from `random`. If an attacker can predict the factors, invalid points can be accepted.
+/// Checks sums of many points, with random factors from `random`. If an attacker can predict the
+/// factors, invalid points can be accepted.
 ///
 /// # Errors
 ///
@@ -184,12 +187,13 @@ pub fn verify<R: RngCore + CryptoRng>(
     Ok(())
 }
 
-/// Refuses powers whose secrets anyone can compute. Reads only the powers for a domain of size 2^`domain_log2`, and is much faster than
-/// [`verify`], which also calls this function.
+/// Refuses powers whose secrets anyone can compute. Reads only the powers for a domain of size
+/// 2^`domain_log2`, and is much faster than [`verify`], which also calls this function.
 ///
 /// # Errors
 ///
-/// [`InvalidPowers::NoContribution`], [`InvalidPowers::OnlyBeacons`], [`InvalidPowers::KnownSecret`], or an invalid point.
+/// [`InvalidPowers::NoContribution`], [`InvalidPowers::OnlyBeacons`],
+/// [`InvalidPowers::KnownSecret`], or an invalid point.
 pub fn check_secrets(ptau: &Ptau<'_>, domain_log2: u32) -> Result<(), InvalidPowers> {
     let contributions = ptau.contributions();
     if contributions.is_empty() {
@@ -223,7 +227,8 @@ pub fn check_secrets(ptau: &Ptau<'_>, domain_log2: u32) -> Result<(), InvalidPow
     Ok(())
 }
 
-/// Checks that `new` follows from the contributions in `powers`, and that the points of `powers` are its result.
+/// Checks that `new` follows from the contributions in `powers`, and that the points of `powers`
+/// are its result.
 pub(super) fn verify_new<R: RngCore + CryptoRng>(
     powers: &Powers,
     new: &PowersContribution,
@@ -259,7 +264,8 @@ fn lists_are_of_powers<R: RngCore + CryptoRng>(
     Ok(())
 }
 
-/// tau, alpha and beta as points before a contribution, and the challenge for the contribution's proofs.
+/// tau, alpha and beta as points before a contribution, and the challenge for the contribution's
+/// proofs.
 struct Before {
     tau_g1: G1Affine,
     tau_g2: G2Affine,
@@ -294,8 +300,8 @@ impl Before {
     }
 }
 
-/// Checks that the contribution `after` follows from the secrets and the challenge in `before`. Returns the secrets, as points, and the
-/// challenge after this contribution.
+/// Checks that the contribution `after` follows from the secrets and the challenge in `before`.
+/// Returns the secrets, as points, and the challenge after this contribution.
 fn contribution_follows(
     before: &Before,
     after: &PowersContribution,
@@ -338,8 +344,8 @@ fn contribution_follows(
     Ok(Before::after(after))
 }
 
-/// Checks that a beacon's secrets follow from its value. Compares only points of G1, because the proofs of knowledge cover the points of
-/// G2.
+/// Checks that a beacon's secrets follow from its value. Compares only points of G1, because the
+/// proofs of knowledge cover the points of G2.
 fn beacon_holds(
     contribution: &PowersContribution,
     progress: &dyn Progress,
@@ -362,7 +368,8 @@ fn beacon_holds(
     Ok(())
 }
 
-/// Checks that the hashes of the last contribution match the file's points. Skips a truncated file, which lacks some of the hashed points.
+/// Checks that the hashes of the last contribution match the file's points. Skips a truncated file,
+/// which lacks some of the hashed points.
 fn hashes_are_over(
     challenge: &[u8; 64],
     powers: &Powers,
@@ -371,7 +378,8 @@ fn hashes_are_over(
     if powers.power != powers.ceremony_power {
         return Ok(());
     }
-    // Compare only the used part of the recorded state: snarkjs leaves old bytes in the rest of the block.
+    // Compare only the used part of the recorded state: snarkjs leaves old bytes in the rest of the
+    // block.
     let recorded = Blake2b::resume(&last.response_state).map(|state| state.suspend());
     if recorded != Some(response_before_proofs(challenge, powers).suspend()) {
         return Err(InvalidPowers::Response);
@@ -383,7 +391,8 @@ fn hashes_are_over(
     Ok(())
 }
 
-/// Checks that a list begins with the secrets after the last contribution, and that the ratio of neighbouring points is tau.
+/// Checks that a list begins with the secrets after the last contribution, and that the ratio of
+/// neighbouring points is tau.
 fn list_is_of_powers<R: RngCore + CryptoRng>(
     list: List,
     powers: &Powers,
@@ -416,8 +425,8 @@ fn list_is_of_powers<R: RngCore + CryptoRng>(
     Ok(())
 }
 
-/// Returns two sums with the same random factors: one over all points except the last, one over all points except the first. In a list of
-/// powers of tau, the ratio of the two sums is tau.
+/// Returns two sums with the same random factors: one over all points except the last, one over all
+/// points except the first. In a list of powers of tau, the ratio of the two sums is tau.
 fn shifted<C: Split, R: RngCore + CryptoRng>(
     points: &[Affine<C>],
     random: &mut R,
@@ -427,9 +436,10 @@ fn shifted<C: Split, R: RngCore + CryptoRng>(
     (sum(&points[..points.len() - 1]), sum(&points[1..]))
 }
 
-/// Recovers one extra power of tau from the Lagrange points of the largest domain, and checks it. That domain needs one more power than the
-/// file has. snarkjs uses the identity for it, or the true power if the file was truncated from a larger ceremony. Any other value is
-/// refused, because it would let an attacker change the public inputs of a proof.
+/// Recovers one extra power of tau from the Lagrange points of the largest domain, and checks it.
+/// That domain needs one more power than the file has. snarkjs uses the identity for it, or the
+/// true power if the file was truncated from a larger ceremony. Any other value is refused, because
+/// it would let an attacker change the public inputs of a proof.
 fn next_power(
     ptau: &Ptau<'_>,
     powers: &[G1Affine],
@@ -450,8 +460,8 @@ fn next_power(
     }
 }
 
-/// Checks the Lagrange points of all domains. Evaluates random polynomials at tau twice, from the powers and from the Lagrange points, and
-/// compares the results.
+/// Checks the Lagrange points of all domains. Evaluates random polynomials at tau twice, from the
+/// powers and from the Lagrange points, and compares the results.
 fn lagrange_is_of<C: Split, R: RngCore + CryptoRng>(
     ptau: &Ptau<'_>,
     list: List,

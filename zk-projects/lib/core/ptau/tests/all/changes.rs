@@ -22,7 +22,8 @@ fn three_contributions() -> Powers {
     powers
 }
 
-/// Changes a copy of `powers`, and returns the error with which `verify` refuses the changed powers.
+/// Changes a copy of `powers`, and returns the error with which `verify` refuses the changed
+/// powers.
 fn changed(powers: &Powers, change: impl FnOnce(&mut Powers)) -> InvalidPowers {
     let mut other = powers.clone();
     change(&mut other);
@@ -58,7 +59,8 @@ fn powers_of_tau_with_any_changed_point_are_refused() {
     assert_eq!(error, InvalidPowers::Response);
 }
 
-/// Verification skips the hashes of a truncated file, so a false claim of truncation must be detected.
+/// Verification skips the hashes of a truncated file, so a false claim of truncation must be
+/// detected.
 #[test]
 fn powers_file_with_a_false_original_size_is_refused() {
     let powers = three_contributions();
@@ -71,11 +73,13 @@ fn powers_file_with_a_false_original_size_is_refused() {
 fn any_changed_lagrange_point_is_refused() {
     let file = golden("prepared.ptau");
     assert_eq!(verified(&file), Ok(()));
-    // The file ends with the four lists of Lagrange points, each after the twelve bytes of its section's header.
+    // The file ends with the four lists of Lagrange points, each after the twelve bytes of its
+    // section's header.
     let mut at = file.len() - (15 * 64 + 7 * (128 + 64 + 64)) - 4 * 12;
     for list in List::ALL {
         at += 12;
-        // Replace the Lagrange point by the first point of the list of powers, which is a valid point.
+        // Replace the Lagrange point by the first point of the list of powers, which is a valid
+        // point.
         let other = match list {
             List::TauG2 => montgomery(G2Affine::generator()),
             _ => montgomery(G1Affine::generator()),
@@ -97,8 +101,9 @@ fn any_changed_lagrange_point_is_refused() {
     assert_eq!(at, file.len());
 }
 
-/// The test adds `w^i R` to Lagrange point i, for some point R. This changes only the highest coefficient, for which the file has no power
-/// of tau. Accepting the change would let the person who prepared the file change the public inputs of proofs.
+/// The test adds `w^i R` to Lagrange point i, for some point R. This changes only the highest
+/// coefficient, for which the file has no power of tau. Accepting the change would let the person
+/// who prepared the file change the public inputs of proofs.
 #[test]
 fn lagrange_points_with_a_changed_top_coefficient_are_refused() {
     let file = golden("prepared.ptau");
@@ -118,8 +123,8 @@ fn lagrange_points_with_a_changed_top_coefficient_are_refused() {
     assert_eq!(verified(&changed), Err(InvalidPowers::Lagrange { list }));
 }
 
-/// In a truncated file, the Lagrange points of the largest domain were computed with the true last power of tau. In other files, snarkjs
-/// used the identity instead of this power.
+/// In a truncated file, the Lagrange points of the largest domain were computed with the true last
+/// power of tau. In other files, snarkjs used the identity instead of this power.
 #[test]
 fn powers_file_truncated_from_a_larger_file_is_accepted() {
     let mut large = powers::new(3).unwrap();
@@ -155,7 +160,8 @@ fn montgomery<P: Point>(point: P) -> Vec<u8> {
     out
 }
 
-/// Changes each value that the responses, the challenges and the proofs depend on (bug class Z13 in `docs/security.md`).
+/// Changes each value that the responses, the challenges and the proofs depend on (bug class Z13 in
+/// `docs/security.md`).
 #[test]
 fn powers_with_any_changed_contribution_field_are_refused() {
     type Change = fn(&mut PowersContribution);
@@ -233,7 +239,8 @@ fn changed_hashes_of_the_last_contribution_are_refused() {
     };
     let challenge = last(&|it| it.next_challenge[63] ^= 1);
     assert_eq!(challenge, InvalidPowers::Challenge);
-    // Change each part of the hash state: the block, the chain value, the number of compressed bytes, the number of bytes in the block.
+    // Change each part of the hash state: the block, the chain value, the number of compressed
+    // bytes, the number of bytes in the block.
     for at in [0, 128, 192, 200] {
         let state = last(&|it| it.response_state[at] ^= 1);
         assert_eq!(state, InvalidPowers::Response, "{at}");
@@ -277,8 +284,8 @@ fn incomplete_ptau_files_and_wrong_sizes_are_refused() {
     for length in 0..file.len() {
         assert!(Ptau::parse(&file[..length]).is_err(), "{length}");
     }
-    // The file's header and the section's header have 24 bytes. The section contains the length of q (4 bytes), q (32 bytes), log2 of the
-    // file's size, and log2 of the ceremony's size.
+    // The file's header and the section's header have 24 bytes. The section contains the length of
+    // q (4 bytes), q (32 bytes), log2 of the file's size, and log2 of the ceremony's size.
     let power = 24 + 4 + 32;
     for other in [0_u32, 1, 3, 27, 28, u32::MAX] {
         let mut changed = file.clone();

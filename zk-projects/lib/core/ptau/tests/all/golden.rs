@@ -1,4 +1,5 @@
-//! Powers of tau compared with files of snarkjs. `tests/golden/README.md` describes how they were created.
+//! Powers of tau compared with files of snarkjs. `tests/golden/README.md` describes how they were
+//! created.
 
 use std::fs;
 use std::path::Path;
@@ -29,7 +30,8 @@ fn beacon_contribution_to_powers_of_tau_matches_snarkjs() {
     let theirs = Ptau::parse(&beacon).unwrap();
     let last = theirs.contributions().last().unwrap();
     assert_eq!(powers::response_hash(last), Some(response));
-    // snarkjs leaves old bytes in the unused part of the hash state's block. They do not affect any hash.
+    // snarkjs leaves old bytes in the unused part of the hash state's block. They do not affect any
+    // hash.
     ours.contributions.last_mut().unwrap().response_state = last.response_state;
     assert!(file_of(&ours) == beacon);
 }

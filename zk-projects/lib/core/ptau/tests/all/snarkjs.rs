@@ -1,5 +1,5 @@
-//! A ceremony with contributions of both snarkjs and this crate. Without Node or `npm ci` in `zk-projects`, the test prints that it was
-//! skipped.
+//! A ceremony with contributions of both snarkjs and this crate. Without Node or `npm ci` in
+//! `zk-projects`, the test prints that it was skipped.
 
 use ptau::ceremony::Quiet;
 use ptau::{Powers, Ptau, powers};

@@ -36,14 +36,16 @@ pub(crate) fn decompose(builder: &mut Builder, sum: &Sum, count: usize) -> Bits 
             None => builder.wire(Fr::from(value.get_bit(i))),
         })
         .collect();
-    // The highest bit is the rest of the sum. This saves the constraint that would compare the sum with its bits.
+    // The highest bit is the rest of the sum. This saves the constraint that would compare the sum
+    // with its bits.
     let half = Fr::from(Fr::MODULUS_MINUS_ONE_DIV_TWO) + Fr::one();
     bits.push(&(sum - &pack(&bits)) * half.pow([top as u64]));
     bits.iter().for_each(|bit| builder.enforce_bit(bit));
     bits
 }
 
-/// Enforces that the bits represent at most the constant whose bit `i` is `limit(i)`. Costs at most one constraint for each bit.
+/// Enforces that the bits represent at most the constant whose bit `i` is `limit(i)`. Costs at most
+/// one constraint for each bit.
 pub(crate) fn enforce_at_most(builder: &mut Builder, bits: &[Sum], limit: impl Fn(usize) -> bool) {
     // Below the lowest 0 of the limit, no bit can exceed it.
     let lowest = (0..bits.len()).find(|i| !limit(*i)).unwrap_or(bits.len());
@@ -84,9 +86,11 @@ fn xor_bit(builder: &mut Builder, a: &Sum, b: &Sum) -> Sum {
     builder.multiply_add(&(a * -Fr::from(2)), b, &(a + b))
 }
 
-/// A function of three bits that costs one constraint: `(scale * x + left . bits) * (right . bits - 3) = product . bits`.
+/// A function of three bits that costs one constraint: `(scale * x + left . bits) * (right . bits -
+/// 3) = product . bits`.
 ///
-/// The second factor is not 0 for any bits, so the constraint determines the result `x`. A test tries the eight cases.
+/// The second factor is not 0 for any bits, so the constraint determines the result `x`. A test
+/// tries the eight cases.
 pub(crate) struct Ternary {
     scale: u8,
     left: [i8; 3],
@@ -175,7 +179,8 @@ mod tests {
                 let result = function.apply(&mut builder, &a, &b, &c);
                 assert_eq!(builder.value(&result[0]), (function.value)(values).into());
                 assert_eq!(builder.r1cs.first_unsatisfied(&builder.wires), None);
-                // Each constraint is linear in its new wire, so one wrong value shows that there is no second solution.
+                // Each constraint is linear in its new wire, so one wrong value shows that there is
+                // no second solution.
                 for wire in inputs..builder.wires.len() {
                     let mut wrong = builder.wires.clone();
                     wrong[wire] += Fr::one();

@@ -1,4 +1,5 @@
-//! The hash functions BLAKE2s ([RFC 7693], section 3) and BLAKE3 ([specification], section 2), without a key and with 32 bytes of output.
+//! The hash functions BLAKE2s ([RFC 7693], section 3) and BLAKE3 ([specification], section 2),
+//! without a key and with 32 bytes of output.
 //!
 //! [RFC 7693]: https://www.rfc-editor.org/rfc/rfc7693
 //! [specification]: https://github.com/BLAKE3-team/BLAKE3-specs
@@ -60,7 +61,8 @@ pub(crate) fn blake3(builder: &mut Builder, bytes: &[Bits]) -> Vec<Bits> {
     to_bytes(&subtree(builder, bytes, 0, ROOT))
 }
 
-/// Returns the chaining value of the bytes that begin with the chunk number `chunk`. `root` is the flag [`ROOT`] or 0.
+/// Returns the chaining value of the bytes that begin with the chunk number `chunk`. `root` is the
+/// flag [`ROOT`] or 0.
 fn subtree(builder: &mut Builder, bytes: &[Bits], chunk: u32, root: u32) -> Vec<Bits> {
     let mut state = words(&gadgets::sha256::initial_state());
     if bytes.len() > CHUNK_BYTES {
@@ -112,7 +114,8 @@ fn round(builder: &mut Builder, v: &mut [Bits], message: &[Sum], order: [usize; 
     }
 }
 
-/// Returns the blocks of a message, each with whether it is the last. An empty message has one empty block.
+/// Returns the blocks of a message, each with whether it is the last. An empty message has one
+/// empty block.
 fn blocks(bytes: &[Bits]) -> impl Iterator<Item = (&[Bits], bool)> {
     (0..bytes.len().max(1)).step_by(BLOCK_BYTES).map(|start| {
         let end = bytes.len().min(start + BLOCK_BYTES);

@@ -1,6 +1,8 @@
-//! Noir's embedded curve Grumpkin: `y^2 = x^3 - 17` over the field of the constraints. The point at infinity is `(0, 0)`.
+//! Noir's embedded curve Grumpkin: `y^2 = x^3 - 17` over the field of the constraints. The point at
+//! infinity is `(0, 0)`.
 //!
-//! The order q of the curve is a prime with 254 bits. Therefore no other point has `y = 0` (order 2) or `x = 0` (order 3).
+//! The order q of the curve is a prime with 254 bits. Therefore no other point has `y = 0` (order
+//! 2) or `x = 0` (order 3).
 
 use ark_bn254::Fr;
 use ark_ec::AffineRepr;
@@ -81,14 +83,16 @@ pub(crate) fn add(builder: &mut Builder, a: &Point, b: &Point) -> Point {
 /// k = s(0) + 2 s(1) + ... + 2^252 s(252)  +  2^253  -  (1 - b(0))
 /// ```
 ///
-/// The sum of the terms before `2^i s(i)` is odd, and its absolute value is less than 2^i. So its sum with this term and its difference
-/// from it are not 0, and are less than 2^253 < q. The two points therefore have different x, and the cheap formula is correct for every
-/// k. Only the last two additions need [`add`].
+/// The sum of the terms before `2^i s(i)` is odd, and its absolute value is less than 2^i. So its
+/// sum with this term and its difference from it are not 0, and are less than 2^253 < q. The two
+/// points therefore have different x, and the cheap formula is correct for every k. Only the last
+/// two additions need [`add`].
 pub(crate) fn multiply(builder: &mut Builder, point: &Point, bits: &[Sum]) -> Point {
     let greatest = (-ark_grumpkin::Fr::one()).into_bigint();
     enforce_at_most(builder, bits, |i| greatest.get_bit(i));
 
-    // The formulas do not hold for infinity. Multiply the generator instead, and discard the result.
+    // The formulas do not hold for infinity. Multiply the generator instead, and discard the
+    // result.
     let is_infinity = builder.is_zero(&point.y);
     let (x, y) = ark_grumpkin::Affine::generator().xy().unwrap_or_default();
     let base = Point {

@@ -1,4 +1,5 @@
-//! Arrays with indexes that are not constant. Each access costs constraints for all cells, because R1CS has no lookup tables.
+//! Arrays with indexes that are not constant. Each access costs constraints for all cells, because
+//! R1CS has no lookup tables.
 
 use super::bits::enforce_at_most;
 use crate::builder::{Builder, Sum};
@@ -8,7 +9,8 @@ pub(crate) fn index_width(length: usize) -> usize {
     length.next_power_of_two().ilog2() as usize
 }
 
-/// Enforces `index < length`, for an index of [`index_width`] bits. [`read`] and [`write()`] rely on it.
+/// Enforces `index < length`, for an index of [`index_width`] bits. [`read`] and [`write()`] rely
+/// on it.
 pub(crate) fn enforce_in_bounds(builder: &mut Builder, index: &[Sum], length: usize) {
     match length.checked_sub(1) {
         Some(last) => enforce_at_most(builder, index, |i| last >> i & 1 == 1),
@@ -16,7 +18,8 @@ pub(crate) fn enforce_in_bounds(builder: &mut Builder, index: &[Sum], length: us
     }
 }
 
-/// Returns the cell at an index. The highest bit selects between the results for the two halves of the array.
+/// Returns the cell at an index. The highest bit selects between the results for the two halves of
+/// the array.
 pub(crate) fn read(builder: &mut Builder, cells: &[Sum], index: &[Sum]) -> Sum {
     let Some((top, rest)) = index.split_last() else {
         return cells.first().cloned().unwrap_or_default();

@@ -1,4 +1,5 @@
-//! The constraints of ACIR's memory and black box functions. These modules do not depend on the types of ACIR.
+//! The constraints of ACIR's memory and black box functions. These modules do not depend on the
+//! types of ACIR.
 
 pub(crate) mod bits;
 pub(crate) mod blake;

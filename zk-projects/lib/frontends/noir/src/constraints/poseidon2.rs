@@ -1,4 +1,5 @@
-//! The permutation [Poseidon2] with Noir's parameters: a state of four numbers, 8 full rounds and 56 partial rounds. Costs 264 constraints.
+//! The permutation [Poseidon2] with Noir's parameters: a state of four numbers, 8 full rounds and
+//! 56 partial rounds. Costs 264 constraints.
 //!
 //! [Poseidon2]: https://eprint.iacr.org/2023/323
 

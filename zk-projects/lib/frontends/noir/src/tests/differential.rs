@@ -8,8 +8,9 @@ use rand_chacha::ChaCha8Rng;
 
 use super::*;
 
-/// Translates a program with the given values, and compares the verdicts for the values that the wires represent. They differ from the
-/// given ones for witnesses that have a definition instead of a wire. Returns the verdict, and the R1CS.
+/// Translates a program with the given values, and compares the verdicts for the values that the
+/// wires represent. They differ from the given ones for witnesses that have a definition instead of
+/// a wire. Returns the verdict, and the R1CS.
 fn compare(program: &Program, public: &[Witness], values: Values) -> (bool, Translation) {
     let calls = Vec::new();
     let mut run = Run { values, calls };
@@ -63,7 +64,8 @@ fn samples_refuse_the_same_witnesses_as_acvm() {
     }
 }
 
-/// Returns a random opcode over five witnesses, with repeated witnesses, constants and zero coefficients.
+/// Returns a random opcode over five witnesses, with repeated witnesses, constants and zero
+/// coefficients.
 fn random_opcode(random: &mut ChaCha8Rng) -> String {
     let [a, b, c, d] = [0; 4].map(|_| format!("w{}", random.gen_range(0..5)));
     let [j, k, n] = [0; 3].map(|_| random.gen_range(0..4));

@@ -1,4 +1,5 @@
-//! Tests of the translation. The reference for the meaning of ACIR is `validate_witness` of Noir's crate `acvm`.
+//! Tests of the translation. The reference for the meaning of ACIR is `validate_witness` of Noir's
+//! crate `acvm`.
 
 mod audit;
 mod differential;
@@ -58,7 +59,8 @@ fn values(numbers: &[Fr]) -> Values {
     Values::from(std::collections::BTreeMap::from_iter(numbered))
 }
 
-/// Translates a program whose witnesses have the given values. The witnesses are public, so that no definition replaces them.
+/// Translates a program whose witnesses have the given values. The witnesses are public, so that no
+/// definition replaces them.
 fn translated(program: &Program, numbers: &[Fr]) -> Result<Translation, NoirError> {
     let public: Vec<_> = (0..numbers.len() as u32).map(Witness).collect();
     let run = Run {

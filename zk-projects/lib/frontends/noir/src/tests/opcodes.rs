@@ -84,7 +84,8 @@ fn solved(program: &Program, inputs: &[Fr]) -> Vec<Fr> {
     values.map(|(_, value)| value.into_repr()).collect()
 }
 
-/// Checks that no single wire after the public ones can change. `free` is the number of exceptions: the inverses of zero in `is_zero`.
+/// Checks that no single wire after the public ones can change. `free` is the number of exceptions:
+/// the inverses of zero in `is_zero`.
 #[track_caller]
 fn assert_no_loose_wire(translation: &Translation, free: usize) {
     let Translation { r1cs, wires, .. } = translation;
@@ -117,7 +118,8 @@ fn assert_no_loose_wire(translation: &Translation, free: usize) {
     assert_eq!(inner.iter().filter(|bound| !**bound).count(), free);
 }
 
-/// Checks a hash function with random inputs of `width` bits: its result, a wrong result, and an input that is too large.
+/// Checks a hash function with random inputs of `width` bits: its result, a wrong result, and an
+/// input that is too large.
 fn check_hash(opcode: &str, inputs: usize, width: u32) {
     let mut random = ChaCha8Rng::seed_from_u64(inputs as u64);
     let numbers = (0..inputs).map(|_| Fr::from(random.r#gen::<u64>() >> (64 - width)));
@@ -228,7 +230,8 @@ fn addition_handles_equal_opposite_and_zero_points() {
         let free = zeros.iter().filter(|is_zero| **is_zero).count();
         assert_no_loose_wire(&translated(&program(ADD), &numbers).unwrap(), free);
     }
-    // These two points have opposite y, but different x: the second x is the first times a cube root of 1.
+    // These two points have opposite y, but different x: the second x is the first times a cube
+    // root of 1.
     let [x, y] = point(1);
     let cube_root = ((-Fr::from(3)).sqrt().unwrap() - Fr::one()) / Fr::from(2);
     let inputs = [x, y, x * cube_root, -y, Fr::one()];
@@ -244,7 +247,8 @@ fn invalid_points_need_a_false_predicate() {
             }
             let large = [-Fr::one(); 2];
             assert!(accepts(opcode, &operands(invalid, large, 0, point(0))));
-            // The validator of `acvm` allows any result here, but the VM and the documentation of ACIR say (0, 0).
+            // The validator of `acvm` allows any result here, but the VM and the documentation of
+            // ACIR say (0, 0).
             let forged = operands(invalid, large, 0, point(1));
             assert!(!is_satisfied(
                 &translated(&program(opcode), &forged).unwrap()

@@ -10,7 +10,8 @@ use serde_json::json;
 
 use super::*;
 
-/// A key fits only the constraints for which it was created. If this test fails, the change makes all keys of Noir programs unusable.
+/// A key fits only the constraints for which it was created. If this test fails, the change makes
+/// all keys of Noir programs unusable.
 #[test]
 fn constraints_of_the_samples_do_not_change() {
     let expected = include_str!("../../samples/constraints.txt");

@@ -11,8 +11,8 @@ use super::Frame;
 use crate::builder::Sum;
 
 impl Frame<'_, '_> {
-    /// Costs one constraint for each group of products with the same first factor. An equation without products costs one constraint, or
-    /// none if it defines a witness.
+    /// Costs one constraint for each group of products with the same first factor. An equation
+    /// without products costs one constraint, or none if it defines a witness.
     pub(super) fn assert_zero(&mut self, expression: &Expression<FieldElement>) {
         // a*x + a*y = a * (x + y)
         let mut groups: BTreeMap<Witness, Sum> = BTreeMap::new();

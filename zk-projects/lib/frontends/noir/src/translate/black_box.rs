@@ -1,7 +1,7 @@
 //! Translates ACIR's black box functions.
 //!
-//! The compiler removes the range checks that a black box implies, such as those of the operands of XOR. So each function here enforces the
-//! range of each of its inputs.
+//! The compiler removes the range checks that a black box implies, such as those of the operands of
+//! XOR. So each function here enforces the range of each of its inputs.
 
 use acir::FieldElement;
 use acir::circuit::opcodes::{BlackBoxFuncCall, FunctionInput};
@@ -17,7 +17,8 @@ use crate::error::NoirError;
 type Call = BlackBoxFuncCall<FieldElement>;
 type Input = FunctionInput<FieldElement>;
 
-/// Upper bounds of the constraints for a byte of a hashed message, and for a product of a point and a scalar.
+/// Upper bounds of the constraints for a byte of a hashed message, and for a product of a point and
+/// a scalar.
 const BYTE_COST: usize = 350;
 const PRODUCT_COST: usize = 2700;
 
@@ -136,7 +137,8 @@ impl Frame<'_, '_> {
         Ok(())
     }
 
-    /// If the predicate is 0, both points are replaced by infinity. Then they may be invalid, and the result is infinity.
+    /// If the predicate is 0, both points are replaced by infinity. Then they may be invalid, and
+    /// the result is infinity.
     fn add_points(
         &mut self,
         points: [[Input; 2]; 2],
@@ -154,7 +156,8 @@ impl Frame<'_, '_> {
         self.assign(outputs.1, sum.y);
     }
 
-    /// If the predicate is 0, each scalar is replaced by 0, and each point that could be invalid by infinity.
+    /// If the predicate is 0, each scalar is replaced by 0, and each point that could be invalid by
+    /// infinity.
     fn multiply_points(
         &mut self,
         points: &[Input],

@@ -1,7 +1,8 @@
 //! Translates ACIR to R1CS.
 //!
-//! Each witness becomes a linear combination of wires. A witness that an opcode defines as a linear combination needs neither a wire nor a
-//! constraint. Every other witness gets its own wire when an opcode first uses it.
+//! Each witness becomes a linear combination of wires. A witness that an opcode defines as a linear
+//! combination needs neither a wire nor a constraint. Every other witness gets its own wire when an
+//! opcode first uses it.
 
 mod arithmetic;
 mod black_box;
@@ -28,7 +29,8 @@ use crate::{Function, Opcode, Program};
 const MAX_SIZE: usize = 1 << 24;
 /// Maximum depth of calls of functions with `#[fold]`.
 const MAX_DEPTH: usize = 64;
-/// Maximum number of terms in the definition of a witness. A longer definition becomes a wire, because each use would repeat all terms.
+/// Maximum number of terms in the definition of a witness. A longer definition becomes a wire,
+/// because each use would repeat all terms.
 const MAX_TERMS: usize = 100;
 
 /// The result of a translation.
@@ -36,7 +38,8 @@ pub(crate) struct Translation {
     pub(crate) r1cs: R1cs,
     /// The values of the wires. They are meaningless if the translation had no [`Run`].
     pub(crate) wires: Vec<Fr>,
-    /// The opcodes in the order of their constraints, each with the number of constraints up to its end.
+    /// The opcodes in the order of their constraints, each with the number of constraints up to
+    /// its end.
     pub(crate) origins: Vec<(Place, usize)>,
     /// The calls of unconstrained functions, each with the wires that its results consist of.
     pub(crate) hints: Vec<(Place, Vec<u32>)>,
@@ -45,7 +48,8 @@ pub(crate) struct Translation {
     pub(crate) witnesses: HashMap<Witness, Sum>,
 }
 
-/// Translates a program. The first wires are the witnesses `public` of `main`, and then its private parameters.
+/// Translates a program. The first wires are the witnesses `public` of `main`, and then its private
+/// parameters.
 pub(crate) fn translate(
     program: &Program,
     sources: &Sources,
@@ -260,7 +264,8 @@ impl<'a, 'b> Frame<'a, 'b> {
         sum.clone()
     }
 
-    /// Makes a witness equal to a sum: by a definition if no opcode has used the witness yet, and by a constraint otherwise.
+    /// Makes a witness equal to a sum: by a definition if no opcode has used the witness yet, and
+    /// by a constraint otherwise.
     fn assign(&mut self, witness: Witness, sum: Sum) {
         if self.witnesses.contains_key(&witness) || sum.wires().len() > MAX_TERMS {
             let difference = &self.sum(witness) - &sum;

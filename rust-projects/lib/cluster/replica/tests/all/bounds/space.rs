@@ -338,7 +338,8 @@ fn dry_runs_are_limited_between_two_disk_space_checks() {
     }
 }
 
-/// Returns a cluster of one server with 200 keys of 4 kB, which expire after `ttl_ms`. Its disk has room to delete about 50 of them.
+/// Returns a cluster of one server with 200 keys of 4 kB, which expire after `ttl_ms`. Its disk has
+/// room to delete about 50 of them.
 fn with_long_keys(ttl_ms: u64) -> (Cluster, FaultFs) {
     let (mut cluster, disk) = with_small_disk(|_| {});
     disk.set_capacity(None);
@@ -350,7 +351,8 @@ fn with_long_keys(ttl_ms: u64) -> (Cluster, FaultFs) {
     (cluster, disk)
 }
 
-/// Checks that the server removes only as many long keys as its disk allows, and the others once it has space.
+/// Checks that the server removes only as many long keys as its disk allows, and the others once it
+/// has space.
 fn assert_long_keys_are_removed_in_steps(cluster: &mut Cluster, disk: &FaultFs) {
     let stored = |cluster: &Cluster| {
         let engine = cluster.servers[&1].machine().engine().latest();
@@ -476,7 +478,8 @@ fn deletions_behind_a_waiting_entry_share_the_reserve() {
     assert_eq!(write(&mut cluster, 1, &del), None);
 }
 
-/// Lets `node` send a write that the leader accepts just after the disks of its followers have become full.
+/// Lets `node` send a write that the leader accepts just after the disks of its followers have
+/// become full.
 fn write_while_followers_fill_up(cluster: &mut Cluster, node: NodeId) {
     let leader = cluster.leader();
     let cut_off = std::mem::replace(&mut cluster.cut_off, [leader].into());

@@ -38,7 +38,8 @@ fn skew_s(cluster: &Cluster, node: NodeId) -> i64 {
     (cluster.servers[&node].clock_skew_ms().unwrap() + 500).div_euclid(1000)
 }
 
-/// The cluster delivers messages after up to 10 ms, so the clock of a new leader can differ by that much, plus 1 ms for rounding.
+/// The cluster delivers messages after up to 10 ms, so the clock of a new leader can differ by that
+/// much, plus 1 ms for rounding.
 #[track_caller]
 fn assert_lock_has(cluster: &mut Cluster, expected_ms: i64) {
     let found_ms = ttl_ms(cluster, "lock");

@@ -130,7 +130,8 @@ pub(crate) fn play(script: &str) -> String {
 }
 
 impl World {
-    /// Returns a time whose steady time differs from its Unix time, so that a command that confuses them fails.
+    /// Returns a time whose steady time differs from its Unix time, so that a command that confuses
+    /// them fails.
     fn now(&self) -> StoreTime {
         StoreTime::at(self.now_ms + 7777).with_unix_ms(self.now_ms)
     }

@@ -92,7 +92,8 @@ impl Store {
     }
 }
 
-/// A reader that counts the records and the bytes of the values that it returns. A missing key counts as a record.
+/// A reader that counts the records and the bytes of the values that it returns. A missing key
+/// counts as a record.
 pub(crate) struct Metered<'a> {
     data: &'a MemoryEngine,
     read: Mutex<Usage>,

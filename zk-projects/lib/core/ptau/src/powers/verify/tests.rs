@@ -23,8 +23,8 @@ fn outside_the_subgroup() -> G2Affine {
         .unwrap()
 }
 
-/// Changes points of a file, recomputes all hashes, and returns the error with which `verify` refuses the file. An attacker who is the only
-/// contributor could change a file in this way.
+/// Changes points of a file, recomputes all hashes, and returns the error with which `verify`
+/// refuses the file. An attacker who is the only contributor could change a file in this way.
 fn refused_for(change: impl Fn(&mut Powers)) -> InvalidPowers {
     let random = &mut ChaCha20Rng::seed_from_u64(1);
     let mut powers = new(2).unwrap();

@@ -30,7 +30,8 @@ impl Snarkjs {
             (Ok(_), false) => "snarkjs is not installed (npm ci in zk-projects)",
             _ => "node is not installed",
         };
-        // Write to standard error directly: the test runner hides the captured output of tests that pass.
+        // Write to standard error directly: the test runner hides the captured output of tests that
+        // pass.
         let line = format!("SKIPPED: {missing}: tests that exchange files with snarkjs\n");
         std::io::stderr().write_all(line.as_bytes()).unwrap();
         None
@@ -70,7 +71,8 @@ impl Snarkjs {
         said
     }
 
-    /// Runs a command of snarkjs that verifies a file. Checks that its output contains `verdict` and a contribution's hash.
+    /// Runs a command of snarkjs that verifies a file. Checks that its output contains `verdict`
+    /// and a contribution's hash.
     pub(crate) fn accepts(&self, command: &str, verdict: &str, hash: &[u8; 64]) {
         let said = self.succeeds(command);
         assert!(said.contains(verdict), "{said}");
