@@ -30,6 +30,9 @@ pub(crate) fn build() -> Result<(), Error> {
             with_book_links(page, &read(page)?),
         )?;
     }
+    if run("mdbook-mermaid", &["install", BOOK]).is_err() {
+        eprintln!("diagrams stay text: `cargo install mdbook-mermaid --locked` draws them");
+    }
     run("mdbook", &["build", BOOK])?;
     write_sources(&pages)?;
     // mdbook copies the first page to this place, where its relative links are wrong.

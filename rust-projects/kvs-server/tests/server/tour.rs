@@ -128,7 +128,7 @@ fn documented_commands_name_existing_programs() {
         .find_map(|line| line.strip_prefix("$ cargo build --release "))
         .expect("the tour says how to build");
     let crates = Path::new(env!("CARGO_MANIFEST_DIR")).parent().unwrap();
-    for program in build.split("--bin ").map(str::trim).skip(1) {
+    for program in build.split("-p ").map(str::trim).skip(1) {
         let is_a_crate = crates.join(program).join("Cargo.toml").exists();
         assert!(is_a_crate || programs().join(program).exists(), "{program}");
     }
