@@ -21,7 +21,7 @@ const TABLE: &[(&str, &str)] = &[
     ("command-line", ""),
     ("commands", "storage resp"),
     ("scripting", "storage resp commands"),
-    ("resp-server", "resp secrets commands"),
+    ("resp-server", "resp secrets command-line commands"),
     ("history", ""),
     ("simulation", ""),
     ("planted-bugs", ""),
@@ -32,6 +32,7 @@ const TABLE: &[(&str, &str)] = &[
     ("project-2", "storage commands"),
     ("project-3", "storage resp commands"),
     ("project-4", "storage resp commands"),
+    ("project-5", "storage resp commands"),
     ("test-support", "resp"),
     ("percolator", "storage history"),
     ("attestation", "resp"),
@@ -92,7 +93,11 @@ const TABLE: &[(&str, &str)] = &[
     ),
     (
         "bench",
-        "storage resp test-support gadgets circom proof mixer",
+        "storage resp test-support gadgets proof mixer",
+    ),
+    (
+        "benchmarks",
+        "project-3 project-4 project-5 raft raft-log percolator proof password-verifier merkle-proof mixer token-transfer",
     ),
     (
         "cluster-tests",
@@ -110,7 +115,7 @@ const FREE_FOR_TESTS: &[&str] = &["storage", "resp", "test-support", "lesson"];
 
 /// The modules of `kvstore-raft` from the bottom up. Each module may import only itself and the
 /// modules before it.
-const LAYERS: &[&str] = &["base", "data_dir", "bootstrap", "node", "services"];
+const LAYERS: &[&str] = &["system", "auth", "metrics", "config", "transport", "data_dir", "bootstrap", "node", "services"];
 const LAYERED: &str = "rust-projects/kvstore-raft/src";
 
 /// Checks the dependencies between the crates, and the imports between the modules of
@@ -130,7 +135,7 @@ pub(crate) fn run() -> Result<(), Error> {
 fn upward_imports(module: &Path, source: &str) -> Vec<String> {
     let own: Vec<_> = module.iter().filter_map(OsStr::to_str).collect();
     let layer = |name: &str| LAYERS.iter().position(|layer| *layer == name);
-    let Some(own_layer) = layer(own[0]) else {
+    let Some(own_layer) = layer(own[0].trim_end_matches(".rs")) else {
         // A file outside of the modules in [`LAYERS`] combines these modules, so it may import all
         // of them.
         return Vec::new();
@@ -261,7 +266,7 @@ mod tests {
             let source = format!("use crate::{import};\n");
             upward_imports(Path::new(module), &source).len()
         };
-        assert_eq!(check("node/thread.rs", "base::metrics::Metrics"), 0);
+        assert_eq!(check("node/thread.rs", "metrics::Metrics"), 0);
         assert_eq!(check("node/thread.rs", "node::peers::Peers"), 0);
         assert_eq!(check("node/thread.rs", "services::tikv::Store"), 1);
         assert_eq!(

@@ -4,8 +4,8 @@ use std::net::{TcpListener, TcpStream};
 use std::time::Duration;
 
 use bytes::Bytes;
-use commands::plain::Request;
-use resp::{Connection, ConnectionError, Limits, Reply};
+use commands::plain::{LIMITS, Request};
+use resp::{Connection, ConnectionError, Reply};
 use tracing::warn;
 
 use crate::{KvsEngine, KvsError, Result};
@@ -16,15 +16,6 @@ pub const IDLE_TIMEOUT: Duration = Duration::from_secs(5);
 /// Pause after a failed accept. The usual cause is too many open files, and an immediate retry
 /// would fail too.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
-
-/// Limits on requests. They are lower than those of Redis, so that a client can't make the server
-/// use much memory.
-const LIMITS: Limits = Limits {
-    max_args: 1 << 10,
-    max_arg_bytes: 16 << 20,
-    max_request_bytes: 32 << 20,
-    max_inline_bytes: 64 << 10,
-};
 
 /// A server that executes requests on an engine.
 pub struct Server<E> {
@@ -120,6 +111,7 @@ impl<E: KvsEngine> Server<E> {
                 }
                 Reply::Integer(removed)
             }
+            Request::Increment(_) => Reply::error("ERR this server has no INCR: use kvs-server-5"),
         })
     }
 }

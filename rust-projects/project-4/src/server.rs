@@ -7,8 +7,8 @@ use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
-use commands::plain::Request;
-use resp::{Connection, ConnectionError, Limits, Reply};
+use commands::plain::{LIMITS, Request};
+use resp::{Connection, ConnectionError, Reply};
 use tracing::{debug, warn};
 
 use crate::{KvsEngine, KvsError, Result, ThreadPool};
@@ -26,15 +26,6 @@ const TICK: Duration = Duration::from_millis(100);
 /// Pause after a failed accept. The usual cause is too many open files, and an immediate retry
 /// would fail too.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
-
-/// Limits on requests, lower than in Redis. Together with the number of threads, they bound the
-/// memory used for clients.
-const LIMITS: Limits = Limits {
-    max_args: 1 << 10,
-    max_arg_bytes: 16 << 20,
-    max_request_bytes: 32 << 20,
-    max_inline_bytes: 64 << 10,
-};
 
 /// A listening server.
 pub struct Server<E, P> {
@@ -248,6 +239,7 @@ impl<E: KvsEngine> Job<E> {
                 }
                 Reply::Integer(removed)
             }
+            Request::Increment(_) => Reply::error("ERR this server has no INCR: use kvs-server-5"),
         })
     }
 }

@@ -57,11 +57,17 @@ pub fn nearest_file() -> Result<Option<PathBuf>, Error> {
     let Some(path) = paths.find(|path| path.is_file()) else {
         return Ok(None);
     };
+    check_owner(&path, &current, rustix::process::geteuid().as_raw())?;
+    Ok(Some(path))
+}
+
+/// Checks that `user`, who works in the directory `current`, can trust the file at `path`.
+fn check_owner(path: &Path, current: &Path, user: u32) -> Result<(), Error> {
     let owner = path.symlink_metadata()?.uid();
     // In a container, the learner's own repository often belongs to another user.
-    let is_chosen = path.parent() == Some(&current) && owner == current.metadata()?.uid();
-    if owner == rustix::process::geteuid().as_raw() || is_chosen {
-        return Ok(Some(path));
+    let is_chosen = path.parent() == Some(current) && owner == current.metadata()?.uid();
+    if owner == user || is_chosen {
+        return Ok(());
     }
     let path = path.display();
     Err(
@@ -248,5 +254,20 @@ impl Repository {
         replace_file(&path, lines.concat().as_bytes())?;
         (self.lesson, self.stage) = (lesson.to_owned(), stage.to_owned());
         Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn settings_of_another_user_are_not_run() {
+        let shared = tempfile::tempdir().unwrap();
+        let (file, below) = (shared.path().join(FILE), shared.path().join("below"));
+        let owner = File::create(&file).unwrap().metadata().unwrap().uid();
+        assert!(check_owner(&file, &below, owner).is_ok());
+        assert!(check_owner(&file, &below, owner + 1).is_err());
+        assert!(check_owner(&file, shared.path(), owner + 1).is_ok());
     }
 }

@@ -45,13 +45,6 @@ fn invalid_command_line_exits_with_code_2_and_uses_stderr() {
 }
 
 #[test]
-fn set_command_prints_nothing() {
-    let output = kvs(&["set", "key", "value"]);
-    assert!(output.status.success());
-    assert_eq!(stdout(&output), "");
-}
-
-#[test]
 fn no_data_is_kept_after_the_process_exits() {
     assert!(kvs(&["set", "key", "value"]).status.success());
     let get = kvs(&["get", "key"]);

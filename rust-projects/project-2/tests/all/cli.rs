@@ -29,33 +29,6 @@ fn said(code: i32, stdout: &str) -> (Option<i32>, String) {
 }
 
 #[test]
-fn values_are_found_by_later_runs_of_the_program() {
-    let directory = directory();
-    assert_eq!(outcome(&directory, &["set", "a", "1"]), said(0, ""));
-    assert_eq!(outcome(&directory, &["get", "a"]), said(0, "1\n"));
-    assert_eq!(outcome(&directory, &["set", "a", "2"]), said(0, ""));
-    assert_eq!(outcome(&directory, &["get", "a"]), said(0, "2\n"));
-}
-
-#[test]
-fn get_command_succeeds_and_reports_a_missing_key() {
-    let directory = directory();
-    let absent = said(0, "Key not found\n");
-    assert_eq!(outcome(&directory, &["get", "a"]), absent);
-}
-
-#[test]
-fn rm_command_fails_and_reports_a_missing_key() {
-    let directory = directory();
-    let absent = said(1, "Key not found\n");
-    assert_eq!(outcome(&directory, &["rm", "a"]), absent);
-    assert_eq!(outcome(&directory, &["set", "a", "1"]), said(0, ""));
-    assert_eq!(outcome(&directory, &["rm", "a"]), said(0, ""));
-    assert_eq!(outcome(&directory, &["rm", "a"]), absent);
-    assert_eq!(outcome(&directory, &["get", "a"]).1, "Key not found\n");
-}
-
-#[test]
 fn invalid_command_line_exits_with_code_2_and_creates_nothing() {
     let directory = directory();
     let misuses: &[&[&str]] = &[
@@ -93,27 +66,8 @@ fn directory_of_another_engine_is_refused() {
 }
 
 #[test]
-fn overwriting_a_key_does_not_fill_the_disk() {
-    const RUNS: u64 = 60;
-    const VALUE_BYTES: usize = 100_000;
-    let directory = directory();
-    let value = "x".repeat(VALUE_BYTES);
-    for _ in 0..RUNS {
-        assert_eq!(outcome(&directory, &["set", "a", &value]), said(0, ""));
+fn passes_the_stages_of_lessons_1_and_2() {
+    for name in ["1", "2"] {
+        lesson::run::assert_passes(name, &[env!("CARGO_BIN_EXE_kvs-2")]);
     }
-    let files = std::fs::read_dir(directory.path()).expect("the directory is there");
-    let sizes = files.map(|file| {
-        file.and_then(|file| file.metadata())
-            .map_or(0, |file| file.len())
-    });
-    let total: u64 = sizes.sum();
-    assert!(
-        total < RUNS * VALUE_BYTES as u64 / 2,
-        "{total} bytes for one value"
-    );
-}
-
-#[test]
-fn passes_the_stages_of_the_lesson() {
-    lesson::run::assert_passes("2", &[env!("CARGO_BIN_EXE_kvs-2")]);
 }

@@ -27,22 +27,18 @@ enum Command {
     /// Set KEY to VALUE
     Set {
         /// The key
-        #[arg(value_name = "KEY")]
         key: String,
         /// The value
-        #[arg(value_name = "VALUE")]
         value: String,
     },
     /// Print the value of KEY
     Get {
         /// The key
-        #[arg(value_name = "KEY")]
         key: String,
     },
     /// Remove KEY
     Rm {
         /// The key
-        #[arg(value_name = "KEY")]
         key: String,
     },
 }

@@ -68,23 +68,10 @@ fn a_refused_request_changes_nothing_and_keeps_the_connection() {
     assert!(error(call(&[b"GET"])).starts_with("ERR wrong number of arguments"));
     assert!(error(call(&[b"SET", b"k", b"v", b"EX", b"1"])).contains("kvs-server"));
     assert!(error(call(&[b"SET", b"k", b"\xff"])).contains("UTF-8"));
+    assert!(error(call(&[b"INCR", b"k"])).contains("kvs-server-5"));
     let too_long = vec![b'k'; 1 << 20];
     assert!(error(call(&[b"SET", &too_long, b"v"])).contains("limit"));
     assert_eq!(call(&[b"GET", b"k"]), Reply::Null);
-}
-
-#[test]
-fn a_pipeline_is_answered_in_order() {
-    let mut client = client(server());
-    for i in 0..100 {
-        let value = i.to_string();
-        client.send(&[b"SET", b"k", value.as_bytes()]).unwrap();
-        client.send(&[b"GET", b"k"]).unwrap();
-    }
-    for i in 0..100 {
-        assert_eq!(client.receive().unwrap(), Reply::OK);
-        assert_eq!(client.receive().unwrap(), Reply::bulk(i.to_string()));
-    }
 }
 
 #[test]

@@ -177,6 +177,9 @@ const SMALL_COURSE: &[(&str, &str)] = &[
 
 #[test]
 fn planted_bug_is_hidden_and_fails_until_it_is_fixed() {
+    if Command::new("git").arg("--version").output().is_err() {
+        return lesson::run::skip("`lesson repair` needs git");
+    }
     let home = tempfile::tempdir().unwrap();
     let (root, copy) = (home.path().join("course"), home.path().join("repair-sum-1"));
     for (file, text) in SMALL_COURSE {

@@ -2,7 +2,7 @@
 
 use std::fs;
 use std::io::{BufRead, BufReader};
-use std::os::unix::fs::{chown, symlink};
+use std::os::unix::fs::symlink;
 use std::path::Path;
 use std::process::{Command, Stdio};
 
@@ -75,16 +75,6 @@ fn symbolic_links_among_the_files_of_failures_are_not_followed() {
     let output = lesson(directory.path()).output().unwrap();
     assert_eq!(output.status.code(), Some(1), "{output:?}");
     assert_eq!(fs::read_to_string(thesis).unwrap(), "text");
-}
-
-#[test]
-fn settings_of_another_user_are_not_run() {
-    let shared = repository("echo ran >&2", "");
-    if chown(shared.path().join("lesson.toml"), Some(65_534), None).is_err() {
-        return lesson::run::skip("only root can give a file to another user");
-    }
-    let error = errors(&mut lesson(shared.path()));
-    assert!(error.contains("belongs to another user"), "{error}");
 }
 
 #[test]

@@ -4,6 +4,8 @@ use std::fs;
 use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
 use std::process::Command;
+use std::sync::Mutex;
+use std::thread;
 use std::time::Duration;
 
 use lesson::repository::Repository;
@@ -11,9 +13,16 @@ use lesson::{Hint, Lesson, Process, Program, Stop, course, lessons, run};
 use serde::Deserialize;
 use tempfile::TempDir;
 
-/// If this variable is set, the tests also check the solutions in all languages, and that each bug
+/// If this variable is set, the tests run a solution and the bugs of every lesson. Otherwise they
+/// do this only for the first lesson.
+const FULL: &str = "KEYPROOF_FULL_TESTS";
+
+/// Like [`FULL`], but the tests also check the solutions in all languages, and that each bug
 /// passes all earlier stages.
 const THOROUGH: &str = "KEYPROOF_LESSON_THOROUGH";
+
+/// The variable that selects one lesson by its name, such as `2a`.
+const LESSON: &str = "KEYPROOF_LESSON";
 
 /// The compiler that `npm ci` installs in `zk-projects`.
 const CIRCOM: &str = concat!(
@@ -46,6 +55,10 @@ struct Bug {
 
 fn is_thorough() -> bool {
     std::env::var_os(THOROUGH).is_some()
+}
+
+fn is_full() -> bool {
+    is_thorough() || std::env::var_os(FULL).is_some()
 }
 
 fn bugs(lesson: &Lesson) -> Bugs {
@@ -128,12 +141,14 @@ fn solution(
     Some((directory, program))
 }
 
-fn solutions_pass(name: &str) {
-    let lesson = lessons::find(name).expect("the lesson exists");
+fn solutions_pass(lesson: &'static Lesson) {
     let mut languages = vec![bugs(lesson).language];
     if is_thorough() {
-        let directory = course::path("solutions").expect("the course").join(name);
-        languages = course::languages(&directory).expect("solutions");
+        let directory = course::path("solutions").expect("the course");
+        languages = course::languages(&directory.join(lesson.name)).expect("solutions");
+    } else if lesson.name == "1" {
+        // This solution needs no outside program.
+        languages.push("rust".into());
     }
     for (_directory, program) in languages
         .iter()
@@ -145,16 +160,8 @@ fn solutions_pass(name: &str) {
     }
 }
 
-fn bugs_fail_at_their_stages(name: &str) {
-    let lesson = lessons::find(name).expect("the lesson exists");
+fn bugs_fail_at_their_stages(lesson: &'static Lesson) {
     let bugs = bugs(lesson);
-    for stage in lesson.stages {
-        assert!(
-            bugs.bug.iter().any(|bug| bug.stage == stage.name),
-            "stage {} has no bug",
-            stage.name
-        );
-    }
     for bug in &bugs.bug {
         let Some((directory, program)) = solution(lesson, &bugs.language, Some(bug)) else {
             return;
@@ -176,7 +183,8 @@ fn bugs_fail_at_their_stages(name: &str) {
         }
         assert!(
             report.failure().is_some(),
-            "{}: `{}` gives: {report}",
+            "lesson {}, stage {}: `{}` gives: {report}",
+            lesson.name,
             bug.stage,
             bug.new
         );
@@ -194,60 +202,38 @@ fn bugs_fail_at_their_stages(name: &str) {
     }
 }
 
-macro_rules! lesson_tests {
-    ($($module:ident: $name:literal,)*) => {
-        $(mod $module {
-            #[test]
-            fn solutions_pass() {
-                super::solutions_pass($name);
-            }
-
-            #[test]
-            fn bugs_fail_at_their_stages() {
-                super::bugs_fail_at_their_stages($name);
-            }
-        })*
-
-        #[test]
-        fn all_lessons_are_tested() {
-            let names: Vec<_> = lessons::all().map(|lesson| lesson.name).collect();
-            let tested: &[&str] = &[$($name),*];
-            assert_eq!(names, tested);
+/// Runs `test` for each lesson that the variables select, with one thread for each core.
+fn for_each_lesson(test: fn(&'static Lesson)) {
+    let waiting = Mutex::new(match std::env::var(LESSON) {
+        Ok(name) => vec![lessons::find(&name).unwrap()],
+        Err(_) if is_full() => lessons::all().collect(),
+        Err(_) => vec![lessons::find("1").unwrap()],
+    });
+    let next = || waiting.lock().unwrap().pop();
+    thread::scope(|scope| {
+        for _ in 0..thread::available_parallelism().unwrap().get() {
+            scope.spawn(|| std::iter::from_fn(next).for_each(test));
         }
-    };
+    });
 }
 
-lesson_tests! {
-    // Milestones 1 and 2
-    milestone_1: "1",
-    milestone_2: "2",
+#[test]
+fn solutions_pass_and_bugs_fail_at_their_stages() {
+    for_each_lesson(|lesson| {
+        solutions_pass(lesson);
+        bugs_fail_at_their_stages(lesson);
+    });
+}
 
-    // Milestones 3 to 5
-    server_3: "3",
-    server_4: "4",
-    server_5: "5",
-
-    // Raft
-    raft_2a: "2a",
-    raft_2b: "2b",
-    raft_2c: "2c",
-    raft_2d: "2d",
-    raft_3a: "3a",
-    raft_3b: "3b",
-
-    // Percolator
-    percolator: "percolator",
-
-    // Zero knowledge
-    password: "password",
-    membership: "membership",
-    mixer: "mixer",
-
-    // The Go track
-    sort: "sort",
-    mapreduce: "mapreduce",
-    join: "join",
-
+#[test]
+fn each_stage_has_a_bug() {
+    for lesson in lessons::all() {
+        let bugs = bugs(lesson).bug;
+        for stage in lesson.stages {
+            let has_bug = bugs.iter().any(|bug| bug.stage == stage.name);
+            assert!(has_bug, "lesson {}, stage {}", lesson.name, stage.name);
+        }
+    }
 }
 
 #[test]

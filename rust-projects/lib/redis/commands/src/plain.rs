@@ -17,12 +17,21 @@
 //! value of `kvs-server`, the old chunks stay until FLUSHDB.
 
 use bytes::Bytes;
-use resp::Reply;
+use resp::{Limits, Reply};
 use storage::{Batch, Engine, Reader};
 
 use crate::clock::StoreTime;
-use crate::keyspace::{self, Head};
+use crate::keyspace::{self, Metadata};
 use crate::{Command, Database};
+
+/// Limits on the requests to a milestone's server. They are lower than those of Redis, so that a
+/// client can't make the server use much memory.
+pub const LIMITS: Limits = Limits {
+    max_args: 1 << 10,
+    max_arg_bytes: 16 << 20,
+    max_request_bytes: 32 << 20,
+    max_inline_bytes: 64 << 10,
+};
 
 /// An error of a store of strings.
 #[derive(Debug, Clone, thiserror::Error)]
@@ -52,9 +61,14 @@ impl From<storage::Error> for Error {
 /// # Errors
 /// [`Error::Store`] if the engine could not write.
 pub fn set(engine: &dyn Engine, key: &str, value: &str) -> Result<(), Error> {
+    Ok(engine.write(&set_batch(key, value))?)
+}
+
+/// Returns the changes of [`set`], without writing them.
+pub fn set_batch(key: &str, value: &str) -> Batch {
     let mut batch = Batch::new();
     keyspace::set(&mut batch, key.as_bytes(), value.as_bytes(), None);
-    Ok(engine.write(&batch)?)
+    batch
 }
 
 /// Returns the value of `key` at `now_ms`, in milliseconds since 1970.
@@ -62,10 +76,10 @@ pub fn set(engine: &dyn Engine, key: &str, value: &str) -> Result<(), Error> {
 /// # Errors
 /// [`Error::Store`] if the value can't be read; [`Error::NotText`] if it is not UTF-8.
 pub fn get(reader: &dyn Reader, key: &str, now_ms: u64) -> Result<Option<String>, Error> {
-    let Some(head) = live_head(reader, key.as_bytes(), now_ms)? else {
+    let Some(metadata) = live_metadata(reader, key.as_bytes(), now_ms)? else {
         return Ok(None);
     };
-    match String::from_utf8(head.into_payload(reader, key.as_bytes())?.into()) {
+    match String::from_utf8(metadata.into_payload(reader, key.as_bytes())?.into()) {
         Ok(text) => Ok(Some(text)),
         Err(_) => Err(Error::NotText {
             key: key.to_owned(),
@@ -73,12 +87,15 @@ pub fn get(reader: &dyn Reader, key: &str, now_ms: u64) -> Result<Option<String>
     }
 }
 
-/// Returns the head of `key` unless the key has expired when the wall clock shows `wall_ms`.
-fn live_head(reader: &dyn Reader, key: &[u8], wall_ms: u64) -> crate::Result<Option<Head>> {
-    let head = Head::read(reader, Database::default(), key)?;
-    match head.as_ref().and_then(|head| head.expires_at_ms) {
+/// Returns the metadata of `key` unless the key has expired when the wall clock shows `wall_ms`.
+fn live_metadata(reader: &dyn Reader, key: &[u8], wall_ms: u64) -> crate::Result<Option<Metadata>> {
+    let metadata = Metadata::read(reader, Database::default(), key)?;
+    match metadata
+        .as_ref()
+        .and_then(|metadata| metadata.expires_at_ms)
+    {
         Some(at) if StoreTime::load(reader)?.resume(wall_ms).has_passed(at) => Ok(None),
-        _ => Ok(head),
+        _ => Ok(metadata),
     }
 }
 
@@ -88,12 +105,21 @@ fn live_head(reader: &dyn Reader, key: &[u8], wall_ms: u64) -> crate::Result<Opt
 /// [`Error::KeyNotFound`] if the key does not exist at `now_ms`; [`Error::Store`] if the engine
 /// could not read or write.
 pub fn remove(engine: &dyn Engine, key: &str, now_ms: u64) -> Result<(), Error> {
-    let (database, key) = (Database::default(), key.as_bytes());
-    let head = live_head(engine, key, now_ms)?;
-    let mut batch = Batch::new();
-    head.ok_or(Error::KeyNotFound)?
-        .remove(engine, database, key, &mut batch)?;
+    let batch = remove_batch(engine, key, now_ms)?.ok_or(Error::KeyNotFound)?;
     Ok(engine.write(&batch)?)
+}
+
+/// Returns the changes of [`remove`], without writing them; `None` if the key does not exist.
+///
+/// # Errors
+/// [`Error::Store`] if the key can't be read.
+pub fn remove_batch(reader: &dyn Reader, key: &str, now_ms: u64) -> Result<Option<Batch>, Error> {
+    let Some(metadata) = live_metadata(reader, key.as_bytes(), now_ms)? else {
+        return Ok(None);
+    };
+    let mut batch = Batch::new();
+    metadata.remove(reader, Database::default(), key.as_bytes(), &mut batch)?;
+    Ok(Some(batch))
 }
 
 /// A request to a store of strings.
@@ -107,6 +133,8 @@ pub enum Request {
     Get(String),
     /// DEL of one or more keys.
     Remove(Vec<String>),
+    /// INCR of a key.
+    Increment(String),
 }
 
 impl Request {
@@ -122,6 +150,7 @@ impl Request {
             ("PING", [message]) => Ok(Self::Ping(Some(message.clone()))),
             ("SET", [key, value]) => Ok(Self::Set(text(key)?, text(value)?)),
             ("GET", [key]) => Ok(Self::Get(text(key)?)),
+            ("INCR", [key]) => Ok(Self::Increment(text(key)?)),
             ("DEL", keys) => Ok(Self::Remove(
                 keys.iter().map(text).collect::<Result<_, _>>()?,
             )),
@@ -203,7 +232,6 @@ mod tests {
             let args = args(words);
             let context = Context {
                 reader: &engine,
-                version: crate::Version::LATEST,
                 now: Default::default(),
                 limits: engine.limits(),
                 scripts: None,

@@ -53,7 +53,7 @@ const LOADS: [Load; 4] = [
     },
     Load::server("3", "project-3", "kvs-server-3", 1),
     Load::server("4", "project-4", "kvs-server-4", 8),
-    Load::server("5", "kvs-server", "kvs-server", 64),
+    Load::server("5", "project-5", "kvs-server-5", 64),
 ];
 
 /// The key for `--json` and the heading of each result of [`Load::measure`].

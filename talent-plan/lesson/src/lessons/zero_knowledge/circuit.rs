@@ -103,7 +103,7 @@ impl Circuit {
     }
 
     fn read_noir(&mut self) -> Outcome<()> {
-        self.json(&["noir", "describe", &self.file])?;
+        self.json(&["inspect", &self.file])?;
         let program: Value = serde_json::from_slice(&fs::read(&self.file)?).unwrap_or_default();
         let abi = &program["abi"];
         let result = Some(&abi["return_type"]).filter(|result| !result.is_null());
@@ -119,7 +119,7 @@ impl Circuit {
 
     /// Runs the circuit. Returns the error if it refuses `input`.
     pub(super) fn refusal(&self, input: &Input) -> Outcome<Option<String>> {
-        // `zk-prove noir` refuses an input file that other users can read.
+        // `zk-prove` refuses an input file that other users can read.
         let mut options = OpenOptions::new();
         options.write(true).create(true).truncate(true).mode(0o600);
         let mut file = options.open(self.directory.join(INPUT))?;
@@ -149,8 +149,8 @@ impl Circuit {
     /// its input.
     pub(super) fn audit_arguments(&self) -> Vec<&str> {
         match self.wasm {
-            Some(_) => vec!["audit", "--r1cs", &self.file, "--wtns", WITNESS],
-            None => vec!["noir", "audit", &self.file, "--input", INPUT],
+            Some(_) => vec!["audit", &self.file, "--wtns", WITNESS],
+            None => vec!["audit", &self.file, "--input", INPUT],
         }
     }
 
@@ -159,16 +159,10 @@ impl Circuit {
     pub(super) fn proof_commands(&self, witness: Option<&str>) -> Vec<String> {
         let name = Path::new(&self.file).file_stem().unwrap_or_default();
         let key = format!("keys/{}.zkey", name.to_string_lossy());
-        let setup = match self.wasm {
-            Some(_) => ["setup", "--r1cs", &self.file, "--out", "keys"],
-            None => ["noir", "setup", &self.file, "--out", "keys"],
-        };
-        let prove = match (&self.wasm, witness) {
-            (_, Some(witness)) => vec!["groth16", "prove", &key, witness],
-            (Some(wasm), None) => vec!["groth16", "prove", &key, "--wasm", wasm, "--input", INPUT],
-            (None, None) => vec![
-                "noir", "prove", &self.file, "--keys", "keys", "--input", INPUT, "--out", ".",
-            ],
+        let setup = ["setup", &self.file];
+        let prove = match witness {
+            Some(witness) => vec!["groth16", "prove", &key, witness],
+            None => vec!["prove", &self.file, "--input", INPUT, "--out", "."],
         };
         let verify = ["groth16", "verify", "keys", "public.json", "proof.json"];
         [&setup[..], &prove, &verify]

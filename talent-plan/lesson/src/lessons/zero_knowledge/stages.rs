@@ -60,7 +60,7 @@ pub(super) fn inputs(trial: &Trial, lesson: &str, hint: Hint) -> Outcome {
     };
     let command = match circuit.wasm {
         Some(_) => vec!["inspect", &circuit.file],
-        None => vec!["noir", "describe", &circuit.file],
+        None => vec!["inspect", &circuit.file],
     };
     Err(failure(&command, format!("public: {}", list(public)), why).into())
 }
@@ -109,7 +109,7 @@ pub(super) fn bound(trial: &Trial, lesson: &str, rule: &Rule) -> Outcome {
     }
     accepts(&circuit, &user.input, rule.formula, rule.hint)?;
     if circuit.wasm.is_none() {
-        let remark = "`zk-prove noir` binds all public inputs";
+        let remark = "`zk-prove` binds all public inputs of Noir";
         return Ok(Some(remark.to_owned()));
     }
     let report = circuit.json(&circuit.audit_arguments())?;

@@ -1,0 +1,62 @@
+//! Test data: all engines of a run get the same pairs, and each run has new pairs.
+
+use bytes::Bytes;
+use rand::rngs::SmallRng;
+use rand::seq::SliceRandom;
+use rand::{RngCore, SeedableRng};
+use storage::Batch;
+
+/// Length of the keys of [`Pairs`], in bytes.
+pub(crate) const KEY_BYTES: usize = 24;
+/// Length of the values of [`Pairs`], in bytes.
+pub(crate) const VALUE_BYTES: usize = 100;
+/// Size of the random data from which all values are cut, in bytes. Random values cannot be
+/// compressed, and the shared data needs little memory.
+const POOL_BYTES: usize = 1 << 20;
+
+/// Random keys of 24 bytes with values of 100 bytes.
+pub(crate) struct Pairs {
+    keys: Vec<u8>,
+    pool: Vec<u8>,
+}
+
+impl Pairs {
+    /// Creates `count` pairs from the random seed `seed`.
+    pub(crate) fn new(count: usize, seed: u64) -> Self {
+        let mut rng = SmallRng::seed_from_u64(seed);
+        let mut keys = vec![0; count * KEY_BYTES];
+        rng.fill_bytes(&mut keys);
+        let mut pool = vec![0; POOL_BYTES];
+        rng.fill_bytes(&mut pool);
+        Self { keys, pool }
+    }
+
+    /// Returns the number of pairs.
+    pub(crate) fn len(&self) -> usize {
+        self.keys.len() / KEY_BYTES
+    }
+
+    /// Returns the key number `index`.
+    pub(crate) fn key(&self, index: usize) -> &[u8] {
+        &self.keys[index * KEY_BYTES..][..KEY_BYTES]
+    }
+
+    /// Returns a value for the pair number `index`. Each `round` of writes has another value.
+    pub(crate) fn value(&self, index: usize, round: usize) -> &[u8] {
+        let at = (index + round).wrapping_mul(7919) % (POOL_BYTES - VALUE_BYTES);
+        &self.pool[at..][..VALUE_BYTES]
+    }
+
+    /// Adds the pair number `index` to a batch, with its value for this `round` of writes.
+    pub(crate) fn put(&self, batch: &mut Batch, index: usize, round: usize) {
+        let (key, value) = (self.key(index), self.value(index, round));
+        batch.put(Bytes::copy_from_slice(key), Bytes::copy_from_slice(value));
+    }
+
+    /// Returns the indexes of all pairs in a random order, which depends on `seed`.
+    pub(crate) fn shuffled(&self, seed: u64) -> Vec<u32> {
+        let mut order: Vec<u32> = (0..self.len() as u32).collect();
+        order.shuffle(&mut SmallRng::seed_from_u64(seed));
+        order
+    }
+}

@@ -1,0 +1,91 @@
+//! Compares storage engines: writes in batches and one by one, and random reads.
+
+use super::data::Pairs;
+use super::job::{Figures, Job, Order, disk_bytes, figures, memory, timed};
+use super::report::Section;
+use super::stores::{Name, all_right};
+use super::{Bench, Result, in_turn};
+
+/// Measures all engines.
+pub(crate) fn section(bench: &Bench, section: &mut Section) -> Result<()> {
+    for run in 0..bench.runs {
+        for name in in_turn(run, &Name::ALL) {
+            let mut all = Figures::new();
+            let mut jobs = vec![
+                Job::PutBatches(name),
+                Job::PutSingles {
+                    engine: name,
+                    buffered: false,
+                },
+            ];
+            if name.has_choice_of_buffering() {
+                jobs.push(Job::PutSingles {
+                    engine: name,
+                    buffered: true,
+                });
+            }
+            for job in jobs {
+                all.extend(bench.child(run, job)?);
+            }
+            section.add(run, name.text(), all);
+        }
+    }
+    Ok(())
+}
+
+/// Writes pairs in batches, flushes them, and reads them in random order.
+pub(crate) fn put_batches(order: &Order, engine: Name) -> Result<Figures> {
+    let (count, batch) = (order.scale.pairs, order.scale.batch);
+    let pairs = Pairs::new(count, order.seed);
+    let reads = pairs.shuffled(!order.seed);
+    let before = memory("VmRSS");
+    let mut store = engine.open(&order.dir, false)?;
+    let ((), put_s) = timed(|| {
+        for start in (0..count).step_by(batch) {
+            let end = count.min(start + batch);
+            let mut part = (start..end).map(|index| (pairs.key(index), pairs.value(index, 0)));
+            store.put_batch(&mut part)?;
+        }
+        store.flush()
+    })?;
+    let (right, get_s) = timed(|| {
+        let lookup = store.lookup()?;
+        let mut right = 0;
+        for &index in &reads {
+            let index = index as usize;
+            right += usize::from(lookup.holds(pairs.key(index), pairs.value(index, 0))?);
+        }
+        Ok(right)
+    })?;
+    all_right(engine, right, count)?;
+    Ok(figures([
+        ("put_batch_per_s", count as f64 / put_s),
+        ("get_per_s", count as f64 / get_s),
+        ("rss_after_get_bytes", memory("VmRSS") - before),
+        ("rss_most_bytes", memory("VmHWM") - before),
+        ("disk_bytes", disk_bytes(&order.dir)? as f64),
+    ]))
+}
+
+/// Writes pairs one by one, then flushes them. If `buffered` is true, the engine collects the pairs
+/// in its own memory before it writes them.
+pub(crate) fn put_singles(order: &Order, engine: Name, buffered: bool) -> Result<Figures> {
+    let count = order.scale.pairs;
+    let pairs = Pairs::new(count, order.seed);
+    let mut store = engine.open(&order.dir, buffered)?;
+    let ((), seconds) = timed(|| {
+        for index in 0..count {
+            store.put(pairs.key(index), pairs.value(index, 0))?;
+        }
+        store.flush()
+    })?;
+    let lookup = store.lookup()?;
+    let last = count - 1;
+    let right = lookup.holds(pairs.key(last), pairs.value(last, 0))?;
+    all_right(engine, usize::from(right), 1)?;
+    let name = match buffered {
+        true => "put_buffered_per_s",
+        false => "put_single_per_s",
+    };
+    Ok(figures([(name, count as f64 / seconds)]))
+}

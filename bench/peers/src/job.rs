@@ -1,0 +1,213 @@
+//! Measurements that each run in their own process, so that they share no memory or cache: `bench
+//! child ORDER`.
+//!
+//! The parent passes an [`Order`] as JSON in the arguments, and reads the results as a line of JSON
+//! from stdout.
+
+use std::collections::BTreeMap;
+use std::fs;
+use std::io::{BufRead, BufReader, Write};
+use std::path::{Path, PathBuf};
+use std::process::{Command, Stdio};
+use std::time::Instant;
+
+use serde::{Deserialize, Serialize};
+
+use super::stores::Name;
+use super::{Result, Scale, doing, engine, open, writers, zk};
+
+/// Results of a measurement: values by name. The names contain the units.
+pub(crate) type Figures = BTreeMap<String, f64>;
+
+/// The kinds of measurements.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub(crate) enum Job {
+    /// Write pairs in batches, flush them, and read them in random order.
+    PutBatches(Name),
+    /// Write pairs one by one, then flush them. If `buffered` is true, the engine collects the
+    /// pairs in its own memory before it writes them.
+    PutSingles { engine: Name, buffered: bool },
+    /// Append 100 bytes to a file and sync it, many times.
+    Syncs,
+    /// Write from many threads with the sync policy `Always`.
+    Writers,
+    /// Write from many threads with the sync policy `Always` while compaction runs.
+    WritersAndCompaction,
+    /// Fill a store and close it. With `crash`, do not close it, but wait to be killed.
+    Fill { crash: bool },
+    /// Open an existing store that contains `pairs` pairs.
+    Open { pairs: usize },
+    /// Overwrite all values several times, and measure the disk space.
+    Overwrite,
+    /// Measure an operation on zero-knowledge proofs.
+    Zk {
+        circuit: zk::Circuit,
+        task: zk::Task,
+    },
+}
+
+/// A measurement to run, with its sizes, its directory and the seed of its data.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub(crate) struct Order {
+    pub(crate) job: Job,
+    pub(crate) scale: Scale,
+    pub(crate) dir: PathBuf,
+    pub(crate) seed: u64,
+}
+
+/// First argument of a process that runs a measurement. The second argument is the [`Order`] as
+/// JSON.
+pub(crate) const CHILD: &str = "child";
+/// Line that [`Job::Fill`] prints when it is ready to be killed.
+const READY: &str = "ready";
+
+/// Runs the measurement that `order` describes as JSON, and prints the results.
+pub(crate) fn run_child(order: &str) -> Result<()> {
+    let order: Order =
+        serde_json::from_str(order).map_err(doing("parse the description of a measurement"))?;
+    let figures = run(&order)?;
+    println!("{}", serde_json::to_string(&figures)?);
+    Ok(())
+}
+
+fn run(order: &Order) -> Result<Figures> {
+    match order.job {
+        Job::PutBatches(engine) => engine::put_batches(order, engine),
+        Job::PutSingles { engine, buffered } => engine::put_singles(order, engine, buffered),
+        Job::Syncs => writers::syncs(order),
+        Job::Writers => writers::writers(order),
+        Job::WritersAndCompaction => writers::during_compaction(order),
+        Job::Fill { crash } => open::fill(order, || {
+            if crash {
+                wait_for_the_end();
+            }
+        }),
+        Job::Open { pairs } => open::open(&order.dir, pairs),
+        Job::Overwrite => open::overwrite(order),
+        Job::Zk { circuit, task } => zk::run_task(circuit, task, &order.dir),
+    }
+}
+
+fn wait_for_the_end() {
+    println!("{READY}");
+    let _ = std::io::stdout().flush();
+    // Wait until the parent kills this process. If the parent ends first, the pipe closes and this
+    // function returns.
+    let _ = std::io::stdin().lock().read_line(&mut String::new());
+}
+
+/// Runs the measurement `order` in a new process, and returns the results.
+pub(crate) fn measure(order: &Order) -> Result<Figures> {
+    let output = command(order)?.output();
+    let output = output.map_err(doing("run a measurement"))?;
+    if !output.status.success() {
+        return Err(format!("`{:?}`: {}", order.job, output.status).into());
+    }
+    let printed = String::from_utf8_lossy(&output.stdout);
+    let figures = printed.lines().next_back().unwrap_or_default();
+    serde_json::from_str(figures).map_err(doing(format!("parse what {:?} printed", order.job)))
+}
+
+/// Runs the measurement `order` in a new process, and kills the process with SIGKILL when it is
+/// ready.
+pub(crate) fn crash(order: &Order) -> Result<()> {
+    let child = command(order)?
+        .stdin(Stdio::piped())
+        .stdout(Stdio::piped())
+        .spawn();
+    let mut child = child.map_err(doing("start a measurement"))?;
+    let stdout = child.stdout.take().expect("stdout is piped");
+    let mut line = String::new();
+    let read = BufReader::new(stdout).read_line(&mut line);
+    child.kill().map_err(doing("kill a measurement"))?;
+    child.wait().map_err(doing("wait for a measurement"))?;
+    read.map_err(doing("read from a measurement"))?;
+    match line.trim() {
+        READY => Ok(()),
+        said => Err(format!(
+            "`{:?}`: expected `{READY}`, but the process printed `{said}`",
+            order.job
+        )
+        .into()),
+    }
+}
+
+/// Waits until the disk is idle, and returns the command that runs `order`.
+fn command(order: &Order) -> Result<Command> {
+    quiet_disk();
+    fs::create_dir_all(&order.dir).map_err(doing("create a directory"))?;
+    // Start the program that is running now, even if its file was replaced in the meantime.
+    let mut command = Command::new("/proc/self/exe");
+    command.arg(CHILD).arg(serde_json::to_string(order)?);
+    command.stderr(Stdio::inherit());
+    Ok(command)
+}
+
+/// Waits until the disk has finished the writes of earlier measurements.
+pub(crate) fn quiet_disk() {
+    // Ignore an error: without `sync`, the results only vary more.
+    let _ = Command::new("sync").status();
+}
+
+/// Returns the results of a measurement from pairs of a name and a value.
+pub(crate) fn figures<const N: usize>(items: [(&str, f64); N]) -> Figures {
+    items.map(|(name, value)| (name.to_owned(), value)).into()
+}
+
+/// Runs `work` and returns its result with the time in seconds.
+pub(crate) fn timed<T>(work: impl FnOnce() -> Result<T>) -> Result<(T, f64)> {
+    let began = Instant::now();
+    let value = work()?;
+    Ok((value, began.elapsed().as_secs_f64()))
+}
+
+/// Returns the memory use of this process in bytes. `field` is `VmRSS` for the current use, or
+/// `VmHWM` for the maximum.
+pub(crate) fn memory(field: &str) -> f64 {
+    test_support::memory_bytes(std::process::id(), field) as f64
+}
+
+/// Returns the number of bytes allocated on disk for the files below `dir`.
+pub(crate) fn disk_bytes(dir: &Path) -> Result<u64> {
+    use std::os::unix::fs::MetadataExt;
+    let mut total = 0;
+    for entry in fs::read_dir(dir).map_err(doing("list a directory"))? {
+        let entry = entry.map_err(doing("list a directory"))?;
+        total += match entry.metadata() {
+            Ok(metadata) if metadata.is_dir() => disk_bytes(&entry.path())?,
+            // `blocks` counts units of 512 bytes on every file system.
+            Ok(metadata) => metadata.blocks() * 512,
+            // Compaction has removed the file in the meantime.
+            Err(_) => 0,
+        };
+    }
+    Ok(total)
+}
+
+#[cfg(test)]
+impl Order {
+    /// Returns an [`Order`] for tests that call a measurement's function directly.
+    pub(crate) fn test(dir: &Path, scale: Scale) -> Self {
+        Self {
+            job: Job::Syncs,
+            scale,
+            dir: dir.to_owned(),
+            seed: 1,
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn disk_space_of_a_directory_includes_subdirectories() {
+        let dir = tempfile::tempdir().unwrap();
+        fs::create_dir(dir.path().join("below")).unwrap();
+        let mut file = fs::File::create(dir.path().join("below/file")).unwrap();
+        file.write_all(&[1; 100_000]).unwrap();
+        file.sync_all().unwrap();
+        assert!(disk_bytes(dir.path()).unwrap() >= 90_000);
+    }
+}

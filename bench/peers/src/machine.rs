@@ -1,0 +1,121 @@
+//! The context of a measurement: machine, commit and versions.
+
+use std::collections::BTreeMap;
+use std::path::Path;
+use std::process::Command;
+
+use serde::Serialize;
+
+use crate::root;
+
+/// The machine and the commit of a measurement. Values that cannot be determined are "unknown".
+#[derive(Debug, Clone, Default, Serialize)]
+pub(crate) struct Machine {
+    date: String,
+    pub(crate) commit: String,
+    cores: usize,
+    processor: String,
+    memory: String,
+    kernel: String,
+    pub(crate) file_system: String,
+    rustc: String,
+    /// The system's load average over one minute, at the start. If it exceeds the number of cores,
+    /// other programs disturbed the measurement.
+    pub(crate) load: String,
+    /// Versions of the outside programs. The lock files of the commit have those of the libraries.
+    peers: BTreeMap<&'static str, String>,
+}
+
+impl Machine {
+    /// Collects the data about this machine. `dir` is the directory in which the measurement stores
+    /// its data.
+    pub(crate) fn read(dir: &Path) -> Self {
+        let version = |program| said(program, &["--version"]);
+        let peers = ["redis-server", "etcd", "node"].map(|program| (program, version(program)));
+        Self {
+            date: said("date", &["-u", "+%Y-%m-%d"]),
+            commit: said("git", &["describe", "--always", "--dirty", "--abbrev=12"]),
+            cores: std::thread::available_parallelism().map_or(0, Into::into),
+            processor: field(&read("/proc/cpuinfo"), "model name"),
+            memory: field(&read("/proc/meminfo"), "MemTotal"),
+            kernel: or_unknown(&read("/proc/sys/kernel/osrelease")),
+            file_system: file_system(&read("/proc/mounts"), dir),
+            rustc: said("rustc", &["--version"]),
+            load: or_unknown(read("/proc/loadavg").split(' ').next().unwrap_or_default()),
+            peers: peers.into(),
+        }
+    }
+}
+
+const UNKNOWN: &str = "unknown";
+
+fn or_unknown(text: &str) -> String {
+    match text.trim() {
+        "" => UNKNOWN.to_owned(),
+        text => text.to_owned(),
+    }
+}
+
+fn read(path: impl AsRef<Path>) -> String {
+    std::fs::read_to_string(path).unwrap_or_default()
+}
+
+/// Runs a program and returns its output without the final line break, or "unknown" if the program
+/// fails.
+fn said(program: &str, arguments: &[&str]) -> String {
+    let output = Command::new(program)
+        .args(arguments)
+        .current_dir(root())
+        .output();
+    match output {
+        Ok(output) if output.status.success() => {
+            or_unknown(&String::from_utf8_lossy(&output.stdout))
+        }
+        _ => UNKNOWN.to_owned(),
+    }
+}
+
+/// Returns the value of the line `name: value`. Files such as `/proc/cpuinfo` have this format.
+fn field(text: &str, name: &str) -> String {
+    text.lines()
+        .filter_map(|line| line.split_once(':'))
+        .find(|(key, _)| key.trim() == name)
+        .map_or_else(|| UNKNOWN.to_owned(), |(_, value)| or_unknown(value))
+}
+
+/// Returns the type of the file system that contains `dir`. `mounts` is the content of
+/// `/proc/mounts`.
+fn file_system(mounts: &str, dir: &Path) -> String {
+    mounts
+        .lines()
+        .filter_map(|line| {
+            let mut words = line.split(' ').skip(1);
+            Some((words.next()?, words.next()?))
+        })
+        .filter(|(point, _)| dir.starts_with(point))
+        .max_by_key(|(point, _)| point.len())
+        .map_or_else(|| UNKNOWN.to_owned(), |(_, kind)| kind.to_owned())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn file_system_is_found_by_the_longest_mount_point() {
+        let mounts = "a / ext4 rw 0 0\nb /mnt tmpfs rw 0 0\nc /mnt/deep xfs rw 0 0\n";
+        let kind = |dir: &str| file_system(mounts, Path::new(dir));
+        assert_eq!(kind("/mnt/deep/data"), "xfs");
+        assert_eq!(kind("/mnt/other"), "tmpfs");
+        assert_eq!(kind("/mntshop"), "ext4");
+        assert_eq!(file_system("", Path::new("/")), UNKNOWN);
+    }
+
+    #[test]
+    fn fields_of_linux_proc_files_are_read_by_name() {
+        let cpuinfo =
+            "processor\t: 0\nmodel name\t: Some Processor\nmodel name\t: Some Processor\n";
+        assert_eq!(field(cpuinfo, "model name"), "Some Processor");
+        assert_eq!(field(cpuinfo, "other"), UNKNOWN);
+    }
+}

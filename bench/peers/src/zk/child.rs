@@ -1,0 +1,108 @@
+//! Measurements of zero-knowledge proofs that run in their own process.
+
+use std::fs;
+use std::path::Path;
+
+use ark_std::rand::rngs::OsRng;
+use proof::prove::Prover;
+use proof::setup::insecure_setup;
+use serde::{Deserialize, Serialize};
+
+use super::arkworks;
+use super::circuits::Circuit;
+use super::files::{self, Files};
+use crate::job::{Figures, figures, memory, timed};
+use crate::{Result, report};
+
+/// Number of measured verifications. A verification takes little time.
+const VERIFICATIONS: usize = 10;
+
+/// The work of a process.
+#[derive(Debug, Clone, Copy, Serialize, Deserialize)]
+pub(crate) enum Task {
+    /// Write the circuit's key and witness.
+    Prepare,
+    /// Measure crate `proof`.
+    Keyproof { repeats: usize },
+    /// Measure ark-groth16.
+    Arkworks { repeats: usize },
+}
+
+/// Runs `task` for a circuit, whose files are in `dir`.
+pub(crate) fn run(circuit: Circuit, task: Task, dir: &Path) -> Result<Figures> {
+    let files = Files::of(circuit, dir);
+    let mut all;
+    match task {
+        Task::Prepare => return files::prepare(circuit, dir),
+        Task::Keyproof { repeats } => {
+            let load = || Ok(Prover::new(files.key()?)?);
+            let (prover, wires) = (load()?, files.wires()?);
+            let prove = || Ok(prover.prove(&wires, &mut OsRng)?);
+            let verify = |proof: &_| Ok(prover.verifier().verify(prover.public(&wires), proof)?);
+            all = measure(repeats, prove, verify)?;
+            all.insert("load_s".into(), median(repeats, load)?);
+            if circuit == Circuit::Mixer {
+                let (r1cs, _) = circuit.example()?;
+                let setup = || Ok(insecure_setup(&r1cs, &mut OsRng)?);
+                all.insert("setup_s".into(), median(repeats, setup)?);
+            }
+        }
+        Task::Arkworks { repeats } => {
+            let (key, wires) = (arkworks::Key::new(files.key()?), files.wires()?);
+            let prove = || Ok(key.prove(&wires)?);
+            all = measure(repeats, prove, |proof| key.verify(&wires, proof))?;
+            if circuit == Circuit::Mixer {
+                let (r1cs, _) = circuit.example()?;
+                let setup = || Ok(arkworks::setup(&r1cs)?);
+                all.insert("setup_s".into(), median(repeats, setup)?);
+            }
+        }
+    }
+    Ok(all)
+}
+
+/// Measures the time and the memory for a proof, and the time to verify it.
+fn measure<P>(
+    repeats: usize,
+    prove: impl Fn() -> Result<P>,
+    verify: impl Fn(&P) -> Result<()>,
+) -> Result<Figures> {
+    // Reset the recorded peak to the current memory use. If this fails, the result may be too high,
+    // because loading the key needed more memory.
+    let _ = fs::write("/proc/self/clear_refs", "5");
+    let proof = prove()?;
+    Ok(figures([
+        ("peak_bytes", memory("VmHWM")),
+        ("prove_s", median(repeats, prove)?),
+        ("verify_s", median(VERIFICATIONS, || verify(&proof))?),
+    ]))
+}
+
+/// Runs `work` `repeats` times, and returns the median time in seconds.
+fn median<T>(repeats: usize, work: impl Fn() -> Result<T>) -> Result<f64> {
+    let seconds: Result<_> = (0..repeats).map(|_| Ok(timed(&work)?.1)).collect();
+    Ok(report::median(seconds?).expect("at least one repetition is measured"))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn both_provers_are_measured_only_with_a_valid_witness() {
+        let dir = tempfile::tempdir().unwrap();
+        // Poseidon's circuit does not fill its domain; the synthetic circuit does.
+        for circuit in [Circuit::Poseidon, Circuit::Synthetic { domain_log2: 5 }] {
+            let run = |task| run(circuit, task, dir.path());
+            for task in [Task::Keyproof { repeats: 1 }, Task::Arkworks { repeats: 1 }] {
+                run(Task::Prepare).unwrap();
+                assert!(run(task).unwrap().contains_key("prove_s"));
+                let files = Files::of(circuit, dir.path());
+                let mut wires = files.wires().unwrap();
+                wires.swap(1, 2);
+                proof::files::wtns::write(&wires, fs::File::create(files.wtns).unwrap()).unwrap();
+                assert!(run(task).is_err());
+            }
+        }
+    }
+}

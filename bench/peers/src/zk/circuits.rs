@@ -1,0 +1,170 @@
+//! The circuits of the measurements.
+//!
+//! All provers use the same key and witness files, which this program creates from the circuits.
+
+use ark_bn254::Fr;
+use ark_ff::UniformRand;
+use ark_std::rand::RngCore;
+use ark_std::rand::rngs::OsRng;
+use gadgets::circuit::{CircuitBuilder, SynthesisError, Variable};
+use gadgets::poseidon;
+use gadgets::sha256::{self, Word};
+use mixer::Withdraw;
+use proof::circuit;
+use proof::r1cs::{R1cs, Term};
+use proof::statement::Statement;
+use serde::{Deserialize, Serialize};
+
+use crate::Result;
+
+/// The measured circuits.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) enum Circuit {
+    /// A withdrawal from the mixer.
+    Mixer,
+    /// Proves the knowledge of 64 bytes that have a given SHA-256 hash.
+    Sha256,
+    /// A synthetic circuit, in which each constraint multiplies two sums of wires. It has as many
+    /// constraints as fit into a domain of size 2^`domain_log2`.
+    Synthetic {
+        /// Binary logarithm of the domain size.
+        domain_log2: u32,
+    },
+    /// Proves the knowledge of two numbers that have a given Poseidon hash.
+    Poseidon,
+}
+
+impl Circuit {
+    /// Returns the circuit's name, as used in the names of files and results.
+    pub(crate) fn name(self) -> &'static str {
+        match self {
+            Self::Mixer => "mixer",
+            Self::Sha256 => "sha256",
+            Self::Synthetic { .. } => "synthetic",
+            Self::Poseidon => "poseidon",
+        }
+    }
+
+    /// Returns the circuit's constraints, and the witness for a random input.
+    pub(crate) fn example(self) -> Result<(R1cs, Vec<Fr>)> {
+        let numbers = [Fr::rand(&mut OsRng), Fr::rand(&mut OsRng)];
+        Ok(match self {
+            Self::Mixer => {
+                let (public, private) = Withdraw::example(&mut OsRng);
+                let r1cs = circuit::constraints::<Withdraw>(&public, &private)?;
+                (r1cs, circuit::witness::<Withdraw>(&public, &private)?)
+            }
+            Self::Sha256 => {
+                let message: [u32; 16] = std::array::from_fn(|_| OsRng.next_u32());
+                let public = sha256_halves(&message);
+                let build = |circuit: &CircuitBuilder| sha256_preimage(circuit, &message);
+                let r1cs = circuit::constraints_of(&public, build)?;
+                (r1cs, circuit::witness_of(&public, build)?)
+            }
+            Self::Synthetic { domain_log2 } => {
+                let rows = synthetic_rows(domain_log2);
+                (
+                    synthetic_constraints(rows),
+                    synthetic_witness(rows, numbers),
+                )
+            }
+            Self::Poseidon => {
+                let public = [poseidon::hash(&numbers)];
+                let build = |circuit: &CircuitBuilder| poseidon_preimage(circuit, numbers);
+                let r1cs = circuit::constraints_of(&public, build)?;
+                (r1cs, circuit::witness_of(&public, build)?)
+            }
+        })
+    }
+}
+
+/// Returns the SHA-256 hash of a message as two numbers of 128 bits.
+fn sha256_halves(message: &[u32; 16]) -> [Fr; 2] {
+    let bytes: Vec<u8> = message.iter().flat_map(|word| word.to_be_bytes()).collect();
+    let digest = sha256::digest(&bytes);
+    [0, 16].map(|at| {
+        Fr::from(u128::from_be_bytes(std::array::from_fn(|byte| {
+            digest[at + byte]
+        })))
+    })
+}
+
+/// Builds a circuit for the knowledge of 64 bytes with a given SHA-256 hash. The public inputs are
+/// two numbers of 128 bits, which are the halves of the hash.
+fn sha256_preimage(
+    circuit: &CircuitBuilder,
+    message: &[u32; 16],
+) -> std::result::Result<(), SynthesisError> {
+    let halves: [Variable; 2] = circuit.public_inputs();
+    let words: std::result::Result<Vec<_>, _> = message
+        .iter()
+        .map(|word| Word::new_witness(circuit, *word))
+        .collect();
+    let hash = sha256::hash_variables(circuit, &words?)?;
+    for (half, words) in halves.into_iter().zip(hash.chunks_exact(4)) {
+        let shift = Fr::from(1_u64 << 32);
+        let joined = words
+            .iter()
+            .fold(Variable::constant(Fr::from(0)), |joined, word| {
+                joined.times(shift).plus(word.number())
+            });
+        circuit.enforce_equal(&joined, &half)?;
+    }
+    Ok(())
+}
+
+/// Builds a circuit for the knowledge of two numbers with a given Poseidon hash. The public input
+/// is the hash.
+fn poseidon_preimage(
+    circuit: &CircuitBuilder,
+    numbers: [Fr; 2],
+) -> std::result::Result<(), SynthesisError> {
+    let [public] = circuit.public_inputs();
+    let [one, two] = numbers.map(|number| circuit.private_input(number));
+    let hash = poseidon::hash_variables(circuit, &[one?, two?])?;
+    circuit.enforce_equal(&hash, &public)
+}
+
+/// Returns the number of constraints that fill the domain. The domain also needs one row for the
+/// constant 1 and one for the public input.
+fn synthetic_rows(domain_log2: u32) -> u32 {
+    (1 << domain_log2) - 2
+}
+
+/// Returns the constraints of the synthetic circuit. Row i is `(x_i + 3 x_(i+1)) * (x_i + 5 x_(i+1)
+/// + 7) = x_(i+2)`; the last result is the public input.
+///
+/// The wires are the constant 1, the public input, x_0, x_1, and so on.
+fn synthetic_constraints(rows: u32) -> R1cs {
+    let term = |wire: u32, number: u64| Term {
+        wire,
+        coefficient: Fr::from(number),
+    };
+    let mut r1cs = R1cs {
+        wires: rows + 3,
+        public_inputs: 1,
+        private_inputs: 2,
+        ..R1cs::default()
+    };
+    for row in 0..rows {
+        let (one, next) = (2 + row, 3 + row);
+        let result = if row + 1 == rows { 1 } else { 4 + row };
+        r1cs.a.push_row([term(one, 1), term(next, 3)]);
+        r1cs.b.push_row([term(0, 7), term(one, 1), term(next, 5)]);
+        r1cs.c.push_row([term(result, 1)]);
+    }
+    r1cs
+}
+
+fn synthetic_witness(rows: u32, first: [Fr; 2]) -> Vec<Fr> {
+    let [mut one, mut next] = first;
+    let mut wires = vec![Fr::from(1), Fr::from(0), one, next];
+    wires.reserve_exact(rows as usize);
+    for _ in 0..rows {
+        let result = (one + next * Fr::from(3)) * (one + next * Fr::from(5) + Fr::from(7));
+        (one, next) = (next, result);
+        wires.push(result);
+    }
+    wires[1] = wires.pop().expect("there is at least one row");
+    wires
+}

@@ -1,0 +1,68 @@
+//! Measures the running time and the peak memory use of other programs.
+
+use std::fs::File;
+use std::io;
+use std::path::Path;
+use std::process::{Command, Stdio};
+use std::time::Instant;
+
+use crate::{Result, doing};
+
+/// Time and memory that a program needed.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Taken {
+    pub(super) seconds: f64,
+    /// Peak resident memory, in bytes.
+    pub(super) peak_bytes: f64,
+}
+
+/// Runs a program until it ends. Writes its output to the file `output`, and its error messages to
+/// a file with the extension `errors`.
+///
+/// The calling process must use little memory: until the child process has loaded its own program,
+/// the kernel counts the memory of the parent as the child's.
+pub(super) fn run(command: &mut Command, output: &Path) -> Result<Taken> {
+    let program = command.get_program().to_string_lossy().into_owned();
+    let create =
+        |path: &Path| File::create(path).map_err(doing("create a file for what a program prints"));
+    let errors = output.with_extension("errors");
+    let began = Instant::now();
+    let child = command
+        .stdin(Stdio::null())
+        .stdout(create(output)?)
+        .stderr(create(&errors)?)
+        .spawn()
+        .map_err(doing(format!("run {program}")))?;
+    let (status, peak_bytes) = wait(child.id()).map_err(doing(format!("wait for {program}")))?;
+    let seconds = began.elapsed().as_secs_f64();
+    if status != 0 {
+        let said = std::fs::read_to_string(errors).unwrap_or_default();
+        return Err(format!("`{program}`: failed: {}", said.trim()).into());
+    }
+    Ok(Taken {
+        seconds,
+        peak_bytes,
+    })
+}
+
+/// Waits for a child process. No other code may wait for this process. Returns its wait status and
+/// its peak memory use in bytes. Uses the system call directly, because std and rustix do not
+/// return the memory use.
+fn wait(child: u32) -> io::Result<(i32, f64)> {
+    let mut status = 0;
+    // SAFETY: `rusage` consists of integers, for which zeros are valid.
+    let mut usage: libc::rusage = unsafe { std::mem::zeroed() };
+    loop {
+        // SAFETY: both pointers are valid until the call returns, and have the types that it
+        // writes.
+        let waited = unsafe { libc::wait4(child.cast_signed(), &mut status, 0, &mut usage) };
+        if waited >= 0 {
+            // On Linux, `ru_maxrss` is in KiB.
+            return Ok((status, usage.ru_maxrss as f64 * 1024.0));
+        }
+        let error = io::Error::last_os_error();
+        if error.kind() != io::ErrorKind::Interrupted {
+            return Err(error);
+        }
+    }
+}
