@@ -1,10 +1,10 @@
-//! Milestone 5: the asynchronous server and client, with the programs `kvs-server` and
+//! The key-value store on one machine: the programs `kvs-server` and
 //! `kvs-client`.
 //!
 //! # What it is
 //!
 //! [`server`] speaks the Redis protocol over tokio and works with any engine of [`storage`];
-//! [`client`] is the command-line client. [`commands`] implements the commands, [`wire`] the
+//! [`client`] is the command-line client. [`commands`] implements the commands, [`resp`] the
 //! protocol.
 //!
 //! # What it guarantees
@@ -21,7 +21,7 @@
 //! # How it works
 //!
 //! ```text
-//!   connection task                          decider                           committer
+//!   connection task                          executor                           committer
 //!   read all requests that have arrived -->  execute them, submit changes -->  commit (fdatasync)
 //!   replies and position p  <--------------  replies and position p                |
 //!   wait until p is committed  <---------------------------------------------------'

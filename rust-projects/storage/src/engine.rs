@@ -1,6 +1,6 @@
 //! The traits of storage engines, one for each capability. An engine implements only the traits
-//! whose contract it fulfils. The contract suite in `tests/contract/` checks each trait on every
-//! engine that implements it.
+//! whose contract it fulfils. The contract suite in `tests/all/contract/` checks each trait on
+//! every engine that implements it.
 
 use std::ops::Bound;
 use std::path::Path;
@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 
-use crate::{Batch, EngineKind, Error, KeyRange, Op, Result};
+use crate::{Batch, Direction, EngineKind, Error, KeyRange, Op, Result};
 
 /// Position of a batch in the order of all batches of an engine, counted from 1. 0 means before the
 /// first batch.
@@ -19,15 +19,6 @@ pub type Entries<'a> = Box<dyn Iterator<Item = Result<(Bytes, Bytes)>> + Send + 
 
 /// Keys of a scan, in the direction of the scan.
 pub type Keys<'a> = Box<dyn Iterator<Item = Result<Bytes>> + Send + 'a>;
-
-/// The direction of a scan.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Direction {
-    /// From the smallest key up.
-    Forward,
-    /// From the largest key down.
-    Reverse,
-}
 
 /// Methods for reading. Implemented by engines, by their snapshots, and by readers that also show
 /// changes that are not written to the engine yet.

@@ -68,7 +68,7 @@ pub enum Error {
         /// Description of the damage.
         what: String,
     },
-    /// The engine `sled` or `fjall` has lost writes that were flushed. Restore a backup, or delete
+    /// The engine `fjall` has lost writes that were flushed. Restore a backup, or delete
     /// `file`.
     #[error(
         "{dir} has lost confirmed writes, probably because a file is damaged: check the disk and restore a backup; to continue without these writes, delete {file}"

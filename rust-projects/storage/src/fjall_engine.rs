@@ -42,13 +42,13 @@ use bytes::Bytes;
 use fjall::{Database, Keyspace, KeyspaceCreateOptions, PersistMode, Readable};
 
 use crate::file::{DirLock, FileSystem, RealFs};
-use crate::flush::{Backend, Flusher, check_space, flatten};
+use crate::flush::{Backend, Flusher, check_space};
 use crate::flush_count::FlushCount;
 use crate::occupied::{Occupied, Span};
 use crate::range::successor;
 use crate::{
     Batch, Checkpoint, Direction, Durability, Engine, EngineKind, Entries, Error, Identity,
-    KeyRange, Keys, Limits, Op, Owner, Reader, Result, Seq, Snapshots, SyncPolicy,
+    KeyRange, Keys, Limits, Op, Owner, Reader, Result, Seq, Snapshots, SyncPolicy, flatten,
 };
 
 const IDENTITY: Identity = Identity {

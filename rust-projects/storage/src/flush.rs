@@ -1,24 +1,22 @@
-//! Code shared by the engines that wrap another library: positions of batches, group flush, the
-//! poisoned state, and the expansion of a batch into single keys.
+//! Code shared by the engines that wrap another library: positions of batches, group flush, and
+//! the poisoned state.
 //!
 //! Many writers share one flush. A writer that needs durability first waits for the flush in
 //! progress. Then one of the waiting writers starts the next flush, which covers all batches
 //! applied so far. The other writers find their batches flushed.
 
-use std::collections::BTreeMap;
 use std::path::Path;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Condvar, Mutex, MutexGuard, OnceLock, PoisonError};
+use std::sync::{Arc, Condvar, Mutex, OnceLock, PoisonError};
 use std::thread::JoinHandle;
 use std::time::Duration;
 
 use arc_swap::ArcSwap;
-use bytes::Bytes;
 
-use crate::batch::last_range_deletions;
 use crate::file::FileSystem;
 use crate::kvs::Purpose;
-use crate::{Batch, EngineKind, Error, KeyRange, Keys, Op, Result, Seq, SyncPolicy};
+use crate::mutex::lock;
+use crate::{Batch, EngineKind, Error, Op, Result, Seq, SyncPolicy};
 
 /// Disk space in bytes that new values must leave free; at most a quarter of the disk.
 const SPARE_BYTES: u64 = 256 << 20;
@@ -70,11 +68,6 @@ struct Shared<B: Backend> {
     poison: OnceLock<String>,
     stop: Mutex<bool>,
     stopped: Condvar,
-}
-
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    // Ignore poisoning: the data that the mutex protects is consistent even after a panic.
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 impl<B: Backend> Shared<B> {
@@ -238,63 +231,12 @@ impl<B: Backend> Drop for Flusher<B> {
     }
 }
 
-/// Expands `batch` into one entry per key: its new value, or `None` for a deletion. `keys` lists
-/// the stored keys of a range. Takes memory in proportion to the number of keys, including those
-/// that range deletions remove. For engines whose library cannot delete a range.
-///
-/// # Errors
-/// Those of `keys`.
-pub fn flatten<'a>(
-    batch: &Batch,
-    keys: impl Fn(&KeyRange) -> Keys<'a>,
-) -> Result<BTreeMap<Bytes, Option<Bytes>>> {
-    let mut effect = BTreeMap::new();
-    let ranges = last_range_deletions(batch.ops());
-    let is_last = |at| ranges.binary_search_by_key(&at, |&(at, _)| at).is_ok();
-    for (at, op) in batch.ops().iter().enumerate() {
-        match op {
-            Op::Put { key, value } => {
-                effect.insert(key.clone(), Some(value.clone()));
-            }
-            Op::Delete { key } => {
-                effect.insert(key.clone(), None);
-            }
-            Op::DeleteRange { range } if !range.is_empty() && is_last(at) => {
-                for (_, value) in effect.range_mut::<[u8], _>(range.as_slices()) {
-                    *value = None;
-                }
-                for key in keys(range) {
-                    effect.insert(key?, None);
-                }
-            }
-            Op::DeleteRange { .. } => {}
-        }
-    }
-    Ok(effect)
-}
-
 #[cfg(test)]
 mod tests {
     use std::sync::atomic::AtomicBool;
     use std::sync::mpsc;
 
     use super::*;
-
-    #[test]
-    fn repeated_range_deletion_lists_the_stored_keys_once() {
-        let mut batch = Batch::new();
-        for key in ["a", "b", "c"] {
-            batch.delete_range(KeyRange::all()).put(key, "1");
-        }
-        let scans = std::cell::Cell::new(0);
-        let effect = flatten(&batch, |_| {
-            scans.update(|scans| scans + 1);
-            Box::new(std::iter::once(Ok(Bytes::from("old"))))
-        });
-        let values: Vec<_> = effect.unwrap().into_values().collect();
-        assert_eq!(values, [None, None, Some("1".into()), None]);
-        assert_eq!(scans.get(), 1);
-    }
 
     struct Fake<F>(F);
 
@@ -416,18 +358,5 @@ mod tests {
             }
             on_flush.recv_timeout(Duration::from_secs(60)).unwrap();
         }
-    }
-
-    #[test]
-    fn range_deletion_affects_only_earlier_changes_of_its_batch() {
-        let mut batch = Batch::new();
-        batch.put("b", "1").put("z", "1");
-        batch.delete_range(KeyRange::half_open("a", "d"));
-        batch.put("c", "2");
-        let stored = |_: &KeyRange| -> Keys<'_> { Box::new([Ok(Bytes::from("a"))].into_iter()) };
-        let effect = flatten(&batch, stored).unwrap();
-        let expected = [("a", None), ("b", None), ("c", Some("2")), ("z", Some("1"))];
-        let expected = expected.map(|(key, value)| (Bytes::from(key), value.map(Bytes::from)));
-        assert_eq!(effect, BTreeMap::from(expected));
     }
 }

@@ -1,6 +1,6 @@
-//! Detection of lost writes in the engines that wrap another library.
+//! Detection of lost writes in the engine `fjall`.
 //!
-//! sled and fjall mistake damage in their log for the end of the log, and drop all later writes
+//! fjall mistakes damage in its log for the end of the log, and drops all later writes
 //! without an error. So each flush stores its number twice: before the flush in the library, and
 //! after the flush in the file `FLUSHES`. If the library has a lower number than the file, it has
 //! lost flushed writes.

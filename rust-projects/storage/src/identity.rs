@@ -4,104 +4,14 @@
 //! writes any data. An engine refuses a directory that belongs to another owner, and its error
 //! names that owner.
 
-use std::fmt;
 use std::path::Path;
-use std::str::FromStr;
 
 use crate::file::FileSystem;
-use crate::{Error, Result};
+use crate::{EngineKind, Error, Owner, Result};
 
 const FILE_NAME: &str = "KEYPROOF";
 /// The format of an engine's directory after [`Identity::upgrade`].
 pub(crate) const UPGRADED_FORMAT: u32 = 2;
-
-/// The kinds of storage engines.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
-pub enum EngineKind {
-    /// keyproof's log-structured engine.
-    Kvs,
-    /// sled 0.34.
-    Sled,
-    /// fjall 3.
-    Fjall,
-    /// The engine in memory, which has no directory.
-    Memory,
-    /// A cluster that speaks TiKV's protocol. It has an address and no directory, so it is not in
-    /// [`EngineKind::ALL`].
-    Tikv,
-}
-
-impl EngineKind {
-    /// Every kind that can be chosen for a directory, in the order in which help texts list them.
-    pub const ALL: [Self; 4] = [Self::Kvs, Self::Sled, Self::Fjall, Self::Memory];
-
-    /// Returns the name used in flags and in the identity file.
-    pub fn name(self) -> &'static str {
-        match self {
-            Self::Kvs => "kvs",
-            Self::Sled => "sled",
-            Self::Fjall => "fjall",
-            Self::Memory => "memory",
-            Self::Tikv => "tikv",
-        }
-    }
-}
-
-impl fmt::Display for EngineKind {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(self.name())
-    }
-}
-
-impl FromStr for EngineKind {
-    type Err = String;
-
-    /// Parses the name of a kind in [`EngineKind::ALL`].
-    fn from_str(name: &str) -> std::result::Result<Self, String> {
-        if name == Self::Tikv.name() {
-            return Err(Error::NoDirectory { engine: Self::Tikv }.to_string());
-        }
-        Self::ALL
-            .into_iter()
-            .find(|kind| kind.name() == name)
-            .ok_or_else(|| format!("unknown engine `{name}`: use kvs, sled, fjall or memory"))
-    }
-}
-
-/// The component that writes the files of a data directory.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
-pub enum Owner {
-    /// An engine.
-    Engine(EngineKind),
-    /// The Raft log.
-    RaftLog,
-}
-
-impl Owner {
-    /// Returns the name used in the identity file.
-    pub fn name(self) -> &'static str {
-        match self {
-            Self::Engine(engine) => engine.name(),
-            Self::RaftLog => "raft-log",
-        }
-    }
-
-    fn named(name: &str) -> Option<Self> {
-        let engines = EngineKind::ALL.into_iter().map(Self::Engine);
-        engines
-            .chain([Self::RaftLog])
-            .find(|owner| owner.name() == name)
-    }
-}
-
-impl fmt::Display for Owner {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Engine(engine) => write!(f, "engine `{engine}`"),
-            Self::RaftLog => f.write_str("the Raft log"),
-        }
-    }
-}
 
 /// Returns whether `dir` is the data directory of a `kvs-node`, or the directory of its state
 /// machine. No other program may change these, because the node would then serve other values than
@@ -220,10 +130,8 @@ impl Identity {
         }
     }
 
-    /// Marks the directory of an open engine as format 2, which programs of version 0.1 refuse. A
-    /// server calls this before it stores values that version 0.1 would misread. For the engine
-    /// `kvs`, call [`crate::kvs::LogEngine::list_segments`] first, because format 2 requires
-    /// the list.
+    /// Marks the directory of an open engine as format 2, in which a missing list of segments
+    /// counts as damage. For the engine `kvs`, call [`crate::kvs::LogEngine::list_segments`] first.
     ///
     /// # Errors
     /// As [`Identity::read`].
@@ -295,8 +203,6 @@ mod tests {
 
     #[test]
     fn tikv_is_never_the_engine_of_a_directory() {
-        let parsed = "tikv".parse::<EngineKind>().unwrap_err();
-        assert!(parsed.contains("--store tikv://"), "{parsed}");
         let (files, dir) = (FaultFs::new(), Path::new("/data"));
         let chosen = Identity::choose(&files, dir, Some(EngineKind::Tikv));
         assert!(matches!(chosen, Err(Error::NoDirectory { .. })));

@@ -4,12 +4,20 @@ use std::ops::{Bound, RangeBounds};
 
 use bytes::Bytes;
 
-use crate::Direction;
 use crate::log::varint_len;
 
 /// Returns the smallest key that is greater than `key`.
 pub fn successor(key: &[u8]) -> Vec<u8> {
     [key, &[0]].concat()
+}
+
+/// The direction of a scan.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Direction {
+    /// From the smallest key up.
+    Forward,
+    /// From the largest key down.
+    Reverse,
 }
 
 /// A range of keys in byte order. Each end is included, excluded or unbounded.

@@ -5,6 +5,7 @@ use std::process::ExitCode;
 
 use kvs_server::server::{self, Args, Config};
 use tracing_subscriber::filter::Targets;
+use tracing_subscriber::fmt::writer::BoxMakeWriter;
 use tracing_subscriber::prelude::*;
 
 /// Each write allocates and frees several small buffers. The allocator of glibc is slower at this.
@@ -13,41 +14,31 @@ static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
 /// Exit code for invalid arguments.
 const MISUSE: u8 = 2;
+/// Exit code for other errors.
+const FAILURE: u8 = 1;
 
 fn main() -> ExitCode {
     let args = command_line::parse::<Args>();
     resp_server::ignore_hangup();
-    let filter = match args.log_level.parse::<Targets>() {
-        Ok(filter) => filter,
-        Err(error) => {
-            command_line::print_to_stderr(format_args!(
-                "kvs-server: --log-level {}: {error}",
-                args.log_level
-            ));
-            return ExitCode::from(MISUSE);
-        }
-    };
-    let log = command_line::LogWriter::new(io::stderr());
+    let (log, writer) = resp_server::LogThread::start();
+    let (code, error) = run(&args, BoxMakeWriter::new(writer)).err().unzip();
+    log.finish(error.map(|error| format!("kvs-server: {error}")));
+    ExitCode::from(code.unwrap_or(0))
+}
+
+/// Runs the server. An error consists of the exit code and the message.
+fn run(args: &Args, log: BoxMakeWriter) -> Result<(), (u8, String)> {
+    let filter = args.log_level.parse::<Targets>();
+    let filter =
+        filter.map_err(|error| (MISUSE, format!("--log-level {}: {error}", args.log_level)))?;
     let lines = tracing_subscriber::fmt::layer()
-        .with_writer(move || log.clone())
+        .with_writer(log)
         .with_ansi(io::stderr().is_terminal())
         .with_target(false);
     tracing_subscriber::registry()
         .with(filter)
         .with(lines)
         .init();
-    let config = match Config::new(&args) {
-        Ok(config) => config,
-        Err(error) => {
-            command_line::print_to_stderr(format_args!("kvs-server: {error}"));
-            return ExitCode::from(MISUSE);
-        }
-    };
-    match server::run(config) {
-        Ok(()) => ExitCode::SUCCESS,
-        Err(error) => {
-            command_line::print_last_error(format_args!("kvs-server: {error}"));
-            ExitCode::FAILURE
-        }
-    }
+    let config = Config::new(args).map_err(|error| (MISUSE, error.to_string()))?;
+    server::run(config).map_err(|error| (FAILURE, error.to_string()))
 }

@@ -29,6 +29,10 @@ pub struct Args {
     #[arg(long, global = true, value_name = "HOST:PORT", default_value = DEFAULT_ADDR, value_parser = command_line::address)]
     pub addr: SocketAddr,
 
+    /// Port of the server, instead of the port of --addr
+    #[arg(short, long, global = true, value_name = "N")]
+    pub port: Option<u16>,
+
     /// File with the server's password in its first line; only its owner may have access
     #[arg(long, global = true, value_name = "FILE")]
     pub password_file: Option<PathBuf>,

@@ -51,7 +51,9 @@ pub fn run(args: Args, out: &mut dyn Write) -> Result<(), Failure> {
         .map(Secret::read)
         .transpose()?;
     let timeout = Duration::from_secs(args.timeout_s);
-    let connect = || connect(args.addr, timeout, password.as_ref());
+    let mut addr = args.addr;
+    addr.set_port(args.port.unwrap_or(addr.port()));
+    let connect = || connect(addr, timeout, password.as_ref());
     match args.action {
         Action::Set { key, value } => {
             let (key, value) = (key.into_vec(), value.into_vec());

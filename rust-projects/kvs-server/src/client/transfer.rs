@@ -299,7 +299,7 @@ fn export_to(
     let bar = counter();
     for database in Database::all() {
         match select(server, database)? {
-            // A server or cluster of version 0.1 has only database 0.
+            // A Redis server can be configured with fewer databases.
             Reply::Error(message) if message.starts_with("ERR DB index is out of range") => break,
             reply => checked(reply)?,
         };

@@ -1,28 +1,24 @@
 //! The command line of `kvs-server`, and the validated configuration made from it.
 
 use std::net::SocketAddr;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::thread;
 use std::time::Duration;
 
-use clap::builder::{PossibleValue, PossibleValuesParser, TypedValueParser};
+use clap::builder::{PossibleValuesParser, TypedValueParser};
 use clap::{Parser, ValueEnum};
 use secrets::{Secret, SecretError};
-use storage::file::RealFs;
-use storage::{EngineKind, Identity, SyncPolicy};
+use storage::{EngineKind, SyncPolicy};
 
 /// Default address of the server and of the client.
 pub const DEFAULT_ADDR: &str = "127.0.0.1:4000";
-
-/// Default data directory.
-const DEFAULT_DATA_DIR: &str = "kvs-data";
 
 const EXAMPLES: &str = "\
 Examples:
   kvs-server                                 durable store in ./kvs-data, on port 4000 of this machine
   kvs-server --data-dir data --sync interval faster; a power cut may lose the last second
   kvs-server --addr 0.0.0.0:4000 --password-file password
-  kvs-server --store tikv://127.0.0.1:2379/shop
+  kvs-server --port 6379 --engine sled --data-dir sled-data
   redis-cli -p 4000 SET greeting hello       any Redis client can use it
 
 Exit codes: 0 stopped as asked, 1 failed, 2 wrong command line.";
@@ -36,16 +32,22 @@ pub struct Args {
     #[arg(long, value_name = "HOST:PORT", default_value = DEFAULT_ADDR, value_parser = command_line::address)]
     pub addr: SocketAddr,
 
-    /// Storage engine [default: the engine of the existing data, else kvs]
+    /// Port to listen on, instead of the port of --addr
+    // Kubernetes sets the usual variable KVS_SERVER_PORT to a URL if a service has this name.
+    #[arg(short, long, value_name = "N", env = "KVS_SERVER_LISTEN_PORT")]
+    pub port: Option<u16>,
+
+    /// Storage engine; fjall needs a build with `--features fjall` [default: the engine of the
+    /// existing data, else kvs]
     #[arg(long, value_name = "ENGINE", value_parser = engine_parser())]
     pub engine: Option<EngineKind>,
 
-    /// Data directory, created if missing [default: kvs-data]
-    #[arg(long, value_name = "DIR")]
-    pub data_dir: Option<PathBuf>,
+    /// Data directory, created if missing
+    #[arg(long, value_name = "DIR", default_value = "kvs-data")]
+    pub data_dir: PathBuf,
 
-    /// Keep the data in a cluster of TiKV or kvs-node instead of a directory; several servers can
-    /// share it
+    /// Experimental: keep the data in a cluster that several servers can share. Tested with
+    /// kvs-node, never with a real TiKV. Needs a build with `--features tikv`
     #[arg(long, value_name = "tikv://HOST:PORT/NAMESPACE",
         conflicts_with_all = ["engine", "data_dir", "sync", "sync_interval_ms", "max_memory", "metrics_addr"])]
     pub store: Option<storage_tikv::Address>,
@@ -64,7 +66,7 @@ pub struct Args {
     pub sync_interval_ms: u64,
 
     /// File with the clients' password in its first line; only its owner may have access
-    #[arg(long, value_name = "FILE", alias = "requirepass-file")]
+    #[arg(long, value_name = "FILE")]
     pub password_file: Option<PathBuf>,
 
     /// Maximum number of connections; further clients get an error
@@ -115,9 +117,8 @@ pub enum Sync {
 }
 
 fn engine_parser() -> impl TypedValueParser<Value = EngineKind> {
-    // Accept `sled`, so that the server can explain why it refuses this engine.
-    let value = |kind: EngineKind| PossibleValue::new(kind.name()).hide(kind == EngineKind::Sled);
-    PossibleValuesParser::new(EngineKind::ALL.map(value)).try_map(|name| name.parse::<EngineKind>())
+    PossibleValuesParser::new(EngineKind::ALL.map(EngineKind::name))
+        .try_map(|name| name.parse::<EngineKind>())
 }
 
 /// The validated configuration of a server.
@@ -181,12 +182,6 @@ pub enum ConfigError {
         "--metrics-addr {0} can be reached from other machines, and metrics have no password: use a loopback address, or add --metrics-public"
     )]
     MetricsNotLoopback(SocketAddr),
-    /// No data directory was given, and the current directory contains data: earlier versions
-    /// stored it there by default.
-    #[error(
-        "this directory contains data of kvs-server: pass `--data-dir .` to serve it, or `--data-dir {DEFAULT_DATA_DIR}` to start an empty store"
-    )]
-    DataInCurrentDirectory,
     /// The password file can't be used.
     #[error("--password-file: {0}")]
     Password(#[from] SecretError),
@@ -203,8 +198,10 @@ impl Config {
             .as_deref()
             .map(Secret::read)
             .transpose()?;
-        if password.is_none() && !is_loopback(args.addr) {
-            return Err(ConfigError::OpenToTheWorld { addr: args.addr });
+        let mut addr = args.addr;
+        addr.set_port(args.port.unwrap_or(addr.port()));
+        if password.is_none() && !is_loopback(addr) {
+            return Err(ConfigError::OpenToTheWorld { addr });
         }
         if let Some(addr) = args.metrics_addr
             && !is_loopback(addr)
@@ -214,16 +211,12 @@ impl Config {
         }
         Ok(Self {
             metrics_addr: args.metrics_addr,
-            addr: args.addr,
+            addr,
             engine: args.engine,
             store: args.store.clone(),
             collects_garbage: args.store_gc,
             store_test: None,
-            data_dir: match &args.data_dir {
-                Some(dir) => dir.clone(),
-                None if args.store.is_some() => PathBuf::new(),
-                None => default_data_dir(Path::new("."))?,
-            },
+            data_dir: args.data_dir.clone(),
             sync: match args.sync {
                 Sync::Always => SyncPolicy::Always,
                 Sync::Interval => {
@@ -272,15 +265,6 @@ pub(super) fn is_loopback(addr: SocketAddr) -> bool {
     addr.ip().to_canonical().is_loopback()
 }
 
-/// Returns the default data directory. Refuses it if the directory `current` itself contains data.
-fn default_data_dir(current: &Path) -> Result<PathBuf, ConfigError> {
-    let has_data = matches!(Identity::read(&RealFs, current), Ok(Some(_)));
-    match has_data && !current.join(DEFAULT_DATA_DIR).exists() {
-        true => Err(ConfigError::DataInCurrentDirectory),
-        false => Ok(DEFAULT_DATA_DIR.into()),
-    }
-}
-
 /// Returns half the number of processors. The other half is for the committer, compaction and,
 /// often, the client.
 fn default_threads() -> usize {
@@ -320,19 +304,6 @@ mod tests {
         assert_eq!(config.sync, SyncPolicy::Always);
         assert_eq!(config.engine, None);
         assert!(config.threads >= 1);
-    }
-
-    #[test]
-    fn default_data_dir_is_refused_if_the_current_dir_has_data() {
-        let dir = tempfile::tempdir().unwrap();
-        assert_eq!(
-            default_data_dir(dir.path()).unwrap(),
-            Path::new(DEFAULT_DATA_DIR)
-        );
-        std::fs::write(dir.path().join("KEYPROOF"), "keyproof kvs 1\n").unwrap();
-        assert!(default_data_dir(dir.path()).is_err());
-        std::fs::create_dir(dir.path().join(DEFAULT_DATA_DIR)).unwrap();
-        assert!(default_data_dir(dir.path()).is_ok());
     }
 
     #[test]

@@ -6,24 +6,24 @@ use std::time::{Duration, Instant};
 use commands::Session;
 use commands::keyspace::PREFETCH_KEYS;
 use resp::{Reply, Request};
-use resp_server::overload::{LATE_BURST_TIME, MAX_WAIT, SLOW_BURST};
+use resp_server::overload::{LATE_PIPELINE_TIME, MAX_WAIT, SLOW_PIPELINE};
 use resp_server::{Client, Event, Handler, Memory, Next, Requests, coarse_time};
 use storage::Seq;
 
 use super::Shared;
-use super::decider::AfterReply;
+use super::executor::AfterReply;
 
-/// Maximum number of requests in a burst, which is executed under one lock.
-const BURST_REQUESTS: usize = 1024;
+/// Maximum number of requests in a pipeline, which is executed under one lock.
+const PIPELINE_REQUESTS: usize = 1024;
 /// Size of the collected replies, in bytes, at which the server sends them before it executes more
 /// requests.
-const BURST_REPLY_BYTES: usize = 1 << 20;
-/// Number of bytes read from the engine after which a burst ends, so that other connections do not
-/// wait long.
-const BURST_READ_BYTES: usize = 64 << 20;
-/// Time after which a burst ends. Scripts, patterns and gaps in large values take time although
+const PIPELINE_REPLY_BYTES: usize = 1 << 20;
+/// Number of bytes read from the engine after which a pipeline ends, so that other connections do
+/// not wait long.
+const PIPELINE_READ_BYTES: usize = 64 << 20;
+/// Time after which a pipeline ends. Scripts, patterns and gaps in large values take time although
 /// they read little.
-const BURST_TIME: Duration = Duration::from_millis(50);
+const PIPELINE_TIME: Duration = Duration::from_millis(50);
 
 /// The part of a connection that executes the client's requests.
 pub(crate) struct ClientHandler {
@@ -36,7 +36,7 @@ struct ClientState {
     client: Arc<Client>,
 }
 
-/// The result of executing a burst of requests.
+/// The result of executing a pipeline of requests.
 struct Executed {
     requests: usize,
     duration: Duration,
@@ -70,7 +70,7 @@ impl ClientState {
         requests: &mut Requests,
         replies: &mut Vec<u8>,
     ) -> Result<Executed, Request> {
-        let mut burst = shared.decider.burst();
+        let mut pipeline = shared.executor.pipeline();
         // Check this under the lock, so that several threads cannot each add a large reply to a
         // full budget.
         if self.client.is_budget_exceeded() {
@@ -78,15 +78,15 @@ impl ClientState {
         }
         let mut count = 0;
         let mut began = coarse_time();
-        let (start, deadline) = (Instant::now(), began + BURST_TIME);
-        burst.is_late = began - arrived > MAX_WAIT;
+        let (start, deadline) = (Instant::now(), began + PIPELINE_TIME);
+        pipeline.is_late = began - arrived > MAX_WAIT;
         let next = loop {
             if count % PREFETCH_KEYS == 0
                 && let Some(keys) = requests.upcoming_keys()
             {
-                burst.prefetch(&self.session, keys);
+                pipeline.prefetch(&self.session, keys);
             }
-            let then = burst.decide(&mut self.session, &request.args, &shared.host, replies);
+            let then = pipeline.execute(&mut self.session, &request.args, &shared.host, replies);
             let (session, ended) = (&self.session, coarse_time());
             self.client.record_command(session, &request.args);
             if session.last_command().is_some() {
@@ -102,11 +102,11 @@ impl ClientState {
             if self.session.is_authenticated() {
                 requests.lift_restrictions();
             }
-            if count == BURST_REQUESTS
-                || replies.len() >= BURST_REPLY_BYTES
-                || burst.read_bytes() >= BURST_READ_BYTES
+            if count == PIPELINE_REQUESTS
+                || replies.len() >= PIPELINE_REPLY_BYTES
+                || pipeline.read_bytes() >= PIPELINE_READ_BYTES
                 || ended >= deadline
-                || (burst.is_late && start.elapsed() >= LATE_BURST_TIME)
+                || (pipeline.is_late && start.elapsed() >= LATE_PIPELINE_TIME)
             {
                 break Next::Again;
             }
@@ -118,7 +118,7 @@ impl ClientState {
         self.client
             .set_memory(Memory::Session, self.session.memory_bytes());
         self.client.set_memory(Memory::Replies, replies.len());
-        let position = burst.finish(self.session.reply_protocol(), replies);
+        let position = pipeline.finish(self.session.reply_protocol(), replies);
         self.client.record_session(&self.session);
         Ok(Executed {
             requests: count,
@@ -159,7 +159,7 @@ impl Handler for ClientHandler {
             self.state.client.wait_for_memory().await;
         };
         let committer = &self.shared.committer;
-        if executed.duration >= SLOW_BURST {
+        if executed.duration >= SLOW_PIPELINE {
             queue.admit_others(turn, executed.duration).await;
         } else {
             drop(turn);
@@ -181,6 +181,6 @@ impl Handler for ClientHandler {
 
 impl Drop for ClientHandler {
     fn drop(&mut self) {
-        self.shared.decider.end(&mut self.state.session);
+        self.shared.executor.end(&mut self.state.session);
     }
 }

@@ -1,5 +1,6 @@
 //! The pages of `--metrics-addr`: `/metrics`, `/healthz` and `/livez`. Each connection gets one
-//! response.
+//! response. Unlike `kvs-node`, this program does not use axum, which would add 21 crates to its
+//! build.
 //!
 //! The pages need no password, so they contain no keys, values or addresses. They do not wait for
 //! the lock under which commands are executed.
@@ -131,7 +132,8 @@ fn metrics(host: &ServerHost) -> String {
     .durations(&[], &host.committer.sync_durations);
     let engine = (host.engine_stats)();
     let field = |name| Some(&engine.iter().find(|(other, _)| *other == name)?.1);
-    if let (Some(disk), Some(live)) = (field("disk_bytes"), field("live_bytes")) {
+    let bytes = |name| field(name)?.parse::<u64>().ok();
+    if let (Some(disk), Some(live)) = (bytes("disk_bytes"), bytes("live_bytes")) {
         values! { page;
             gauge "kvs_storage_size_bytes" "Size of the data in the files of the engine." = disk;
             gauge "kvs_storage_live_bytes" "Size of the data that is not overwritten or deleted." = live;

@@ -1,6 +1,6 @@
 //! The server: accepts connections, serves clients, and syncs all data to the disk when it stops.
 //!
-//! [`resp_server`] serves the connections, `decider` executes the requests one after another, and
+//! [`resp_server`] serves the connections, `executor` executes the requests one after another, and
 //! `committer` makes them durable in groups. After SIGTERM or Ctrl-C, each connection finishes its
 //! current requests. Then the engine commits, syncs and closes.
 
@@ -9,12 +9,13 @@ mod clock;
 mod committer;
 mod config;
 mod damage;
-mod decider;
+mod executor;
 mod handler;
 mod host;
 mod http;
 mod open;
 mod pending;
+#[cfg(feature = "tikv")]
 mod remote;
 #[cfg(test)]
 mod tests;
@@ -26,6 +27,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use resp_server::Clients;
+use storage::EngineKind;
 use tokio::net::{TcpListener, TcpSocket, TcpStream};
 use tokio::runtime::{Builder, Runtime};
 use tokio::time;
@@ -33,7 +35,7 @@ use tokio::time;
 pub use config::{Args, Config, ConfigError, DEFAULT_ADDR, StoreTest, Sync};
 
 use committer::Committer;
-use decider::Executor;
+use executor::Executor;
 use handler::ClientHandler;
 use host::ServerHost;
 
@@ -60,11 +62,11 @@ pub enum ServerError {
         "{} belongs to a node of a cluster: start it with kvs-node, or pass another --data-dir", .0.display()
     )]
     NodeDirectory(std::path::PathBuf),
-    /// The options or the data directory ask for the engine `sled`.
+    /// The options or the data directory need a Cargo feature that this build does not have.
     #[error(
-        "kvs-server no longer supports the engine `sled`, because it can lose data after a disk error: omit --engine sled, and use a new --data-dir; `kvs-admin copy --from {} --to NEW_DIR` moves existing data there", .0.display()
+        "this kvs-server was built without the engine `{0}`: build it with `cargo build --release -p kvs-server --features {0}`"
     )]
-    Sled(std::path::PathBuf),
+    MissingFeature(EngineKind),
     /// The limit on open files is too low.
     #[error(transparent)]
     OpenFiles(#[from] resp_server::OpenFileLimitError),
@@ -72,7 +74,7 @@ pub enum ServerError {
     #[error(
         "--max-memory does not work with the engine `{0}`: remove the option, or use the engine `kvs`"
     )]
-    MemoryLimit(storage::EngineKind),
+    MemoryLimit(EngineKind),
     /// The stored keys can't be read.
     #[error(transparent)]
     Data(#[from] commands::Error),
@@ -96,7 +98,7 @@ pub enum ServerError {
 
 /// State shared by all connections.
 struct Shared {
-    decider: Executor,
+    executor: Executor,
     queue: resp_server::overload::Queue,
     committer: Arc<Committer>,
     host: ServerHost,
@@ -107,11 +109,18 @@ struct Shared {
 /// # Errors
 /// [`ServerError`] if the server can't start, or can't make all data durable when it stops.
 pub fn run(config: Config) -> Result<(), ServerError> {
+    if config.store.is_some() && !cfg!(feature = "tikv") {
+        return Err(ServerError::MissingFeature(EngineKind::Tikv));
+    }
+    if config.engine == Some(EngineKind::Fjall) && !cfg!(feature = "fjall") {
+        return Err(ServerError::MissingFeature(EngineKind::Fjall));
+    }
+    #[cfg(feature = "tikv")]
     if let Some(address) = config.store.clone() {
         let config = fit_resources(config)?;
         return remote::run(&config, &address, bind(config.addr, "--addr")?);
     }
-    let has_files = config.engine != Some(storage::EngineKind::Memory);
+    let has_files = config.engine != Some(EngineKind::Memory);
     if has_files && storage::belongs_to_node(&config.data_dir) {
         return Err(ServerError::NodeDirectory(config.data_dir));
     }
@@ -126,7 +135,7 @@ pub fn run(config: Config) -> Result<(), ServerError> {
     let metrics = metrics.transpose()?;
     let opened = open::open(config.engine, &config.data_dir, config.sync)?;
     let engine = Arc::clone(&opened.engine);
-    if config.clients.data_limit().is_some() && engine.kind() != storage::EngineKind::Kvs {
+    if config.clients.data_limit().is_some() && engine.kind() != EngineKind::Kvs {
         return Err(ServerError::MemoryLimit(engine.kind()));
     }
     let (committer, thread) = Committer::start(Arc::clone(&engine)).map_err(ServerError::Start)?;
@@ -202,7 +211,7 @@ async fn serve(
     let expiry = tokio::spawn(expire(Arc::clone(&shared)));
     serve_clients(&shared, listener, stop).await;
     expiry.abort();
-    shared.decider.burst().time().save();
+    shared.executor.pipeline().time().save();
     Ok(())
 }
 
@@ -257,12 +266,12 @@ fn share(
     addr: SocketAddr,
 ) -> commands::Result<Arc<Shared>> {
     let clients = Clients::new(config.for_connections(addr.port()), Arc::default());
-    let decider = Executor::new(Arc::clone(&opened.engine), Arc::clone(committer), &config)?;
-    let clock = decider.clock();
-    let evicted_keys = Arc::clone(&decider.evicted_keys);
-    let expired_keys = Arc::clone(&decider.expired_keys);
+    let executor = Executor::new(Arc::clone(&opened.engine), Arc::clone(committer), &config)?;
+    let clock = executor.clock();
+    let evicted_keys = Arc::clone(&executor.evicted_keys);
+    let expired_keys = Arc::clone(&executor.expired_keys);
     Ok(Arc::new(Shared {
-        decider,
+        executor,
         queue: resp_server::overload::Queue::default(),
         committer: Arc::clone(committer),
         host: ServerHost {
@@ -282,12 +291,12 @@ fn share(
 /// Removes some expired keys, and updates the clock. Returns whether there may be more expired
 /// keys, and the number of removed keys.
 fn expire_slice(shared: &Shared) -> commands::Result<(bool, usize)> {
-    let mut burst = shared.decider.burst();
-    let swept = burst.expire(EXPIRE_SLICE);
+    let mut pipeline = shared.executor.pipeline();
+    let swept = pipeline.expire(EXPIRE_SLICE);
     if !matches!(swept, Ok((true, _))) {
-        burst.time().follow_wall_clock();
+        pipeline.time().follow_wall_clock();
     }
-    burst.time().save();
+    pipeline.time().save();
     swept
 }
 

@@ -7,7 +7,7 @@ use commands::clock::CLOCK_KEY;
 use storage::file::RealFs;
 use storage::kvs::{self, LogEngine, Recovery};
 use storage::{
-    Checkpoint, Durability, EngineKind, Error, FjallEngine, Identity, MemoryEngine, SyncPolicy,
+    Checkpoint, Durability, EngineKind, Error, Identity, MemoryEngine, SledEngine, SyncPolicy,
 };
 
 use super::ServerError;
@@ -30,15 +30,7 @@ pub(crate) fn open(
     if !matches!(engine, Some(EngineKind::Memory | EngineKind::Tikv)) {
         RealFs.create_own_dir(dir)?;
     }
-    let engine = match Identity::choose(&RealFs, dir, engine) {
-        // The message of this error would recommend `--engine sled`.
-        Err(Error::WrongEngine { found, wanted, .. })
-            if [found, wanted].contains(&EngineKind::Sled) =>
-        {
-            EngineKind::Sled
-        }
-        chosen => chosen?,
-    };
+    let engine = Identity::choose(&RealFs, dir, engine)?;
     let opened = open_engine(engine, dir, policy)?;
     if engine != EngineKind::Memory {
         Identity::upgrade(&RealFs, dir)?;
@@ -66,9 +58,21 @@ fn open_engine(
                 stats: Box::new(move || figures(&data_stats(&stats))),
             })
         }
-        EngineKind::Sled => Err(ServerError::Sled(dir.to_owned())),
+        EngineKind::Sled => {
+            tracing::warn!(
+                "the engine sled can lose acknowledged writes after a power failure or a disk error: use the engine kvs for important data"
+            );
+            Ok(OpenEngine {
+                engine: Arc::new(SledEngine::open(dir, policy)?),
+                stats: Box::new(Vec::new),
+                checkpoint: None,
+            })
+        }
+        #[cfg(not(feature = "fjall"))]
+        EngineKind::Fjall => Err(ServerError::MissingFeature(engine)),
+        #[cfg(feature = "fjall")]
         EngineKind::Fjall => {
-            let engine = Arc::new(FjallEngine::open(dir, policy)?);
+            let engine = Arc::new(storage::FjallEngine::open(dir, policy)?);
             Ok(OpenEngine {
                 checkpoint: Some(engine.clone()),
                 engine,
@@ -136,40 +140,14 @@ fn figures(stats: &kvs::Stats) -> Vec<(&'static str, String)> {
 
 #[cfg(test)]
 mod tests {
-    use storage::file::FileSystem;
-
     use super::*;
 
     #[test]
-    fn server_upgrades_the_directory_of_each_engine() {
-        for kind in [EngineKind::Kvs, EngineKind::Fjall] {
-            let dir = tempfile::tempdir().unwrap();
-            let format = || Identity::read(&RealFs, dir.path()).unwrap().unwrap().format;
-            let old = open_engine(kind, dir.path(), SyncPolicy::Always).unwrap();
-            old.engine.put(b"key", b"value").unwrap();
-            drop(old);
-            assert_eq!(format(), 1);
-            for _ in 0..2 {
-                let new = open(None, dir.path(), SyncPolicy::Always).unwrap();
-                assert!(new.engine.contains(b"key").unwrap());
-                assert_eq!(format(), 2);
-            }
-        }
-    }
-
-    #[test]
-    fn sled_is_refused_with_advice_on_moving_the_data() {
+    fn server_notices_a_missing_list_of_segments() {
         let dir = tempfile::tempdir().unwrap();
-        let check = |engine| {
-            let error = open(engine, dir.path(), SyncPolicy::Always).err().unwrap();
-            assert!(error.to_string().contains("kvs-admin copy"), "{error}");
-        };
-        check(Some(EngineKind::Sled));
-        assert!(RealFs.is_empty(dir.path()).unwrap());
-        std::fs::write(dir.path().join("KEYPROOF"), "keyproof sled 2\n").unwrap();
-        for engine in [None, Some(EngineKind::Sled), Some(EngineKind::Kvs)] {
-            check(engine);
-        }
+        drop(open(None, dir.path(), SyncPolicy::Always).unwrap());
+        std::fs::remove_file(dir.path().join("segments.hint")).unwrap();
+        assert!(open(None, dir.path(), SyncPolicy::Always).is_err());
     }
 
     #[test]

@@ -1,5 +1,5 @@
-//! The writes of a burst (requests that arrived together) that are executed but not yet submitted
-//! to the engine.
+//! The writes of a pipeline (requests that arrived together) that are executed but not yet
+//! submitted to the engine.
 //!
 //! A command that does not read, such as a plain SET, need not wait until earlier changes are in
 //! the engine. Its changes are added to the pending changes, and one batch with one frame in the
@@ -7,7 +7,7 @@
 //! first. So each command sees all earlier changes.
 //!
 //! ```text
-//!   SET a 1   SET b 2   INCR a           SET c 3   end of the burst
+//!   SET a 1   SET b 2   INCR a           SET c 3   end of the pipeline
 //!   `-- pending --'     reads: submit    `-- pending --'  submit
 //! ```
 //!

@@ -16,8 +16,8 @@ use tokio::sync::{mpsc, oneshot};
 
 use super::*;
 
-mod bursts;
 mod damage;
+mod pipelines;
 mod wakeups;
 
 const DEADLINE: Duration = Duration::from_secs(60);
@@ -297,7 +297,7 @@ fn long_keys_expire_on_a_full_disk() {
     engine.submit(&batch).unwrap();
     engine.commit().unwrap();
     disk.set_capacity(Some(disk.used_bytes()));
-    let (has_more, keys) = executor.burst().expire(EXPIRE_SLICE).unwrap();
+    let (has_more, keys) = executor.pipeline().expire(EXPIRE_SLICE).unwrap();
     assert!(has_more && keys > 0);
     committer.stop(committing);
 }

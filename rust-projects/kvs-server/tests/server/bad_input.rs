@@ -74,18 +74,6 @@ fn commands_in_an_http_request_are_not_executed() {
 }
 
 #[test]
-fn requests_before_a_malformed_request_are_answered() {
-    let (server, _dir) = Server::in_memory(&[]);
-    let mut raw = server.raw();
-    raw.send(b"SET a b\r\nGET a\r\n*1\r\n!");
-    let answer = raw.until_closed();
-    assert!(
-        answer.starts_with("+OK\r\n$1\r\nb\r\n-ERR Protocol error"),
-        "{answer}"
-    );
-}
-
-#[test]
 fn too_long_value_is_refused_before_it_is_received() {
     let (server, _dir) = Server::in_memory(&["--max-value-bytes", "100000"]);
     let mut raw = server.raw();

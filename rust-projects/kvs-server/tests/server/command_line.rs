@@ -8,7 +8,7 @@ use std::process::{Command, Output};
 
 use test_support::{Process, stderr, stdout, until};
 
-use crate::harness::{CLIENT, SERVER, Server, client, secret_file};
+use crate::harness::{CLIENT, SERVER, Server, client, engines, secret_file};
 
 fn server(flags: &[&str]) -> Output {
     Command::new(SERVER).args(flags).output().unwrap()
@@ -45,16 +45,28 @@ fn exit_code_is_kept_if_stderr_is_unwritable() {
 
 #[test]
 fn server_exits_after_an_error_even_if_stderr_is_blocked() {
-    let (mut full, _unread) = UnixStream::pair().unwrap();
+    let (mut process, _unread) = start_with_blocked_output(&["-p0", "--data-dir=/dev/null/data"]);
+    let status = until("the server exits", || process.ended());
+    assert_eq!(status.code(), Some(1));
+}
+
+#[test]
+fn server_answers_and_stops_even_if_stderr_is_blocked() {
+    let port = format!("--port={}", test_support::free_ports(1).start);
+    let (mut process, _unread) = start_with_blocked_output(&[&port, "--engine=memory"]);
+    let answers = || bare_client(&["get", "key", &port]).status.success();
+    until("the server answers", || answers().then_some(()));
+    assert!(process.terminate().unwrap().success());
+}
+
+fn start_with_blocked_output(flags: &[&str]) -> (Process, UnixStream) {
+    let (mut full, unread) = UnixStream::pair().unwrap();
     full.set_nonblocking(true).unwrap();
     while full.write(&[0; 4096]).is_ok() {}
     full.set_nonblocking(false).unwrap();
     let mut command = Command::new(SERVER);
-    command.args(["--addr", "127.0.0.1:0", "--data-dir", "/dev/null/data"]);
-    command.stderr(OwnedFd::from(full));
-    let mut process = Process::start(command).unwrap();
-    let status = until("the server exits", || process.ended());
-    assert_eq!(status.code(), Some(1));
+    command.args(flags).stderr(OwnedFd::from(full));
+    (Process::start(command).unwrap(), unread)
 }
 
 #[test]
@@ -163,7 +175,7 @@ fn error_says_which_port_is_in_use() {
 
 #[test]
 fn a_second_server_on_the_same_directory_is_refused() {
-    for engine in ["kvs", "fjall"] {
+    for engine in engines(["kvs", "sled", "fjall"]) {
         let dir = tempfile::tempdir().unwrap();
         let first = Server::start(dir.path(), &["--engine", engine]);
         let refusal = Server::try_start(dir.path(), &["--engine", engine]).err();
@@ -178,11 +190,13 @@ fn a_second_server_on_the_same_directory_is_refused() {
 
 #[test]
 fn engine_of_the_existing_data_is_the_default() {
-    for (engine, other) in [("kvs", "fjall"), ("fjall", "kvs")] {
+    for (engine, other) in [("kvs", "sled"), ("sled", "kvs")] {
         let dir = tempfile::tempdir().unwrap();
         let server = Server::start(dir.path(), &["--engine", engine]);
         assert!(client(&server, &["set", "key", engine]).status.success());
-        assert!(server.terminate().success());
+        let warnings = server.log().matches("can lose acknowledged writes").count();
+        assert_eq!(warnings, usize::from(engine == "sled"));
+        server.kill();
         let refusal = Server::try_start(dir.path(), &["--engine", other])
             .err()
             .unwrap();
@@ -194,6 +208,35 @@ fn engine_of_the_existing_data_is_the_default() {
             format!("{engine}\n")
         );
     }
+}
+
+#[test]
+fn missing_feature_is_refused_with_the_command_that_builds_it() {
+    for (is_built, feature, option) in [
+        (cfg!(feature = "fjall"), "fjall", "--engine=fjall"),
+        (
+            cfg!(feature = "tikv"),
+            "tikv",
+            "--store=tikv://127.0.0.1:1/shop",
+        ),
+    ] {
+        if !is_built {
+            let dir = tempfile::tempdir().unwrap();
+            let mut command = Command::new(SERVER);
+            command.arg(option).current_dir(&dir);
+            let refusal = Server::run(command).err().unwrap();
+            assert!(refusal.contains(&format!("-p kvs-server --features {feature}")));
+            assert_eq!(dir.path().read_dir().unwrap().count(), 0);
+        }
+    }
+}
+
+#[test]
+fn port_replaces_the_port_of_the_address() {
+    let port = test_support::free_ports(1).start.to_string();
+    let (server, _dir) = Server::in_memory(&["--port", &port]);
+    bare_client(&["set", "key", "value", "--port", &port]);
+    assert_eq!(server.keys(), 1);
 }
 
 #[test]
@@ -260,7 +303,7 @@ fn data_directory_that_another_user_has_prepared_is_refused() {
         let output = server(&[
             "--addr=127.0.0.1:0",
             &format!("--data-dir={}", path(name).display()),
-            "--engine=fjall",
+            "--engine=sled",
             "--max-memory=10mb",
         ]);
         let message = stderr(&output);

@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 use redis::Commands;
 use test_support::{Signal, until};
 
-use crate::harness::{Server, client};
+use crate::harness::{Server, client, engines};
 
 #[test]
 fn concurrent_increments_are_exact_and_share_syncs() {
@@ -200,9 +200,9 @@ fn only_the_owner_can_read_an_export() {
 
 #[test]
 fn bgsave_replaces_the_backup_with_the_current_data() {
-    for engine in ["--engine=kvs", "--engine=fjall"] {
+    for engine in engines(["kvs", "fjall"]) {
         let dir = tempfile::tempdir().unwrap();
-        let server = Server::start(dir.path(), &[engine]);
+        let server = Server::start(dir.path(), &["--engine", engine]);
         let mut db = server.connect();
         server.raw().ask(b"LASTSAVE\r\n", b":0\r\n");
         for key in ["first", "second"] {

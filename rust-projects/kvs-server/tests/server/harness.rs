@@ -12,6 +12,12 @@ use test_support::{DEADLINE, Process, private_file, until};
 pub(crate) const SERVER: &str = env!("CARGO_BIN_EXE_kvs-server");
 pub(crate) const CLIENT: &str = env!("CARGO_BIN_EXE_kvs-client");
 
+/// Returns those of `names` that are engines of this build.
+pub(crate) fn engines<const N: usize>(names: [&str; N]) -> impl Iterator<Item = &str> {
+    let is_built = |name: &&str| *name != "fjall" || cfg!(feature = "fjall");
+    names.into_iter().filter(is_built)
+}
+
 /// A running server, killed when dropped.
 pub(crate) struct Server {
     pub(crate) process: Process,

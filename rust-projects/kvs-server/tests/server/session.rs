@@ -6,11 +6,11 @@ use std::time::Duration;
 use redis::{Commands, RedisResult};
 use test_support::{stderr, stdout, until};
 
-use crate::harness::{Server, client, secret_file};
+use crate::harness::{Server, client, engines, secret_file};
 
 #[test]
 fn the_redis_crate_works_against_every_engine() {
-    for engine in ["kvs", "fjall", "memory"] {
+    for engine in engines(["kvs", "sled", "fjall", "memory"]) {
         for sync in ["always", "interval", "never"] {
             let dir = tempfile::tempdir().unwrap();
             let server = Server::start(dir.path(), &["--engine", engine, "--sync", sync]);
@@ -72,21 +72,13 @@ fn requests_before_the_end_of_the_stream_are_answered() {
 }
 
 #[test]
-fn quit_is_answered_and_ends_the_connection() {
-    let (server, _dir) = Server::in_memory(&[]);
-    let mut raw = server.raw();
-    raw.send(b"PING\r\nQUIT\r\nPING\r\n");
-    assert_eq!(raw.until_closed(), "+PONG\r\n+OK\r\n");
-}
-
-#[test]
 fn hello_switches_to_resp3() {
     let (server, _dir) = Server::in_memory(&[]);
     let mut raw = server.raw();
     raw.ask(b"GET absent\r\n", b"$-1\r\n");
     raw.ask(b"HELLO 3\r\n", b"%");
     let mut raw = server.raw();
-    raw.send(b"HELLO 3\r\nPING\r\nGET absent\r\nQUIT\r\n");
+    raw.send(b"HELLO 3\r\nPING\r\nGET absent\r\nQUIT\r\nPING\r\n");
     let all = raw.until_closed();
     assert!(all.ends_with("+PONG\r\n_\r\n+OK\r\n"), "{all}");
 }

@@ -68,7 +68,7 @@ pub trait File: Send + Sync + fmt::Debug {
 
     /// Reserves disk blocks for the first `len` bytes without changing the file's length, so that a
     /// full disk causes an error now and not at a later write. Does nothing on file systems
-    /// without this operation.
+    /// without this operation, and outside of Linux.
     ///
     /// # Errors
     /// I/O errors; [`crate::Error::DiskFull`].

@@ -139,9 +139,11 @@ impl File for RealFile {
     }
 
     fn sync_data(&self) -> Result<()> {
+        // On macOS, the standard library uses F_FULLFSYNC, which also empties the disk's cache.
         self.file.sync_data().map_err(self.fail("sync"))
     }
 
+    #[cfg(target_os = "linux")]
     fn allocate(&self, len: u64) -> Result<()> {
         // Skip the bytes that have blocks already: some file systems demand free space for the
         // whole range.
@@ -165,6 +167,11 @@ impl File for RealFile {
         }
     }
 
+    #[cfg(not(target_os = "linux"))]
+    fn allocate(&self, _len: u64) -> Result<()> {
+        Ok(())
+    }
+
     fn free_space(&self) -> u64 {
         rustix::fs::fstatvfs(&self.file)
             .map_or(0, |disk| disk.f_bavail.saturating_mul(disk.f_frsize))
@@ -172,6 +179,7 @@ impl File for RealFile {
 
     fn drop_cache(&self) {
         // Ignore errors: dropping the cache is only advice to the operating system.
+        #[cfg(target_os = "linux")]
         let _ = rustix::fs::fadvise(&self.file, 0, None, rustix::fs::Advice::DontNeed);
     }
 }

@@ -6,12 +6,14 @@ use std::sync::atomic::Ordering;
 
 use bytes::Bytes;
 
-use super::format::{CHECK_LEN, Change, FRAME_LEN, FrameKind, FrameWriter, Record};
+use super::format::{
+    CHECK_LEN, Change, FRAME_LEN, FrameKind, FrameWriter, Record, put_len, tombstone_len,
+};
 use super::index::Version;
 use super::pending::{Pending, PendingFrame};
 use super::read::{Scan, Step};
 use super::reserve::Purpose;
-use super::shared::{EngineInner, RangeDeletion, Writer, put_len, tombstone_len};
+use super::shared::{EngineInner, RangeDeletion, Writer};
 use crate::batch::last_range_deletions;
 use crate::{Batch, Direction, KeyRange, Limits, Op, Result, Seq};
 

@@ -36,23 +36,19 @@
 //!                      ^ hand                     evict the next block, store the new one
 //! ```
 
-use std::fmt;
-use std::ops::Range;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, Weak};
 
-use arc_swap::{ArcSwapOption, Guard};
+use arc_swap::Guard;
 use bytes::Bytes;
 
+use super::block::{BLOCK, Block, Blocks};
 use super::format::CHECK_LEN;
 use super::index::{ValueLocation, Version};
 use super::segment::{Segment, SegmentSet, record_value, value_matches};
-use super::shared::lock;
 use crate::Result;
+use crate::mutex::lock;
 
-/// Size of a block in bytes: the unit in which the cache reads and evicts; the page size of most
-/// systems.
-const BLOCK: usize = 4096;
 /// Longest value that is cached, in bytes, including its checksum.
 const LONGEST: usize = 4 * BLOCK;
 /// Memory that a cached block takes, in bytes: the block, the counters of its `Arc`, and its entry
@@ -62,64 +58,16 @@ const COST: usize = size_of::<Block>() + 2 * size_of::<usize>() + size_of::<Plac
 /// anyway. Limits the time for which other threads wait for the lock.
 const SPARED: usize = 64;
 
-/// The content of one block of a segment's file at the time of reading.
-#[derive(Debug)]
-struct Block {
-    /// True if the block was read since the CLOCK algorithm last looked at it.
-    used: AtomicBool,
-    /// Number of valid bytes: fewer than `BLOCK` if the segment ended within this block when the
-    /// block was read.
-    len: u32,
-    bytes: [u8; BLOCK],
-}
-
-impl Block {
-    fn read(segment: &Segment, number: usize) -> Result<Self> {
-        let start = (number * BLOCK) as u64;
-        let len = segment.size().saturating_sub(start).min(BLOCK as u64);
-        let mut bytes = [0; BLOCK];
-        segment.read_at(&mut bytes[..len as usize], start)?;
-        Ok(Self {
-            used: AtomicBool::new(false),
-            len: len as u32,
-            bytes,
-        })
-    }
-
-    fn get(&self, range: Range<usize>) -> Option<&[u8]> {
-        self.bytes[..self.len as usize].get(range)
-    }
-
-    fn set_used(&self) {
-        // Do not store if the value is already `true`: every store evicts the cache line from the
-        // other processors.
-        if !self.used.load(Ordering::Relaxed) {
-            self.used.store(true, Ordering::Relaxed);
-        }
-    }
-}
-
-/// The cached blocks of one segment, by block number.
-pub(super) struct Blocks {
-    slots: Box<[ArcSwapOption<Block>]>,
-}
-
-impl Blocks {
-    /// Creates a table for a file of `bytes` bytes, with an empty slot for each block.
-    pub(super) fn new(bytes: u64) -> Self {
-        let slots = bytes.div_ceil(BLOCK as u64);
-        Self {
-            slots: (0..slots).map(|_| ArcSwapOption::empty()).collect(),
-        }
-    }
-}
-
-impl fmt::Debug for Blocks {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Blocks")
-            .field("slots", &self.slots.len())
-            .finish_non_exhaustive()
-    }
+fn read_block(segment: &Segment, number: usize) -> Result<Block> {
+    let start = (number * BLOCK) as u64;
+    let len = segment.size().saturating_sub(start).min(BLOCK as u64);
+    let mut bytes = [0; BLOCK];
+    segment.read_at(&mut bytes[..len as usize], start)?;
+    Ok(Block {
+        used: AtomicBool::new(false),
+        len: len as u32,
+        bytes,
+    })
 }
 
 /// Loads the beginning, middle and end of the values at `spots` into the processor's cache, if
@@ -279,7 +227,7 @@ impl Cache {
             block.set_used();
             return Ok(found);
         }
-        let block = Arc::new(Block::read(segment, number)?);
+        let block = Arc::new(read_block(segment, number)?);
         self.keep(blocks, number, &block);
         Ok(Guard::from_inner(Some(block)))
     }

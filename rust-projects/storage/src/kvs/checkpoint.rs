@@ -10,12 +10,13 @@ use std::sync::atomic::Ordering;
 
 use super::format::{HEADER_LEN, Header, SegmentKind};
 use super::hint::hint_path;
+use super::report::{FindingKind, Report};
 use super::segment::{Segment, is_log};
 use super::segment_list;
-use super::shared::{EngineInner, lock};
-use super::verify::{FindingKind, Report};
+use super::shared::EngineInner;
 use super::{IDENTITY, Options};
 use crate::file::{File, FileSystem};
+use crate::mutex::lock;
 use crate::{Error, Identity, Result, log};
 
 /// Ends the log in a new copy of a directory, so that [`super::verify`] can later tell damage from

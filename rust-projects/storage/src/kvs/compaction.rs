@@ -14,19 +14,20 @@
 //!    in the victims. A tombstone that no longer hides a record is dropped.
 
 use std::collections::BTreeMap;
-use std::ops::Range;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use bytes::Bytes;
 
-use super::format::{Change, Frame, HEADER_LEN, PlacedRecord};
+use super::format::{Change, Frame, HEADER_LEN, PlacedRecord, put_len, tombstone_len};
 use super::hint::hint_path;
 use super::index::{Positions, Version};
 use super::output::Output;
+use super::plan::{KeyList, Move, Plan, RangeMove, Replaced};
 use super::reserve::Purpose;
 use super::segment::{self, Segment};
-use super::shared::{EngineInner, lock, put_len, tombstone_len};
+use super::shared::EngineInner;
+use crate::mutex::lock;
 use crate::{Error, Result};
 
 /// Number of records that compaction handles at a time, for example each time it takes the writer's
@@ -47,54 +48,6 @@ const SMALL_DIVISOR: u64 = 64;
 /// A callback that limits the speed of compaction. It receives the number of bytes just read or
 /// written, and returns `false` to cancel.
 pub(super) type Pace<'a> = &'a dyn Fn(u64) -> bool;
-
-/// A version of a key that compaction copies to another segment.
-#[derive(Debug)]
-struct Move {
-    key: Bytes,
-    from: Version,
-    to: Version,
-}
-
-/// A range deletion that compaction copies to another segment.
-#[derive(Debug)]
-struct RangeMove {
-    id: u32,
-    to: u32,
-}
-
-/// Copies of keys, one after the other in one allocation.
-#[derive(Debug, Default)]
-struct KeyList {
-    bytes: Vec<u8>,
-    ranges: Vec<Range<usize>>,
-}
-
-impl KeyList {
-    fn push(&mut self, key: &[u8]) {
-        let start = self.bytes.len();
-        self.bytes.extend_from_slice(key);
-        self.ranges.push(start..self.bytes.len());
-    }
-}
-
-/// The changes that compaction makes to the index once its output is durable.
-#[derive(Debug, Default)]
-struct Plan {
-    moves: Vec<Move>,
-    range_moves: Vec<RangeMove>,
-    /// Keys of put records that were not copied, because no reader needs these values any more.
-    stale: KeyList,
-    /// Bytes of superseded versions that were copied because open snapshots need them.
-    pinned: u64,
-}
-
-/// Segments whose live records were copied, but whose files still exist.
-#[derive(Debug)]
-pub(super) struct Replaced {
-    segments: Vec<Arc<Segment>>,
-    plan: Plan,
-}
 
 impl EngineInner {
     /// Compacts some segments if there is enough garbage, and returns whether it did. `pace` limits

@@ -11,13 +11,20 @@ use std::ops::Bound;
 
 use bytes::{BufMut, Bytes};
 
-use crate::log::{self, Cursor, FrameHead, Layout, RawFrame, SegmentHeader, put_varint};
-use crate::{KeyRange, Seq};
+use crate::log::{
+    self, Cursor, FrameHead, Layout, RawFrame, SegmentHeader, put_varint, varint_len,
+};
+use crate::{EngineKind, Identity, KeyRange, Owner, Seq};
 
 pub use crate::log::{FRAME_LEN, HEADER_LEN};
 
 /// Version of the engine's format, in the identity file and in every segment.
 pub const FORMAT: u32 = 1;
+/// The content of the identity file in a directory of this engine.
+pub(super) const IDENTITY: Identity = Identity {
+    owner: Owner::Engine(EngineKind::Kvs),
+    format: FORMAT,
+};
 /// Length of the checksum that follows each value, in bytes.
 pub const CHECK_LEN: usize = 4;
 
@@ -396,6 +403,26 @@ pub(super) fn take_bound(cursor: &mut Cursor<'_>) -> Option<Bound<Bytes>> {
         1 => Some(Bound::Included(key)),
         2 => Some(Bound::Excluded(key)),
         _ => None,
+    }
+}
+
+/// Returns the length of a put's record in bytes.
+pub(super) fn put_len(key_len: usize, value_len: usize) -> u64 {
+    let lengths = varint_len(key_len as u64) + varint_len(value_len as u64);
+    1 + lengths + (key_len + value_len + CHECK_LEN) as u64
+}
+
+/// Returns the length of a tombstone's record in bytes.
+pub(super) fn tombstone_len(key_len: usize) -> u64 {
+    1 + varint_len(key_len as u64) + key_len as u64
+}
+
+/// Returns the length of a record in bytes, without the sequence number that compaction adds.
+pub(super) fn record_len(change: &Change<'_>) -> u64 {
+    match change {
+        Change::Put { key, value } => put_len(key.len(), value.len()),
+        Change::Delete { key } => tombstone_len(key.len()),
+        Change::DeleteRange { range } => 1 + range.encoded_len(),
     }
 }
 

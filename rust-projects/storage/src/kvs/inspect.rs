@@ -3,15 +3,14 @@
 
 use std::path::{Path, PathBuf};
 
-use super::IDENTITY;
-use super::format::{FrameKind, HEADER_LEN, Header, SegmentKind};
+use super::format::{FrameKind, HEADER_LEN, Header, IDENTITY, SegmentKind};
 use super::hint::{self, Hint, HintBuilder, hint_path};
 use super::recovery::tail_candidates;
-use super::segment::{self, ScanEnd, segment_id};
+use super::report::{Finding, FindingKind, HintState, Progress, Report, SegmentReport};
+use super::segment::{self, ScanEnd, read_block, read_readable, segment_id};
 use super::segment_list;
-use super::verify::{Finding, FindingKind, HintState, Progress, Report, SegmentReport};
 use super::walk::Walk;
-use crate::file::{DirLock, File, FileSystem};
+use crate::file::{DirLock, FileSystem};
 use crate::{Error, Identity, Result};
 
 /// The findings of [`super::verify`], and the actions that [`super::repair`] would take.
@@ -221,43 +220,6 @@ impl Found {
     fn place(&self) -> (u32, SegmentKind, u64) {
         let kind = self.header().map_or(SegmentKind::Log, |header| header.kind);
         (self.id, kind, self.len)
-    }
-}
-
-/// Offset and length of a part of a file, in bytes.
-type Extent = (u64, u64);
-
-/// Reads a file, with zeros for the blocks that the disk fails to read. Also returns the location
-/// of those blocks.
-pub(super) fn read_readable(files: &dyn FileSystem, path: &Path) -> Result<(Vec<u8>, Vec<Extent>)> {
-    const BLOCK: usize = 4096;
-    let file = files.open_to_read(path)?;
-    let mut bytes = vec![0; file.len()? as usize];
-    let mut unreadable = Vec::new();
-    if read_block(&*file, &mut bytes, 0)? {
-        return Ok((bytes, unreadable));
-    }
-    let mut offset = 0;
-    for block in bytes.chunks_mut(BLOCK) {
-        let len = block.len() as u64;
-        if !read_block(&*file, block, offset)? {
-            unreadable.push((offset, len));
-        }
-        offset += len;
-    }
-    Ok((bytes, unreadable))
-}
-
-/// Reads into `block`, or fills it with zeros if the disk fails to read it. Returns whether the
-/// read succeeded.
-fn read_block(file: &dyn File, block: &mut [u8], offset: u64) -> Result<bool> {
-    match file.read_exact_at(block, offset) {
-        Ok(()) => Ok(true),
-        Err(error) if error.is_damage() => {
-            block.fill(0);
-            Ok(false)
-        }
-        Err(error) => Err(error),
     }
 }
 

@@ -2,15 +2,17 @@
 //! disk-space reserve.
 
 use std::cell::{Cell, LazyCell};
-use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
-use std::sync::{Arc, Condvar, Mutex, PoisonError};
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
 use super::hint::write_hint;
 use super::scrub::{self, Scrubber};
 use super::segment::Segment;
-use super::shared::{EngineInner, lock};
+use super::shared::EngineInner;
+use super::signal::BUSY_READS;
+use crate::mutex::lock;
 use crate::{Error, Result, SyncPolicy};
 
 /// Interval at which the maintenance thread looks for work.
@@ -20,11 +22,6 @@ const TICK: Duration = Duration::from_millis(100);
 const HURRY: u64 = 4;
 /// Amount of garbage, in segments, up to which compaction always has a speed limit.
 const BACKLOG_SEGMENTS: u64 = 8;
-/// Memory of deleted keys, in segments, from which writes of long keys wait for compaction: at most
-/// 1 µs for each byte of these keys.
-const DELETED_SEGMENTS: u64 = 4;
-/// Maximum time for which one write waits for compaction.
-const MAX_STALL: Duration = Duration::from_secs(3);
 /// Pause after background work has failed. Without this pause, a damaged segment would be read
 /// again and again.
 const RETRY: Duration = Duration::from_secs(1);
@@ -33,64 +30,6 @@ const RETRY: Duration = Duration::from_secs(1);
 /// had [`BUSY_READS`].
 const IDLE_TIME: Duration = Duration::from_secs(2);
 const IDLE_BYTES: u64 = 64 << 10;
-const BUSY_READS: u32 = 1000;
-
-/// A signal that wakes the background threads.
-#[derive(Debug, Default)]
-pub(super) struct Signal {
-    stop: AtomicBool,
-    behind: AtomicBool,
-    /// Number of point reads in the current [`TICK`], up to about [`BUSY_READS`].
-    reads: AtomicU32,
-    mutex: Mutex<()>,
-    changed: Condvar,
-}
-
-impl Signal {
-    fn is_stopping(&self) -> bool {
-        self.stop.load(Ordering::Acquire)
-    }
-
-    fn raise(&self, flag: &AtomicBool) {
-        // No lock is needed if the flag is already set.
-        if !flag.load(Ordering::Acquire) {
-            let _guard = lock(&self.mutex);
-            flag.store(true, Ordering::Release);
-            self.changed.notify_all();
-        }
-    }
-
-    /// Counts a point read. Stops at [`BUSY_READS`], so that busy threads do not compete for the
-    /// counter.
-    #[inline]
-    pub(super) fn count_read(&self) {
-        if self.reads.load(Ordering::Relaxed) < BUSY_READS {
-            self.reads.fetch_add(1, Ordering::Relaxed);
-        }
-    }
-
-    /// Asks the sync thread to sync.
-    pub(super) fn write_behind(&self) {
-        self.raise(&self.behind);
-    }
-
-    /// Waits until `flag` is set, but at most for `time`. Returns `false` as soon as the thread
-    /// must stop.
-    fn wait_for(&self, flag: &AtomicBool, time: Duration) -> bool {
-        let is_idle = || !self.is_stopping() && !flag.load(Ordering::Acquire);
-        let guard = lock(&self.mutex);
-        let _guard = self
-            .changed
-            .wait_timeout_while(guard, time, |()| is_idle())
-            .unwrap_or_else(PoisonError::into_inner);
-        !self.is_stopping()
-    }
-
-    /// Waits for `time`. Returns `false` as soon as the thread must stop.
-    fn pause(&self, time: Duration) -> bool {
-        self.wait_for(&self.stop, time)
-    }
-}
 
 /// The background threads of an engine. Dropping this value ends the threads and waits for them.
 #[derive(Debug)]
@@ -242,30 +181,6 @@ impl<'a> Pacer<'a> {
 }
 
 impl EngineInner {
-    /// Delays a write of `key_bytes` bytes of long keys while deleted keys take too much memory.
-    /// Clients can create and delete long keys faster than compaction removes them from the
-    /// index. The delay is limited, because a snapshot can keep compaction from removing any.
-    pub(super) fn wait_for_compaction(&self, key_bytes: u64) {
-        if key_bytes == 0 || !self.options.background {
-            return;
-        }
-        let is_behind = || {
-            let memory = lock(&self.writer).key_memory;
-            memory.deleted
-                > memory
-                    .live
-                    .max(DELETED_SEGMENTS * self.options.segment_bytes)
-        };
-        let deadline = Instant::now() + Duration::from_micros(key_bytes).min(MAX_STALL);
-        while is_behind() && Instant::now() < deadline {
-            std::thread::sleep(
-                deadline
-                    .saturating_duration_since(Instant::now())
-                    .min(TICK / 10),
-            );
-        }
-    }
-
     /// Does all background work that is due: allocates the disk-space reserve, writes the hint
     /// files of sealed segments, and compacts until there is little garbage. `pace` limits the
     /// speed of compaction.

@@ -18,7 +18,7 @@
 //! # Limits
 //!
 //! Every key is in memory, and takes about 60 bytes in addition to the key itself (measured:
-//! `docs/benchmarks.md`). For key sets larger than memory use [`crate::FjallEngine`]. Values longer
+//! `docs/benchmarks.md`). For key sets larger than memory use the engine `fjall`. Values longer
 //! than 16 KiB are cached by the operating system only.
 //!
 //! # How it works
@@ -31,16 +31,21 @@
 //!     +-- index (key -> seq, segment, offset) --> ring of pending frames, else cached blocks, else the file
 //! ```
 //!
-//! | file | what it holds |
+//! Each layer uses only the layers below it:
+//!
+//! | files | layer |
 //! |---|---|
-//! | `format`, `segment`, `hint` | the bytes on disk: `docs/format-kvs.md` |
-//! | `index`, `snapshot`, `read`, `cache` | keys in memory and how readers use them |
-//! | `shared`, `pending` | the write path: apply now, commit in groups |
-//! | `recovery`, `sweep`, `segment_list` | which data is valid after a crash |
-//! | `compaction`, `output`, `reserve`, `maintenance` | getting rid of garbage, also on a full disk |
 //! | `verify`, `inspect`, `walk`, `repair` | finding damage and salvaging what is intact |
+//! | `maintenance`, `compaction`, `output`, `scrub`, `checkpoint` | background work and copies |
+//! | `recovery`, `sweep`, `segment_list` | which data is valid after a crash |
+//! | `write`, `apply`, `read` | the write path and the read path |
+//! | `shared` | the state of an open engine |
+//! | `cache`, `pending`, `snapshot`, `signal`, `plan` | the parts of this state |
+//! | `segment`, `block`, `hint`, `reserve` | files |
+//! | `format`, `index`, `report` | the bytes on disk (`docs/format-kvs.md`), and data in memory |
 
 mod apply;
+mod block;
 mod cache;
 mod checkpoint;
 mod compaction;
@@ -52,18 +57,22 @@ mod maintenance;
 mod options;
 mod output;
 mod pending;
+mod plan;
 mod read;
 mod recovery;
 mod repair;
+mod report;
 mod reserve;
 mod scrub;
 pub mod segment;
 mod segment_list;
 mod shared;
+mod signal;
 mod snapshot;
 mod sweep;
 mod verify;
 mod walk;
+mod write;
 
 use std::path::Path;
 use std::sync::atomic::{AtomicU32, AtomicU64, Ordering};
@@ -77,30 +86,28 @@ pub use checkpoint::seal_copy;
 pub use hint::decode_any as decode_hint_for_fuzzing;
 pub use options::{CutTail, Options, Recovery, Stats};
 pub use repair::{Action, RepairReport, plan_repair, repair};
+pub use report::{Finding, FindingKind, HintState, Progress, Report, SegmentReport};
 pub use reserve::{Purpose, Reserve};
 pub use segment_list::has_unusable_list;
-pub use verify::{Finding, FindingKind, HintState, Progress, Report, SegmentReport, verify};
+pub use verify::verify;
 
 use self::apply::WriteInput;
 use self::cache::Cache;
+use self::format::IDENTITY;
 use self::hint::{hint_path, write_hint};
-use self::maintenance::{Background, Signal};
+use self::maintenance::Background;
 use self::pending::Ring;
-use self::read::{Position, View};
+use self::read::{Pin, Position, View};
 use self::recovery::{Recovered, recover};
 use self::segment::{Segment, SegmentSet, segment_id};
-use self::shared::{Counters, EngineInner, Group, Writer, lock};
-use self::snapshot::{Pin, Registry};
+use self::shared::{Counters, EngineInner, Group, Writer};
+use self::signal::Signal;
+use self::snapshot::Registry;
 use crate::file::{DirLock, FileSystem};
+use crate::mutex::lock;
 use crate::{
     Batch, Checkpoint, Direction, Durability, Engine, EngineKind, Entries, Error, Identity,
-    KeyRange, Keys, Limits, Owner, Reader, Result, Seq, Snapshots, SyncPolicy, Usage,
-};
-
-/// The content of the identity file in a directory of this engine.
-pub(crate) const IDENTITY: Identity = Identity {
-    owner: Owner::Engine(EngineKind::Kvs),
-    format: format::FORMAT,
+    KeyRange, Keys, Limits, Reader, Result, Seq, Snapshots, SyncPolicy, Usage,
 };
 
 /// A handle to an open log engine. Clones share the engine; dropping the last handle closes the

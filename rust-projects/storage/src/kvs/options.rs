@@ -4,7 +4,7 @@ use std::hash::{BuildHasher, Hasher, RandomState};
 use std::sync::Arc;
 use std::time::Duration;
 
-use super::Reserve;
+use super::reserve::Reserve;
 use crate::file::{FileSystem, RealFs};
 use crate::{Limits, Seq, SyncPolicy};
 

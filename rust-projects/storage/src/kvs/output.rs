@@ -5,11 +5,12 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
-use super::format::{FRAME_LEN, FrameKind, FrameWriter, HEADER_LEN, Header, Record, SegmentKind};
+use super::format::{
+    FRAME_LEN, FrameKind, FrameWriter, HEADER_LEN, Header, Record, SegmentKind, record_len,
+};
 use super::hint::write_hint;
 use super::reserve::{Purpose, Reserve};
 use super::segment::{Segment, segment_path, temporary_path};
-use super::shared::record_len;
 use crate::file::{File, FileSystem};
 use crate::log::salt;
 use crate::{Result, Seq};

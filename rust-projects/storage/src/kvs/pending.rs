@@ -11,8 +11,8 @@ use bytes::Bytes;
 
 use super::index::Version;
 use super::segment::Segment;
-use super::shared::lock;
 use crate::Seq;
+use crate::mutex::lock;
 
 /// A frame that is not in its file yet.
 #[derive(Debug)]

@@ -8,10 +8,11 @@ use std::sync::atomic::Ordering;
 use bytes::Bytes;
 
 use super::cache;
+use super::format::put_len;
 use super::index::{Found, Index, LeafView, ValueLocation, Version};
 use super::segment::segment_path;
-use super::shared::{EngineInner, lock, put_len};
-use super::snapshot::Pin;
+use super::shared::EngineInner;
+use crate::mutex::lock;
 use crate::{Direction, Entries, Error, KeyRange, Keys, Reader, Result, Seq, Usage};
 
 /// Number of keys that are prefetched together. Each key borrows a leaf from arc-swap, which has
@@ -313,6 +314,30 @@ impl Scan {
             (Bound::Included(key), Direction::Reverse) => Some([key, &[0][..]].concat().into()),
             (Bound::Included(key) | Bound::Excluded(key), _) => Some(key[..].into()),
         }
+    }
+}
+
+/// The registration of a reader at position `seq`. Until it is dropped, all versions that a reader
+/// sees at this position are kept and can be read.
+#[derive(Debug)]
+pub(super) struct Pin {
+    pub(super) shared: Arc<EngineInner>,
+    pub(super) seq: Seq,
+}
+
+impl Pin {
+    pub(super) fn new(shared: &Arc<EngineInner>, position: impl FnOnce() -> Seq) -> Self {
+        let seq = shared.snapshots.register(position);
+        Self {
+            shared: Arc::clone(shared),
+            seq,
+        }
+    }
+}
+
+impl Drop for Pin {
+    fn drop(&mut self) {
+        self.shared.snapshots.release(self.seq);
     }
 }
 

@@ -16,13 +16,13 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
-use super::format::{HEADER_LEN, Header, SegmentKind};
+use super::format::{HEADER_LEN, Header, SegmentKind, put_len, tombstone_len};
 use super::hint::{Hint, HintBuilder, HintRecord, HintRecords, durable_len, hint_path};
 use super::index::{Builder, Index, Version};
 use super::options::{CutTail, Recovery};
-use super::segment::{self, Damage, MAX_OPEN_FILES, Segment, segment_id};
+use super::segment::{self, Damage, MAX_OPEN_FILES, Segment, read_readable, segment_id};
 use super::segment_list;
-use super::shared::{Columns, KeyMemory, RangeDeletion, put_len, tombstone_len};
+use super::shared::{Columns, KeyMemory, RangeDeletion};
 use super::sweep::RangeSweep;
 use crate::file::FileSystem;
 use crate::log;
@@ -241,7 +241,7 @@ fn read_hint(
         return Ok((None, 0));
     }
     // If the disk cannot read a block, the checksum is wrong, and the hint file is not used.
-    let (bytes, _) = super::inspect::read_readable(files, &hint)?;
+    let (bytes, _) = read_readable(files, &hint)?;
     let durable = durable_len(&bytes, header);
     if durable > len {
         let what = "the segment is shorter than its hint file records";

@@ -8,8 +8,8 @@ use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
 
-use super::shared::lock;
 use crate::file::FileSystem;
+use crate::mutex::lock;
 use crate::{Batch, Error, Op, Result};
 
 /// Name of the file in the data directory.
@@ -214,7 +214,7 @@ mod tests {
         let disk = FaultFs::new();
         disk.set_capacity(Some(64 << 20));
         let files: Arc<dyn FileSystem> = Arc::new(disk);
-        // Version 0.1 allocates the blocks, but leaves the length at 0.
+        // A crash can leave the blocks allocated, but the length at 0.
         files
             .create(Path::new("/RESERVE"))
             .unwrap()

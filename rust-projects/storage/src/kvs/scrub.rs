@@ -2,12 +2,13 @@
 //! damage in values that clients rarely read.
 
 use std::ops::Bound;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use super::read::Scan;
-use super::segment::Segment;
-use super::shared::{EngineInner, lock};
-use crate::{Direction, Error, KeyRange};
+use super::segment::unreadable_as_damage;
+use super::shared::EngineInner;
+use crate::mutex::lock;
+use crate::{Direction, KeyRange};
 
 /// Time between the start of the engine and the first step, and between two steps.
 pub(super) const STEP_PAUSE: Duration = Duration::from_secs(2);
@@ -65,38 +66,6 @@ impl Scrubber {
     }
 }
 
-/// Turns an error into [`Error::Corrupt`] if [`Error::is_damage`] is true.
-fn unreadable_as_damage(error: Error, offset: u32) -> Error {
-    match &error {
-        Error::Io { path, source, .. } if error.is_damage() => {
-            Error::corrupt(path, offset.into(), format!("cannot read it: {source}"))
-        }
-        _ => error,
-    }
-}
-
-impl EngineInner {
-    /// Makes background work skip `segment` for some time if `error` shows that it is damaged, so
-    /// that the work on the other segments continues. Returns the error.
-    pub(super) fn skip_if_damaged(&self, segment: &Segment, error: Error) -> Error {
-        let error = unreadable_as_damage(error, 0);
-        if self.record_damage(&error) {
-            *lock(&segment.damaged_at) = Some(Instant::now());
-        }
-        error
-    }
-
-    /// Keeps `error` for [`super::LogEngine::damage`] and returns true, if it reports a damaged
-    /// file.
-    #[cold]
-    pub(super) fn record_damage(&self, error: &Error) -> bool {
-        if error.is_damage() {
-            *lock(&self.damage) = Some(unreadable_as_damage(error.clone(), 0));
-        }
-        error.is_damage()
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use std::os::unix::fs::FileExt;
@@ -104,7 +73,7 @@ mod tests {
     use super::*;
     use crate::file::fault::{Fault, FaultFs, Operation};
     use crate::kvs::{LogEngine, Options};
-    use crate::{Engine, SyncPolicy};
+    use crate::{Engine, Error, SyncPolicy};
 
     #[test]
     fn scrubbing_reports_an_unreadable_value() {

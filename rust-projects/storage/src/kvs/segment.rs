@@ -8,14 +8,14 @@ use std::time::{Duration, Instant};
 use arc_swap::ArcSwap;
 use bytes::Bytes;
 
-use super::cache::Blocks;
+use super::block::Blocks;
 use super::format::{
     self, CHECK_LEN, FRAME_LEN, Frame, FrameKind, HEADER_LEN, Header, LAYOUT, SegmentKind,
 };
 use super::index::Version;
-use super::shared::lock;
 use crate::file::{self, File, FileSystem};
 use crate::log::{self, Piece, Pieces, salt};
+use crate::mutex::lock;
 use crate::{Error, Result, Seq};
 
 pub use crate::log::Damage;
@@ -458,4 +458,51 @@ fn intact_frame(raw: log::RawFrame<'_>) -> std::result::Result<Frame<'_>, String
 /// Returns true if the segment belongs to the log, and false if compaction wrote it.
 pub(super) fn is_log(segment: &Segment) -> bool {
     segment.header.kind == SegmentKind::Log
+}
+
+/// Offset and length of a part of a file, in bytes.
+pub(super) type Extent = (u64, u64);
+
+/// Reads a file, with zeros for the blocks that the disk fails to read. Also returns the location
+/// of those blocks.
+pub(super) fn read_readable(files: &dyn FileSystem, path: &Path) -> Result<(Vec<u8>, Vec<Extent>)> {
+    const BLOCK: usize = 4096;
+    let file = files.open_to_read(path)?;
+    let mut bytes = vec![0; file.len()? as usize];
+    let mut unreadable = Vec::new();
+    if read_block(&*file, &mut bytes, 0)? {
+        return Ok((bytes, unreadable));
+    }
+    let mut offset = 0;
+    for block in bytes.chunks_mut(BLOCK) {
+        let len = block.len() as u64;
+        if !read_block(&*file, block, offset)? {
+            unreadable.push((offset, len));
+        }
+        offset += len;
+    }
+    Ok((bytes, unreadable))
+}
+
+/// Reads into `block`, or fills it with zeros if the disk fails to read it. Returns whether the
+/// read succeeded.
+pub(super) fn read_block(file: &dyn File, block: &mut [u8], offset: u64) -> Result<bool> {
+    match file.read_exact_at(block, offset) {
+        Ok(()) => Ok(true),
+        Err(error) if error.is_damage() => {
+            block.fill(0);
+            Ok(false)
+        }
+        Err(error) => Err(error),
+    }
+}
+
+/// Turns an error into [`Error::Corrupt`] if [`Error::is_damage`] is true.
+pub(super) fn unreadable_as_damage(error: Error, offset: u32) -> Error {
+    match &error {
+        Error::Io { path, source, .. } if error.is_damage() => {
+            Error::corrupt(path, offset.into(), format!("cannot read it: {source}"))
+        }
+        _ => error,
+    }
 }

@@ -7,10 +7,11 @@
 use std::path::{Path, PathBuf};
 
 use super::reserve::Purpose;
-use super::segment::{segment_id, segment_path};
-use super::shared::{EngineInner, lock};
+use super::segment::{read_readable, segment_id, segment_path};
+use super::shared::EngineInner;
 use crate::file::FileSystem;
 use crate::identity::UPGRADED_FORMAT;
+use crate::mutex::lock;
 use crate::{Error, Identity, Result};
 
 /// Describes a result of [`missing`], for error messages and reports.
@@ -21,8 +22,7 @@ pub(super) fn describe_missing(path: &Path) -> &'static str {
     }
 }
 
-/// Returns the path of the list. Version 0.1 does not update the list, but removes a file with this
-/// extension. So the list cannot become outdated if that version opens the directory.
+/// Returns the path of the list.
 pub(super) fn path(dir: &Path) -> PathBuf {
     dir.join("segments.hint")
 }
@@ -32,7 +32,7 @@ pub(super) fn read(files: &dyn FileSystem, dir: &Path) -> Result<Option<Vec<u32>
     if !files.exists(&path(dir))? {
         return Ok(Some(Vec::new()));
     }
-    let (bytes, _) = super::inspect::read_readable(files, &path(dir))?;
+    let (bytes, _) = read_readable(files, &path(dir))?;
     if bytes.is_empty() {
         return Ok(Some(Vec::new()));
     }

@@ -1,36 +1,24 @@
-//! The state that all parts of the engine share, and the write path: batches are applied
-//! immediately and committed in groups.
+//! The state that all parts of the engine share.
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::sync::atomic::{AtomicU32, AtomicU64, Ordering};
-use std::sync::{Arc, Condvar, Mutex, MutexGuard, OnceLock, PoisonError};
+use std::sync::{Arc, Condvar, Mutex, OnceLock};
+use std::time::Instant;
 
-use super::apply::WriteInput;
 use super::cache::Cache;
-use super::compaction::Replaced;
-use super::format::{CHECK_LEN, Change, FRAME_LEN, HEADER_LEN};
+use super::format::{FRAME_LEN, put_len, tombstone_len};
 use super::index::{Index, Positions, Version};
-use super::maintenance::Signal;
 use super::options::{Options, Recovery};
-use super::pending::{Pending, PendingFrame, Ring};
-use super::reserve::{Purpose, Reserve};
-use super::segment::{Segment, SegmentSet};
+use super::pending::{Pending, Ring};
+use super::plan::Replaced;
+use super::reserve::Reserve;
+use super::segment::{Segment, SegmentSet, unreadable_as_damage};
+use super::signal::Signal;
 use super::snapshot::Registry;
 use crate::file::DirLock;
-use crate::log::varint_len;
-use crate::{Error, Result, Seq, SyncPolicy, Usage};
-
-/// Minimum length in bytes of a frame whose buffer is reused after the write. Large allocations are
-/// slow.
-const SPARE_FROM: usize = 16 << 10;
-/// Length in bytes up to which the memory of a written frame is reused.
-const SPARE_MOST: usize = 1 << 20;
-/// Under the policies `Interval` and `Never`, the number of unsynced bytes at which the sync thread
-/// begins to sync, so that a later sync is short.
-const WRITE_BEHIND: u64 = 8 << 20;
-/// Maximum number of bytes that may wait for the committer before a writer commits them itself.
-const PENDING_BYTES: usize = 8 << 20;
+use crate::mutex::lock;
+use crate::{Error, Result, Seq, Usage};
 
 /// The state of an open engine; shared by all handles, snapshots and threads.
 #[derive(Debug)]
@@ -71,7 +59,7 @@ pub(super) struct EngineInner {
     pub(super) next_segment: AtomicU32,
     pub(super) applied: AtomicU64,
     /// Position of the last acknowledged batch. All batches up to this position are as durable as
-    /// the [`SyncPolicy`] promises, and all readers see them.
+    /// the [`crate::SyncPolicy`] promises, and all readers see them.
     pub(super) visible: AtomicU64,
     pub(super) poison: OnceLock<String>,
     pub(super) counters: Counters,
@@ -192,8 +180,8 @@ pub(super) struct RangeDeletion {
 #[derive(Debug, Default)]
 pub(super) struct Group {
     /// True while one of the waiting writers is committing.
-    led: Mutex<bool>,
-    done: Condvar,
+    pub(super) led: Mutex<bool>,
+    pub(super) done: Condvar,
 }
 
 /// The state of the committer: the thread that writes frames to the log.
@@ -203,32 +191,6 @@ pub(super) struct Committer {
     /// segment is complete.
     pub(super) last: Option<Arc<Segment>>,
     pub(super) buffer: Vec<u8>,
-}
-
-/// Locks a mutex. Ignores poisoning: the data is consistent at every point where a panic is
-/// possible.
-pub(super) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
-}
-
-/// Returns the length of a put's record in bytes.
-pub(super) fn put_len(key_len: usize, value_len: usize) -> u64 {
-    let lengths = varint_len(key_len as u64) + varint_len(value_len as u64);
-    1 + lengths + (key_len + value_len + CHECK_LEN) as u64
-}
-
-/// Returns the length of a tombstone's record in bytes.
-pub(super) fn tombstone_len(key_len: usize) -> u64 {
-    1 + varint_len(key_len as u64) + key_len as u64
-}
-
-/// Returns the length of a record in bytes, without the sequence number that compaction adds.
-pub(super) fn record_len(change: &Change<'_>) -> u64 {
-    match change {
-        Change::Put { key, value } => put_len(key.len(), value.len()),
-        Change::Delete { key } => tombstone_len(key.len()),
-        Change::DeleteRange { range } => 1 + range.encoded_len(),
-    }
 }
 
 impl EngineInner {
@@ -265,236 +227,6 @@ impl EngineInner {
         }
     }
 
-    /// Applies `work` and returns its position, without waiting for the disk.
-    pub(super) fn submit(&self, work: WriteInput<'_>) -> Result<Seq> {
-        work.check(&self.options.limits)?;
-        self.wait_for_compaction(work.long_key_bytes());
-        let most = work.frame_bound();
-        if !self.reserve.is_held() && work.purpose() == Purpose::Growth {
-            self.resize_reserve()?;
-        }
-        loop {
-            self.check_poison()?;
-            let mut writer = lock(&self.writer);
-            if writer.position + most + FRAME_LEN as u64
-                > writer.active.allocated.load(Ordering::Relaxed)
-            {
-                drop(writer);
-                self.make_room(work, most)?;
-                continue;
-            }
-            let waiting = self.applied() - self.visible();
-            if waiting + 1 >= Ring::FRAMES || writer.pending_bytes > PENDING_BYTES {
-                drop(writer);
-                self.commit(false)?;
-                continue;
-            }
-            return Ok(self.apply(&mut writer, work));
-        }
-    }
-
-    /// Makes all applied batches as durable as the [`SyncPolicy`] promises. With `force`, syncs
-    /// them to the disk under every policy. Returns the position of the last of these batches.
-    pub(super) fn commit(&self, force: bool) -> Result<Seq> {
-        let always = self.options.sync == SyncPolicy::Always;
-        let mut committer = lock(&self.committer);
-        self.check_poison()?;
-        let (pending, target) = {
-            let mut writer = lock(&self.writer);
-            writer.pending_bytes = 0;
-            (std::mem::take(&mut writer.pending), self.applied())
-        };
-        self.write_out(&mut committer, &pending)
-            .map_err(|error| self.poison(&error))?;
-        if let Some(segment) = committer.last.as_ref().filter(|_| always) {
-            self.sync_segment(segment)?;
-        }
-        // Clear the ring before updating `visible`, because the writer may reuse the slots as soon
-        // as `visible` has its new value.
-        let batches = pending.len() as u64;
-        let spare = self.clear_ring(pending);
-        self.visible.store(target, Ordering::Release);
-        self.counters.batches.fetch_add(batches, Ordering::Relaxed);
-        let last = committer.last.clone();
-        drop(committer);
-        if let Some(spare) = spare {
-            lock(&self.writer).spare = spare;
-        }
-        if !always
-            && last
-                .as_ref()
-                .is_some_and(|last| last.unsynced() >= WRITE_BEHIND)
-        {
-            self.signal.write_behind();
-        }
-        // This sync is not needed for acknowledging writes, so do it after releasing the
-        // committer's lock: other writers need not wait for it.
-        if let Some(segment) = last.filter(|_| force && !always) {
-            self.sync_segment(&segment)?;
-        }
-        Ok(target)
-    }
-
-    /// Makes everything applied durable, ends the log with a footer and rejects all later writes.
-    /// Returns the last segment, unless it already ended with a footer.
-    pub(super) fn finish(&self) -> Result<Option<Arc<Segment>>> {
-        // Hold the locks of the committer and the writer until the end, so that no frame of another
-        // thread follows the footer.
-        let mut committer = lock(&self.committer);
-        let mut writer = lock(&self.writer);
-        self.check_poison()?;
-        let pending = std::mem::take(&mut writer.pending);
-        let target = self.applied();
-        self.write_out(&mut committer, &pending)
-            .map_err(|error| self.poison(&error))?;
-        let was_sealed = writer.active.is_sealed();
-        self.seal_segment(&writer.active, target)?;
-        self.clear_ring(pending);
-        self.visible.store(target, Ordering::Release);
-        let _ = self.poison.set("the engine was closed".into());
-        Ok((!was_sealed).then(|| Arc::clone(&writer.active)))
-    }
-
-    /// Removes the frames in `written` from the ring of pending frames. Returns the memory of one
-    /// of them, if it is large enough to be worth reusing and no reader uses it.
-    fn clear_ring(&self, written: Vec<Pending>) -> Option<Vec<u8>> {
-        let mut spare = None;
-        for item in written {
-            let Pending::Frame(frame) = item else {
-                continue;
-            };
-            self.ring.clear(frame.seq);
-            if (SPARE_FROM..=SPARE_MOST).contains(&frame.bytes.len())
-                && let Some(frame) = Arc::into_inner(frame)
-                && let Ok(mut bytes) = frame.bytes.try_into_mut()
-            {
-                bytes.clear();
-                spare = Some(Vec::from(bytes));
-            }
-        }
-        spare
-    }
-
-    /// Syncs the data that the policies `Interval` and `Never` have left unsynced.
-    pub(super) fn sync_behind(&self) {
-        let last = lock(&self.committer).last.clone();
-        if let Some(segment) = last {
-            // A failure poisons the engine; callers see the error on their next write.
-            let _ = self.sync_segment(&segment);
-        }
-    }
-
-    /// Syncs a segment if it has unsynced bytes. A failure poisons the engine.
-    fn sync_segment(&self, segment: &Segment) -> Result<()> {
-        let _syncing = lock(&self.syncing);
-        self.check_poison()?;
-        if segment.unsynced() > 0 {
-            segment.sync().map_err(|error| self.poison(&error))?;
-            self.counters.syncs.fetch_add(1, Ordering::Relaxed);
-        }
-        Ok(())
-    }
-
-    /// Ends a segment with a durable footer, which contains the sequence number `seq`. A failure
-    /// poisons the engine.
-    fn seal_segment(&self, segment: &Segment, seq: Seq) -> Result<()> {
-        let _syncing = lock(&self.syncing);
-        self.check_poison()?;
-        if !segment.is_sealed() {
-            segment.seal(seq).map_err(|error| self.poison(&error))?;
-            self.counters.syncs.fetch_add(2, Ordering::Relaxed);
-        }
-        Ok(())
-    }
-
-    fn write_out(&self, committer: &mut Committer, pending: &[Pending]) -> Result<()> {
-        let mut rest = pending;
-        while let Some(first) = rest.first() {
-            match first {
-                Pending::Seal(segment) => {
-                    self.seal_segment(segment, self.visible())?;
-                    segment.free_unused_space();
-                    // An open file would keep its disk space after compaction has removed it.
-                    committer.last = None;
-                    self.segments.limit_open_files(segment, &self.options.files);
-                    rest = &rest[1..];
-                }
-                Pending::Frame(frame) => {
-                    let run = self.write_run(committer, frame, rest)?;
-                    committer.last = Some(Arc::clone(&frame.segment));
-                    rest = &rest[run..];
-                }
-            }
-        }
-        Ok(())
-    }
-
-    /// Writes the frames at the start of `rest` that belong to one segment, with one call. Returns
-    /// the number of these frames.
-    fn write_run(
-        &self,
-        committer: &mut Committer,
-        first: &PendingFrame,
-        rest: &[Pending],
-    ) -> Result<usize> {
-        let frames = || {
-            rest.iter().map_while(|item| match item {
-                Pending::Frame(frame) => Some(frame),
-                Pending::Seal(_) => None,
-            })
-        };
-        let run = frames().count();
-        if run == 1 {
-            first.segment.write(&first.bytes, first.offset)?;
-            return Ok(1);
-        }
-        committer.buffer.clear();
-        for frame in frames() {
-            committer.buffer.extend_from_slice(&frame.bytes);
-        }
-        first.segment.write(&committer.buffer, first.offset)?;
-        if committer.buffer.capacity() > PENDING_BYTES {
-            committer.buffer = Vec::new();
-        }
-        Ok(run)
-    }
-
-    /// Applies `work` and waits until its changes are as durable as the [`SyncPolicy`] promises.
-    pub(super) fn write(&self, work: WriteInput<'_>) -> Result<()> {
-        let seq = self.submit(work)?;
-        self.wait_for(seq)
-    }
-
-    /// Waits until `seq` is acknowledged (group commit): one of the waiting writers commits for all
-    /// of them, the others sleep. The committer's mutex cannot serve as the queue, because it
-    /// is unfair: the writer that just committed would take it again.
-    fn wait_for(&self, seq: Seq) -> Result<()> {
-        loop {
-            {
-                let mut led = lock(&self.group.led);
-                while *led && self.visible() < seq {
-                    led = self
-                        .group
-                        .done
-                        .wait(led)
-                        .unwrap_or_else(PoisonError::into_inner);
-                }
-                if self.visible() >= seq {
-                    return Ok(());
-                }
-                *led = true;
-            }
-            let committed = self.commit(false);
-            *lock(&self.group.led) = false;
-            self.group.done.notify_all();
-            // If a concurrent close has already made the batch durable, ignore the error: it only
-            // says that the engine is closed.
-            if self.visible() < seq {
-                committed?;
-            }
-        }
-    }
-
     /// Adapts the engine's own reserve to the amount of data. Fails if the disk has too little
     /// space for it.
     pub(super) fn resize_reserve(&self) -> Result<()> {
@@ -516,26 +248,6 @@ impl EngineInner {
             .resize(largest.unwrap_or(0), self.options.segment_bytes)
     }
 
-    /// Allocates disk space for a frame of `len` bytes: in the active segment or, if that is full,
-    /// in a new one.
-    fn make_room(&self, work: WriteInput<'_>, len: u64) -> Result<()> {
-        let rotation = lock(&self.rotation);
-        let purpose = match self.options.shared_reserve {
-            Some(_) => Purpose::Essential,
-            None => work.purpose(),
-        };
-        // Refill the reserve before this write takes free space.
-        let resized = self.resize_reserve();
-        if purpose == Purpose::Growth {
-            resized?;
-        }
-        let (active, end) = self.active_end();
-        match end + len <= active.capacity {
-            true => self.reserve.retry(purpose, || active.allocate(end + len)),
-            false => self.rotate(&rotation, purpose, len),
-        }
-    }
-
     /// Returns the active segment, and the size in bytes that it would have with a footer.
     pub(super) fn active_end(&self) -> (Arc<Segment>, u64) {
         let writer = lock(&self.writer);
@@ -543,39 +255,6 @@ impl EngineInner {
             Arc::clone(&writer.active),
             writer.position + FRAME_LEN as u64,
         )
-    }
-
-    /// Creates a segment with room for a frame of `len` bytes, and makes it the active segment.
-    pub(super) fn rotate(
-        &self,
-        _rotation: &MutexGuard<'_, ()>,
-        purpose: Purpose,
-        len: u64,
-    ) -> Result<()> {
-        let needed = len + (HEADER_LEN + 2 * FRAME_LEN) as u64;
-        let (files, entropy) = (&*self.options.files, self.options.entropy);
-        let (active, end) = self.active_end();
-        let segment = self.reserve.retry(purpose, || {
-            // After a restart, the old segment may have no space for its footer yet.
-            active.allocate(end)?;
-            let id = self.next_segment.fetch_add(1, Ordering::Relaxed);
-            let capacity = self.options.segment_bytes;
-            let created = Segment::create_log(files, &self.dir, id, entropy, needed, capacity);
-            if matches!(created, Err(Error::DiskFull { .. })) {
-                // Give the number back: clients that repeat a refused write would use up all
-                // numbers.
-                let order = Ordering::Relaxed;
-                let _ = self.next_segment.compare_exchange(id + 1, id, order, order);
-            }
-            created
-        })?;
-        let segment = Arc::new(segment);
-        self.segments.insert(&segment);
-        let mut writer = lock(&self.writer);
-        let full = std::mem::replace(&mut writer.active, segment);
-        writer.pending.push(Pending::Seal(full));
-        writer.position = HEADER_LEN as u64;
-        Ok(())
     }
 
     /// Subtracts the length of a superseded record from the number of live bytes of its segment.
@@ -602,5 +281,25 @@ impl EngineInner {
         self.segments.with(segment, |segment| {
             segment.live.fetch_add(bytes, Ordering::Relaxed)
         });
+    }
+
+    /// Makes background work skip `segment` for some time if `error` shows that it is damaged, so
+    /// that the work on the other segments continues. Returns the error.
+    pub(super) fn skip_if_damaged(&self, segment: &Segment, error: Error) -> Error {
+        let error = unreadable_as_damage(error, 0);
+        if self.record_damage(&error) {
+            *lock(&segment.damaged_at) = Some(Instant::now());
+        }
+        error
+    }
+
+    /// Keeps `error` for [`super::LogEngine::damage`] and returns true, if it reports a damaged
+    /// file.
+    #[cold]
+    pub(super) fn record_damage(&self, error: &Error) -> bool {
+        if error.is_damage() {
+            *lock(&self.damage) = Some(unreadable_as_damage(error.clone(), 0));
+        }
+        error.is_damage()
     }
 }

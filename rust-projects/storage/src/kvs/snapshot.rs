@@ -5,11 +5,11 @@
 //! use the registry.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex};
+use std::sync::Mutex;
 
 use super::index::Positions;
-use super::shared::{EngineInner, lock};
 use crate::Seq;
+use crate::mutex::lock;
 
 /// The positions of open snapshots and running scans.
 #[derive(Debug, Default)]
@@ -53,29 +53,5 @@ impl Registry {
 
     pub(super) fn count(&self) -> usize {
         lock(&self.open).values().sum()
-    }
-}
-
-/// The registration of a reader at position `seq`. Until it is dropped, all versions that a reader
-/// sees at this position are kept and can be read.
-#[derive(Debug)]
-pub(super) struct Pin {
-    pub(super) shared: Arc<EngineInner>,
-    pub(super) seq: Seq,
-}
-
-impl Pin {
-    pub(super) fn new(shared: &Arc<EngineInner>, position: impl FnOnce() -> Seq) -> Self {
-        let seq = shared.snapshots.register(position);
-        Self {
-            shared: Arc::clone(shared),
-            seq,
-        }
-    }
-}
-
-impl Drop for Pin {
-    fn drop(&mut self) {
-        self.shared.snapshots.release(self.seq);
     }
 }

@@ -4,8 +4,8 @@ use std::path::Path;
 
 use super::format::{self, CHECK_LEN, Change, Frame, FrameKind, HEADER_LEN, Header};
 use super::hint::HintBuilder;
+use super::report::{Finding, FindingKind};
 use super::segment::ScanEnd;
-use super::verify::{Finding, FindingKind};
 use crate::Seq;
 
 /// The frames, records and gaps found in a segment.

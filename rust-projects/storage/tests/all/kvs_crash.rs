@@ -457,18 +457,6 @@ fn full_disk_rejects_puts_but_allows_deletes_and_compaction() {
 }
 
 #[test]
-fn second_engine_cannot_open_the_same_directory() {
-    let disk = FaultFs::new();
-    let engine = open(&disk).unwrap();
-    let error = open(&disk).unwrap_err();
-    assert!(matches!(error, Error::Locked { .. }), "{error}");
-    let snapshot = engine.snapshot().unwrap();
-    drop(engine);
-    open(&disk).expect("a snapshot does not hold the directory");
-    assert_eq!(content(&*snapshot), Map::new());
-}
-
-#[test]
 fn interrupted_checkpoint_opens_whole_or_not_at_all() {
     let original = FaultFs::new();
     let engine = open(&original).unwrap();

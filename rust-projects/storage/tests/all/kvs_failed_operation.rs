@@ -278,7 +278,6 @@ fn upgraded_directory_needs_its_list_of_segments() {
     let (disk, dir) = (FaultFs::new(), Path::new(support::DIR));
     Run::new(disk.clone()).workload();
     let list = dir.join("segments.hint");
-    // Version 0.1 removes the list.
     disk.remove(&list).unwrap();
     open(&disk).unwrap().list_segments().unwrap();
     storage::Identity::upgrade(&disk, dir).unwrap();

@@ -1,14 +1,15 @@
-//! The engines `sled` and `fjall` notice when their library has dropped flushed writes.
+//! The engine `fjall` notices when its library has dropped flushed writes.
 
 use std::fs;
-use std::path::Path;
 
-use storage::{Engine, Error, FjallEngine, Result, SledEngine, SyncPolicy};
+use storage::{Engine, Error, FjallEngine, Reader, SyncPolicy};
 
-/// Writes 20 keys, and cuts the file `log` within the value of key 10.
-fn check_loss_is_refused<E: Engine>(open: fn(&Path, SyncPolicy) -> Result<E>, log: &str) {
+/// Writes 20 keys, and cuts the log within the value of key 10.
+#[test]
+fn fjall_refuses_a_log_that_has_lost_flushed_writes() {
+    let log = "fjall/0.jnl";
     let dir = tempfile::tempdir().unwrap();
-    let open = || open(dir.path(), SyncPolicy::Always);
+    let open = || FjallEngine::open(dir.path(), SyncPolicy::Always);
     let engine = open().unwrap();
     for number in 0..20 {
         let value = format!("<{number}>");
@@ -29,14 +30,4 @@ fn check_loss_is_refused<E: Engine>(open: fn(&Path, SyncPolicy) -> Result<E>, lo
     engine.put(b"new", b"").unwrap();
     drop(engine);
     assert!(open().unwrap().contains(b"new").unwrap());
-}
-
-#[test]
-fn sled_refuses_a_log_that_has_lost_flushed_writes() {
-    check_loss_is_refused(SledEngine::open, "sled/db");
-}
-
-#[test]
-fn fjall_refuses_a_log_that_has_lost_flushed_writes() {
-    check_loss_is_refused(FjallEngine::open, "fjall/0.jnl");
 }

@@ -1,8 +1,8 @@
-//! The tests of this crate, except the contract suite, as one program, so that dependencies are
-//! linked once.
+//! The tests of this crate as one program, so that dependencies are linked once.
 
 #![allow(clippy::unwrap_used, reason = "every function here is part of a test")]
 
+mod contract;
 mod damage;
 mod fixtures;
 mod hostile_bytes;
@@ -12,12 +12,8 @@ mod kvs_failed_operation;
 mod kvs_full_disk;
 mod kvs_open_cost;
 mod kvs_race;
+#[cfg(feature = "fjall")]
 mod lost_writes;
 mod model;
 mod model_crash;
 mod support;
-
-#[path = "../contract/engines.rs"]
-mod engines;
-#[path = "../contract/subject.rs"]
-mod subject;

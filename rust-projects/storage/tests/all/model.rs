@@ -13,8 +13,8 @@ use storage::{
     SyncPolicy,
 };
 
-use crate::engines::{Fjall, Kvs, KvsSmall, Memory, Sled};
-use crate::subject::Subject;
+use crate::contract::Subject;
+use crate::contract::engines::*;
 use crate::support::{Map, apply};
 
 type Snapshot = Box<dyn Reader + Send + Sync>;
@@ -260,6 +260,7 @@ fn with_snapshots<E: Snapshots>(engine: &E) -> Option<Snapshot> {
     Some(engine.snapshot().unwrap())
 }
 
+#[cfg(feature = "sled")]
 fn without_snapshots<E>(_engine: &E) -> Option<Snapshot> {
     None
 }
@@ -289,7 +290,9 @@ macro_rules! model {
 }
 
 model!(memory: Memory, 128, with_snapshots);
+#[cfg(feature = "sled")]
 model!(sled: Sled, 16, without_snapshots);
+#[cfg(feature = "fjall")]
 model!(fjall: Fjall, 16, with_snapshots);
 model!(kvs: Kvs, 12, with_snapshots);
 model!(kvs_small: KvsSmall, 32, with_snapshots);

@@ -146,7 +146,7 @@ impl<'a> Sweep<'a> {
     fn remove(&self, entries: &[Bytes]) -> commands::Result<()> {
         match self.try_remove(entries) {
             Ok(Some(keys)) => {
-                self.server.expired_keys.add(keys as u64);
+                self.server.expired_keys.inc_by(keys as u64);
                 if self.slows_writes() {
                     self.server.backpressure.count_removed(keys);
                 }
@@ -177,8 +177,8 @@ impl<'a> Sweep<'a> {
                 .iter()
                 .zip(values)
                 .filter_map(|(entry, value)| value.map(|_| entry));
-            let heads = stored.clone().filter_map(keyspace::head_key_of);
-            let reader = TransactionReader::new(view, heads, Prefetch::Many, &|_| true);
+            let metadata_keys = stored.clone().filter_map(keyspace::metadata_key_of);
+            let reader = TransactionReader::new(view, metadata_keys, Prefetch::Many, &|_| true);
             let (now, mut batch) = (self.server.time_of(view), Batch::new());
             let swept = keyspace::expire_entries(&reader, now, stored, &mut batch)?;
             Ok((Some(swept.keys), Changes::of(&batch, &reader)?))

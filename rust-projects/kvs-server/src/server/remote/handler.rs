@@ -159,7 +159,7 @@ impl RemoteHandler {
                 break;
             }
             // A task without keys may be slow, so it must not enter the queue of a key.
-            let has_keys = |task: &Task| task.heads().next().is_some();
+            let has_keys = |task: &Task| task.metadata_keys().next().is_some();
             if !has_keys(task) && tasks.first().is_some_and(|first| has_keys(first)) {
                 break;
             }
@@ -226,12 +226,14 @@ impl RemoteHandler {
     }
 
     fn watch(&mut self, task: &Task, done: Done) -> Reply {
-        let new = task.heads().filter(|key| !self.watched.contains_key(key));
+        let new = task
+            .metadata_keys()
+            .filter(|key| !self.watched.contains_key(key));
         let bytes = self.watched_bytes + new.map(|key| key.len() + 128).sum::<usize>();
         match done.at {
             Some(at) if bytes <= MAX_WATCHED_BYTES => {
                 self.watched_bytes = bytes;
-                task.heads()
+                task.metadata_keys()
                     .for_each(|key| _ = self.watched.entry(key).or_insert(at));
                 return Reply::OK;
             }

@@ -15,7 +15,7 @@ const TRANSACTION_BYTES: usize = 32 << 20;
 /// transaction on a spare thread needs about 1 MiB.
 const SPARE_THREADS: usize = 512;
 /// Approximate memory for the largest reply and its encoded copy, in bytes.
-const PLACE_BYTES: usize = 2 * super::MAX_REPLY_BYTES;
+const PERMIT_BYTES: usize = 2 * super::MAX_REPLY_BYTES;
 
 /// Starts the threads of a server whose clients may use `budget_bytes`.
 pub(super) fn start_threads(budget_bytes: usize) -> std::io::Result<Arc<Threads>> {
@@ -26,21 +26,21 @@ pub(super) fn start_threads(budget_bytes: usize) -> std::io::Result<Arc<Threads>
 /// Limits the number of transactions that read several megabytes. The budget counts a reply only
 /// when it is complete.
 pub(super) struct LargeReads {
-    places: Semaphore,
+    permits: Semaphore,
     clients: Arc<Clients>,
     runtime: Handle,
 }
 
-/// A transaction's place for a large read; empty until it needs one. Keep it until the budget
+/// A transaction's permit for a large read; empty until it needs one. Keep it until the budget
 /// counts the replies.
-pub(super) type Place<'a> = OnceLock<SemaphorePermit<'a>>;
+pub(super) type Permit<'a> = OnceLock<SemaphorePermit<'a>>;
 
 impl LargeReads {
     /// Creates the limit for a server whose `clients` may use `budget_bytes`. Call it within the
     /// server's runtime.
     pub(super) fn new(budget_bytes: usize, clients: Arc<Clients>) -> Self {
         Self {
-            places: Semaphore::new((budget_bytes / PLACE_BYTES).max(2)),
+            permits: Semaphore::new((budget_bytes / PERMIT_BYTES).max(2)),
             clients,
             runtime: Handle::current(),
         }
@@ -53,17 +53,18 @@ impl LargeReads {
         }
     }
 
-    /// Blocks until the transaction has a `place`. Returns false if none is free before `deadline`.
-    pub(super) fn admit<'a>(&'a self, place: &Place<'a>, deadline: Instant) -> bool {
-        if place.get().is_some() {
+    /// Blocks until the transaction has a `permit`. Returns false if none is free before
+    /// `deadline`.
+    pub(super) fn admit<'a>(&'a self, permit: &Permit<'a>, deadline: Instant) -> bool {
+        if permit.get().is_some() {
             return true;
         }
-        let permit =
-            async { tokio::time::timeout_at(deadline.into(), self.places.acquire()).await };
-        let Ok(Ok(permit)) = self.runtime.block_on(permit) else {
+        let acquired =
+            async { tokio::time::timeout_at(deadline.into(), self.permits.acquire()).await };
+        let Ok(Ok(acquired)) = self.runtime.block_on(acquired) else {
             return false;
         };
         self.wait_for_memory();
-        place.set(permit).is_ok()
+        permit.set(acquired).is_ok()
     }
 }

@@ -33,7 +33,7 @@ use queues::Queues;
 
 /// Time after which a request to the cluster gives up. It covers an election, and the lifetime of a
 /// dead server's locks.
-const PATIENCE: Duration = Duration::from_secs(5);
+const TIMEOUT: Duration = Duration::from_secs(5);
 /// Maximum size of a reply, in bytes.
 const MAX_REPLY_BYTES: usize = 64 << 20;
 /// Time for which `--store-gc` keeps replaced versions, and the pause between two of its rounds.
@@ -74,7 +74,7 @@ pub(super) fn run(
     socket: TcpSocket,
 ) -> Result<(), ServerError> {
     let options = Options {
-        patience: PATIENCE,
+        timeout: TIMEOUT,
         ..Options::default()
     };
     let engine = TikvEngine::connect_with(address, &options)?;
@@ -114,7 +114,7 @@ pub(super) fn run(
 }
 
 /// Starts a thread that repeats `work` after each `pause`, until the process ends. Logs the first
-/// of several failures in a row. After a failure, the pause starts at [`PATIENCE`] and doubles, but
+/// of several failures in a row. After a failure, the pause starts at [`TIMEOUT`] and doubles, but
 /// never exceeds `pause`.
 fn spawn_loop(
     pause: Duration,
@@ -127,7 +127,7 @@ fn spawn_loop(
             if let (Err(error), None) = (&result, retry_pause) {
                 tracing::warn!(%error, "cannot remove expired keys or old versions from the cluster");
             }
-            let doubled = retry_pause.map_or(PATIENCE, |last: Duration| 2 * last);
+            let doubled = retry_pause.map_or(TIMEOUT, |last: Duration| 2 * last);
             retry_pause = result.is_err().then(|| doubled.min(pause));
             std::thread::sleep(retry_pause.unwrap_or(pause));
         }

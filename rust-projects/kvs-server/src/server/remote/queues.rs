@@ -19,7 +19,7 @@ use resp_server::{Client, Memory};
 use tokio::sync::oneshot;
 
 use super::Server;
-use super::memory::Place;
+use super::memory::Permit;
 use super::threads::{Thread, Threads};
 use super::transaction::{Conflict, Done, Task, execute};
 
@@ -115,7 +115,10 @@ impl Queues {
         if contended.is_empty() {
             return None;
         }
-        let mut keys = tasks.iter().flat_map(|task| task.heads()).take(FULL_TASKS);
+        let mut keys = tasks
+            .iter()
+            .flat_map(|task| task.metadata_keys())
+            .take(FULL_TASKS);
         keys.find_map(|key| contended.get(&(from, key))?.upgrade())
     }
 
@@ -167,7 +170,7 @@ impl Queues {
 }
 
 fn queue_of(server: &Server, client: u64, task: &Task) -> QueueId {
-    let (writes, mut keys) = (task.writes(), task.heads());
+    let (writes, mut keys) = (task.writes(), task.metadata_keys());
     let (region, number) = match (keys.next(), keys.next()) {
         // These tasks may be slow, so they share no queue with keys whose region is unknown.
         (None, _) => (None, QUEUES_PER_REGION + 1 + client % QUEUES_PER_REGION),
@@ -251,10 +254,10 @@ fn serve(server: &Arc<Server>, id: QueueId, thread: Thread) -> Vec<Job> {
         let Some(first) = jobs.first() else {
             break jobs;
         };
-        let give_up_at = matches!(id.kind, Kind::Reads | Kind::Writes)
+        let retry_deadline = matches!(id.kind, Kind::Reads | Kind::Writes)
             .then(|| first.queued_at + MAX_CONFLICT_WAIT);
-        let place = Place::new();
-        let transaction = || execute(server, &tasks, thread, &place, give_up_at);
+        let permit = Permit::new();
+        let transaction = || execute(server, &tasks, thread, &permit, retry_deadline);
         let conflict = match catch_unwind(AssertUnwindSafe(transaction)) {
             Ok(Ok(results)) => break finish(jobs, results),
             Ok(Err(conflict)) => conflict,

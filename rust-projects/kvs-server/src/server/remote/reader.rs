@@ -10,7 +10,7 @@ use commands::{Database, keyspace};
 use storage::{Direction, Entries, Error, KeyRange, Keys, Reader, Result, Usage};
 use storage_tikv::{MAX_BATCH_KEYS, MAX_KEY_BYTES, View};
 
-use super::{FULL_BYTES, PATIENCE};
+use super::{FULL_BYTES, TIMEOUT};
 
 /// Maximum number of keys that are fetched together.
 const FETCH_KEYS: usize = 256;
@@ -22,7 +22,7 @@ const FEWEST_KEYS: usize = 4;
 /// Size of the fetched values, in bytes, at which the reader forgets them.
 const MAX_CACHED_BYTES: usize = 16 << 20;
 /// Number of requests to the cluster above which a task is long. The time limit of a long task
-/// includes its time in the queue. A short task may always read for [`PATIENCE`], so that it
+/// includes its time in the queue. A short task may always read for [`TIMEOUT`], so that it
 /// survives an election.
 const SHORT_REQUESTS: usize = 256;
 /// Maximum number of requests for a task that has used up its time in the queue.
@@ -67,9 +67,9 @@ struct State<'a> {
     expected: Box<dyn Iterator<Item = Bytes> + Send + 'a>,
     /// Number of keys for the next fetch.
     fetch_keys: usize,
-    /// The heads that were read. Each change of a key writes its head, so locks on the heads also
-    /// protect the other records.
-    heads: BTreeSet<Bytes>,
+    /// The metadata records that were read. Each change of a key writes its metadata, so locks on
+    /// the metadata also protect the other records.
+    metadata_keys: BTreeSet<Bytes>,
     requests: Requests,
     /// Size of all values that were fetched, including the forgotten ones.
     fetched_bytes: usize,
@@ -97,7 +97,7 @@ struct Requests {
     short_deadline: Option<Instant>,
     /// Size of the keys and values that the task has read, without chunks.
     bytes: usize,
-    /// Total length of the values with chunks whose heads the task has read.
+    /// Total length of the values with chunks whose metadata the task has read.
     chunked_bytes: usize,
     /// Time for which the task has waited for the large reads of other transactions.
     waited: Duration,
@@ -111,7 +111,7 @@ impl Requests {
                 false => SHORT_REQUESTS,
             },
             deadline: Some(now + max_time),
-            short_deadline: Some(now + PATIENCE),
+            short_deadline: Some(now + TIMEOUT),
             ..Self::default()
         }
     }
@@ -120,7 +120,7 @@ impl Requests {
         self.count > self.max_short
     }
 
-    /// Counts the bytes of a value. The head of a large value counts for all its chunks.
+    /// Counts the bytes of a value. The metadata of a large value counts for all its chunks.
     fn add_value(&mut self, key: &[u8], value: &Bytes) {
         let chunked = keyspace::chunked_len_in(key, value);
         self.count += chunked.unwrap_or(value.len()) / BYTES_PER_REQUEST;
@@ -169,7 +169,7 @@ impl<'a> TransactionReader<'a> {
                     Prefetch::FewAtFirst => FEW_KEYS,
                     Prefetch::Few => FEWEST_KEYS,
                 },
-                heads: BTreeSet::new(),
+                metadata_keys: BTreeSet::new(),
                 requests: Requests::default(),
                 fetched_bytes: 0,
                 sent_requests: 0,
@@ -217,7 +217,7 @@ impl<'a> TransactionReader<'a> {
         lock(&self.state).requests.waited
     }
 
-    /// Waits for a place if the task's reads are large with `more_bytes` further bytes.
+    /// Waits for a permit if the task's reads are large with `more_bytes` further bytes.
     fn admit(&self, requests: &mut Requests, more_bytes: usize) -> Result<()> {
         if requests.bytes + more_bytes <= LARGE_READ_BYTES {
             return Ok(());
@@ -247,9 +247,9 @@ impl<'a> TransactionReader<'a> {
         })
     }
 
-    /// Returns the heads that were read since the last call.
-    pub(super) fn take_heads(&self) -> BTreeSet<Bytes> {
-        std::mem::take(&mut lock(&self.state).heads)
+    /// Returns the metadata keys that were read since the last call.
+    pub(super) fn take_metadata_keys(&self) -> BTreeSet<Bytes> {
+        std::mem::take(&mut lock(&self.state).metadata_keys)
     }
 }
 
@@ -300,9 +300,9 @@ impl Reader for TransactionReader<'_> {
             state.requests.add_value(&key, value);
         }
         self.admit(&mut state.requests, 0)?;
-        // With more heads, a transaction cannot write anyway.
-        if Database::of_value_key(&key).is_some() && state.heads.len() <= MAX_BATCH_KEYS {
-            state.heads.insert(key);
+        // With more metadata records, a transaction cannot write anyway.
+        if Database::of_value_key(&key).is_some() && state.metadata_keys.len() <= MAX_BATCH_KEYS {
+            state.metadata_keys.insert(key);
         }
         Ok(value)
     }
@@ -320,19 +320,19 @@ impl Reader for TransactionReader<'_> {
         Box::new(self.counted(self.view.scan(range, direction)))
     }
 
-    /// Reads a few keys ahead, and expects that the command reads their heads.
+    /// Reads a few keys ahead, and expects that the command reads their metadata.
     fn scan_keys(&self, range: &KeyRange, direction: Direction) -> Keys<'_> {
         let mut keys = self.counted(self.view.scan_keys(range, direction));
         let state = &self.state;
         let pages = std::iter::from_fn(move || {
             let page: Vec<_> = keys.by_ref().take(64).collect();
-            let heads: Vec<_> = page
+            let metadata_keys: Vec<_> = page
                 .iter()
                 .flatten()
-                .filter_map(keyspace::head_key_of)
+                .filter_map(keyspace::metadata_key_of)
                 .collect();
-            if !heads.is_empty() {
-                lock(state).expected = Box::new(heads.into_iter());
+            if !metadata_keys.is_empty() {
+                lock(state).expected = Box::new(metadata_keys.into_iter());
             }
             (!page.is_empty()).then_some(page)
         });
@@ -353,7 +353,7 @@ mod tests {
     #[test]
     fn only_a_long_task_loses_its_time_in_the_queue() {
         let early = Instant::now();
-        let late = early + PATIENCE / 2;
+        let late = early + TIMEOUT / 2;
         let mut requests = Requests::new(early, late - early);
         assert!((0..SHORT_REQUESTS).all(|_| requests.add(late).is_ok()));
         assert!(requests.add(early).is_ok());
@@ -363,9 +363,9 @@ mod tests {
     #[test]
     fn task_with_few_slow_requests_has_a_time_limit() {
         let now = Instant::now();
-        let mut requests = Requests::new(now, PATIENCE);
-        assert!(requests.add(now + PATIENCE / 2).is_ok());
-        assert!(matches!(requests.add(now + PATIENCE), Err(Error::TooSlow)));
+        let mut requests = Requests::new(now, TIMEOUT);
+        assert!(requests.add(now + TIMEOUT / 2).is_ok());
+        assert!(matches!(requests.add(now + TIMEOUT), Err(Error::TooSlow)));
     }
 
     #[test]
@@ -381,10 +381,10 @@ mod tests {
     fn task_without_time_cannot_read_the_chunks_of_a_large_value() {
         // The flag for chunks, then their id, the value's length, and the stored bytes.
         let numbers = [1_u64, 1 << 20, 1 << 20].map(u64::to_be_bytes);
-        let head = [&[2], numbers.as_flattened()].concat();
+        let metadata = [&[2], numbers.as_flattened()].concat();
         let now = Instant::now();
         let mut requests = Requests::new(now, Duration::ZERO);
-        requests.add_value(&Database::default().value_key(b"large"), &head.into());
+        requests.add_value(&Database::default().value_key(b"large"), &metadata.into());
         assert!(matches!(requests.add(now), Err(Error::TooSlow)));
     }
 

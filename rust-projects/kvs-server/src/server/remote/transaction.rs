@@ -16,7 +16,7 @@ use scripting::Interpreter;
 use storage::{Batch, Error, Reader};
 use storage_tikv::{Changes, Timestamp, ValueHash, View};
 
-use super::memory::Place;
+use super::memory::Permit;
 use super::reader::{CHEAP_REQUESTS, Prefetch, TransactionReader};
 use super::threads::Thread;
 use super::{FULL_BYTES, GC_AGE, MAX_LOCK_AGE, Server, expiry};
@@ -35,7 +35,7 @@ thread_local! {
     static SCRIPTS: Interpreter = Interpreter::new(scripting::system_clock);
 }
 
-/// The keys that a client watches, as the engine keys of their heads, each with the time of its
+/// The keys that a client watches, as the engine keys of their metadata, each with the time of its
 /// WATCH.
 pub(super) type Watched = BTreeMap<Bytes, (Timestamp, StoreTime)>;
 
@@ -71,12 +71,13 @@ impl Task {
 
     /// Returns true if the task has waited too long, and would delay the following tasks further.
     fn is_refused(&self, waited: Duration) -> bool {
-        let is_expensive = || self.can_be_slow() || self.heads().nth(CHEAP_REQUESTS).is_some();
+        let is_expensive =
+            || self.can_be_slow() || self.metadata_keys().nth(CHEAP_REQUESTS).is_some();
         waited > MAX_CHEAP_WAIT || (waited > MAX_WAIT && is_expensive())
     }
 
-    /// Returns the engine keys of the heads that the task will probably read.
-    pub(super) fn heads(&self) -> impl Iterator<Item = Bytes> {
+    /// Returns the engine keys of the metadata that the task will probably read.
+    pub(super) fn metadata_keys(&self) -> impl Iterator<Item = Bytes> {
         let of_scripts = self
             .requests
             .iter()
@@ -165,7 +166,7 @@ impl Conflict {
     /// Returns the conflict for a locked `key` that was found while the task with the index
     /// `current` ran.
     fn of_lock(key: Bytes, tasks: &[(Arc<Task>, Duration)], current: usize) -> Self {
-        let uses_key = |at: &usize| tasks[*at].0.heads().any(|head| head == key);
+        let uses_key = |at: &usize| tasks[*at].0.metadata_keys().any(|metadata| metadata == key);
         let mut users: BTreeSet<_> = (current..tasks.len()).filter(uses_key).collect();
         // A script can read keys that it has not declared.
         if users.is_empty() {
@@ -189,14 +190,14 @@ struct Attempt {
 
 /// Executes the first of `tasks`, and as many of the following ones as fit into one transaction.
 /// Returns their results. Each task comes with the time for which it has waited. From the time
-/// `give_up_at` on, returns a conflict instead of repeating the transaction. With `give_up_at`, a
-/// lock that is older than [`MAX_LOCK_AGE`] is a conflict too.
+/// `retry_deadline` on, returns a conflict instead of repeating the transaction. With
+/// `retry_deadline`, a lock that is older than [`MAX_LOCK_AGE`] is a conflict too.
 pub(super) fn execute<'a>(
     server: &'a Server,
     tasks: &[(Arc<Task>, Duration)],
     thread: Thread,
-    place: &Place<'a>,
-    give_up_at: Option<Instant>,
+    permit: &Permit<'a>,
+    retry_deadline: Option<Instant>,
 ) -> Result<Vec<Done>, Conflict> {
     let prefetch = match thread {
         Thread::Spare => Prefetch::Few,
@@ -205,11 +206,11 @@ pub(super) fn execute<'a>(
         }
         Thread::Regular => Prefetch::Many,
     };
-    let admit_large = |deadline| server.large_reads.admit(place, deadline);
+    let admit_large = |deadline| server.large_reads.admit(permit, deadline);
     let mut used_keys: Vec<Vec<Bytes>> = Vec::new();
     let result = server.engine.transact(|view, conflict| {
         if let Some(key) = conflict
-            && give_up_at.is_some_and(|at| Instant::now() >= at)
+            && retry_deadline.is_some_and(|at| Instant::now() >= at)
         {
             let users = (0..used_keys.len()).filter(|&at| used_keys[at].contains(&key));
             let tasks: BTreeSet<_> = users.collect();
@@ -228,8 +229,8 @@ pub(super) fn execute<'a>(
         let accepted = tasks
             .iter()
             .filter(|(task, waited)| !task.is_refused(*waited));
-        let expected = accepted.flat_map(|(task, _)| task.heads());
-        let view = &view.with_max_lock_age(give_up_at.map_or(Duration::MAX, |_| MAX_LOCK_AGE));
+        let expected = accepted.flat_map(|(task, _)| task.metadata_keys());
+        let view = &view.with_max_lock_age(retry_deadline.map_or(Duration::MAX, |_| MAX_LOCK_AGE));
         let reader = TransactionReader::new(view, expected, prefetch, &admit_large);
         Ok(match attempt(server, view, &reader, tasks)? {
             Ok(attempt) => {
@@ -239,10 +240,10 @@ pub(super) fn execute<'a>(
             Err(conflict) => (Err(conflict), Changes::default()),
         })
     });
-    server.transactions.add(1);
+    server.transactions.inc();
     result.unwrap_or_else(|error| {
         let is_unknown = matches!(error, commands::Error::Storage(Error::Undetermined { .. }));
-        server.unknown_outcomes.add(is_unknown.into());
+        server.unknown_outcomes.inc_by(is_unknown.into());
         let count = match used_keys.len() {
             0 => tasks.len(),
             executed => executed,
@@ -258,7 +259,7 @@ fn attempt(
     reader: &TransactionReader<'_>,
     tasks: &[(Arc<Task>, Duration)],
 ) -> commands::Result<Result<Attempt, Conflict>> {
-    server.attempts.add(1);
+    server.attempts.inc();
     let mut transaction = Transaction {
         server,
         view,
@@ -314,7 +315,6 @@ pub(super) fn context<'a>(
 ) -> Context<'a> {
     Context {
         reader,
-        version: commands::Version::LATEST,
         now,
         limits: server.limits,
         scripts: None,
@@ -369,7 +369,7 @@ impl Transaction<'_, '_> {
             scripts.end_request();
             result
         });
-        let locks = self.reader.take_heads();
+        let locks = self.reader.take_metadata_keys();
         self.slow_time += self.reader.task_waited();
         let (reply, batch) = match result {
             // The task has spent most of its time waiting for others, so it may succeed later.
@@ -407,7 +407,7 @@ impl Transaction<'_, '_> {
         }
         if task.requests.iter().any(|args| is_eval(args)) {
             // Wait for the keys now, because the time limit of a script also counts waiting.
-            task.heads()
+            task.metadata_keys()
                 .take(FULL_KEYS)
                 .try_for_each(|key| self.overlay.get(&key).map(drop))?;
         }
@@ -461,10 +461,10 @@ impl Transaction<'_, '_> {
         for (key, &(since, watched_at)) in watched {
             // This read also waits for the commits below the timestamp of this transaction, and
             // adds the key to its locks.
-            let head = self.overlay.get(key)?;
-            let expiry = head
+            let metadata = self.overlay.get(key)?;
+            let expiry = metadata
                 .as_ref()
-                .and_then(|head| keyspace::expiry_in(key, head));
+                .and_then(|metadata| keyspace::expiry_in(key, metadata));
             let has_expired = |at| self.now().has_passed(at) && !watched_at.has_passed(at);
             // Garbage collection may have removed the record of an older deletion.
             let is_too_old = self
@@ -480,9 +480,9 @@ impl Transaction<'_, '_> {
                 return Ok(false);
             }
             by_time
-                .entry((head.is_none(), since))
+                .entry((metadata.is_none(), since))
                 .or_default()
-                .push((&key[..], ValueHash::of(head.as_ref())));
+                .push((&key[..], ValueHash::of(metadata.as_ref())));
         }
         for ((are_absent, since), seen) in by_time {
             if self.reader.request()?.change_after(&seen, since)?.is_some() {
@@ -513,16 +513,16 @@ impl Transaction<'_, '_> {
         else {
             return Ok(false);
         };
-        let head_at = |at| {
+        let metadata_at = |at| {
             self.reader.request()?;
             self.server.engine.view_at(at).get(key)
         };
-        let head = head_at(since)?;
-        let expiry = head
+        let metadata = metadata_at(since)?;
+        let expiry = metadata
             .as_ref()
-            .and_then(|head| keyspace::expiry_in(key, head));
+            .and_then(|metadata| keyspace::expiry_in(key, metadata));
         Ok(expiry.is_some_and(|at| watched_at.has_passed(at))
-            && head_at(before)? == head
+            && metadata_at(before)? == metadata
             && self
                 .reader
                 .request()?

@@ -43,7 +43,10 @@ fn damaged_key_does_not_stop_the_expiry_of_other_keys() {
     let config = Config::new(&Args::parse_from(["kvs-server"])).unwrap();
     let (committer, committing) = Committer::start(Arc::clone(&engine)).unwrap();
     let executor = Executor::new(engine, Arc::clone(&committer), &config).unwrap();
-    assert_eq!(executor.burst().expire(EXPIRE_SLICE).unwrap(), (false, 1));
+    assert_eq!(
+        executor.pipeline().expire(EXPIRE_SLICE).unwrap(),
+        (false, 1)
+    );
     committer.stop(committing);
 }
 

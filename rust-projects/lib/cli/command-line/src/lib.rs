@@ -7,7 +7,6 @@
 //! - `--version` with the commit, in release builds;
 //! - the subcommand `completions SHELL`.
 
-mod log;
 mod terminal;
 
 use std::net::{SocketAddr, ToSocketAddrs};
@@ -16,7 +15,6 @@ use std::process::exit;
 use clap::{Arg, Command, Parser, value_parser};
 use clap_complete::Shell;
 
-pub use log::{LogWriter, print_last_error};
 pub use terminal::{print_to_stderr, stdout};
 
 const COMPLETIONS: &str = "completions";

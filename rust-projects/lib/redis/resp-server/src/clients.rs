@@ -477,7 +477,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn idle_strangers_make_room_but_new_clients_can_log_in() {
+    async fn idle_unauthenticated_clients_yield_to_new_clients() {
         let mut config = Config {
             connection_bytes: MIB,
             ..Config::default()

@@ -457,11 +457,11 @@ impl<'a, S: AsyncRead + AsyncWrite + Unpin, H: Handler> Connection<'a, S, H> {
         } else {
             parser.reserve(input);
         }
-        let room = input.capacity() - input.len();
+        let capacity = input.capacity() - input.len();
         match poll_read(&mut self.stream, input, limit, context) {
             Poll::Ready(received) => {
                 let received = received?;
-                self.read_size.adapt(received, room);
+                self.read_size.adapt(received, capacity);
                 count(&self.server.clients.stats.bytes_in, received);
                 Poll::Ready(Ok(received))
             }
@@ -590,10 +590,10 @@ struct ReadSize(usize);
 
 impl ReadSize {
     /// Doubles the size if the last read filled the buffer, and halves it if most of the buffer
-    /// stayed empty. The last read received `received` bytes; the buffer had space for `room`
+    /// stayed empty. The last read received `received` bytes; the buffer had space for `capacity`
     /// bytes.
-    fn adapt(&mut self, received: usize, room: usize) {
-        if received >= room {
+    fn adapt(&mut self, received: usize, capacity: usize) {
+        if received >= capacity {
             self.0 = (self.0 * 2).min(MAX_READ_BYTES);
         } else if received < self.0 / 4 {
             self.0 = (self.0 / 2).max(IDLE_BUFFER_BYTES);

@@ -8,6 +8,8 @@ use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 const OTHER_FILES: u64 = 512;
 /// Lowest limit on open files with which a server starts.
 const MIN_LIMIT: u64 = OTHER_FILES + 128;
+/// macOS may refuse a higher limit, although it reports no hard limit.
+const MACOS_OPEN_MAX: u64 = 10_240;
 
 /// The limit on open files is too low to run a server.
 #[derive(Debug, thiserror::Error)]
@@ -30,14 +32,12 @@ pub fn raise_open_file_limit(connections: usize) -> Result<Option<usize>, OpenFi
         return Ok(None);
     }
     let reachable = limit.maximum.map_or(wanted, |hard| hard.min(wanted));
-    let raised = setrlimit(
-        Resource::Nofile,
-        Rlimit {
-            current: Some(reachable),
-            maximum: limit.maximum,
-        },
-    );
-    let granted = if raised.is_ok() { reachable } else { current };
+    let try_limit = |&files: &u64| {
+        let current = Some(files);
+        setrlimit(Resource::Nofile, Rlimit { current, ..limit }).is_ok()
+    };
+    let candidates = [reachable, MACOS_OPEN_MAX.clamp(current, reachable)];
+    let granted = candidates.into_iter().find(try_limit).unwrap_or(current);
     if granted < MIN_LIMIT.min(wanted) {
         return Err(OpenFileLimitError(granted));
     }

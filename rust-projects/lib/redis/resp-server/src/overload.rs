@@ -4,10 +4,10 @@
 //! request only if it is cheap, and otherwise replies BUSY. This also applies to closed
 //! connections, because the server cannot know whether their requests are still wanted.
 //!
-//! A *burst* is the work that a connection does without letting other tasks run.
+//! A *pipeline* is the work that a connection does without letting other tasks run.
 //! A request that waits in the kernel or in the scheduler has no known arrival time. So after a
-//! slow burst, the server lets all connections read their requests and enter a [`Queue`] before it
-//! executes the next burst.
+//! slow pipeline, the server lets all connections read their requests and enter a [`Queue`] before
+//! it executes the next pipeline.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
@@ -18,16 +18,16 @@ use crate::coarse_time;
 
 /// Waiting time after which a request is late.
 pub const MAX_WAIT: Duration = Duration::from_secs(5);
-/// Duration from which a burst is slow. Shorter bursts of 10,000 connections take less than
+/// Duration from which a pipeline is slow. Shorter pipelines of 10,000 connections take less than
 /// [`MAX_WAIT`] together.
-pub const SLOW_BURST: Duration = Duration::from_micros(400);
-/// Waiting time from which the queue stays in use without a slow burst.
+pub const SLOW_PIPELINE: Duration = Duration::from_micros(400);
+/// Waiting time from which the queue stays in use without a slow pipeline.
 const LONG_WAIT: Duration = Duration::from_millis(100);
-/// Time after which a burst of late requests ends. Thousands of connections may wait behind it.
-pub const LATE_BURST_TIME: Duration = Duration::from_micros(500);
+/// Time after which a pipeline of late requests ends. Thousands of connections may wait behind it.
+pub const LATE_PIPELINE_TIME: Duration = Duration::from_micros(500);
 
-/// The connections that wait to execute a burst. Connections use the queue only shortly after a
-/// slow burst.
+/// The connections that wait to execute a pipeline. Connections use the queue only shortly after a
+/// slow pipeline.
 #[derive(Debug)]
 pub struct Queue {
     turn: Semaphore,
@@ -68,8 +68,8 @@ impl Queue {
         self.used_until_us.fetch_max(until_us, Ordering::Relaxed);
     }
 
-    /// Lets the other connections enter the queue after a slow burst that took `duration`. `turn`
-    /// is the result of [`Queue::wait`], if any.
+    /// Lets the other connections enter the queue after a slow pipeline that took `duration`.
+    /// `turn` is the result of [`Queue::wait`], if any.
     pub async fn admit_others(&self, turn: Option<SemaphorePermit<'_>>, duration: Duration) {
         self.use_for(duration);
         let _turn = turn.or_else(|| self.turn.try_acquire().ok());

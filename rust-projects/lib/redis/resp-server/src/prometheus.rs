@@ -1,69 +1,37 @@
-//! A writer for [Prometheus' text format](https://prometheus.io/docs/instrumenting/exposition_formats/), version 0.0.4.
-//!
-//! ```text
-//!   # HELP kvs_snapshots_sent_total Snapshots sent to peers, by outcome.
-//!   # TYPE kvs_snapshots_sent_total counter
-//!   kvs_snapshots_sent_total{outcome="delivered"} 3
-//! ```
+//! The page of metrics for Prometheus. Most values are read from the server when the page is
+//! requested, so each request builds a new [`Page`].
 
-use std::fmt::{self, Display, Write};
-use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
+use std::fmt;
 use std::time::Duration;
 
-/// The HTTP content type of the page with the metrics.
-pub const CONTENT_TYPE: &str = "text/plain; version=0.0.4; charset=utf-8";
-
-/// Name and value of each label of a series.
-pub type Labels<'a> = &'a [(&'static str, &'a str)];
-
-/// Upper bounds of the histogram buckets, in seconds: from a fast disk's sync to a client's
-/// timeout.
-pub const BOUNDS: [f64; 14] = [
-    0.0001, 0.00025, 0.0005, 0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1.0, 5.0,
-];
-
-/// A value that only increases.
-#[derive(Debug, Default)]
-pub struct Counter(AtomicU64);
-
-impl Counter {
-    /// Increases the value by `more`.
-    pub fn add(&self, more: u64) {
-        self.0.fetch_add(more, Relaxed);
-    }
-
-    /// Returns the current value.
-    pub fn get(&self) -> u64 {
-        self.0.load(Relaxed)
-    }
-}
+use prometheus_client::collector::Collector;
+pub use prometheus_client::encoding::prometheus_text::CONTENT_TYPE;
+use prometheus_client::encoding::{DescriptorEncoder, prometheus_text};
+use prometheus_client::metrics::MetricType;
+use prometheus_client::metrics::counter::ConstCounter;
+pub use prometheus_client::metrics::counter::Counter;
+use prometheus_client::metrics::gauge::ConstGauge;
+use prometheus_client::metrics::histogram::Histogram;
+use prometheus_client::registry::{Metric, Registry};
 
 /// A histogram of durations.
-#[derive(Debug, Default)]
-pub struct Durations {
-    counts: [Counter; BOUNDS.len() + 1],
-    sum_ns: Counter,
+#[derive(Debug)]
+pub struct Durations(Histogram);
+
+impl Default for Durations {
+    fn default() -> Self {
+        // In seconds: from a fast disk's sync to a client's timeout.
+        Self(Histogram::new([
+            0.0001, 0.00025, 0.0005, 0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1.0,
+            5.0,
+        ]))
+    }
 }
 
 impl Durations {
     /// Counts one duration.
     pub fn observe(&self, duration: Duration) {
-        let seconds = duration.as_secs_f64();
-        let bucket = BOUNDS.partition_point(|&bound| bound < seconds);
-        self.counts[bucket].add(1);
-        self.sum_ns
-            .add(u64::try_from(duration.as_nanos()).unwrap_or(u64::MAX));
-    }
-
-    /// Returns the number of durations in each bucket. The last bucket counts the durations above
-    /// all [`BOUNDS`].
-    pub fn counts(&self) -> Vec<u64> {
-        self.counts.iter().map(Counter::get).collect()
-    }
-
-    /// Returns the sum of all durations in seconds.
-    pub fn sum_seconds(&self) -> f64 {
-        Duration::from_nanos(self.sum_ns.get()).as_secs_f64()
+        self.0.observe(duration.as_secs_f64());
     }
 }
 
@@ -72,150 +40,91 @@ impl Durations {
 #[macro_export]
 macro_rules! values {
     ($page:ident; $($kind:ident $name:literal $help:literal = $value:expr;)*) => {
-        $($page.$kind($name, $help).series(&[], $value);)*
+        $($page.$kind($name, $help).series(&[], $value as f64);)*
     };
 }
 
-/// A page of metrics that is being written.
-#[derive(Default)]
-pub struct Page(String);
+/// The metrics of a server at one time.
+#[derive(Debug, Default)]
+pub struct Page(Vec<Family>);
 
-/// A metric whose series are being written.
-pub struct Family<'a> {
-    page: &'a mut String,
+type Labels = Vec<(&'static str, String)>;
+
+/// A metric, with one series for each combination of labels.
+#[derive(Debug)]
+pub struct Family {
     name: &'static str,
+    help: &'static str,
+    kind: MetricType,
+    series: Vec<(Labels, Box<dyn Metric>)>,
 }
 
 impl Page {
-    /// Begins a counter: a value that only increases while the process runs. Its name must end with
-    /// `_total`.
-    pub fn counter(&mut self, name: &'static str, help: &str) -> Family<'_> {
-        self.family(name, "counter", help)
+    /// Adds a value that only increases while the process runs. Its name must end with `_total`.
+    pub fn counter(&mut self, name: &'static str, help: &'static str) -> &mut Family {
+        self.add(name.trim_end_matches("_total"), help, MetricType::Counter)
     }
 
-    /// Begins a gauge: a value that can increase and decrease.
-    pub fn gauge(&mut self, name: &'static str, help: &str) -> Family<'_> {
-        self.family(name, "gauge", help)
+    /// Adds a value that can increase and decrease.
+    pub fn gauge(&mut self, name: &'static str, help: &'static str) -> &mut Family {
+        self.add(name, help, MetricType::Gauge)
     }
 
-    /// Begins a histogram.
-    pub fn histogram(&mut self, name: &'static str, help: &str) -> Family<'_> {
-        self.family(name, "histogram", help)
+    /// Adds a histogram.
+    pub fn histogram(&mut self, name: &'static str, help: &'static str) -> &mut Family {
+        self.add(name, help, MetricType::Histogram)
     }
 
-    fn family(&mut self, name: &'static str, kind: &str, help: &str) -> Family<'_> {
-        let page = &mut self.0;
-        let help = help.replace('\\', "\\\\").replace('\n', "\\n");
-        append(
-            page,
-            format_args!("# HELP {name} {help}\n# TYPE {name} {kind}\n"),
-        );
-        Family { page, name }
+    fn add(&mut self, name: &'static str, help: &'static str, kind: MetricType) -> &mut Family {
+        self.0.push_mut(Family {
+            name,
+            help,
+            kind,
+            series: Vec::new(),
+        })
     }
 
-    /// Returns the finished page.
+    /// Returns the page in the format of [`CONTENT_TYPE`].
     pub fn into_text(self) -> String {
-        self.0
+        let (mut registry, mut text) = (Registry::default(), String::new());
+        registry.register_collector(Box::new(self));
+        prometheus_text::encode(&mut text, &registry).expect("writing to a string never fails");
+        text
     }
 }
 
-impl Family<'_> {
-    /// Adds the value for one combination of labels.
-    pub fn series(self, labels: Labels<'_>, value: impl Display) -> Self {
-        line(self.page, self.name, "", labels, None, &value);
+impl Collector for Page {
+    fn encode(&self, mut page: DescriptorEncoder<'_>) -> fmt::Result {
+        for family in &self.0 {
+            let mut out = page.encode_descriptor(family.name, family.help, None, family.kind)?;
+            for (labels, metric) in &family.series {
+                metric.encode(out.encode_family(labels)?)?;
+            }
+        }
+        Ok(())
+    }
+}
+
+impl Family {
+    /// Adds a series to a counter or a gauge.
+    pub fn series(&mut self, labels: &[(&'static str, &str)], value: f64) -> &mut Self {
+        // Print whole numbers without `.0`.
+        match (self.kind, value.fract() == 0.0) {
+            (MetricType::Counter, true) => self.add(labels, ConstCounter::new(value as u64)),
+            (MetricType::Counter, false) => self.add(labels, ConstCounter::new(value)),
+            (_, true) => self.add(labels, ConstGauge::new(value as i64)),
+            (_, false) => self.add(labels, ConstGauge::new(value)),
+        }
+    }
+
+    /// Adds a series to a histogram.
+    pub fn durations(&mut self, labels: &[(&'static str, &str)], of: &Durations) -> &mut Self {
+        self.add(labels, of.0.clone())
+    }
+
+    fn add(&mut self, labels: &[(&'static str, &str)], metric: impl Metric) -> &mut Self {
+        let labels = labels.iter().map(|&(name, value)| (name, value.to_owned()));
+        self.series.push((labels.collect(), Box::new(metric)));
         self
-    }
-
-    /// Adds a histogram: the count of each bucket, the sum of the durations in seconds, and the
-    /// total count. The count of a bucket includes all lower buckets.
-    pub fn durations(self, labels: Labels<'_>, of: &Durations) -> Self {
-        let (page, name) = (&mut *self.page, self.name);
-        let mut count = 0;
-        let bounds = BOUNDS.iter().map(ToString::to_string);
-        for (bound, within) in bounds.chain(["+Inf".to_owned()]).zip(of.counts()) {
-            count += within;
-            line(page, name, "_bucket", labels, Some(&bound), &count);
-        }
-        line(page, name, "_sum", labels, None, &of.sum_seconds());
-        line(page, name, "_count", labels, None, &count);
-        self
-    }
-}
-
-fn line(
-    page: &mut String,
-    name: &str,
-    suffix: &str,
-    labels: Labels<'_>,
-    bound: Option<&str>,
-    value: &dyn Display,
-) {
-    append(page, format_args!("{name}{suffix}"));
-    let bound = bound.map(|bound| ("le", bound));
-    let mut separator = '{';
-    for (label, value) in labels.iter().copied().chain(bound) {
-        append(
-            page,
-            format_args!("{separator}{label}=\"{}\"", escaped(value)),
-        );
-        separator = ',';
-    }
-    let end = if separator == ',' { "}" } else { "" };
-    append(page, format_args!("{end} {value}\n"));
-}
-
-fn escaped(value: &str) -> String {
-    let value = value.replace('\\', "\\\\").replace('"', "\\\"");
-    value.replace('\n', "\\n")
-}
-
-fn append(page: &mut String, what: fmt::Arguments<'_>) {
-    page.write_fmt(what)
-        .expect("writing to a string never fails");
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn metric_has_help_and_type_before_its_series() {
-        let mut page = Page::default();
-        page.gauge("kvs_term", "Term.").series(&[], 7);
-        page.counter("kvs_x_total", "Two\nlines, one \\.")
-            .series(&[("kind", "read"), ("outcome", "a \"b\"\\\n")], 1)
-            .series(&[("kind", "write")], 2.5);
-        let expected = r#"# HELP kvs_term Term.
-# TYPE kvs_term gauge
-kvs_term 7
-# HELP kvs_x_total Two\nlines, one \\.
-# TYPE kvs_x_total counter
-kvs_x_total{kind="read",outcome="a \"b\"\\\n"} 1
-kvs_x_total{kind="write"} 2.5
-"#;
-        assert_eq!(page.into_text(), expected);
-    }
-
-    #[test]
-    fn histogram_buckets_are_cumulative() {
-        let durations = Durations::default();
-        for millis in [1, 0, 2000, 1, 6000] {
-            durations.observe(Duration::from_millis(millis));
-        }
-        let mut page = Page::default();
-        page.histogram("kvs_s", "Seconds.")
-            .durations(&[("kind", "read")], &durations);
-        let page = page.into_text();
-        for line in [
-            r#"kvs_s_bucket{kind="read",le="0.0001"} 1"#,
-            r#"kvs_s_bucket{kind="read",le="0.001"} 3"#,
-            r#"kvs_s_bucket{kind="read",le="1"} 3"#,
-            r#"kvs_s_bucket{kind="read",le="5"} 4"#,
-            r#"kvs_s_bucket{kind="read",le="+Inf"} 5"#,
-            r#"kvs_s_sum{kind="read"} 8.002"#,
-            r#"kvs_s_count{kind="read"} 5"#,
-        ] {
-            assert!(page.contains(&format!("\n{line}\n")), "{line}: {page}");
-        }
     }
 }

@@ -41,7 +41,7 @@ impl Stats {
             "kvs_build_info",
             "Always 1. The label is the version of the server.",
         )
-        .series(&[("version", env!("CARGO_PKG_VERSION"))], 1);
+        .series(&[("version", env!("CARGO_PKG_VERSION"))], 1.0);
         crate::values! { page;
             gauge "kvs_connected_clients" "Number of connected Redis clients." = self.connected.load(Relaxed);
             gauge "kvs_client_memory_bytes" "Part of --max-client-memory-mib that is in use." = self.memory_bytes.load(Relaxed);
@@ -54,9 +54,9 @@ impl Stats {
             counter "kvs_keyspace_misses_total" "Keys that reading commands did not find." = lookups::misses();
             counter "kvs_slow_commands_total" "Commands that took at least --slowlog-ms." = self.slow_commands.load(Relaxed);
         }
-        let mut commands = page.counter("kvs_commands_total", "Redis commands, by name.");
+        let commands = page.counter("kvs_commands_total", "Redis commands, by name.");
         for (name, calls, _) in self.commands.used() {
-            commands = commands.series(&[("command", &name)], calls);
+            commands.series(&[("command", &name)], calls as f64);
         }
         if let Some(usage) = Usage::read() {
             crate::values! { page;
@@ -100,11 +100,13 @@ impl Default for CommandStats {
 
 impl CommandStats {
     pub(crate) fn add_call(&self, command: CommandId) {
-        self.0[command.index()].calls.add(1);
+        self.0[command.index()].calls.inc();
     }
 
     pub(crate) fn add_duration(&self, command: CommandId, took: Duration) {
-        self.0[command.index()].micros.add(took.as_micros() as u64);
+        self.0[command.index()]
+            .micros
+            .inc_by(took.as_micros() as u64);
     }
 
     pub(crate) fn total_calls(&self) -> u64 {

@@ -85,8 +85,8 @@ impl<S: AsyncRead + Unpin> AsyncRead for Throttled<S> {
             context.waker().wake_by_ref();
             return Poll::Pending;
         }
-        let room = buffer.remaining().min(*max_bytes - this.received);
-        let mut part = ReadBuf::new(buffer.initialize_unfilled_to(room));
+        let capacity = buffer.remaining().min(*max_bytes - this.received);
+        let mut part = ReadBuf::new(buffer.initialize_unfilled_to(capacity));
         ready!(Pin::new(&mut this.stream).poll_read(context, &mut part))?;
         let bytes = part.filled().len();
         buffer.advance(bytes);

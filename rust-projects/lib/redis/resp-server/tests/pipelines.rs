@@ -129,9 +129,9 @@ fn start_handler<H: Handler>(config: Config, handler: fn() -> H) -> (SocketAddr,
 
 fn connect(addr: SocketAddr) -> TcpStream {
     let stream = TcpStream::connect(addr).unwrap();
-    let patience = Some(Duration::from_secs(60));
-    stream.set_read_timeout(patience).unwrap();
-    stream.set_write_timeout(patience).unwrap();
+    let timeout = Some(Duration::from_secs(60));
+    stream.set_read_timeout(timeout).unwrap();
+    stream.set_write_timeout(timeout).unwrap();
     stream
 }
 
@@ -273,7 +273,7 @@ fn client_beyond_the_connection_limit_gets_an_error() {
 #[test]
 fn clients_without_the_password_do_not_use_up_the_connections() {
     let (addr, _) = start_with(2, true);
-    let mut stranger = connect(addr);
+    let mut unauthenticated = connect(addr);
     let authenticate = || {
         let mut client = connect(addr);
         client.write_all(b"AUTH secret\r\n").unwrap();
@@ -283,7 +283,11 @@ fn clients_without_the_password_do_not_use_up_the_connections() {
         client
     };
     let clients = [authenticate(), authenticate()];
-    assert_eq!(stranger.read(&mut [0]).unwrap(), 0, "it is disconnected");
+    assert_eq!(
+        unauthenticated.read(&mut [0]).unwrap(),
+        0,
+        "it is disconnected"
+    );
     let mut text = String::new();
     connect(addr).read_to_string(&mut text).unwrap();
     assert_eq!(text, "-ERR max number of clients reached\r\n");

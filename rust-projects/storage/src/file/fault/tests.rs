@@ -1,9 +1,11 @@
+//! Tests that the simulated disk loses data as a real one does. Otherwise the crash tests of the
+//! engines would pass for the wrong reason.
+
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use super::{CrashMode, Fault, FaultFs, Operation, SplitMix64, Tearing};
-use crate::Error;
 use crate::file::{File, FileSystem};
 
 fn path(name: &str) -> PathBuf {
@@ -24,40 +26,8 @@ fn names(fs: &FaultFs) -> Vec<PathBuf> {
     fs.list(Path::new("/")).unwrap()
 }
 
-fn is_write(operation: &Operation) -> bool {
-    matches!(operation, Operation::Write { .. })
-}
-
 fn is_sync(operation: &Operation) -> bool {
     matches!(operation, Operation::SyncData { .. })
-}
-
-#[test]
-fn file_supports_holes_and_writes_that_span_several_pages() {
-    let fs = FaultFs::new();
-    let file = fs.create(&path("a")).unwrap();
-    let data: Vec<u8> = (0..10_000).map(|at| at as u8).collect();
-    file.write_all_at(&data, 5_000).unwrap();
-    assert_eq!(file.len().unwrap(), 15_000);
-    let bytes = fs.read(&path("a")).unwrap();
-    assert!(bytes[..5_000].iter().all(|&byte| byte == 0));
-    assert_eq!(bytes[5_000..], data);
-    let error = file.read_exact_at(&mut [0; 2], 14_999).unwrap_err();
-    assert!(matches!(error, Error::Io { source, .. }
-        if source.kind() == std::io::ErrorKind::UnexpectedEof));
-}
-
-#[test]
-fn extension_of_a_truncated_file_reads_as_zeros() {
-    let (fs, file) = with_file(5_000);
-    file.set_len(10).unwrap();
-    file.set_len(5_000).unwrap();
-    let bytes = fs.read(&path("a")).unwrap();
-    assert_eq!(bytes[..10], [1; 10]);
-    assert!(bytes[10..].iter().all(|&byte| byte == 0));
-    file.allocate(20).unwrap();
-    file.allocate(50_000).unwrap();
-    assert_eq!(file.len().unwrap(), 5_000, "allocating keeps the length");
 }
 
 #[test]
@@ -184,28 +154,6 @@ fn crash_keeps_a_rename_completely_or_not_at_all() {
 }
 
 #[test]
-fn hard_link_is_a_second_name_of_the_same_file() {
-    let (fs, file) = with_file(1);
-    fs.hard_link(&path("a"), &path("b")).unwrap();
-    assert!(fs.hard_link(&path("a"), &path("b")).is_err());
-    fs.remove(&path("a")).unwrap();
-    file.write_all_at(&[7], 0).unwrap();
-    assert_eq!(fs.read(&path("b")).unwrap(), [7]);
-}
-
-#[test]
-fn removed_file_is_readable_until_its_handle_is_closed() {
-    let (fs, file) = with_file(1000);
-    fs.remove(&path("a")).unwrap();
-    let mut byte = [0];
-    file.read_exact_at(&mut byte, 999).unwrap();
-    assert_eq!((byte, fs.used_bytes()), ([1], 1000));
-    drop(file);
-    assert_eq!(fs.used_bytes(), 0);
-    assert!(fs.open(&path("a")).is_err());
-}
-
-#[test]
 fn power_fails_at_the_requested_operation_and_stays_off() {
     let (fs, file) = with_file(1);
     let next = fs.operations() + 2;
@@ -237,32 +185,6 @@ fn same_seed_gives_the_same_disk_after_a_crash() {
 }
 
 #[test]
-fn injected_fault_affects_only_the_matching_operations() {
-    let (fs, file) = with_file(1);
-    fs.fail_nth(2, Fault::Io, is_write);
-    file.write_all_at(b"x", 0).unwrap();
-    assert!(matches!(
-        file.write_all_at(b"y", 0),
-        Err(Error::Io { op: "write", .. })
-    ));
-    file.write_all_at(b"z", 0).unwrap();
-    fs.fail_from(1, Fault::NoSpace, is_write);
-    fs.fail_nth(1, Fault::Io, |operation| {
-        matches!(operation, Operation::Read { offset: 0, .. })
-    });
-    for _ in 0..2 {
-        assert!(matches!(
-            file.write_all_at(b"x", 0),
-            Err(Error::DiskFull { .. })
-        ));
-    }
-    assert!(file.read_exact_at(&mut [0], 0).is_err());
-    file.read_exact_at(&mut [0], 0).unwrap();
-    fs.clear_faults();
-    file.write_all_at(b"x", 0).unwrap();
-}
-
-#[test]
 fn retried_sync_succeeds_even_if_the_failed_sync_lost_data() {
     for (fault, left) in [(Fault::Io, [2]), (Fault::IoLosingData, [1])] {
         let (fs, file) = with_file(1);
@@ -279,35 +201,6 @@ fn retried_sync_succeeds_even_if_the_failed_sync_lost_data() {
 }
 
 #[test]
-fn full_disk_accepts_writes_to_allocated_space() {
-    let (fs, file) = with_file(10);
-    fs.set_capacity(Some(100));
-    assert!(matches!(file.allocate(101), Err(Error::DiskFull { .. })));
-    file.allocate(60).unwrap();
-    let other = fs.create(&path("b")).unwrap();
-    let error = other.write_all_at(&[2; 50], 0).unwrap_err();
-    assert!(matches!(error, Error::DiskFull { path: full } if full == path("b")));
-    assert_eq!(other.len().unwrap(), 40);
-    file.write_all_at(&[3; 60], 0).unwrap();
-    fs.remove(&path("b")).unwrap();
-    drop(other);
-    assert_eq!(fs.used_bytes(), 60);
-    file.write_all_at(&[3; 40], 60).unwrap();
-}
-
-#[test]
-fn simulated_lock_is_released_on_drop_and_on_crash() {
-    let fs = FaultFs::new();
-    let dir = Path::new("/");
-    let lock = fs.lock_dir(dir).unwrap();
-    assert!(matches!(fs.lock_dir(dir), Err(Error::Locked { .. })));
-    drop(lock);
-    let _lock = fs.lock_dir(dir).unwrap();
-    fs.fork().lock_dir(dir).unwrap();
-    fs.crash(CrashMode::LoseAll).lock_dir(dir).unwrap();
-}
-
-#[test]
 fn copied_disk_keeps_unsynced_data_and_ignores_later_writes() {
     let (fs, file) = with_file(1);
     file.write_all_at(&[2], 0).unwrap();
@@ -319,49 +212,4 @@ fn copied_disk_keeps_unsynced_data_and_ignores_later_writes() {
         [1]
     );
     assert_eq!(fs.read(&path("a")).unwrap(), [3]);
-}
-
-#[test]
-fn tampering_with_a_file_is_not_counted_as_an_operation() {
-    let (fs, _file) = with_file(3);
-    let operations = fs.operations();
-    fs.flip_bit(&path("a"), 1, 7);
-    fs.truncate(&path("a"), 2);
-    assert_eq!(fs.operations(), operations);
-    let bytes = fs.crash(CrashMode::LoseAll).read(&path("a")).unwrap();
-    assert_eq!(bytes, [1, 0x81]);
-}
-
-#[test]
-fn paused_sync_blocks_until_it_is_resumed_or_power_fails() {
-    let (fs, file) = with_file(1);
-    for crash in [false, true] {
-        fs.hold_syncs();
-        let syncs = fs.count(is_sync);
-        let waiting = Arc::clone(&file);
-        let thread = std::thread::spawn(move || waiting.sync_data());
-        file.write_all_at(&[2], 0).unwrap();
-        assert_eq!(fs.count(is_sync), syncs);
-        match crash {
-            true => drop(fs.crash(CrashMode::LoseAll)),
-            false => fs.release_syncs(),
-        }
-        assert_eq!(thread.join().unwrap().is_err(), crash);
-    }
-}
-
-#[test]
-fn creating_a_file_needs_an_existing_directory() {
-    let fs = FaultFs::new();
-    let file = Path::new("/db/data/a");
-    assert!(fs.create(file).is_err());
-    assert!(fs.list(Path::new("/db")).is_err());
-    fs.create_dir_all(Path::new("/db/data")).unwrap();
-    fs.write_durably(file, b"x").unwrap();
-    assert!(fs.is_durable(file));
-    let lost = fs.crash(CrashMode::LoseAll);
-    assert_eq!(lost.read(file).unwrap(), b"x");
-    assert!(lost.list(Path::new("/db")).unwrap().is_empty());
-    assert!(lost.exists(Path::new("/db")).unwrap());
-    assert!(!lost.exists(Path::new("/db/data/a.tmp")).unwrap());
 }

@@ -34,6 +34,7 @@
 //! read began. It may miss later changes, but these are concurrent with the read.
 
 mod builder;
+mod head;
 mod leaf;
 mod node;
 mod version;
@@ -45,9 +46,9 @@ use std::sync::Arc;
 use arc_swap::{ArcSwap, Guard};
 
 pub(super) use self::builder::Builder;
+pub(super) use self::head::head;
 use self::leaf::{LEAF_MAX, Leaf, fingerprint};
-pub(super) use self::node::head;
-use self::node::{Mid, Top};
+use self::node::{MAX_KEPT_KEY, Mid, Top};
 pub(super) use self::version::{Found, Positions, ValueLocation, Version};
 pub(super) use self::view::LeafView;
 use crate::{Direction, KeyRange, Seq};
@@ -58,9 +59,6 @@ const MID_MAX: usize = 128;
 /// a compact copy.
 const SPLIT_AT: usize = LEAF_MAX - LEAF_MAX / 8;
 
-/// Maximum length in bytes of a removed key that may stay in memory: in its leaf until the leaf is
-/// full, or as a bound of a leaf.
-const MAX_KEPT_KEY: usize = 256;
 /// Number of keys that are looked up together. Each look-up borrows a leaf from arc-swap, which has
 /// eight fast slots for this per thread.
 const WARM: usize = 4;

@@ -8,10 +8,13 @@ use std::sync::atomic::{AtomicU32, AtomicU64};
 
 use arc_swap::ArcSwap;
 
-use super::MAX_KEPT_KEY;
+use super::head::{head, head_at};
 use super::leaf::Leaf;
 use crate::Seq;
 
+/// Maximum length in bytes of a removed key that may stay in memory: in its leaf until the leaf is
+/// full, or as a bound of a leaf.
+pub(super) const MAX_KEPT_KEY: usize = 256;
 const PREFIX_MAX: usize = 28;
 
 /// The lower bounds of a node's children, in order. The first child has no bound: it covers
@@ -46,32 +49,6 @@ impl<'a> Bound<'a> {
             Self::Borrowed(bytes) => bytes,
             Self::Shared(bytes) => bytes,
         }
-    }
-}
-
-/// Returns the first eight bytes of a key as a number that sorts like the bytes.
-#[inline]
-pub(in crate::kvs) fn head(key: &[u8]) -> u64 {
-    if let Some(&bytes) = key.first_chunk() {
-        return u64::from_be_bytes(bytes);
-    }
-    // Copying the bytes to an array is slower: the processor cannot load the number until the copy
-    // is complete.
-    let number = key
-        .iter()
-        .fold(0, |number, &byte| number << 8 | u64::from(byte));
-    number.unbounded_shl(8 * (8 - key.len() as u32))
-}
-
-/// Returns the [`head`] of the bytes of `key` from position `start` on.
-#[inline]
-pub(super) fn head_at(key: &[u8], start: usize) -> u64 {
-    let rest = &key[start..];
-    match key.last_chunk() {
-        Some(&last) if rest.len() < 8 => {
-            u64::from_be_bytes(last).unbounded_shl(8 * (8 - rest.len() as u32))
-        }
-        _ => head(rest),
     }
 }
 

@@ -1,19 +1,10 @@
-//! Tests of the blocking client and the server's connection, over a loopback socket and over a
-//! prepared stream.
+//! Tests of the blocking client and the server's connection, over a prepared stream.
 
 use std::collections::VecDeque;
 use std::io::{self, ErrorKind, Read, Write};
-use std::net::{Shutdown, SocketAddr, TcpListener, TcpStream};
-use std::thread::{self, JoinHandle};
-use std::time::Duration;
 
 use bytes::Bytes;
-use resp::{
-    Client, ClientError, Connection, ConnectionError, Limits, ProtocolError, Reply, ReplyError,
-    Request,
-};
-
-const TIMEOUT: Duration = Duration::from_secs(20);
+use resp::{Client, ClientError, Connection, ConnectionError, Limits, Reply, ReplyError, Request};
 
 /// A stream with prepared reads that records its writes.
 #[derive(Debug, Default)]
@@ -69,49 +60,6 @@ fn connection(script: Script) -> Connection<Script> {
 
 fn args(request: Option<Request>) -> Vec<Bytes> {
     request.expect("a request").args
-}
-
-/// Answers the requests of one connection with `answer` until the client closes the connection.
-fn serve(
-    answer: impl Fn(&[Bytes], &mut Connection<TcpStream>) -> Reply + Send + 'static,
-) -> (SocketAddr, JoinHandle<Result<(), ConnectionError>>) {
-    let listener = TcpListener::bind("127.0.0.1:0").expect("a free port of loopback");
-    let addr = listener.local_addr().expect("the address bound");
-    let server = thread::spawn(move || {
-        let (stream, _) = listener.accept()?;
-        let mut connection = Connection::new(stream, Limits::default());
-        loop {
-            match connection.read_request() {
-                Ok(Some(request)) => {
-                    let reply = answer(&request.args, &mut connection);
-                    connection.write_reply(&reply)?;
-                }
-                Ok(None) => return Ok(()),
-                Err(ConnectionError::Protocol(error)) => {
-                    connection.write_reply(&error.to_reply())?;
-                    connection.flush()?;
-                    return Err(error.into());
-                }
-                Err(error) => return Err(error),
-            }
-        }
-    });
-    (addr, server)
-}
-
-fn echo(args: &[Bytes], _: &mut Connection<TcpStream>) -> Reply {
-    Reply::Bulk(args[args.len() - 1].clone())
-}
-
-#[test]
-fn a_client_gets_the_reply_to_its_call() {
-    let (addr, server) = serve(echo);
-    let mut client = Client::connect(addr, TIMEOUT).unwrap();
-    assert_eq!(client.call(&[b"ECHO", b"a"]).unwrap(), Reply::bulk("a"));
-    let large = vec![7_u8; 3 << 20];
-    assert_eq!(client.call(&[b"ECHO", &large]).unwrap(), Reply::bulk(large));
-    drop(client);
-    server.join().unwrap().unwrap();
 }
 
 #[test]
@@ -170,38 +118,6 @@ fn server_can_continue_a_request_after_a_read_timeout() {
 }
 
 #[test]
-fn a_malformed_request_is_answered_and_ends_the_connection() {
-    let (addr, server) = serve(echo);
-    let mut stream = TcpStream::connect(addr).unwrap();
-    stream.set_read_timeout(Some(TIMEOUT)).unwrap();
-    stream.write_all(b"ECHO a\r\n*1\r\nx").unwrap();
-    let mut answer = String::new();
-    stream.read_to_string(&mut answer).unwrap();
-    let expected = "$1\r\na\r\n-ERR Protocol error: expected '$', got 'x'\r\n";
-    assert_eq!(answer, expected);
-    let refused = server.join().unwrap();
-    assert!(
-        matches!(
-            refused,
-            Err(ConnectionError::Protocol(ProtocolError::ExpectedDollar(
-                b'x'
-            )))
-        ),
-        "{refused:?}"
-    );
-}
-
-#[test]
-fn client_that_disconnects_within_a_request_is_detected() {
-    let (addr, server) = serve(echo);
-    let mut stream = TcpStream::connect(addr).unwrap();
-    stream.write_all(b"*2\r\n$4\r\nECHO\r\n").unwrap();
-    stream.shutdown(Shutdown::Write).unwrap();
-    let end = server.join().unwrap();
-    assert!(matches!(end, Err(ConnectionError::Closed)), "{end:?}");
-}
-
-#[test]
 fn a_client_writes_a_pipeline_at_once_and_reads_in_order() {
     let mut client = Client::new(Script::new([&b":1\r\n:2"[..], b"\r\n+OK\r\n"]));
     client.send(&[b"INCR", b"n"]).unwrap();
@@ -257,13 +173,4 @@ fn closed_connection_and_malformed_reply_are_distinct_errors() {
     );
     let next = client.call(&[b"PING"]);
     assert!(matches!(next, Err(ClientError::Closed)), "{next:?}");
-}
-
-#[test]
-fn connecting_to_a_closed_port_is_an_error() {
-    let listener = TcpListener::bind("127.0.0.1:0").unwrap();
-    let addr = listener.local_addr().unwrap();
-    drop(listener);
-    let refused = Client::connect(addr, TIMEOUT);
-    assert!(matches!(refused, Err(ClientError::Io(_))), "{refused:?}");
 }

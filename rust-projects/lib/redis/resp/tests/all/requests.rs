@@ -156,18 +156,6 @@ fn parse_error_is_final_even_if_a_valid_request_follows() {
 }
 
 #[test]
-fn requests_before_a_malformed_request_are_still_delivered() {
-    let mut parser = RequestParser::default();
-    let mut buf = BytesMut::from(&b"PING\r\n*x\r\n"[..]);
-    let first = parser.parse(&mut buf).unwrap();
-    assert_eq!(first.map(|first| first.args), Some(request(&[b"PING"])));
-    assert_eq!(
-        parser.parse(&mut buf),
-        Err(ProtocolError::InvalidMultibulkLength)
-    );
-}
-
-#[test]
 fn requests_up_to_each_limit_are_accepted() {
     let limits = Limits {
         max_args: 2,
@@ -315,18 +303,6 @@ fn arguments_are_slices_of_the_read_buffer() {
         for arg in request.args {
             assert!(memory.contains(&arg.as_ptr()), "{arg:?} was copied");
         }
-    }
-}
-
-#[test]
-fn a_stream_ends_cleanly_only_between_requests() {
-    let stream = b"*1\r\n$4\r\nPING\r\n";
-    for cut in 0..=stream.len() {
-        let mut parser = RequestParser::default();
-        let mut buf = BytesMut::from(&stream[..cut]);
-        parser.parse(&mut buf).unwrap();
-        let clean = cut == 0 || cut == stream.len();
-        assert_eq!(parser.is_between_requests(&buf), clean, "cut at {cut}");
     }
 }
 

@@ -40,7 +40,7 @@ use bytes::Bytes;
 
 pub(super) use self::build::LeafBuilder;
 use self::order::Ordered;
-use super::node::head_at;
+use super::head::head_at;
 use super::version::{Positions, ValueLocation, Version};
 use crate::Seq;
 

@@ -6,11 +6,11 @@ use std::sync::Mutex;
 
 use storage::{Batch, Durability, Engine, Error, Reader, Seq};
 
-use crate::{Subject, fresh};
+use super::{Subject, fresh};
 
 macro_rules! tests {
     ($subject:ty) => {
-        $crate::cases!($subject, durability:
+        super::cases!($subject, durability:
             batches_are_numbered_in_order,
             batches_of_concurrent_writers_have_different_numbers,
             refused_batch_gets_no_number,

@@ -2,11 +2,11 @@
 
 use storage::{Batch, Direction, Engine, KeyRange, Snapshots};
 
-use crate::{Subject, all, fresh, get, pairs, put};
+use super::{Subject, all, fresh, get, pairs, put};
 
 macro_rules! tests {
     ($subject:ty) => {
-        $crate::cases!($subject, snapshots:
+        super::cases!($subject, snapshots:
             a_snapshot_does_not_see_later_writes,
             snapshot_shows_the_state_at_its_creation,
             snapshot_supports_every_kind_of_read,

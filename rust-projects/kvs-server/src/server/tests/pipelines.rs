@@ -94,7 +94,8 @@ fn many_pipelined_writes_are_split_into_batches() {
     let mut stream = server.send("");
     let requests = vec!["SET k v"; 300];
     expect(&mut stream, &requests, &["+OK"; 300]);
-    // 128 changes per batch, plus at most one batch for each time that the network split the burst.
+    // 128 changes per batch, plus at most one batch for each time that the network split the
+    // pipeline.
     let batches = server.engine.applied();
     assert!((3..=12).contains(&batches), "{batches} batches");
 }
@@ -217,7 +218,7 @@ fn late_requests_are_executed_only_if_they_are_cheap() {
     let mut client = server.client();
     call(&mut client, "SETRANGE large 1000000 x");
     call(&mut client, &format!("SET small {}", "x".repeat(60_000)));
-    // Release 0.1 stored a large value in one record. It must be refused without being read.
+    // The milestones store a large value in one record. It must be refused without being read.
     let mut old = storage::Batch::new();
     commands::keyspace::set(&mut old, b"old", &vec![0; 1 << 20], None);
     storage::Engine::write(&server.engine, &old).unwrap();

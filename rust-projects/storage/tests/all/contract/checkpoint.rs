@@ -5,11 +5,11 @@ use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
 
 use storage::{Batch, Checkpoint, Engine, KeyRange, SyncPolicy};
 
-use crate::{Subject, all, fresh, get, open, put};
+use super::{Subject, all, fresh, get, open, put};
 
 macro_rules! tests {
     ($subject:ty) => {
-        $crate::cases!($subject, checkpoint:
+        super::cases!($subject, checkpoint:
             checkpoint_has_everything_written_before_it,
             checkpoint_is_independent_of_its_engine,
             checkpoint_refuses_a_directory_with_files,

@@ -6,11 +6,11 @@ use storage::{
     Batch, Durability, Engine, EngineKind, Error, Identity, KeyRange, Owner, SyncPolicy,
 };
 
-use crate::{Subject, all, fresh, get, open, put};
+use super::{Subject, all, fresh, get, open, put};
 
 macro_rules! tests {
     ($subject:ty) => {
-        $crate::cases!($subject, directory:
+        super::cases!($subject, directory:
             reopened_engine_has_all_pairs,
             missing_directory_is_created_with_its_parents,
             directory_of_another_engine_is_refused,

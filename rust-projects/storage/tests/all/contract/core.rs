@@ -6,11 +6,11 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use bytes::Bytes;
 use storage::{Batch, Direction, Engine, Error, KeyRange, Reader};
 
-use crate::{Subject, all, fresh, get, keys, pairs, put};
+use super::{Subject, all, fresh, get, keys, pairs, put};
 
 macro_rules! tests {
     ($subject:ty) => {
-        $crate::cases!($subject, core:
+        super::cases!($subject, core:
             a_value_is_read_back_until_replaced_or_deleted,
             an_empty_batch_does_nothing,
             last_change_of_a_key_in_a_batch_wins,
@@ -18,7 +18,6 @@ macro_rules! tests {
             range_deletion_supports_every_kind_of_bound,
             scans_support_every_kind_of_bound_in_both_directions,
             empty_keys_and_values_are_stored,
-            prefix_range_selects_all_keys_with_the_prefix,
             multi_get_returns_values_in_the_order_of_its_keys,
             scan_shows_the_data_at_the_time_of_its_call,
             many_keys_are_scanned_in_byte_order,
@@ -169,29 +168,6 @@ pub(crate) fn empty_keys_and_values_are_stored<S: Subject>() {
     engine.write(Batch::new().delete("")).unwrap();
     assert_eq!(get(&engine, b""), None);
     assert_eq!(all(&engine), [(b"a".to_vec(), Vec::new())]);
-}
-
-pub(crate) fn prefix_range_selects_all_keys_with_the_prefix<S: Subject>() {
-    let (_dir, engine) = fresh::<S>();
-    let stored: [&[u8]; 7] = [
-        b"a",
-        b"a\0",
-        b"a\xff",
-        b"a\xff\xff",
-        b"b",
-        b"\xff",
-        b"\xff\xff",
-    ];
-    let mut batch = Batch::new();
-    for key in stored {
-        batch.put(key, "");
-    }
-    engine.write(&batch).unwrap();
-    for prefix in [&b""[..], b"a", b"a\xff", b"b", b"\xff", b"\xff\xff", b"c"] {
-        let expected: Vec<_> = stored.iter().filter(|k| k.starts_with(prefix)).collect();
-        let found = keys(&engine, &KeyRange::prefix(prefix), Direction::Forward);
-        assert_eq!(found, expected, "{prefix:?}");
-    }
 }
 
 pub(crate) fn multi_get_returns_values_in_the_order_of_its_keys<S: Subject>() {

@@ -5,11 +5,11 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use storage::{Batch, Durability, Reader};
 
-use crate::{Subject, fresh};
+use super::{Subject, fresh};
 
 macro_rules! tests {
     ($subject:ty) => {
-        $crate::cases!($subject, visibility:
+        super::cases!($subject, visibility:
             reader_sees_only_acknowledged_batches,
             concurrent_readers_see_only_acknowledged_batches,
         );

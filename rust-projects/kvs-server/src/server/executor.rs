@@ -1,10 +1,10 @@
 //! Executes commands in order; each one sees the changes of all earlier ones.
 //!
-//! A burst consists of the requests of one connection that have already arrived. One lock is held
-//! during the whole burst. A command's changes are submitted to the engine before another command
-//! reads (see `pending`), so each command reads only the engine. This module never waits for the
-//! disk: the caller holds the replies back until the position returned by [`Pipeline::finish`] is
-//! acknowledged.
+//! A pipeline consists of the requests of one connection that have already arrived. One lock is
+//! held during the whole pipeline. A command's changes are submitted to the engine before another
+//! command reads (see `pending`), so each command reads only the engine. This module never waits
+//! for the disk: the caller holds the replies back until the position returned by
+//! [`Pipeline::finish`] is acknowledged.
 
 use std::cell::RefCell;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -108,11 +108,11 @@ impl Executor {
 
     /// Starts to execute the requests of a connection that have arrived together: locks the state,
     /// and reads the clock once for all of them.
-    pub(crate) fn burst(&self) -> Pipeline<'_> {
+    pub(crate) fn pipeline(&self) -> Pipeline<'_> {
         let mut state = self.lock();
         state.pending.get_mut().clear();
         Pipeline {
-            decider: self,
+            executor: self,
             now: state.time.clock.now(),
             has_failed: self.committer.has_failed(),
             is_late: false,
@@ -152,7 +152,7 @@ pub(crate) enum AfterReply {
 /// The execution of requests that have arrived together. It locks the state until it ends, and uses
 /// the same time for all requests.
 pub(crate) struct Pipeline<'a> {
-    decider: &'a Executor,
+    executor: &'a Executor,
     now: StoreTime,
     state: MutexGuard<'a, State>,
     /// True after a failed commit. The engine then refuses writes, and reads must not return
@@ -172,23 +172,24 @@ impl Pipeline<'_> {
 
     /// Announces that the next requests of `session` will probably read `keys`.
     pub(crate) fn prefetch<'k>(&self, session: &Session, keys: impl Iterator<Item = &'k [u8]>) {
-        keyspace::prefetch(self.decider.engine.latest(), session.database(), keys);
+        keyspace::prefetch(self.executor.engine.latest(), session.database(), keys);
     }
 
     /// Executes one request. Its reply is appended to `replies` now or by a later call, at the
     /// latest by [`Pipeline::finish`].
-    pub(crate) fn decide(
+    pub(crate) fn execute(
         &mut self,
         session: &mut Session,
         args: &[Bytes],
         host: &dyn ServerInfo,
         replies: &mut Vec<u8>,
     ) -> AfterReply {
-        let is_full = self.decider.has_memory_limit && !self.has_failed && self.make_room(host);
+        let is_full =
+            self.executor.has_memory_limit && !self.has_failed && self.evict_or_warn(host);
         let protocol = session.reply_protocol();
         let state = &mut *self.state;
         state.batch.clear();
-        let engine = &*self.decider.engine;
+        let engine = &*self.executor.engine;
         let view = View {
             engine,
             has_failed: self.has_failed,
@@ -205,11 +206,10 @@ impl Pipeline<'_> {
                 } else {
                     &view
                 },
-                version: commands::Version::LATEST,
                 now: self.now,
-                limits: self.decider.limits,
+                limits: self.executor.limits,
                 scripts: Some(&state.scripts),
-                max_reply_bytes: self.decider.max_reply_bytes,
+                max_reply_bytes: self.executor.max_reply_bytes,
                 database: commands::Database::default(),
                 is_full,
                 local: &state.local,
@@ -243,7 +243,7 @@ impl Pipeline<'_> {
                 return then;
             }
         }
-        if self.decider.has_memory_limit {
+        if self.executor.has_memory_limit {
             state.local.record(state.batch.ops());
         }
         state.ttl_writes += state.batch.ops().iter().filter(|op| has_ttl(op)).count();
@@ -259,7 +259,7 @@ impl Pipeline<'_> {
 
     /// Removes keys if the data exceeds the memory limit. Returns true if commands that add data
     /// must be refused.
-    fn make_room(&mut self, host: &dyn ServerInfo) -> bool {
+    fn evict_or_warn(&mut self, host: &dyn ServerInfo) -> bool {
         let result = self.evict(host);
         let has_warned = std::mem::replace(&mut self.state.eviction_fails, result.is_err());
         if let Err(error) = &result
@@ -273,7 +273,7 @@ impl Pipeline<'_> {
     fn evict(&mut self, host: &dyn ServerInfo) -> commands::Result<bool> {
         let state = &mut *self.state;
         let view = View {
-            engine: &*self.decider.engine,
+            engine: &*self.executor.engine,
             has_failed: self.has_failed,
             is_late: false,
             pending: &state.pending,
@@ -289,10 +289,10 @@ impl Pipeline<'_> {
             if batch.is_empty() {
                 return Ok(eviction.is_full);
             }
-            self.decider.engine.submit(&batch)?;
+            self.executor.engine.submit(&batch)?;
             state.local.record(batch.ops());
             state.watches.touch(batch.ops());
-            self.decider.evicted_keys.add(evicted);
+            self.executor.evicted_keys.inc_by(evicted);
             if !eviction.is_full {
                 return Ok(false);
             }
@@ -313,7 +313,7 @@ impl Pipeline<'_> {
         if self.has_failed {
             return Ok((false, 0));
         }
-        let engine = &*self.decider.engine;
+        let engine = &*self.executor.engine;
         let (reader, max_bytes) = (
             &DamagedAsEmpty(engine.latest()),
             keyspace::EXPIRY_STEP_BYTES,
@@ -327,7 +327,7 @@ impl Pipeline<'_> {
             .map(|_| state.local.record(state.batch.ops()));
         state.batch.clear();
         submitted?;
-        self.decider.expired_keys.add(swept.keys as u64);
+        self.executor.expired_keys.inc_by(swept.keys as u64);
         Ok((swept.has_more, swept.keys))
     }
 
@@ -350,14 +350,14 @@ impl Pipeline<'_> {
     /// must not be sent before all changes up to it are as durable as the sync policy promises.
     pub(crate) fn finish(mut self, protocol: Option<Protocol>, replies: &mut Vec<u8>) -> Seq {
         let pending = self.state.pending.get_mut();
-        pending.submit(&*self.decider.engine, self.has_failed);
+        pending.submit(&*self.executor.engine, self.has_failed);
         pending.encode(protocol, replies);
         self.expire_for_writes();
         if self.has_failed {
             // The replies are based only on acknowledged data, so they need not wait.
             0
         } else {
-            self.decider.engine.applied()
+            self.executor.engine.applied()
         }
     }
 }

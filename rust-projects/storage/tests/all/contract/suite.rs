@@ -8,7 +8,7 @@ use bytes::Bytes;
 use storage::{Batch, Direction, Engine, KeyRange, Reader, SyncPolicy};
 use tempfile::TempDir;
 
-use crate::Subject;
+use super::Subject;
 
 /// Turns the test functions of a capability into tests of one engine.
 macro_rules! cases {
@@ -17,7 +17,7 @@ macro_rules! cases {
             $(
                 #[test]
                 fn $case() {
-                    $crate::$capability::$case::<$subject>();
+                    super::super::$capability::$case::<$subject>();
                 }
             )+
         }
@@ -28,7 +28,7 @@ pub(crate) use cases;
 macro_rules! contract {
     ($engine:ident: $subject:ident => $($capability:ident),+) => {
         mod $engine {
-            $( $crate::$capability::tests!($crate::$subject); )+
+            $( super::$capability::tests!(super::super::$subject); )+
         }
     };
 }

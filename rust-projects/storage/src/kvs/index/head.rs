@@ -1,0 +1,27 @@
+//! The first bytes of a key as a number, for quick comparisons.
+
+/// Returns the first eight bytes of a key as a number that sorts like the bytes.
+#[inline]
+pub(in crate::kvs) fn head(key: &[u8]) -> u64 {
+    if let Some(&bytes) = key.first_chunk() {
+        return u64::from_be_bytes(bytes);
+    }
+    // Copying the bytes to an array is slower: the processor cannot load the number until the copy
+    // is complete.
+    let number = key
+        .iter()
+        .fold(0, |number, &byte| number << 8 | u64::from(byte));
+    number.unbounded_shl(8 * (8 - key.len() as u32))
+}
+
+/// Returns the [`head`] of the bytes of `key` from position `start` on.
+#[inline]
+pub(super) fn head_at(key: &[u8], start: usize) -> u64 {
+    let rest = &key[start..];
+    match key.last_chunk() {
+        Some(&last) if rest.len() < 8 => {
+            u64::from_be_bytes(last).unbounded_shl(8 * (8 - rest.len() as u32))
+        }
+        _ => head(rest),
+    }
+}

@@ -1,0 +1,341 @@
+//! The write path: batches are applied immediately and committed in groups.
+
+use std::sync::atomic::Ordering;
+use std::sync::{Arc, MutexGuard, PoisonError};
+use std::time::{Duration, Instant};
+
+use super::apply::WriteInput;
+use super::format::{FRAME_LEN, HEADER_LEN};
+use super::pending::{Pending, PendingFrame, Ring};
+use super::reserve::Purpose;
+use super::segment::Segment;
+use super::shared::{Committer, EngineInner};
+use crate::mutex::lock;
+use crate::{Error, Result, Seq, SyncPolicy};
+
+/// Minimum length in bytes of a frame whose buffer is reused after the write. Large allocations are
+/// slow.
+const SPARE_FROM: usize = 16 << 10;
+/// Length in bytes up to which the memory of a written frame is reused.
+const SPARE_MOST: usize = 1 << 20;
+/// Under the policies `Interval` and `Never`, the number of unsynced bytes at which the sync thread
+/// begins to sync, so that a later sync is short.
+const WRITE_BEHIND: u64 = 8 << 20;
+/// Maximum number of bytes that may wait for the committer before a writer commits them itself.
+const PENDING_BYTES: usize = 8 << 20;
+/// Memory of deleted keys, in segments, from which writes of long keys wait for compaction: at most
+/// 1 µs for each byte of these keys.
+const DELETED_SEGMENTS: u64 = 4;
+/// Maximum time for which one write waits for compaction.
+const MAX_STALL: Duration = Duration::from_secs(3);
+/// Interval at which a waiting write checks the progress of compaction.
+const STALL_STEP: Duration = Duration::from_millis(10);
+
+impl EngineInner {
+    /// Applies `work` and returns its position, without waiting for the disk.
+    pub(super) fn submit(&self, work: WriteInput<'_>) -> Result<Seq> {
+        work.check(&self.options.limits)?;
+        self.wait_for_compaction(work.long_key_bytes());
+        let most = work.frame_bound();
+        if !self.reserve.is_held() && work.purpose() == Purpose::Growth {
+            self.resize_reserve()?;
+        }
+        loop {
+            self.check_poison()?;
+            let mut writer = lock(&self.writer);
+            if writer.position + most + FRAME_LEN as u64
+                > writer.active.allocated.load(Ordering::Relaxed)
+            {
+                drop(writer);
+                self.make_room(work, most)?;
+                continue;
+            }
+            let waiting = self.applied() - self.visible();
+            if waiting + 1 >= Ring::FRAMES || writer.pending_bytes > PENDING_BYTES {
+                drop(writer);
+                self.commit(false)?;
+                continue;
+            }
+            return Ok(self.apply(&mut writer, work));
+        }
+    }
+
+    /// Makes all applied batches as durable as the [`SyncPolicy`] promises. With `force`, syncs
+    /// them to the disk under every policy. Returns the position of the last of these batches.
+    pub(super) fn commit(&self, force: bool) -> Result<Seq> {
+        let always = self.options.sync == SyncPolicy::Always;
+        let mut committer = lock(&self.committer);
+        self.check_poison()?;
+        let (pending, target) = {
+            let mut writer = lock(&self.writer);
+            writer.pending_bytes = 0;
+            (std::mem::take(&mut writer.pending), self.applied())
+        };
+        self.write_out(&mut committer, &pending)
+            .map_err(|error| self.poison(&error))?;
+        if let Some(segment) = committer.last.as_ref().filter(|_| always) {
+            self.sync_segment(segment)?;
+        }
+        // Clear the ring before updating `visible`, because the writer may reuse the slots as soon
+        // as `visible` has its new value.
+        let batches = pending.len() as u64;
+        let spare = self.clear_ring(pending);
+        self.visible.store(target, Ordering::Release);
+        self.counters.batches.fetch_add(batches, Ordering::Relaxed);
+        let last = committer.last.clone();
+        drop(committer);
+        if let Some(spare) = spare {
+            lock(&self.writer).spare = spare;
+        }
+        if !always
+            && last
+                .as_ref()
+                .is_some_and(|last| last.unsynced() >= WRITE_BEHIND)
+        {
+            self.signal.write_behind();
+        }
+        // This sync is not needed for acknowledging writes, so do it after releasing the
+        // committer's lock: other writers need not wait for it.
+        if let Some(segment) = last.filter(|_| force && !always) {
+            self.sync_segment(&segment)?;
+        }
+        Ok(target)
+    }
+
+    /// Makes everything applied durable, ends the log with a footer and rejects all later writes.
+    /// Returns the last segment, unless it already ended with a footer.
+    pub(super) fn finish(&self) -> Result<Option<Arc<Segment>>> {
+        // Hold the locks of the committer and the writer until the end, so that no frame of another
+        // thread follows the footer.
+        let mut committer = lock(&self.committer);
+        let mut writer = lock(&self.writer);
+        self.check_poison()?;
+        let pending = std::mem::take(&mut writer.pending);
+        let target = self.applied();
+        self.write_out(&mut committer, &pending)
+            .map_err(|error| self.poison(&error))?;
+        let was_sealed = writer.active.is_sealed();
+        self.seal_segment(&writer.active, target)?;
+        self.clear_ring(pending);
+        self.visible.store(target, Ordering::Release);
+        let _ = self.poison.set("the engine was closed".into());
+        Ok((!was_sealed).then(|| Arc::clone(&writer.active)))
+    }
+
+    /// Removes the frames in `written` from the ring of pending frames. Returns the memory of one
+    /// of them, if it is large enough to be worth reusing and no reader uses it.
+    fn clear_ring(&self, written: Vec<Pending>) -> Option<Vec<u8>> {
+        let mut spare = None;
+        for item in written {
+            let Pending::Frame(frame) = item else {
+                continue;
+            };
+            self.ring.clear(frame.seq);
+            if (SPARE_FROM..=SPARE_MOST).contains(&frame.bytes.len())
+                && let Some(frame) = Arc::into_inner(frame)
+                && let Ok(mut bytes) = frame.bytes.try_into_mut()
+            {
+                bytes.clear();
+                spare = Some(Vec::from(bytes));
+            }
+        }
+        spare
+    }
+
+    /// Syncs the data that the policies `Interval` and `Never` have left unsynced.
+    pub(super) fn sync_behind(&self) {
+        let last = lock(&self.committer).last.clone();
+        if let Some(segment) = last {
+            // A failure poisons the engine; callers see the error on their next write.
+            let _ = self.sync_segment(&segment);
+        }
+    }
+
+    /// Syncs a segment if it has unsynced bytes. A failure poisons the engine.
+    fn sync_segment(&self, segment: &Segment) -> Result<()> {
+        let _syncing = lock(&self.syncing);
+        self.check_poison()?;
+        if segment.unsynced() > 0 {
+            segment.sync().map_err(|error| self.poison(&error))?;
+            self.counters.syncs.fetch_add(1, Ordering::Relaxed);
+        }
+        Ok(())
+    }
+
+    /// Ends a segment with a durable footer, which contains the sequence number `seq`. A failure
+    /// poisons the engine.
+    fn seal_segment(&self, segment: &Segment, seq: Seq) -> Result<()> {
+        let _syncing = lock(&self.syncing);
+        self.check_poison()?;
+        if !segment.is_sealed() {
+            segment.seal(seq).map_err(|error| self.poison(&error))?;
+            self.counters.syncs.fetch_add(2, Ordering::Relaxed);
+        }
+        Ok(())
+    }
+
+    fn write_out(&self, committer: &mut Committer, pending: &[Pending]) -> Result<()> {
+        let mut rest = pending;
+        while let Some(first) = rest.first() {
+            match first {
+                Pending::Seal(segment) => {
+                    self.seal_segment(segment, self.visible())?;
+                    segment.free_unused_space();
+                    // An open file would keep its disk space after compaction has removed it.
+                    committer.last = None;
+                    self.segments.limit_open_files(segment, &self.options.files);
+                    rest = &rest[1..];
+                }
+                Pending::Frame(frame) => {
+                    let run = self.write_run(committer, frame, rest)?;
+                    committer.last = Some(Arc::clone(&frame.segment));
+                    rest = &rest[run..];
+                }
+            }
+        }
+        Ok(())
+    }
+
+    /// Writes the frames at the start of `rest` that belong to one segment, with one call. Returns
+    /// the number of these frames.
+    fn write_run(
+        &self,
+        committer: &mut Committer,
+        first: &PendingFrame,
+        rest: &[Pending],
+    ) -> Result<usize> {
+        let frames = || {
+            rest.iter().map_while(|item| match item {
+                Pending::Frame(frame) => Some(frame),
+                Pending::Seal(_) => None,
+            })
+        };
+        let run = frames().count();
+        if run == 1 {
+            first.segment.write(&first.bytes, first.offset)?;
+            return Ok(1);
+        }
+        committer.buffer.clear();
+        for frame in frames() {
+            committer.buffer.extend_from_slice(&frame.bytes);
+        }
+        first.segment.write(&committer.buffer, first.offset)?;
+        if committer.buffer.capacity() > PENDING_BYTES {
+            committer.buffer = Vec::new();
+        }
+        Ok(run)
+    }
+
+    /// Applies `work` and waits until its changes are as durable as the [`SyncPolicy`] promises.
+    pub(super) fn write(&self, work: WriteInput<'_>) -> Result<()> {
+        let seq = self.submit(work)?;
+        self.wait_for(seq)
+    }
+
+    /// Waits until `seq` is acknowledged (group commit): one of the waiting writers commits for all
+    /// of them, the others sleep. The committer's mutex cannot serve as the queue, because it
+    /// is unfair: the writer that just committed would take it again.
+    fn wait_for(&self, seq: Seq) -> Result<()> {
+        loop {
+            {
+                let mut led = lock(&self.group.led);
+                while *led && self.visible() < seq {
+                    led = self
+                        .group
+                        .done
+                        .wait(led)
+                        .unwrap_or_else(PoisonError::into_inner);
+                }
+                if self.visible() >= seq {
+                    return Ok(());
+                }
+                *led = true;
+            }
+            let committed = self.commit(false);
+            *lock(&self.group.led) = false;
+            self.group.done.notify_all();
+            // If a concurrent close has already made the batch durable, ignore the error: it only
+            // says that the engine is closed.
+            if self.visible() < seq {
+                committed?;
+            }
+        }
+    }
+
+    /// Allocates disk space for a frame of `len` bytes: in the active segment or, if that is full,
+    /// in a new one.
+    fn make_room(&self, work: WriteInput<'_>, len: u64) -> Result<()> {
+        let rotation = lock(&self.rotation);
+        let purpose = match self.options.shared_reserve {
+            Some(_) => Purpose::Essential,
+            None => work.purpose(),
+        };
+        // Refill the reserve before this write takes free space.
+        let resized = self.resize_reserve();
+        if purpose == Purpose::Growth {
+            resized?;
+        }
+        let (active, end) = self.active_end();
+        match end + len <= active.capacity {
+            true => self.reserve.retry(purpose, || active.allocate(end + len)),
+            false => self.rotate(&rotation, purpose, len),
+        }
+    }
+
+    /// Creates a segment with room for a frame of `len` bytes, and makes it the active segment.
+    pub(super) fn rotate(
+        &self,
+        _rotation: &MutexGuard<'_, ()>,
+        purpose: Purpose,
+        len: u64,
+    ) -> Result<()> {
+        let needed = len + (HEADER_LEN + 2 * FRAME_LEN) as u64;
+        let (files, entropy) = (&*self.options.files, self.options.entropy);
+        let (active, end) = self.active_end();
+        let segment = self.reserve.retry(purpose, || {
+            // After a restart, the old segment may have no space for its footer yet.
+            active.allocate(end)?;
+            let id = self.next_segment.fetch_add(1, Ordering::Relaxed);
+            let capacity = self.options.segment_bytes;
+            let created = Segment::create_log(files, &self.dir, id, entropy, needed, capacity);
+            if matches!(created, Err(Error::DiskFull { .. })) {
+                // Give the number back: clients that repeat a refused write would use up all
+                // numbers.
+                let order = Ordering::Relaxed;
+                let _ = self.next_segment.compare_exchange(id + 1, id, order, order);
+            }
+            created
+        })?;
+        let segment = Arc::new(segment);
+        self.segments.insert(&segment);
+        let mut writer = lock(&self.writer);
+        let full = std::mem::replace(&mut writer.active, segment);
+        writer.pending.push(Pending::Seal(full));
+        writer.position = HEADER_LEN as u64;
+        Ok(())
+    }
+
+    /// Delays a write of `key_bytes` bytes of long keys while deleted keys take too much memory.
+    /// Clients can create and delete long keys faster than compaction removes them from the
+    /// index. The delay is limited, because a snapshot can keep compaction from removing any.
+    fn wait_for_compaction(&self, key_bytes: u64) {
+        if key_bytes == 0 || !self.options.background {
+            return;
+        }
+        let is_behind = || {
+            let memory = lock(&self.writer).key_memory;
+            memory.deleted
+                > memory
+                    .live
+                    .max(DELETED_SEGMENTS * self.options.segment_bytes)
+        };
+        let deadline = Instant::now() + Duration::from_micros(key_bytes).min(MAX_STALL);
+        while is_behind() && Instant::now() < deadline {
+            std::thread::sleep(
+                deadline
+                    .saturating_duration_since(Instant::now())
+                    .min(STALL_STEP),
+            );
+        }
+    }
+}
