@@ -8,8 +8,8 @@
 //!
 //! # Limits
 //!
-//! For directories, `kvs-admin` supports only the engine `kvs`, except that `copy` also reads
-//! `sled`. `stats` and `dump` open the directory like a server, so they recover it first after a
+//! For directories, `kvs-admin` supports only the engine `kvs`.
+//! `stats` and `dump` open the directory like a server, so they recover it first after a
 //! crash.
 //!
 //! # How it works

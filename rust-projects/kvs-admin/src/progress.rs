@@ -4,7 +4,7 @@ use std::io::{IsTerminal, Write};
 use std::time::{Duration, Instant};
 
 /// Delay before the first progress line, and between two progress lines.
-const PATIENCE: Duration = Duration::from_secs(1);
+const DELAY: Duration = Duration::from_secs(1);
 
 pub(crate) struct Line {
     verb: &'static str,
@@ -33,7 +33,7 @@ impl Line {
 
     fn print(&mut self, text: impl FnOnce() -> String) {
         let Some(shown) = &mut self.shown else { return };
-        if shown.elapsed() < PATIENCE {
+        if shown.elapsed() < DELAY {
             return;
         }
         *shown = Instant::now();

@@ -15,7 +15,7 @@ use tokio::net::{TcpSocket, TcpStream};
 use tokio::process::{Child, ChildStderr, Command};
 use tokio::task::JoinSet;
 
-use crate::base::token::{Token, random};
+use crate::auth::token::{Token, random};
 use crate::data_dir::identity::Identity;
 use crate::data_dir::open::{keep_token, new_token};
 use crate::{DataDirError, TikvOptions, token_file};

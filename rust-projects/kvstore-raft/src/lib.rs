@@ -2,12 +2,15 @@
 //!
 //! # What it is
 //!
-//! The crate has six layers. A module uses only its own layer and the layers above it in this list;
+//! The crate has layers. A module uses only its own layer and the layers above it in this list;
 //! `cargo xtask edges` checks this.
 //!
 //! | layer | contents |
 //! |---|---|
-//! | `base` | configuration, TLS, tokens, messages between nodes, metrics |
+//! | `system` | clock and threads |
+//! | `auth` | passwords, TLS, the cluster's token and the proofs of it |
+//! | `metrics`, `config` | counters and histograms; the options of a node |
+//! | `transport` | connections and messages on the peer port |
 //! | `data_dir` | the contents of a data directory: identity, log, engines of the state machine |
 //! | `bootstrap` | the start of a cluster by its initial members, and the joining of later nodes |
 //! | `node` | the thread that owns the replica, the queues in front of it, and the connections to other nodes |
@@ -38,20 +41,23 @@
     reason = "`Status`, the error type of tonic's services, is large"
 )]
 
-mod base;
+mod auth;
 mod bootstrap;
+mod config;
 mod data_dir;
 mod dev;
+mod metrics;
 mod node;
 mod run;
 mod services;
+mod system;
+mod transport;
 
-pub use base::access::{Access, AccessError};
-pub use base::admin_client::{AdminError, Operator};
-pub use base::config::{Config, TikvOptions, cluster_name};
-pub use base::tls::{AddressError, ClientTlsFiles, Credentials, TlsError, TlsFiles};
-pub use base::token::{Token, TokenError};
+pub use auth::access::{Access, AccessError};
+pub use auth::tls::{AddressError, ClientTlsFiles, Credentials, TlsError, TlsFiles};
+pub use auth::token::{Token, TokenError};
 pub use bootstrap::BootstrapError;
+pub use config::{Config, TikvOptions, cluster_name};
 pub use data_dir::DataDirError;
 pub use data_dir::engines::StateError;
 pub use data_dir::open::{cluster_id, token_file};
@@ -60,5 +66,6 @@ pub use dev::{Dev, DevError};
 pub use node::request_queue::Status;
 pub use node::thread::NodeError;
 pub use proto::admin as messages;
-pub use replica::{FORMAT, MachineError, SnapshotCheck};
+pub use replica::{FORMAT, SnapshotCheck, StateMachineError};
 pub use run::{RunError, run, runtime};
+pub use transport::admin_client::{AdminError, Operator};

@@ -7,7 +7,6 @@ use std::pin::pin;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
-use commands::Version;
 use raft::NodeId;
 use replica::{Settings, Stop};
 use tokio::net::TcpListener;
@@ -15,18 +14,14 @@ use tokio::runtime::{Builder, Handle, Runtime};
 use tokio::task::JoinSet;
 use tonic::service::Routes;
 
-use crate::base::access::{AccessError, Guard};
-use crate::base::admin_client::AdminError;
-use crate::base::authentication::Authenticator;
-use crate::base::config::{CommonSettings, Config};
-use crate::base::handshake::LogRateLimiter;
-use crate::base::http_listener::Gate;
-use crate::base::now_ms;
-use crate::base::on_new_thread;
-use crate::base::tls::is_local;
-use crate::base::token::{Token, TokenError};
+use crate::auth::access::{AccessError, Guard};
+use crate::auth::authentication::Authenticator;
+use crate::auth::handshake::LogRateLimiter;
+use crate::auth::tls::is_local;
+use crate::auth::token::{Token, TokenError};
 use crate::bootstrap::BootstrapError;
 use crate::bootstrap::join::{bootstrap_or_join, member, record_conflict};
+use crate::config::{CommonSettings, Config};
 use crate::data_dir::DataDirError;
 use crate::data_dir::identity::{Claim, Identity};
 use crate::data_dir::open::open_states;
@@ -38,6 +33,10 @@ use crate::node::supervisor::Supervisor;
 use crate::node::thread::NodeError;
 use crate::services::admin::AdminService;
 use crate::services::{http, redis, tikv};
+use crate::system::now_ms;
+use crate::system::on_new_thread;
+use crate::transport::admin_client::AdminError;
+use crate::transport::http_listener::Gate;
 
 /// Maximum number of connections that wait to be accepted. If there are more, the kernel drops the
 /// first packet of a connection, and the client tries again only after a second.
@@ -252,7 +251,6 @@ pub async fn run(mut config: Config, stop: impl Future<Output = ()>) -> Result<(
     let clients = redis::serve(listener, state, node, guard, max, limits, handshakes);
     services.spawn(clients);
     services.spawn(serve_committee(shared.clone(), inbox.clone()));
-    services.spawn(require_proofs_after_upgrade(shared.clone(), dir.clone()));
     // The services keep running until the node has handed over leadership.
     let failed = tokio::select! {
         () = stop => None,
@@ -310,29 +308,7 @@ fn watch_certificates(guard: &Guard, inbox: &NodeHandle) -> impl Future<Output =
     }
 }
 
-/// Refuses messages without a proof of the token as soon as the cluster has no member of release
-/// 0.1. Never completes.
-async fn require_proofs_after_upgrade(shared: Shared, dir: std::path::PathBuf) {
-    let mut identity = shared.look().identity.clone();
-    if identity.allows_old_nodes {
-        tracing::warn!(
-            "until all nodes are upgraded, this node accepts messages from nodes that do not prove that they know the token"
-        );
-        shared
-            .until(|view| view.standing.version >= Version::V0_2)
-            .await;
-        shared.look().authenticator.allow_old_nodes(false);
-        // Store the change: after a crash, the state machine may begin at the old version again.
-        identity.allows_old_nodes = false;
-        if let Ok(Err(error)) = on_new_thread(move || identity.write(&dir)).await {
-            tracing::warn!(%error, "cannot record the upgrade in the data directory; the node tries again at its next start");
-        }
-    }
-    std::future::pending::<()>().await;
-}
-
 fn view(config: &Config, identity: &Identity, authenticator: &Authenticator) -> Shared {
-    authenticator.allow_old_nodes(identity.allows_old_nodes);
     Shared::new(ClusterState {
         identity: identity.clone(),
         cluster: identity.cluster_text(),
@@ -513,7 +489,7 @@ mod tests {
         let start = |_| {
             runtime
                 .handle
-                .spawn(async move { crate::base::run_blocking(slow_read) })
+                .spawn(async move { crate::system::run_blocking(slow_read) })
         };
         let mut threads = HashSet::new();
         for read in Vec::from_iter((0..4 * MAX_BLOCKED_READS).map(start)) {
@@ -526,11 +502,11 @@ mod tests {
     async fn backlog_holds_300_simultaneous_connections() {
         let listener = listen(&mut "127.0.0.1:0".parse().unwrap()).unwrap();
         let addr = listener.local_addr().unwrap();
-        let patience = Duration::from_millis(900);
-        let burst: Vec<_> = (0..300)
-            .map(|_| std::net::TcpStream::connect_timeout(&addr, patience).unwrap())
+        let timeout = Duration::from_millis(900);
+        let pipeline: Vec<_> = (0..300)
+            .map(|_| std::net::TcpStream::connect_timeout(&addr, timeout).unwrap())
             .collect();
-        for _ in burst {
+        for _ in pipeline {
             listener.accept().await.unwrap();
         }
     }

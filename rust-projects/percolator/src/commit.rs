@@ -35,9 +35,9 @@ use std::collections::BTreeSet;
 use bytes::Bytes;
 use storage::KeyRange;
 
-use crate::decided::Draft;
+use crate::effects::Draft;
 use crate::{
-    Decided, Fate, Lock, LockKind, MvccReader, Refusal, Request, Result, Timestamp, Write,
+    Effects, Fate, Lock, LockKind, MvccReader, Refusal, Request, Result, Timestamp, Write,
 };
 
 /// A request to commit `keys`. The reply is the commit timestamp. It differs from `commit_ts` only
@@ -63,7 +63,7 @@ impl Request for Commit {
     type Reply = Timestamp;
     const NAME: &'static str = "commit";
 
-    fn decide(&self, columns: MvccReader<'_>) -> Result<Decided<Self::Reply>> {
+    fn execute(&self, columns: MvccReader<'_>) -> Result<Effects<Self::Reply>> {
         let (start_ts, commit_ts) = (self.start_ts, self.commit_ts);
         check_order(start_ts, commit_ts)?;
         let mut draft = Draft::new(columns);

@@ -13,9 +13,9 @@
 //!
 //! # Limits
 //!
-//! It knows only the waits that are reported to it. Callers must remove a wait when it ends; waits
-//! from failed nodes are removed by age. It always refuses the wait that closes the cycle, even if
-//! another transaction of the cycle has less work to lose.
+//! It knows only the waits that are reported to it. Callers must remove a wait when it ends. It
+//! always refuses the wait that closes the cycle, even if another transaction of the cycle has less
+//! work to lose.
 //!
 //! # How it works
 //!
@@ -54,17 +54,12 @@ pub struct Deadlock {
     pub cycle: Vec<WaitFor>,
 }
 
-#[derive(Debug)]
-struct Edge {
-    key: Bytes,
-    since_ms: u64,
-}
-
 /// The wait-for graph: which transaction waits for which.
 #[derive(Debug, Default)]
 pub struct WaitGraph {
-    /// The waits, by start timestamp of the waiting transaction and then of the lock holder.
-    edges: BTreeMap<Timestamp, BTreeMap<Timestamp, Edge>>,
+    /// The keys of the waits, by start timestamp of the waiting transaction and then of the lock
+    /// holder.
+    edges: BTreeMap<Timestamp, BTreeMap<Timestamp, Bytes>>,
 }
 
 impl WaitGraph {
@@ -74,17 +69,17 @@ impl WaitGraph {
         Self::default()
     }
 
-    /// Adds a wait, at the time `now_ms`. If the wait already exists, only renews its time.
+    /// Adds a wait.
     ///
     /// # Errors
     /// [`Deadlock`] if the holder waits, directly or indirectly, for the waiter. The wait is then
     /// not added.
-    pub fn wait(&mut self, wait: &WaitFor, now_ms: u64) -> Result<(), Deadlock> {
+    pub fn wait(&mut self, wait: &WaitFor) -> Result<(), Deadlock> {
         if let Some(path) = self.path(wait.holder, wait.waiter) {
             let cycle = std::iter::once(wait.clone()).chain(path).collect();
             return Err(Deadlock { cycle });
         }
-        self.insert(wait.waiter, wait.holder, wait.key.clone(), now_ms);
+        self.insert(wait.waiter, wait.holder, wait.key.clone());
         Ok(())
     }
 
@@ -95,7 +90,6 @@ impl WaitGraph {
         waiters: impl Iterator<Item = Timestamp>,
         holder: Timestamp,
         key: &Bytes,
-        now_ms: u64,
     ) -> BTreeSet<Timestamp> {
         let (mut reached, mut todo) = (BTreeSet::from([holder]), vec![holder]);
         while let Some(at) = todo.pop() {
@@ -105,14 +99,14 @@ impl WaitGraph {
         let (refused, others): (BTreeSet<_>, _) =
             waiters.partition(|waiter| reached.contains(waiter));
         for waiter in others {
-            self.insert(waiter, holder, key.clone(), now_ms);
+            self.insert(waiter, holder, key.clone());
         }
         refused
     }
 
-    fn insert(&mut self, waiter: Timestamp, holder: Timestamp, key: Bytes, since_ms: u64) {
+    fn insert(&mut self, waiter: Timestamp, holder: Timestamp, key: Bytes) {
         let holders = self.edges.entry(waiter).or_default();
-        holders.insert(holder, Edge { key, since_ms });
+        holders.insert(holder, key);
     }
 
     /// Removes the wait of `waiter` for `holder`.
@@ -125,18 +119,6 @@ impl WaitGraph {
         }
     }
 
-    /// Removes all waits of a transaction that ended, and all waits for it.
-    pub fn finish(&mut self, transaction: Timestamp) {
-        self.edges.remove(&transaction);
-        self.retain(|holder, _| *holder != transaction);
-    }
-
-    /// Removes the waits reported before `since_ms`. Live nodes report their waits repeatedly, so
-    /// the removed waits belong to failed nodes.
-    pub fn forget_before(&mut self, since_ms: u64) {
-        self.retain(|_, edge| edge.since_ms >= since_ms);
-    }
-
     /// Returns the number of waits.
     #[must_use]
     pub fn len(&self) -> usize {
@@ -147,13 +129,6 @@ impl WaitGraph {
     #[must_use]
     pub fn is_empty(&self) -> bool {
         self.edges.is_empty()
-    }
-
-    fn retain(&mut self, keep: impl Fn(&Timestamp, &Edge) -> bool) {
-        self.edges.retain(|_, holders| {
-            holders.retain(|holder, edge| keep(holder, edge));
-            !holders.is_empty()
-        });
     }
 
     /// Returns the waits that lead from one transaction to another, found by depth-first search.
@@ -186,10 +161,10 @@ impl WaitGraph {
         let holders = self.edges.get(&waiter).into_iter().flatten();
         holders
             .filter(|(holder, _)| !visited.contains(holder))
-            .map(|(&holder, edge)| WaitFor {
+            .map(|(&holder, key)| WaitFor {
                 waiter,
                 holder,
-                key: edge.key.clone(),
+                key: key.clone(),
             })
             .collect()
     }
@@ -205,9 +180,9 @@ mod tests {
     fn wait_all_refuses_only_waiters_that_close_a_cycle() {
         let (mut graph, key) = (WaitGraph::new(), Bytes::new());
         for (waiter, holder) in [(1, 2), (2, 3)] {
-            graph.wait_all([Timestamp(waiter)].into_iter(), Timestamp(holder), &key, 0);
+            graph.wait_all([Timestamp(waiter)].into_iter(), Timestamp(holder), &key);
         }
-        let refused = graph.wait_all([3, 4].map(Timestamp).into_iter(), Timestamp(1), &key, 0);
+        let refused = graph.wait_all([3, 4].map(Timestamp).into_iter(), Timestamp(1), &key);
         assert_eq!((refused, graph.len()), ([Timestamp(3)].into(), 3));
     }
 
@@ -223,9 +198,9 @@ mod tests {
     fn deadlock_error_contains_all_waits_of_the_cycle() {
         let mut graph = WaitGraph::new();
         for (waiter, holder) in [(10, 11), (10, 20), (11, 21), (11, 12), (21, 22)] {
-            assert_eq!(graph.wait(&wait(waiter, holder), 0), Ok(()));
+            assert_eq!(graph.wait(&wait(waiter, holder)), Ok(()));
         }
-        let deadlock = graph.wait(&wait(12, 10), 0).unwrap_err();
+        let deadlock = graph.wait(&wait(12, 10)).unwrap_err();
         assert_eq!(deadlock.cycle, [wait(12, 10), wait(10, 11), wait(11, 12)]);
         assert!(
             deadlock
@@ -233,31 +208,13 @@ mod tests {
                 .contains("3 transactions: transaction 12 would wait for transaction 10")
         );
         // The refused wait was not added, so the other transactions continue.
-        assert_eq!(graph.wait(&wait(22, 12), 0), Ok(()));
+        assert_eq!(graph.wait(&wait(22, 12)), Ok(()));
     }
 
     #[test]
     fn a_transaction_that_waits_for_itself_is_a_deadlock() {
-        let deadlock = WaitGraph::new().wait(&wait(5, 5), 0).unwrap_err();
+        let deadlock = WaitGraph::new().wait(&wait(5, 5)).unwrap_err();
         assert_eq!(deadlock.cycle, [wait(5, 5)]);
-    }
-
-    #[test]
-    fn finished_wait_is_removed_from_the_wait_graph() {
-        let mut graph = WaitGraph::new();
-        graph.wait(&wait(1, 2), 10).unwrap();
-        graph.stop(Timestamp(1), Timestamp(2));
-        graph.wait(&wait(2, 1), 10).unwrap();
-        assert!(graph.wait(&wait(1, 2), 10).is_err());
-        graph.finish(Timestamp(1));
-        assert!(graph.is_empty());
-        graph.wait(&wait(1, 2), 10).unwrap();
-        graph.wait(&wait(3, 2), 10).unwrap();
-        graph.wait(&wait(3, 2), 20).unwrap();
-        graph.forget_before(15);
-        assert_eq!(graph.len(), 1);
-        assert!(graph.wait(&wait(2, 1), 20).is_ok());
-        assert!(graph.wait(&wait(2, 3), 20).is_err());
     }
 
     /// Returns true if a path of `edges` leads from `from` to `to`. This is a simple
@@ -281,11 +238,11 @@ mod tests {
             let mut edges = BTreeSet::new();
             for (waiter, holder, what) in steps {
                 if what == 0 {
-                    graph.finish(Timestamp(waiter));
-                    edges.retain(|&(a, b)| a != waiter && b != waiter);
+                    (0..8).for_each(|holder| graph.stop(Timestamp(waiter), Timestamp(holder)));
+                    edges.retain(|&(from, _)| from != waiter);
                     continue;
                 }
-                match graph.wait(&wait(waiter, holder), 0) {
+                match graph.wait(&wait(waiter, holder)) {
                     Ok(()) => {
                         prop_assert!(!reaches(&edges, holder, waiter));
                         edges.insert((waiter, holder));

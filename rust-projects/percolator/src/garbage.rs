@@ -36,8 +36,8 @@ use bytes::Bytes;
 use storage::{Batch, Direction, KeyRange};
 
 use crate::columns::rest_of;
-use crate::decided::Draft;
-use crate::{Column, Decided, MvccReader, Request, Result, Timestamp, WriteKind};
+use crate::effects::Draft;
+use crate::{Column, Effects, MvccReader, Request, Result, Timestamp, WriteKind};
 
 /// A request to remove the versions of `keys` that no read at or above `safe_point` needs. The
 /// reply is the number of removed versions. Keys that are locked by a transaction that started at
@@ -73,7 +73,7 @@ impl Request for Collect {
     type Reply = usize;
     const NAME: &'static str = "collect";
 
-    fn decide(&self, columns: MvccReader<'_>) -> Result<Decided<Self::Reply>> {
+    fn execute(&self, columns: MvccReader<'_>) -> Result<Effects<Self::Reply>> {
         let mut draft = Draft::new(columns);
         let (mut removed, max_versions) = (0, self.max_versions());
         for key in &self.keys {

@@ -26,9 +26,9 @@
 //!
 //! ```text
 //!   reader   read_keys(k, 40): nothing in flight, highest = 40        snapshot          get k
-//!   writer                                                   begin: above 40                    decide   apply   done
+//!   writer                                                   begin: above 40                    execute  apply   done
 //!
-//!   writer   begin: above 30, k in flight        decide                 apply           done
+//!   writer   begin: above 30, k in flight        execute                apply           done
 //!   reader                          read_keys(k, 40): refused                 read_keys ...  snapshot, get k: sees it
 //! ```
 
@@ -89,7 +89,7 @@ impl ConcurrencyManager {
 
     /// Registers `request` and raises the minimum commit timestamp in its [`Mode`] above all reads
     /// so far. Readers see the request's keys as locked until [`ConcurrencyManager::done`].
-    /// Call it while the keys are latched, and before [`crate::Request::decide`]. Does nothing for
+    /// Call it while the keys are latched, and before [`crate::Request::execute`]. Does nothing for
     /// a commit in two phases.
     pub fn begin(&mut self, ticket: Ticket, request: &mut Prewrite) {
         match &mut request.mode {
@@ -159,7 +159,7 @@ mod tests {
     use storage::{Engine, MemoryEngine};
 
     use super::*;
-    use crate::{Decided, Get, Mutation, MvccReader, Prewritten, Request, Scan};
+    use crate::{Effects, Get, Mutation, MvccReader, Prewritten, Request, Scan};
 
     fn request(mode: Mode) -> Prewrite {
         Prewrite {
@@ -190,7 +190,7 @@ mod tests {
         engine: MemoryEngine,
         in_flight: ConcurrencyManager,
         request: Prewrite,
-        decided: Option<Decided<Prewritten>>,
+        effects: Option<Effects<Prewritten>>,
         reader_passed: bool,
         saw: Option<Option<Bytes>>,
     }
@@ -200,12 +200,12 @@ mod tests {
             match step {
                 0 => self.in_flight.begin(1, &mut self.request),
                 1 => {
-                    let decided = self.request.decide(MvccReader::new(&self.engine));
-                    self.decided = Some(decided.unwrap());
+                    let effects = self.request.execute(MvccReader::new(&self.engine));
+                    self.effects = Some(effects.unwrap());
                 }
                 2 => {
-                    let decided = self.decided.as_ref().unwrap();
-                    self.engine.write(&decided.changes).unwrap();
+                    let effects = self.effects.as_ref().unwrap();
+                    self.engine.write(&effects.changes).unwrap();
                 }
                 _ => self.in_flight.done(1),
             }
@@ -230,13 +230,13 @@ mod tests {
                 0 => self.reader_passed = get.announce(2, &mut self.in_flight).is_ok(),
                 _ if !self.reader_passed => {}
                 _ if by_range => {
-                    let pairs = scan.decide(columns).unwrap().reply;
+                    let pairs = scan.execute(columns).unwrap().reply;
                     self.saw = match pairs.into_iter().next() {
                         None => Some(None),
                         Some(pair) => pair.value.ok().map(Some),
                     };
                 }
-                _ => self.saw = get.decide(columns).ok().map(|decided| decided.reply),
+                _ => self.saw = get.execute(columns).ok().map(|effects| effects.reply),
             }
         }
     }
@@ -251,7 +251,7 @@ mod tests {
                     engine: MemoryEngine::new(),
                     in_flight: ConcurrencyManager::new(),
                     request: request(mode),
-                    decided: None,
+                    effects: None,
                     reader_passed: false,
                     saw: None,
                 };
@@ -266,7 +266,7 @@ mod tests {
                         reader += 1;
                     }
                 }
-                let commit_ts = all.decided.unwrap().reply.min_commit_ts;
+                let commit_ts = all.effects.unwrap().reply.min_commit_ts;
                 match all.saw {
                     None => refused += 1,
                     Some(None) => {

@@ -3,7 +3,7 @@
 //!
 //! # What it is
 //!
-//! The server side of transactions, as pure functions. [`Request::decide`] gets a view of the
+//! The server side of transactions, as pure functions. [`Request::execute`] gets a view of the
 //! stored data, and returns the reply and the changes to write. There are no threads, clocks,
 //! files, sockets or random numbers; the time is an argument.
 //!
@@ -47,7 +47,7 @@ mod codec;
 mod columns;
 mod commit;
 mod deadlock;
-mod decided;
+mod effects;
 mod error;
 mod garbage;
 mod in_flight;
@@ -75,7 +75,7 @@ pub use codec::SHORT_VALUE_BYTES;
 pub use columns::{Fate, MvccReader};
 pub use commit::Commit;
 pub use deadlock::{Deadlock, WaitFor, WaitGraph};
-pub use decided::Decided;
+pub use effects::Effects;
 pub use error::{ConflictReason, Error, Refusal, Result};
 pub use garbage::{Collect, Garbage, deletions_per_batch, destroy, garbage};
 pub use in_flight::ConcurrencyManager;

@@ -18,7 +18,7 @@
 //! # How it works
 //!
 //! ```text
-//!   ask   lock `changing` (shared to read, exclusive to write) -> announce -> decide -> engine.write -> reply
+//!   ask   lock `changing` (shared to read, exclusive to write) -> announce -> execute -> engine.write -> reply
 //! ```
 
 use std::sync::{Mutex, MutexGuard, PoisonError, RwLock};
@@ -134,7 +134,7 @@ impl<E: Engine, C: Clock> Store for Local<E, C> {
             request
                 .announce(TICKET, &mut self.in_flight())
                 .map_err(Error::from)?;
-            return Ok(request.decide(MvccReader::new(&self.engine))?.reply);
+            return Ok(request.execute(MvccReader::new(&self.engine))?.reply);
         }
         let _changing = self
             .changing
@@ -143,10 +143,10 @@ impl<E: Engine, C: Clock> Store for Local<E, C> {
         request
             .announce(TICKET, &mut self.in_flight())
             .map_err(Error::from)?;
-        let decided = request.decide(MvccReader::new(&self.engine));
-        let reply = decided.map_err(AskError::from).and_then(|decided| {
-            self.write(&decided.changes)?;
-            Ok(decided.reply)
+        let effects = request.execute(MvccReader::new(&self.engine));
+        let reply = effects.map_err(AskError::from).and_then(|effects| {
+            self.write(&effects.changes)?;
+            Ok(effects.reply)
         });
         self.in_flight().done(TICKET);
         reply

@@ -35,10 +35,10 @@ use std::collections::BTreeSet;
 
 use bytes::Bytes;
 
-use crate::decided::Draft;
+use crate::effects::Draft;
 use crate::request::Announced;
 use crate::{
-    ConcurrencyManager, ConflictReason, Decided, Fate, Lock, LockInfo, LockKind, MvccReader,
+    ConcurrencyManager, ConflictReason, Effects, Fate, Lock, LockInfo, LockKind, MvccReader,
     Refusal, Request, Result, Ticket, Timestamp,
 };
 
@@ -76,7 +76,7 @@ impl Request for Acquire {
     type Reply = Vec<Option<Bytes>>;
     const NAME: &'static str = "acquire";
 
-    fn decide(&self, columns: MvccReader<'_>) -> Result<Decided<Self::Reply>> {
+    fn execute(&self, columns: MvccReader<'_>) -> Result<Effects<Self::Reply>> {
         let mut draft = Draft::new(columns);
         let mut values = Vec::with_capacity(self.keys.len());
         let mut locks = Vec::new();
@@ -219,7 +219,7 @@ impl Request for Release {
     type Reply = ();
     const NAME: &'static str = "release";
 
-    fn decide(&self, columns: MvccReader<'_>) -> Result<Decided<Self::Reply>> {
+    fn execute(&self, columns: MvccReader<'_>) -> Result<Effects<Self::Reply>> {
         let mut draft = Draft::new(columns);
         for key in &self.keys {
             let is_meant = |lock: &Lock| {

@@ -34,10 +34,10 @@ use bytes::Bytes;
 use storage::{Direction, KeyRange};
 
 use crate::columns::rest_of;
-use crate::decided::Draft;
+use crate::effects::Draft;
 use crate::request::Announced;
 use crate::{
-    ConcurrencyManager, ConflictReason, Decided, Lock, LockInfo, LockKind, MvccReader, Refusal,
+    ConcurrencyManager, ConflictReason, Effects, Lock, LockInfo, LockKind, MvccReader, Refusal,
     Request, Result, Ticket, Timestamp, WriteKind,
 };
 
@@ -119,7 +119,7 @@ impl Request for Get {
     type Reply = Option<Bytes>;
     const NAME: &'static str = "get";
 
-    fn decide(&self, columns: MvccReader<'_>) -> Result<Decided<Self::Reply>> {
+    fn execute(&self, columns: MvccReader<'_>) -> Result<Effects<Self::Reply>> {
         let lock = columns.lock(&self.key)?;
         match read(columns, &self.key, lock.as_ref(), &self.at)? {
             Ok(value) => Ok(Draft::new(columns).finish(value)),
@@ -146,7 +146,7 @@ impl Request for BatchGet {
     type Reply = Vec<Pair>;
     const NAME: &'static str = "batch-get";
 
-    fn decide(&self, columns: MvccReader<'_>) -> Result<Decided<Self::Reply>> {
+    fn execute(&self, columns: MvccReader<'_>) -> Result<Effects<Self::Reply>> {
         let mut pairs = Vec::new();
         for key in &self.keys {
             let found = read(columns, key, columns.lock(key)?.as_ref(), &self.at)?;
@@ -180,7 +180,7 @@ impl Request for Scan {
     type Reply = Vec<Pair>;
     const NAME: &'static str = "scan";
 
-    fn decide(&self, columns: MvccReader<'_>) -> Result<Decided<Self::Reply>> {
+    fn execute(&self, columns: MvccReader<'_>) -> Result<Effects<Self::Reply>> {
         let direction = self.direction;
         let mut locks = columns.locks(&self.range, direction);
         let mut next_lock = locks.next().transpose()?;

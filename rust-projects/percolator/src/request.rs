@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use bytes::Bytes;
 
-use crate::{ConcurrencyManager, Decided, MvccReader, Refusal, Result, Ticket, Timestamp};
+use crate::{ConcurrencyManager, Effects, MvccReader, Refusal, Result, Ticket, Timestamp};
 
 /// The result of [`Request::announce`]. It is an error if the request reads a key that is being
 /// locked.
@@ -24,7 +24,7 @@ pub trait Request: Clone + Send + Sync + 'static {
     /// # Errors
     /// The refusals that the documentation of the request lists; [`crate::Error::Storage`],
     /// [`crate::Error::Corrupt`].
-    fn decide(&self, columns: MvccReader<'_>) -> Result<Decided<Self::Reply>>;
+    fn execute(&self, columns: MvccReader<'_>) -> Result<Effects<Self::Reply>>;
 
     /// Registers this request in the list of requests in progress. Call it after the keys are
     /// latched, and before taking the snapshot from which the request reads. Call

@@ -21,11 +21,11 @@ use bytes::Bytes;
 use storage::{Direction, KeyRange};
 
 use crate::commit::{commit_key, commit_lock};
-use crate::decided::Draft;
+use crate::effects::Draft;
 use crate::request::Announced;
 use crate::rollback::{check_primaries, rollback_key, rollback_lock};
 use crate::{
-    ConcurrencyManager, Decided, Fate, Lock, LockInfo, LockKind, MvccReader, ReadAt, Request,
+    ConcurrencyManager, Effects, Fate, Lock, LockInfo, LockKind, MvccReader, ReadAt, Request,
     Result, Ticket, Timestamp,
 };
 
@@ -45,7 +45,7 @@ impl Request for Resolve {
     type Reply = ();
     const NAME: &'static str = "resolve";
 
-    fn decide(&self, columns: MvccReader<'_>) -> Result<Decided<Self::Reply>> {
+    fn execute(&self, columns: MvccReader<'_>) -> Result<Effects<Self::Reply>> {
         if self.commit_ts.is_none() {
             check_primaries(columns, &self.keys, self.start_ts)?;
         }
@@ -111,7 +111,7 @@ impl Request for ResolveRolledBack {
     type Reply = ();
     const NAME: &'static str = "resolve-rolled-back";
 
-    fn decide(&self, columns: MvccReader<'_>) -> Result<Decided<Self::Reply>> {
+    fn execute(&self, columns: MvccReader<'_>) -> Result<Effects<Self::Reply>> {
         let mut draft = Draft::new(columns);
         // The outcome for each primary. Finding it may take a read of each secondary, so it is not
         // repeated for each key.
@@ -206,7 +206,7 @@ impl Request for ScanLocks {
     type Reply = Vec<LockInfo>;
     const NAME: &'static str = "scan-locks";
 
-    fn decide(&self, columns: MvccReader<'_>) -> Result<Decided<Self::Reply>> {
+    fn execute(&self, columns: MvccReader<'_>) -> Result<Effects<Self::Reply>> {
         let locks = scan_locks(columns, &self.range, self.max_ts, self.limit)?;
         Ok(Draft::new(columns).finish(locks))
     }

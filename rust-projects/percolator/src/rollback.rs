@@ -34,9 +34,9 @@ use std::collections::BTreeSet;
 
 use bytes::Bytes;
 
-use crate::decided::Draft;
+use crate::effects::Draft;
 use crate::{
-    Decided, Fate, Lock, LockKind, MvccReader, Refusal, Request, Result, Timestamp, Write,
+    Effects, Fate, Lock, LockKind, MvccReader, Refusal, Request, Result, Timestamp, Write,
     WriteKind,
 };
 
@@ -54,7 +54,7 @@ impl Request for Rollback {
     type Reply = ();
     const NAME: &'static str = "rollback";
 
-    fn decide(&self, columns: MvccReader<'_>) -> Result<Decided<Self::Reply>> {
+    fn execute(&self, columns: MvccReader<'_>) -> Result<Effects<Self::Reply>> {
         check_primaries(columns, &self.keys, self.start_ts)?;
         let mut draft = Draft::new(columns);
         for key in &self.keys {

@@ -81,15 +81,9 @@ impl SafePoints {
         self.safe_point
     }
 
-    /// Removes expired services. Also shortens the unlimited times to live that release 0.1 has
-    /// stored.
+    /// Removes expired services.
     fn expire(&mut self, now_ms: u64) {
-        self.services.retain(|_, hold| {
-            hold.expires_at_ms = hold
-                .expires_at_ms
-                .min(now_ms.saturating_add(Self::MAX_TTL_MS));
-            hold.expires_at_ms > now_ms
-        });
+        self.services.retain(|_, hold| hold.expires_at_ms > now_ms);
     }
 
     /// Removes expired services, and checks that `service` may call [`Self::hold`].

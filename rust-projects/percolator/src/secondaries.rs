@@ -30,9 +30,9 @@ use std::collections::BTreeSet;
 
 use bytes::Bytes;
 
-use crate::decided::Draft;
+use crate::effects::Draft;
 use crate::rollback::{record_rollback, rollback_lock};
-use crate::{Decided, Fate, LockInfo, LockKind, MvccReader, Request, Result, Timestamp};
+use crate::{Effects, Fate, LockInfo, LockKind, MvccReader, Request, Result, Timestamp};
 
 /// State of the secondary keys of an asynchronous commit.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -83,7 +83,7 @@ impl Request for CheckSecondaries {
     type Reply = Secondaries;
     const NAME: &'static str = "check-secondaries";
 
-    fn decide(&self, columns: MvccReader<'_>) -> Result<Decided<Self::Reply>> {
+    fn execute(&self, columns: MvccReader<'_>) -> Result<Effects<Self::Reply>> {
         let mut draft = Draft::new(columns);
         let mut locks = Vec::with_capacity(self.keys.len());
         for key in &self.keys {

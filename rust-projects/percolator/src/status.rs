@@ -34,10 +34,10 @@ use std::collections::BTreeSet;
 
 use bytes::Bytes;
 
-use crate::decided::Draft;
+use crate::effects::Draft;
 use crate::rollback::{record_rollback, rollback_lock};
 use crate::{
-    Decided, Fate, Lock, LockInfo, LockKind, MvccReader, Refusal, Request, Result, Timestamp,
+    Effects, Fate, Lock, LockInfo, LockKind, MvccReader, Refusal, Request, Result, Timestamp,
 };
 
 /// A request for the state of a transaction. If the lock of the primary has expired, the request
@@ -104,7 +104,7 @@ impl Request for CheckStatus {
     type Reply = TxnStatus;
     const NAME: &'static str = "check-status";
 
-    fn decide(&self, columns: MvccReader<'_>) -> Result<Decided<Self::Reply>> {
+    fn execute(&self, columns: MvccReader<'_>) -> Result<Effects<Self::Reply>> {
         let mut draft = Draft::new(columns);
         let key = &self.primary;
         let status = match columns.lock(key)? {
@@ -207,7 +207,7 @@ impl Request for Heartbeat {
     type Reply = u64;
     const NAME: &'static str = "heartbeat";
 
-    fn decide(&self, columns: MvccReader<'_>) -> Result<Decided<Self::Reply>> {
+    fn execute(&self, columns: MvccReader<'_>) -> Result<Effects<Self::Reply>> {
         let mut draft = Draft::new(columns);
         let lock = columns.lock(&self.primary)?;
         let Some(mut lock) = lock.filter(|lock| lock.start_ts == self.start_ts) else {

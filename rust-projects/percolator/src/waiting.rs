@@ -7,14 +7,14 @@
 //! # What it guarantees
 //!
 //! When a lock is released, the waiting transaction with the lowest start timestamp gets the next
-//! turn: it has probably waited longest and holds the most locks. No request waits beyond its
-//! deadline.
+//! turn: it has probably waited longest and holds the most locks.
 //!
 //! # Limits
 //!
-//! It grants no locks. The request whose turn it is must retry, and may find that another request
-//! was faster or that the key has changed. If the key is locked again, the other requests wait for
-//! [the new holder](WaitQueues::held_by). Otherwise the next request is woken.
+//! The caller cancels a request at its deadline. The queues grant no locks. The request whose turn
+//! it is must retry, and may find that another request was faster or that the key has changed. If
+//! the key is locked again, the other requests wait for [the new holder](WaitQueues::held_by).
+//! Otherwise the next request is woken.
 //!
 //! # How it works
 //!
@@ -38,9 +38,6 @@ pub struct Waiter {
     pub start_ts: Timestamp,
     /// Start timestamp of the transaction that holds the lock.
     pub holder: Timestamp,
-    /// Time at which the wait ends, in milliseconds; [`WaitQueues::expire`] compares it with the
-    /// current time.
-    pub deadline_ms: u64,
 }
 
 /// The waiting requests, by key.
@@ -91,19 +88,6 @@ impl WaitQueues {
         self.cancel(ticket)
     }
 
-    /// Removes and returns the requests whose deadline has passed at the time `now_ms`, ordered by
-    /// ticket.
-    pub fn expire(&mut self, now_ms: u64) -> Vec<Waiter> {
-        let waiters = self.queues.values().flat_map(BTreeMap::values);
-        let late = waiters.filter(|waiter| waiter.deadline_ms <= now_ms);
-        let mut tickets: Vec<_> = late.map(|waiter| waiter.ticket).collect();
-        tickets.sort_unstable();
-        tickets
-            .into_iter()
-            .filter_map(|ticket| self.cancel(ticket))
-            .collect()
-    }
-
     /// Removes and returns the request with this ticket; `None` if it does not wait.
     pub fn cancel(&mut self, ticket: Ticket) -> Option<Waiter> {
         let (key, start_ts) = self.places.remove(&ticket)?;
@@ -132,12 +116,11 @@ impl WaitQueues {
 mod tests {
     use super::*;
 
-    fn waiter(ticket: Ticket, start: u64, deadline_ms: u64) -> Waiter {
+    fn waiter(ticket: Ticket, start: u64) -> Waiter {
         Waiter {
             ticket,
             start_ts: Timestamp(start),
             holder: Timestamp(9),
-            deadline_ms,
         }
     }
 
@@ -148,11 +131,11 @@ mod tests {
     #[test]
     fn lock_waiters_are_woken_in_order_of_start_timestamp() {
         let mut queues = WaitQueues::new();
-        queues.wait("k".into(), waiter(1, 30, 100));
-        queues.wait("k".into(), waiter(2, 12, 100));
-        queues.wait("other".into(), waiter(3, 5, 100));
-        queues.wait("k".into(), waiter(4, 20, 100));
-        queues.wait("k".into(), waiter(5, 12, 100));
+        queues.wait("k".into(), waiter(1, 30));
+        queues.wait("k".into(), waiter(2, 12));
+        queues.wait("other".into(), waiter(3, 5));
+        queues.wait("k".into(), waiter(4, 20));
+        queues.wait("k".into(), waiter(5, 12));
         let woken = std::iter::from_fn(|| queues.next(b"k")).collect();
         assert_eq!(tickets(woken), [2, 5, 4, 1]);
         assert_eq!(queues.len(), 1);
@@ -161,27 +144,12 @@ mod tests {
     #[test]
     fn waiters_are_updated_when_the_lock_holder_changes() {
         let mut queues = WaitQueues::new();
-        queues.wait("k".into(), waiter(1, 30, 100));
-        queues.wait("k".into(), waiter(2, 12, 100));
-        queues.wait("other".into(), waiter(3, 5, 100));
+        queues.wait("k".into(), waiter(1, 30));
+        queues.wait("k".into(), waiter(2, 12));
+        queues.wait("other".into(), waiter(3, 5));
         assert_eq!(tickets(queues.held_by(b"k", Timestamp(10))), [2, 1]);
         assert_eq!(queues.held_by(b"k", Timestamp(10)), []);
         assert_eq!(queues.next(b"k").unwrap().holder, Timestamp(10));
         assert_eq!(queues.next(b"other").unwrap().holder, Timestamp(9));
-    }
-
-    #[test]
-    fn request_stops_waiting_for_a_lock_at_its_deadline() {
-        let mut queues = WaitQueues::new();
-        queues.wait("k".into(), waiter(1, 30, 100));
-        queues.wait("k".into(), waiter(2, 12, 90));
-        queues.wait("l".into(), waiter(3, 5, 90));
-        queues.wait("l".into(), waiter(1, 30, 95));
-        assert_eq!(tickets(queues.expire(89)), []);
-        assert_eq!(tickets(queues.expire(90)), [2, 3]);
-        assert_eq!(queues.next(b"k"), None);
-        assert_eq!(queues.cancel(1), Some(waiter(1, 30, 95)));
-        assert_eq!(queues.cancel(1), None);
-        assert!(queues.is_empty());
     }
 }

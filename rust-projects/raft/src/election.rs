@@ -42,7 +42,7 @@ impl Core {
     /// Starts an election in a new term (section 5.2). This server's vote for itself counts once
     /// the vote is durable. `forced` is true if the previous leader asked for this election, to
     /// transfer its leadership.
-    pub(crate) fn stand(&mut self, forced: bool) {
+    pub(crate) fn start_election(&mut self, forced: bool) {
         self.set_hard_state(HardState {
             term: self.hard_state.term + 1,
             voted_for: Some(self.config.id),
@@ -83,7 +83,9 @@ impl Core {
             return;
         };
         match self.log.configuration().1.tally(votes) {
-            VoteResult::Won if matches!(self.part, RoleState::PreCandidate(_)) => self.stand(false),
+            VoteResult::Won if matches!(self.part, RoleState::PreCandidate(_)) => {
+                self.start_election(false)
+            }
             VoteResult::Won => self.become_leader(),
             VoteResult::Lost => self.part = RoleState::Follower,
             VoteResult::Pending => {}

@@ -127,7 +127,7 @@ impl Core {
             Message::InstallSnapshot { session, snapshot } => {
                 self.install_asked(from, session, snapshot);
             }
-            Message::TimeoutNow if self.may_campaign() => self.stand(true),
+            Message::TimeoutNow if self.may_campaign() => self.start_election(true),
             Message::ReadIndex { id } => self.read_index_asked(from, id),
             Message::ReadIndexReply { id, index } => self.read_index_answered(id, index),
             Message::PreVote { .. } | Message::StaleTerm | Message::TimeoutNow => {}

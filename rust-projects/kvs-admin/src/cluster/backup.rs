@@ -12,7 +12,7 @@ use std::io::{BufRead, BufReader, Read, Write};
 use std::path::Path;
 
 use kvstore_raft::messages as pb;
-use kvstore_raft::{DataDirError, MachineError, Operator, SnapshotCheck};
+use kvstore_raft::{DataDirError, Operator, SnapshotCheck, StateMachineError};
 use serde::{Deserialize, Serialize};
 use storage::file::partial_path;
 
@@ -137,7 +137,7 @@ pub(crate) fn restore(
     let (head, bytes, mut reader) = open(file)?;
     match kvstore_raft::restore(dir, node, name.unwrap_or(&head.name), &mut reader) {
         Ok(_) => {}
-        Err(DataDirError::Machine(MachineError::Snapshot(error))) => {
+        Err(DataDirError::StateMachine(StateMachineError::Snapshot(error))) => {
             return Err(no_backup(file, error));
         }
         Err(error) => return Err(error.into()),
@@ -192,7 +192,7 @@ fn parse(line: &[u8]) -> Result<Head, String> {
     }
     let head: Head = serde_json::from_slice(line).map_err(|error| error.to_string())?;
     if head.version != VERSION || head.format != u32::from(kvstore_raft::FORMAT) {
-        return Err("another version of kvs-admin wrote it".to_owned());
+        return Err("another version of kvs-admin wrote it: restore it with that version, then move the keys with `kvs-client export` and `kvs-client import`".to_owned());
     }
     kvstore_raft::cluster_name(&head.name)
         .map_err(|why| format!("the name of its cluster is invalid: {why}"))?;

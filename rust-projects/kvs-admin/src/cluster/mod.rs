@@ -11,7 +11,7 @@ use std::path::{Path, PathBuf};
 
 use clap::{Args, Subcommand};
 use kvstore_raft::messages as pb;
-use kvstore_raft::messages::order_request::Order;
+use kvstore_raft::messages::command_request::AdminCommand;
 use kvstore_raft::{Operator, TlsFiles, Token};
 
 use crate::failure::Failure;
@@ -40,7 +40,7 @@ Examples:
   kvs-admin cluster transfer --token-file /var/lib/node-1/TOKEN
   kvs-admin cluster transfer --to 3 --token-file /var/lib/node-1/TOKEN";
 const ATTEST_EXAMPLES: &str = "\
-More than two thirds of the voting nodes must sign: 3 of 3, 3 of 4, or 4 of 5. `zk-prove light` passes their signatures to a contract.
+More than two thirds of the voting nodes must sign: 3 of 3, 3 of 4, or 4 of 5. `zk-prove light-client` passes their signatures to a contract.
 
 Examples:
   kvs-admin cluster attest --prefix orders/ --token-file /var/lib/node-1/TOKEN
@@ -72,10 +72,6 @@ pub(crate) struct Target {
     /// File with the cluster's token: the file TOKEN in any node's data directory, or a copy
     #[arg(long)]
     token_file: Option<PathBuf>,
-    /// Send the token itself, as nodes of release 0.1 require. Any program that listens on a
-    /// node's address learns the token
-    #[arg(long)]
-    allow_old_nodes: bool,
     #[command(flatten)]
     tls: TlsFiles,
 }
@@ -177,8 +173,7 @@ impl Target {
     fn operator(&self) -> Result<Operator, Failure> {
         let token = self.token_file.as_deref().map(Token::read).transpose()?;
         let credentials = self.tls.read()?;
-        Ok(Operator::new(self.addr.clone(), token, credentials)
-            .allow_old_nodes(self.allow_old_nodes))
+        Ok(Operator::new(self.addr.clone(), token, credentials))
     }
 
     /// Like [`Self::operator`], but refuses a node of another cluster if the token file is in a
@@ -236,15 +231,15 @@ pub(crate) fn run(verb: &Verb, json: bool) -> Result<(), Failure> {
                 ..pb::Add::default()
             };
             let done = format!("node {node} receives the log when it is started; then promote it");
-            runtime.block_on(order(target, Order::Add(add), done, json))
+            runtime.block_on(execute(target, AdminCommand::Add(add), done, json))
         }
         Verb::Promote { node, target } => {
             let done = format!("node {node} votes");
-            runtime.block_on(order(target, Order::Promote(*node), done, json))
+            runtime.block_on(execute(target, AdminCommand::Promote(*node), done, json))
         }
         Verb::Remove { node, target } => {
             let done = format!("node {node} is not a member any more; delete its data directory");
-            runtime.block_on(order(target, Order::Remove(*node), done, json))
+            runtime.block_on(execute(target, AdminCommand::Remove(*node), done, json))
         }
         Verb::Attest { prefix, target, .. } => {
             runtime.block_on(attest(target, prefix.as_deref(), json))
@@ -254,7 +249,12 @@ pub(crate) fn run(verb: &Verb, json: bool) -> Result<(), Failure> {
                 Some(to) => format!("node {to} leads"),
                 None => "another node leads".to_owned(),
             };
-            runtime.block_on(order(target, Order::Transfer(to.unwrap_or(0)), done, json))
+            runtime.block_on(execute(
+                target,
+                AdminCommand::Transfer(to.unwrap_or(0)),
+                done,
+                json,
+            ))
         }
     }
 }
@@ -265,11 +265,26 @@ async fn attest(target: &Target, prefix: Option<&str>, json: bool) -> Result<(),
         None => "the nodes sign nothing".to_owned(),
     };
     let prefix = prefix.map(|prefix| prefix.to_owned().into());
-    order(target, Order::Attest(pb::Attest { prefix }), done, json).await
+    admin_command(
+        target,
+        AdminCommand::Attest(pb::Attest { prefix }),
+        done,
+        json,
+    )
+    .await
 }
 
-async fn order(target: &Target, order: Order, done: String, json: bool) -> Result<(), Failure> {
-    target.checked_operator().await?.order(order).await?;
+async fn execute(
+    target: &Target,
+    admin_command: AdminCommand,
+    done: String,
+    json: bool,
+) -> Result<(), Failure> {
+    target
+        .checked_operator()
+        .await?
+        .execute(admin_command)
+        .await?;
     print(&report::Done { done }, json)
 }
 

@@ -123,10 +123,7 @@ impl Status {
         Self {
             name: view.name.clone(),
             cluster: hex(&view.cluster),
-            cluster_version: match view.cluster_version.as_str() {
-                "" => commands::Version::V0_1.to_string(),
-                version => version.to_owned(),
-            },
+            cluster_version: view.cluster_version.clone(),
             asked: asked.to_owned(),
             node: view.node,
             leader: (view.leader != 0).then_some(view.leader),

@@ -6,7 +6,6 @@
 //! and compares them.
 
 mod place;
-mod sled;
 
 use std::cmp::Ordering;
 use std::fmt;
@@ -37,7 +36,7 @@ const CLOCK_TOLERANCE: Duration = Duration::from_secs(5);
 
 const HELP: &str = "\
 A place is a data directory, redis://HOST:PORT for a running kvs-server or kvs-node, or tikv://HOST:PORT/NAMESPACE.
-A directory has the engine kvs; the source may also have the engine sled.
+A directory must have the engine kvs. For another engine, start its server and pass redis://.
 After an interruption, run the same command again: it continues where it stopped.
 
 Examples:
@@ -295,7 +294,7 @@ fn compare(source: &mut Opened, target: &mut Opened, report: &mut Report) -> Res
         ))
     };
     loop {
-        let (order, pair) = match (&original, &copied) {
+        let (admin_command, pair) = match (&original, &copied) {
             (None, None) => return Ok(()),
             (Some(one), Some(other)) if position(one) <= position(other) => {
                 (position(one).cmp(&position(other)), one)
@@ -310,16 +309,16 @@ fn compare(source: &mut Opened, target: &mut Opened, report: &mut Report) -> Res
         };
         let has_expired =
             |at| Duration::from_millis(at) <= began_at + began.elapsed() + CLOCK_TOLERANCE;
-        match order {
+        match admin_command {
             Ordering::Equal if copied.as_ref().is_some_and(is_same) => report.add(pair),
             Ordering::Less | Ordering::Greater if pair.expires_at_ms.is_some_and(has_expired) => {}
             _ => return Err(differs(pair)),
         }
         line.show_bytes(report.bytes);
-        if order != Ordering::Greater {
+        if admin_command != Ordering::Greater {
             original = source.next().transpose()?;
         }
-        if order != Ordering::Less {
+        if admin_command != Ordering::Less {
             copied = target.next().transpose()?;
         }
     }

@@ -15,10 +15,9 @@ use resp::{Client, Reply};
 use secrets::Secret;
 use storage::file::RealFs;
 use storage::kvs::{self, LogEngine};
-use storage::{Batch, Direction, Engine, EngineKind, Identity, KeyRange, Limits, Op, Reader};
+use storage::{Batch, Direction, Engine, Identity, KeyRange, Limits, Op, Reader};
 use storage_tikv::{Location, TikvEngine, Timestamp, View};
 
-use super::sled::SledDirectory;
 use super::{BATCH_BYTES, Position};
 use crate::failure::Failure;
 use crate::run;
@@ -101,8 +100,6 @@ impl Place {
 pub(super) enum Opened {
     Server(Server),
     Directory(LogEngine, LocalState),
-    /// Only a source.
-    Sled(SledDirectory),
     /// The view is the content that a source shows for the whole copy.
     Cluster(TikvEngine, LocalState, Option<View>),
 }
@@ -122,11 +119,7 @@ impl Opened {
             Place::Server(addr) => Self::Server(Server::connect(addr, password)?),
             Place::Store(Location::Directory(dir)) => {
                 run::refuse_node_state(dir)?;
-                match Identity::read_engine(&RealFs, dir) {
-                    Ok(Some(EngineKind::Sled)) => Self::Sled(SledDirectory::lock(dir)?),
-                    Err(error @ storage::Error::Io { .. }) => return Err(error.into()),
-                    _ => Self::Directory(run::open(dir)?, LocalState::default()),
-                }
+                Self::Directory(run::open(dir)?, LocalState::default())
             }
             Place::Store(Location::Cluster(address)) => {
                 Self::Cluster(TikvEngine::connect(address)?, LocalState::default(), None)
@@ -152,7 +145,7 @@ impl Opened {
         })
     }
 
-    /// Upgrades a target directory to the current format, which older versions cannot open.
+    /// Marks a target directory as the directory of a server: see [`Identity::upgrade`].
     pub(super) fn upgrade(&self, place: &Place) -> Result<(), Failure> {
         if let (Self::Directory(engine, _), Place::Store(Location::Directory(dir))) = (self, place)
         {
@@ -188,7 +181,7 @@ impl Opened {
         match self {
             Self::Server(server) => server.now_ms(),
             Self::Cluster(engine, ..) => Ok(time_of(&engine.view()?).unix_ms()),
-            Self::Directory(..) | Self::Sled(_) => Ok(wall_ms()),
+            Self::Directory(..) => Ok(wall_ms()),
         }
     }
 
@@ -205,10 +198,6 @@ impl Opened {
         match self {
             Self::Server(server) => server.pairs(after),
             Self::Directory(engine, _) => directory_pairs(engine, after),
-            Self::Sled(directory) => match directory.open_new_copy() {
-                Ok(engine) => directory_pairs(engine, after),
-                Err(failure) => Box::new(std::iter::once(Err(failure))),
-            },
             Self::Cluster(engine, _, None) => match engine.view() {
                 Ok(view) => stored_pairs(engine, time_of(&view), after),
                 Err(error) => Box::new(std::iter::once(Err(error.into()))),
@@ -233,11 +222,6 @@ impl Opened {
         let (now, engine, local): (_, &dyn Engine, _) = match self {
             Self::Server(server) => return server.transaction(requests),
             Self::Directory(engine, local) => (StoreTime::at(wall_ms()), engine, &*local),
-            Self::Sled(directory) => (
-                StoreTime::at(wall_ms()),
-                directory.open_new_copy()?,
-                &LocalState::default(),
-            ),
             Self::Cluster(engine, local, _) => (time_of(&engine.view()?), engine, &*local),
         };
         let (mut overlay, mut batch, mut database) =
@@ -250,11 +234,10 @@ impl Opened {
                 .max(limits.batch_bytes / 8 * 7 + keyspace::VALUE_OVERHEAD_BYTES),
             ..limits
         };
-        let (version, mut replies) = (commands::Version::LATEST, Vec::new());
+        let mut replies = Vec::new();
         for command in requests.iter().flat_map(|args| Command::parse(args)) {
             let context = Context {
                 reader: &overlay,
-                version,
                 now,
                 limits,
                 scripts: None,

@@ -7,7 +7,7 @@ use std::process::{Command, Output, Stdio};
 use commands::keyspace;
 use resp::Reply;
 use storage::kvs::{LogEngine, Options};
-use storage::{Batch, Engine, Reader, SledEngine, SyncPolicy};
+use storage::{Batch, Engine, Reader};
 use storage_tikv::TikvEngine;
 use test_support::{FakeClock, ask, free_addrs, skip, stderr, stdout, until};
 
@@ -130,41 +130,6 @@ fn copy_visits_all_kinds_of_places_and_resumes() {
         (&8002.into(), &direct["ranges"])
     );
     runtime.shutdown_background();
-}
-
-#[test]
-fn copy_reads_a_sled_directory_without_changing_it() {
-    let dir = tempfile::tempdir().unwrap();
-    let [old, new, last] = ["old", "new", "last"].map(|name| dir.path().join(name));
-    let mut batch = Batch::new();
-    keyspace::set(&mut batch, b"small", b"value", Some(1 << 42));
-    keyspace::set(&mut batch, b"large", &vec![7; 600_000], None);
-    let engine = SledEngine::open(&old, SyncPolicy::Always).unwrap();
-    engine.write(&batch).unwrap();
-    let copy_to = |to: &std::path::Path| {
-        let output = copy(old.to_str().unwrap(), to.to_str().unwrap()).output();
-        output.unwrap()
-    };
-    assert!(stderr(&copy_to(&new)).contains("in use"));
-    drop(engine);
-
-    // sled writes a snapshot file whenever it opens a log with new writes.
-    let names = || {
-        let entries = [old.clone(), old.join("sled")].map(|dir| dir.read_dir().unwrap());
-        let paths = entries.into_iter().flatten();
-        std::collections::BTreeSet::from_iter(paths.map(|entry| entry.unwrap().path()))
-    };
-    let before = names();
-    let copied = report(&copy_to(&new));
-    assert_eq!(
-        (&copied["keys"], &copied["bytes"]),
-        (&2.into(), &600_015.into())
-    );
-    assert_eq!(names(), before);
-
-    std::fs::write(old.join("sled/db"), "").unwrap();
-    let advice = format!("delete {}", old.join("FLUSHES").display());
-    assert!(stderr(&copy_to(&last)).contains(&advice));
 }
 
 #[test]

@@ -5,6 +5,7 @@ use std::process::ExitCode;
 
 use clap::{Args, Parser, Subcommand, ValueEnum};
 use kvstore_raft::{Config, Dev, runtime};
+use resp_server::LogThread;
 use tracing_subscriber::filter::{ParseError, Targets};
 use tracing_subscriber::prelude::*;
 
@@ -15,6 +16,8 @@ static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
 /// Exit code for an invalid command line.
 const MISUSE: u8 = 2;
+/// Exit code for other errors.
+const FAILURE: u8 = 1;
 
 const DEV_HELP: &str = "\
 Examples:
@@ -89,10 +92,15 @@ pub(crate) fn main() -> ExitCode {
         Verb::Dev(_) => LogFormat::Text,
         Verb::Run(arguments) => arguments.log_format,
     };
-    if let Err(error) = log_to_stderr(&log_level, format) {
-        command_line::print_to_stderr(format_args!("kvs-node: --log-level {log_level}: {error}"));
-        return ExitCode::from(MISUSE);
-    }
+    let log = match log_to_stderr(&log_level, format) {
+        Ok(log) => log,
+        Err(error) => {
+            command_line::print_to_stderr(format_args!(
+                "kvs-node: --log-level {log_level}: {error}"
+            ));
+            return ExitCode::from(MISUSE);
+        }
+    };
     // A development cluster ends with its terminal.
     if matches!(verb, Verb::Run(_)) {
         resp_server::ignore_hangup();
@@ -103,71 +111,53 @@ pub(crate) fn main() -> ExitCode {
             std::process::exit(0);
         });
     }
-    let runtime = match runtime() {
-        Ok(runtime) => runtime,
-        Err(error) => {
-            fail(format, &format_args!("cannot start threads: {error}"));
-            return ExitCode::FAILURE;
-        }
+    let runtime = runtime();
+    let result = match &runtime {
+        Ok(runtime) => runtime.block_on(run(verb, &log_level)),
+        Err(error) => Err((FAILURE, format!("cannot start threads: {error}"))),
     };
-    runtime.block_on(async {
-        match verb {
-            Verb::Dev(cluster) => dev(cluster, &log_level).await,
-            Verb::Run(arguments) => run(arguments.config, format).await,
-        }
-    })
+    let (code, mut error) = result.err().unzip();
+    if let Some(error) = error.take_if(|_| format == LogFormat::Json) {
+        tracing::error!(%error, "the node stopped with an error");
+    }
+    log.finish(error.map(|error| format!("kvs-node: {error}")));
+    ExitCode::from(code.unwrap_or(0))
 }
 
-fn log_to_stderr(filter: &str, format: LogFormat) -> Result<(), ParseError> {
+fn log_to_stderr(filter: &str, format: LogFormat) -> Result<LogThread, ParseError> {
     // These libraries log invalid input without a limit, so anyone could fill the disk. `filter`
     // can turn them on by name.
     let filter = format!("rustls=off,h2=off,hyper=off,tonic=off,{filter}");
     let filtered = tracing_subscriber::registry().with(filter.parse::<Targets>()?);
-    let log = command_line::LogWriter::new(io::stderr());
-    let lines = tracing_subscriber::fmt::layer().with_writer(move || log.clone());
+    let (log, writer) = LogThread::start();
+    let lines = tracing_subscriber::fmt::layer().with_writer(writer);
     match format {
         LogFormat::Text => filtered
             .with(lines.with_ansi(io::stderr().is_terminal()))
             .init(),
         LogFormat::Json => filtered.with(lines.json()).init(),
     }
-    Ok(())
+    Ok(log)
 }
 
-/// Reports the error that stops the node, in the log format.
-fn fail(format: LogFormat, error: &dyn std::fmt::Display) {
-    match format {
-        LogFormat::Text => command_line::print_last_error(format_args!("kvs-node: {error}")),
-        LogFormat::Json => tracing::error!(%error, "the node stopped with an error"),
-    }
-}
-
-async fn dev(dev: Dev, log_level: &str) -> ExitCode {
-    match dev.run(log_level, stop()).await {
-        Ok(()) => ExitCode::SUCCESS,
-        Err(error) => {
-            command_line::print_last_error(format_args!("kvs-node: {error}"));
-            ExitCode::FAILURE
+/// Runs a node or a cluster. An error consists of the exit code and the message.
+async fn run(verb: Verb, log_level: &str) -> Result<(), (u8, String)> {
+    let config = match verb {
+        Verb::Dev(dev) => {
+            let result = dev.run(log_level, stop()).await;
+            return result.map_err(|error| (FAILURE, error.to_string()));
         }
-    }
-}
-
-async fn run(config: Config, format: LogFormat) -> ExitCode {
+        Verb::Run(arguments) => arguments.config,
+    };
     let own = config.id;
     if config.peers.iter().any(|(peer, _)| *peer == own) {
-        fail(
-            format,
-            &format_args!("--peer names node {own} itself; leave it out"),
-        );
-        return ExitCode::from(MISUSE);
+        return Err((
+            MISUSE,
+            format!("--peer names node {own} itself; leave it out"),
+        ));
     }
-    match kvstore_raft::run(config, stop()).await {
-        Ok(()) => ExitCode::SUCCESS,
-        Err(error) => {
-            fail(format, &error);
-            ExitCode::from(error.exit_code())
-        }
-    }
+    let result = kvstore_raft::run(config, stop()).await;
+    result.map_err(|error| (error.exit_code(), error.to_string()))
 }
 
 /// Completes on SIGTERM or Ctrl-C.

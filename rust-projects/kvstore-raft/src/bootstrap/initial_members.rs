@@ -21,10 +21,10 @@ use raft::NodeId;
 use tonic::{Code, Status};
 
 use super::BootstrapError;
-use crate::base::authentication::{Authenticator, ProofError};
-use crate::base::handshake::{LogRateLimiter, likely_tls_error};
-use crate::base::peer_protocol::{number, read_number};
+use crate::auth::authentication::{Authenticator, ProofError};
+use crate::auth::handshake::{LogRateLimiter, likely_tls_error};
 use crate::data_dir::identity::Identity;
+use crate::transport::peer_protocol::{number, read_number};
 
 /// Pause between two attempts to reach another initial member of the new cluster.
 const PAUSE: Duration = Duration::from_millis(50);
@@ -70,7 +70,6 @@ impl Bootstrap {
         let cluster = incarnations.values().fold(0, |all, drawn| all ^ drawn);
         Ok(Identity {
             founders: incarnations,
-            allows_old_nodes: false,
             cluster: Some(cluster),
             ..self.identity
         })
@@ -129,16 +128,13 @@ impl Bootstrap {
     }
 }
 
-/// The version of a new cluster. All initial members must have the same one.
-const VERSION: u8 = replica::version_byte(commands::Version::LATEST);
-
 fn introduction(identity: &Identity, to: NodeId, founders: BTreeSet<NodeId>) -> pb::Founder {
     pb::Founder {
         name: identity.name.clone(),
         from: identity.node,
         to,
         founders: founders.into_iter().collect(),
-        format: VERSION.into(),
+        format: replica::FORMAT.into(),
         incarnation: number(identity.incarnation),
     }
 }
@@ -179,7 +175,7 @@ pub(crate) fn answer(
         );
         return Err(Status::permission_denied(message));
     }
-    if asked.format != u32::from(VERSION) {
+    if asked.format != u32::from(replica::FORMAT) {
         let message = format!(
             "node {} runs another version of kvs-node; run the same version on all initial members",
             own.node

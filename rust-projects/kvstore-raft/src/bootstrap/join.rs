@@ -12,18 +12,18 @@ use storage::file::{FileSystem, RealFs};
 
 use super::BootstrapError;
 use super::initial_members::Bootstrap;
-use crate::base::admin_client::{AdminError, Operator};
-use crate::base::authentication::Authenticator;
-use crate::base::config::Config;
-use crate::base::peer_protocol::{number, read_number};
-use crate::base::tls::Credentials;
-use crate::base::token::{Token, TokenError, write_private};
+use crate::auth::authentication::Authenticator;
+use crate::auth::tls::Credentials;
+use crate::auth::token::{Token, TokenError, write_private};
+use crate::config::Config;
 use crate::data_dir::DataDirError;
 use crate::data_dir::identity::Identity;
-use crate::data_dir::open::{is_stored, keep_token, new_token, token_file};
+use crate::data_dir::open::{keep_token, new_token, token_file};
+use crate::transport::admin_client::{AdminError, Operator};
+use crate::transport::peer_protocol::{number, read_number};
 
 /// Maximum time to wait for a leader that accepts this node.
-const JOIN_PATIENCE: Duration = Duration::from_secs(30);
+const JOIN_TIMEOUT: Duration = Duration::from_secs(30);
 /// Maximum time by which the option `--join` delays the restart of a member.
 const CHECK_TIMEOUT: Duration = Duration::from_secs(2);
 const PAUSE: Duration = Duration::from_millis(200);
@@ -48,11 +48,7 @@ pub(crate) async fn bootstrap_or_join(
     if RealFs.exists(&conflict).map_err(DataDirError::from)? {
         return Err(BootstrapError::Conflict(conflict));
     }
-    // A cluster that already has a short token keeps working with it.
-    if let Some(token) = given.as_ref().filter(|token| token.is_short())
-        && config.join.is_none()
-        && (is_new || !is_stored(&config.data_dir, token))
-    {
+    if given.as_ref().is_some_and(Token::is_short) && config.join.is_none() {
         return Err(BootstrapError::ShortToken);
     }
     let (identity, token) = match (is_new, &config.join) {
@@ -89,15 +85,10 @@ pub(crate) async fn bootstrap_or_join(
                 authenticator: authenticator.clone(),
             };
             let mut identity = founding.found().await?;
-            identity.places = config.peers();
+            identity.addresses = config.peers();
             (identity, token)
         }
     };
-    if token.is_short() {
-        tracing::warn!(
-            "the cluster's token is short, so other programs may guess it: change it with --token-file and --previous-token-file"
-        );
-    }
     keep_token(&config.data_dir, &token)?;
     if is_new {
         identity.write(&config.data_dir)?;
@@ -228,7 +219,7 @@ async fn join(
     credentials: &Credentials,
 ) -> Result<Identity, BootstrapError> {
     let member = member(config, &identity);
-    let add = pb::order_request::Order::Add(pb::Add {
+    let add = pb::command_request::AdminCommand::Add(pb::Add {
         name: identity.name.clone(),
         node: identity.node,
         peer_addr: member.peer_addr,
@@ -239,28 +230,26 @@ async fn join(
     });
     let began = Instant::now();
     let let_in = loop {
-        let mut operator = Operator::new(addr.to_owned(), Some(token.clone()), credentials.clone())
-            .allow_old_nodes(config.access.allow_old_nodes);
-        match operator.order(add.clone()).await {
+        let mut operator = Operator::new(addr.to_owned(), Some(token.clone()), credentials.clone());
+        match operator.execute(add.clone()).await {
             Ok(let_in) => break let_in,
             Err(AdminError::Unreachable { .. } | AdminError::NotNow(_))
-                if began.elapsed() < JOIN_PATIENCE => {}
+                if began.elapsed() < JOIN_TIMEOUT => {}
             Err(error) => return Err(BootstrapError::Join(error)),
         }
         tokio::time::sleep(PAUSE).await;
     };
     let cluster =
         read_number(&let_in.cluster).map_err(|error| BootstrapError::Refused(error.to_string()))?;
-    let places = let_in
-        .places
+    let addresses = let_in
+        .addresses
         .into_iter()
-        .filter(|place| {
-            place.node != identity.node && credentials.endpoint(&place.peer_addr).is_ok()
+        .filter(|address| {
+            address.node != identity.node && credentials.endpoint(&address.peer_addr).is_ok()
         })
-        .map(|place| (place.node, place.peer_addr));
+        .map(|address| (address.node, address.peer_addr));
     Ok(Identity {
-        places: places.collect(),
-        allows_old_nodes: !let_in.requires_proof,
+        addresses: addresses.collect(),
         cluster: Some(cluster),
         ..identity
     })

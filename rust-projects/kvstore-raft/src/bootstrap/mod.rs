@@ -4,10 +4,10 @@
 pub(crate) mod initial_members;
 pub(crate) mod join;
 
-use crate::base::admin_client::AdminError;
-use crate::base::tls::AddressError;
-use crate::base::token::{CREATE_TOKEN, MIN_TOKEN_CHARS, TokenError};
+use crate::auth::tls::AddressError;
+use crate::auth::token::{CREATE_TOKEN, MIN_TOKEN_CHARS, TokenError};
 use crate::data_dir::DataDirError;
+use crate::transport::admin_client::AdminError;
 
 /// The reason why a node does not become a member of a cluster.
 #[derive(Debug, thiserror::Error)]
@@ -26,7 +26,7 @@ pub enum BootstrapError {
         "the new cluster needs a token: create one with `{CREATE_TOKEN}`, and start all initial members with `--token-file token`. If the cluster exists already, check --data-dir"
     )]
     NewTokenNeeded,
-    /// The token of `--token-file` is new to the cluster, and too short.
+    /// The token of `--token-file` is too short.
     #[error(
         "the token in --token-file has fewer than {MIN_TOKEN_CHARS} characters: create a random one with `{CREATE_TOKEN}`"
     )]

@@ -35,11 +35,11 @@ struct Inner {
     options: Options,
     /// The disk space that all engines and the log can use on a full disk.
     reserve: Arc<Reserve>,
-    places: Mutex<Places>,
+    directories: Mutex<Directories>,
 }
 
 #[derive(Debug)]
-struct Places {
+struct Directories {
     /// Number of the engine in use, and the engine itself or the damage that prevents opening it.
     live: (u32, storage::Result<LogEngine>),
     /// Numbers of the engines whose directories may contain files: the engine in use, and those
@@ -145,7 +145,7 @@ impl StateDirs {
                 empty(&*files, &path)?;
             }
         }
-        let places = Places {
+        let directories = Directories {
             live: (number, engine),
             taken: [number].into(),
         };
@@ -153,7 +153,7 @@ impl StateDirs {
             dir: dir.to_owned(),
             options,
             reserve,
-            places: Mutex::new(places),
+            directories: Mutex::new(directories),
         })))
     }
 
@@ -162,12 +162,12 @@ impl StateDirs {
     /// # Errors
     /// The engine is too damaged to be opened.
     pub(crate) fn engine(&self) -> storage::Result<Arc<dyn StateEngine>> {
-        Ok(Arc::new(self.0.places().live.1.clone()?))
+        Ok(Arc::new(self.0.directories().live.1.clone()?))
     }
 
     /// Returns the damage that the engine in use has found in the background.
     pub(crate) fn damage(&self) -> Option<storage::Error> {
-        self.0.places().live.1.as_ref().ok()?.damage()
+        self.0.directories().live.1.as_ref().ok()?.damage()
     }
 
     /// Adapts the reserve to the amount of data, and measures the disk space.
@@ -178,7 +178,7 @@ impl StateDirs {
             reserve,
             ..
         } = &*self.0;
-        let engine = self.0.places().live.1.clone();
+        let engine = self.0.directories().live.1.clone();
         let (data_bytes, unused_bytes) = engine.as_ref().map_or((0, 0), |engine| {
             (engine.stats().live_bytes, engine.unused_bytes())
         });
@@ -257,8 +257,10 @@ impl StateDirs {
 }
 
 impl Inner {
-    fn places(&self) -> MutexGuard<'_, Places> {
-        self.places.lock().unwrap_or_else(PoisonError::into_inner)
+    fn directories(&self) -> MutexGuard<'_, Directories> {
+        self.directories
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
     }
 
     fn path(&self, number: u32) -> PathBuf {
@@ -266,7 +268,7 @@ impl Inner {
     }
 
     fn take_number(&self) -> u32 {
-        let taken = &mut self.places().taken;
+        let taken = &mut self.directories().taken;
         let free = (0..).find(|number| !taken.contains(number));
         let free = free.expect("there are fewer than 2^32 engines");
         taken.insert(free);
@@ -274,7 +276,7 @@ impl Inner {
     }
 
     fn release(&self, number: u32) {
-        self.places().taken.remove(&number);
+        self.directories().taken.remove(&number);
     }
 
     /// Closes an engine that is not in use, and empties its directory. This is slow, so it usually
@@ -291,7 +293,7 @@ impl Inner {
             self.release(number);
         };
         match is_background {
-            true => crate::base::run_in_background(work),
+            true => crate::system::run_in_background(work),
             false => work(),
         }
     }
@@ -323,7 +325,8 @@ impl Staging for StagedEngine {
             files.write_durably(&path, text.as_bytes())
         })?;
         if let Some(engine) = engine {
-            let former = std::mem::replace(&mut inner.places().live, (self.number, Ok(engine)));
+            let former =
+                std::mem::replace(&mut inner.directories().live, (self.number, Ok(engine)));
             inner.put_away(former.0, former.1.ok());
         }
         Ok(Arc::clone(&self.shared))
@@ -420,7 +423,7 @@ mod tests {
             let engine = staging.switch().unwrap();
             assert_eq!(found(&*engine).as_deref(), Some(text));
             assert_eq!(found(&*states.engine().unwrap()).as_deref(), Some(text));
-            assert_eq!(states.0.places().live.0, number);
+            assert_eq!(states.0.directories().live.0, number);
             assert_eq!(files_in(&files, 1 - number), 0);
         }
         assert_eq!(found(&*view).as_deref(), Some("old"));
@@ -441,7 +444,7 @@ mod tests {
         drop((first, second));
         assert_eq!((files_in(&files, 1), files_in(&files, 2)), (0, 0));
         assert_eq!(found(&*states.engine().unwrap()).as_deref(), Some("old"));
-        assert_eq!(states.0.places().taken, [0].into());
+        assert_eq!(states.0.directories().taken, [0].into());
     }
 
     /// Replaces the engine twice. Returns an error if the simulated power failure happens before
@@ -485,7 +488,7 @@ mod tests {
                     let states = open(&files).unwrap();
                     let text =
                         found(&*states.engine().unwrap()).expect("the directory contains a state");
-                    let live = states.0.places().live.0;
+                    let live = states.0.directories().live.0;
                     assert!((0..3).all(|other| other == live || files_in(&files, other) == 0));
                     // Check that the engine can still be replaced after the power failure.
                     drop(states);

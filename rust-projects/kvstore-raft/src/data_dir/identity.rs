@@ -1,12 +1,12 @@
 //! The identity of the node that owns a data directory. It is stored in the file `NODE`.
 //!
 //! ```text
-//!   keyproof-node 2            1 if release 0.1 created the cluster, until the cluster is upgraded
+//!   keyproof-node 3            format of the directory
 //!   name keyproof              name of the cluster
 //!   node 1
 //!   incarnation 9c0f...        random number of this data directory; every new directory gets another one
 //!   founder 2 77b1...          another founder and its incarnation
-//!   place 1 127.0.0.1:2379     peer address of another member when this node became a member
+//!   address 1 127.0.0.1:2379   peer address of another member when this node became a member
 //!   cluster 03d2...            the cluster's id, computed from all founders' incarnations; missing until the cluster exists
 //! ```
 
@@ -18,14 +18,15 @@ use storage::file::{FileSystem, RealFs};
 
 use super::DataDirError;
 use super::open::log_dir;
-use crate::base::config::Config;
-use crate::base::token::{random, write_private};
+use crate::auth::token::{random, write_private};
+use crate::config::Config;
 
 pub(super) const FILE: &str = "NODE";
 /// The default name of a new cluster.
 const DEFAULT_CLUSTER: &str = "keyproof";
-const MAGIC: &str = "keyproof-node 2";
-const MAGIC_0_1: &str = "keyproof-node 1";
+const MAGIC: &str = "keyproof-node 3";
+/// The first lines of directories whose log and state this version cannot read.
+const OLD_MAGICS: [&str; 2] = ["keyproof-node 1\n", "keyproof-node 2\n"];
 
 /// The content of the file `NODE`.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -36,11 +37,8 @@ pub(crate) struct Identity {
     /// For each initial member of the cluster, including this node, the random id of its data
     /// directory; empty if this node joined an existing cluster.
     pub(crate) founders: BTreeMap<NodeId, u128>,
-    /// True if the cluster may still have members of release 0.1, which cannot prove that they
-    /// know the token.
-    pub(crate) allows_old_nodes: bool,
     /// Peer addresses of the other members when this node became a member.
-    pub(crate) places: BTreeMap<NodeId, String>,
+    pub(crate) addresses: BTreeMap<NodeId, String>,
     /// The cluster's id; `None` until this node and the other initial members have created the
     /// cluster, or until an existing cluster has accepted this node.
     pub(crate) cluster: Option<u128>,
@@ -137,7 +135,7 @@ impl Identity {
     /// Reads the identity of a data directory; `None` if it has none.
     ///
     /// # Errors
-    /// [`DataDirError::UnknownIdentity`]; I/O errors.
+    /// [`DataDirError::OldFormat`], [`DataDirError::UnknownIdentity`]; I/O errors.
     pub(crate) fn read(dir: &Path) -> Result<Option<Self>, DataDirError> {
         let path = dir.join(FILE);
         if !RealFs.exists(&path)? {
@@ -145,6 +143,9 @@ impl Identity {
         }
         let text = RealFs.read(&path)?;
         let text = String::from_utf8_lossy(&text);
+        if OLD_MAGICS.iter().any(|magic| text.starts_with(magic)) {
+            return Err(DataDirError::OldFormat(dir.to_owned()));
+        }
         match Self::parse(&text) {
             Some(identity) => Ok(Some(identity)),
             None => Err(DataDirError::UnknownIdentity(path)),
@@ -158,20 +159,15 @@ impl Identity {
 
     fn text(&self) -> String {
         let mut lines = vec![
-            if self.allows_old_nodes {
-                MAGIC_0_1
-            } else {
-                MAGIC
-            }
-            .to_owned(),
+            MAGIC.to_owned(),
             format!("name {}", self.name),
             format!("node {}", self.node),
             format!("incarnation {:032x}", self.incarnation),
         ];
         let founders = self.founders.iter();
         lines.extend(founders.map(|(node, drawn)| format!("founder {node} {drawn:032x}")));
-        let places = self.places.iter();
-        lines.extend(places.map(|(node, place)| format!("place {node} {place}")));
+        let addresses = self.addresses.iter();
+        lines.extend(addresses.map(|(node, address)| format!("address {node} {address}")));
         lines.extend(
             self.cluster
                 .map(|cluster| format!("cluster {cluster:032x}")),
@@ -182,10 +178,8 @@ impl Identity {
     fn parse(text: &str) -> Option<Self> {
         let mut lines = text.lines();
         let mut identity = Self::default();
-        match lines.next()? {
-            MAGIC => {}
-            MAGIC_0_1 => identity.allows_old_nodes = true,
-            _ => return None,
+        if lines.next()? != MAGIC {
+            return None;
         }
         let hex = |text| u128::from_str_radix(text, 16).ok();
         for line in lines {
@@ -194,16 +188,16 @@ impl Identity {
                 "name" => identity.name = rest.to_owned(),
                 "node" => identity.node = rest.parse().ok()?,
                 "incarnation" => identity.incarnation = hex(rest)?,
-                // Earlier versions computed the token from these lines.
-                "share" | "share-hash" => {}
                 "cluster" => identity.cluster = Some(hex(rest)?),
                 "founder" => {
                     let (node, drawn) = rest.split_once(' ')?;
                     identity.founders.insert(node.parse().ok()?, hex(drawn)?);
                 }
-                "place" => {
-                    let (node, place) = rest.split_once(' ')?;
-                    identity.places.insert(node.parse().ok()?, place.to_owned());
+                "address" => {
+                    let (node, address) = rest.split_once(' ')?;
+                    identity
+                        .addresses
+                        .insert(node.parse().ok()?, address.to_owned());
                 }
                 _ => return None,
             }
@@ -228,20 +222,18 @@ mod tests {
         let identity = Identity {
             name: "a name".to_owned(),
             founders: [(1, 5), (2, 1 << 127)].into(),
-            places: [(3, "[::1]:2379".to_owned())].into(),
+            addresses: [(3, "[::1]:2379".to_owned())].into(),
             cluster: Some(7),
             ..Identity::new("", 2).unwrap()
         };
         let text = identity.text();
         assert_eq!(Identity::parse(&text).as_ref(), Some(&identity));
-        let earlier = format!("{text}share 51aa\nshare-hash 1 c4e0\n");
-        assert_eq!(Identity::parse(&earlier), Some(identity));
         for other in [
             "",
             "cluster keyproof node 1\n",
-            &text.replace(MAGIC, "keyproof-node 3"),
-            "keyproof-node 1\nnode 1\n",
-            &text.replace("place", "palace"),
+            &text.replace(MAGIC, "keyproof-node 4"),
+            "keyproof-node 3\nnode 1\n",
+            &text.replace("address", "unknown"),
         ] {
             assert_eq!(Identity::parse(other), None, "{other}");
         }

@@ -10,7 +10,7 @@ use std::io;
 use std::path::PathBuf;
 
 use raft::NodeId;
-use replica::{MachineError, OpenError};
+use replica::{OpenError, StateMachineError};
 
 use engines::StateError;
 
@@ -39,6 +39,12 @@ pub enum DataDirError {
         .0.display()
     )]
     ServerData(PathBuf),
+    /// The directory has a format that this version cannot read.
+    #[error(
+        "{} was written by an older kvs-node, and was not changed. Start the old cluster with the old program, and run `kvs-client export pairs.jsonl` against it; then start a new cluster with empty directories, and run `kvs-client import pairs.jsonl`. This copies only the keys of Redis clients",
+        .0.display()
+    )]
+    OldFormat(PathBuf),
     /// The directory has a log, but its identity is missing.
     #[error(
         "{} contains a log, but no file NODE with the node's identity: restore that file, or replace this node with a new one that has an empty directory and another id",
@@ -89,7 +95,7 @@ pub enum DataDirError {
     Log(#[from] raft_log::Error),
     /// The state cannot be decoded, for example because a newer version of this program wrote it.
     #[error(transparent)]
-    Machine(#[from] MachineError),
+    StateMachine(#[from] StateMachineError),
     /// The state and the log do not belong together.
     #[error(transparent)]
     Open(#[from] OpenError),
@@ -102,8 +108,9 @@ impl DataDirError {
             self,
             Self::Damaged { .. }
                 | Self::NoIdentity(_)
+                | Self::OldFormat(_)
                 | Self::UnknownIdentity(_)
-                | Self::Machine(_)
+                | Self::StateMachine(_)
                 | Self::State(StateError::NoName(_))
                 | Self::Open(_)
         )

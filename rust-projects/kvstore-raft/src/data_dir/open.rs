@@ -13,7 +13,7 @@ use storage::file::{FileSystem, RealFs};
 use super::DataDirError;
 use super::engines::{StateDirs, StateError};
 use super::identity::Identity;
-use crate::base::token::{Token, random, write_private};
+use crate::auth::token::{Token, random, write_private};
 
 /// Id of this node's Raft group in the log. The format of the log allows several Raft groups, but a
 /// node uses only one.
@@ -38,7 +38,7 @@ pub(crate) fn new_token() -> Result<Token, DataDirError> {
 }
 
 /// Returns whether the token file of the data directory contains `token`.
-pub(crate) fn is_stored(dir: &Path, token: &Token) -> bool {
+fn is_stored(dir: &Path, token: &Token) -> bool {
     Token::read(&token_file(dir)).is_ok_and(|found| found.matches(token.as_str()))
 }
 

@@ -13,7 +13,7 @@ use storage::file::{FileSystem, PartialDir, RealFs};
 use super::DataDirError;
 use super::identity::{self, Identity};
 use super::open::{GROUP, keep_token, log_dir, new_token, open, open_states};
-use crate::base::token::random;
+use crate::auth::token::random;
 
 /// Size of new log and state files in bytes. The node may create later files with another size.
 const SEGMENT_BYTES: u64 = 1 << 20;
@@ -136,7 +136,7 @@ pub fn recover(dir: &Path) -> Result<RecoveryReport, DataDirError> {
     };
     let identity = Identity {
         founders: [(node, identity.incarnation)].into(),
-        places: Default::default(),
+        addresses: Default::default(),
         cluster: Some(random().map_err(DataDirError::Random)?),
         ..identity
     };

@@ -11,9 +11,9 @@ use replica::{Attestation, Epoch, Registry};
 use tokio::sync::watch;
 
 use super::signer::Signer;
-use crate::base::authentication::Authenticator;
-use crate::base::config::{CommonSettings, Splits};
-use crate::base::token::Token;
+use crate::auth::authentication::Authenticator;
+use crate::auth::token::Token;
+use crate::config::{CommonSettings, Splits};
 use crate::data_dir::identity::Identity;
 
 /// The state that a node's services share.
@@ -31,8 +31,8 @@ pub(crate) struct ClusterState {
     /// The `--peer-addr` that each node has sent with its latest stream of messages. It is valid
     /// while the stream is open.
     pub(crate) stream_addresses: BTreeMap<NodeId, Weak<str>>,
-    pub(crate) standing: Leadership,
-    /// The leader that [`Shared::hide_leader`] has removed from `standing`.
+    pub(crate) leadership: Leadership,
+    /// The leader that [`Shared::hide_leader`] has removed from `leadership`.
     pub(crate) hidden_leader: Option<NodeId>,
     /// The ids of the initial members that this node expects, including this node.
     pub(crate) founders: BTreeSet<NodeId>,
@@ -64,7 +64,7 @@ impl ClusterState {
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Leadership {
     /// The cluster version.
-    pub(crate) version: commands::Version,
+    pub(crate) version: replica::Version,
     pub(crate) term: Term,
     pub(crate) leader: Option<NodeId>,
     pub(crate) epoch: Epoch,
@@ -80,23 +80,19 @@ pub(crate) struct TikvClock {
     pub(crate) steady: SteadyClock,
     /// The origin of the monotonic time for `steady`.
     pub(crate) started: Instant,
-    /// See [`replica::Machine::ahead_at_upgrade_ms`].
-    pub(crate) ahead_at_upgrade_ms: u64,
     /// The Unix time minus the steady time.
     pub(crate) offset_ms: i64,
 }
 
 impl TikvClock {
     pub(crate) fn now_ms(self) -> u64 {
-        let steady_ms = self.steady.read(self.started.elapsed());
-        steady_ms.saturating_sub(self.ahead_at_upgrade_ms)
+        self.steady.read(self.started.elapsed())
     }
 
     /// Returns the Unix time minus `physical_ms`, the time in a new timestamp. The oracle can be
     /// ahead of this clock after an election.
     pub(crate) fn unix_offset_ms(self, physical_ms: u64) -> i64 {
         self.offset_ms
-            .saturating_add_unsigned(self.ahead_at_upgrade_ms)
             .saturating_sub_unsigned(physical_ms.saturating_sub(self.now_ms()))
     }
 }
@@ -126,8 +122,6 @@ impl Shared {
             view.cluster = identity.cluster_text();
             view.identity = identity.clone();
             view.authenticator.set_token(token.clone(), None);
-            view.authenticator
-                .allow_old_nodes(identity.allows_old_nodes);
         });
     }
 
@@ -146,17 +140,17 @@ impl Shared {
         });
     }
 
-    pub(crate) fn stand(&self, standing: Leadership) {
+    pub(crate) fn set_leadership(&self, leadership: Leadership) {
         self.0
-            .send_modify(|view| (view.standing, view.hidden_leader) = (standing, None));
+            .send_modify(|view| (view.leadership, view.hidden_leader) = (leadership, None));
     }
 
-    /// Shows no leader to the services, or shows the last one again. [`Shared::stand`] replaces a
-    /// hidden leader.
+    /// Shows no leader to the services, or shows the last one again. [`Shared::set_leadership`]
+    /// replaces a hidden leader.
     pub(super) fn hide_leader(&self, is_hidden: bool) {
         self.0.send_modify(|view| match is_hidden {
-            true => view.hidden_leader = view.standing.leader.take(),
-            false => view.standing.leader = view.hidden_leader.take().or(view.standing.leader),
+            true => view.hidden_leader = view.leadership.leader.take(),
+            false => view.leadership.leader = view.hidden_leader.take().or(view.leadership.leader),
         });
     }
 

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use commands::clock::MAX_SKEW_MS;
 use raft::{Configuration, Core, Index, NodeId, Role, SnapshotMeta, Term};
 
-use crate::base::metrics::Metrics;
+use crate::metrics::Metrics;
 
 /// Values of the replica whose changes are logged or counted.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -91,7 +91,7 @@ impl Observer {
 
     /// Logs and counts that a snapshot from the leader has replaced this node's state.
     pub(crate) fn installed(&self, snapshot: &SnapshotMeta) {
-        self.metrics.snapshots_installed.add(1);
+        self.metrics.snapshots_installed.inc();
         tracing::info!(
             index = snapshot.last.index,
             term = snapshot.last.term,
@@ -106,13 +106,13 @@ impl Observer {
             true => &self.metrics.snapshots_delivered,
             false => &self.metrics.snapshots_failed,
         };
-        counter.add(1);
+        counter.inc();
     }
 
     fn election(&mut self, own: NodeId, before: Seen, now: Seen) {
         let Seen { term, leader, .. } = now;
         if term > before.term && now.voted_for == Some(own) {
-            self.metrics.elections_started.add(1);
+            self.metrics.elections_started.inc();
             tracing::info!(term, "starting election");
         }
         let (led, leads) = (before.role == Role::Leader, now.role == Role::Leader);
@@ -120,13 +120,13 @@ impl Observer {
             tracing::info!(term, led_term = before.term, ?leader, "stepped down");
         }
         if leads && !(led && term == before.term) {
-            self.metrics.elections_won.add(1);
+            self.metrics.elections_won.inc();
             tracing::info!(term, "became leader");
         }
         match leader {
             Some(leader) if self.led != Some((term, leader)) => {
                 self.led = Some((term, leader));
-                self.metrics.leader_changes.add(1);
+                self.metrics.leader_changes.inc();
                 if leader != own {
                     tracing::info!(term, leader, "following a leader");
                 }

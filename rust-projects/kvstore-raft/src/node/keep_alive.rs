@@ -54,8 +54,8 @@ pub(super) async fn send(
             pb::Alive {
                 cluster: view.cluster.clone(),
                 from: view.identity.node,
-                term: view.standing.term,
-                leader: view.standing.leader.unwrap_or(0),
+                term: view.leadership.term,
+                leader: view.leadership.leader.unwrap_or(0),
                 has_fast_disk: inbox.disk_speeds().is_fast(Instant::now()),
             }
         };
@@ -75,17 +75,17 @@ pub(super) mod tests {
     use tonic::service::Routes;
 
     use super::*;
-    use crate::base::http_listener::Gate;
-    use crate::base::token::Token;
+    use crate::auth::token::Token;
     use crate::node::cluster_state::ClusterState;
     use crate::node::peers::{Peers, Service};
     use crate::node::request_queue::NodeRequest;
+    use crate::transport::http_listener::Gate;
 
     /// Returns the state of a member of a cluster that node 1 leads in term 7.
     pub(crate) fn member(node: NodeId) -> Shared {
         let mut state = ClusterState::default();
         (state.identity.node, state.identity.cluster) = (node, Some(1));
-        (state.standing.term, state.standing.leader) = (7, Some(1));
+        (state.leadership.term, state.leadership.leader) = (7, Some(1));
         let (identity, shared) = (state.identity.clone(), Shared::new(state));
         shared.settle(&identity, &Token::of(1));
         shared

@@ -27,16 +27,15 @@ use tonic::transport::Channel;
 use tonic::{Code, Request, Response, Status, Streaming};
 
 use super::{keep_alive, snapshots};
-use crate::base::authentication::ProofError;
-use crate::base::connections::Connection;
-use crate::base::handshake::{LogRateLimiter, distrust};
-use crate::base::metrics::Consistency;
-use crate::base::peer_protocol as convert;
-use crate::base::tls::AddressError;
+use crate::auth::authentication::ProofError;
+use crate::auth::handshake::{LogRateLimiter, distrust};
+use crate::auth::tls::AddressError;
 use crate::bootstrap::initial_members as founding;
 use crate::data_dir::engines::StateDirs;
+use crate::metrics::Consistency;
 use crate::node::cluster_state::Shared;
 use crate::node::request_queue::{Limit, NodeHandle, NodeRequest, Permit, Quota};
+use crate::transport::peer_protocol as convert;
 
 /// Maximum number of messages that wait for a peer, including forwarded requests.
 const QUEUE: usize = 4096 + FORWARDS.count;
@@ -62,7 +61,7 @@ const PAUSE: Duration = Duration::from_millis(100);
 /// gRPC metadata key in the refusal of a message. It means that the sender of the message was
 /// removed from the cluster.
 const REMOVED: &str = "removed";
-/// gRPC metadata key of the [`crate::base::config::CommonSettings`] of a node that opens a stream
+/// gRPC metadata key of the [`crate::config::CommonSettings`] of a node that opens a stream
 /// of messages.
 const SETTINGS: &str = "settings";
 /// gRPC metadata key of the `--peer-addr` of a node that opens a stream of messages.
@@ -133,7 +132,7 @@ impl Peers {
             shared,
             election_timeout,
         };
-        for (&peer, address) in identity.places.iter().chain(given) {
+        for (&peer, address) in identity.addresses.iter().chain(given) {
             peers.link(peer, address)?;
         }
         Ok(peers)
@@ -203,14 +202,14 @@ impl Peers {
             _ => None,
         };
         let message = convert::encode(&self.cluster, self.id, to, message);
-        let place = match quota {
+        let permit = match quota {
             None => None,
             Some(quota) => match quota.try_enter(message.encoded_len()) {
-                Some(place) => Some(place),
+                Some(permit) => Some(permit),
                 None => return busy,
             },
         };
-        if link.queue.try_send((message, place)).is_err() {
+        if link.queue.try_send((message, permit)).is_err() {
             tracing::debug!(to, "dropped a message: the queue of the peer is full");
             return busy;
         }
@@ -388,24 +387,15 @@ impl Service {
         }
     }
 
-    fn accept(
-        &self,
-        message: pb::Message,
-        connection: &Connection,
-    ) -> Result<(NodeId, PeerMessage), Status> {
+    fn accept(&self, message: pb::Message) -> Result<(NodeId, PeerMessage), Status> {
         let view = self.shared.look();
-        // The listener has checked this when the stream began, but the cluster may have been
-        // upgraded since.
-        if !connection.knows_token() && !view.authenticator.allows_old_nodes() {
-            return Err(unproven());
-        }
         if view.identity.cluster.is_none() {
             return Err(Status::unavailable(
                 "this node does not belong to a cluster yet",
             ));
         }
         if message.cluster != view.cluster {
-            if connection.knows_token() && message.to == view.identity.node {
+            if message.to == view.identity.node {
                 drop(view);
                 self.shared.report_other_cluster();
                 if self.lines.lets_through("cluster") {
@@ -439,7 +429,6 @@ impl Service {
         }
         let message = convert::decode(message)
             .map_err(|error| Status::invalid_argument(error.to_string()))?;
-        connection.admit_member();
         Ok((from, message))
     }
 }
@@ -448,7 +437,7 @@ impl Service {
 /// stream has ended.
 struct StreamSender<'a> {
     node: Option<NodeId>,
-    /// The sender's `--peer-addr`, if it has proved that it knows the token.
+    /// The sender's `--peer-addr`.
     address: Option<Arc<str>>,
     inbox: &'a NodeHandle,
 }
@@ -460,10 +449,6 @@ impl Drop for StreamSender<'_> {
             self.inbox.send(NodeRequest::Disconnected(node));
         }
     }
-}
-
-fn unproven() -> Status {
-    Status::unauthenticated("the sender has not proved that it knows the token")
 }
 
 fn stopped() -> Status {
@@ -525,12 +510,8 @@ impl Peer for Service {
         &self,
         request: Request<Streaming<pb::Message>>,
     ) -> Result<Response<pb::End>, Status> {
-        let connection = Arc::clone(Connection::of(request.extensions()));
         let mut settings = request.metadata().get(SETTINGS).cloned();
-        let address = request
-            .metadata()
-            .get(ADDRESS)
-            .filter(|_| connection.knows_token());
+        let address = request.metadata().get(ADDRESS);
         let address = address.and_then(|text| text.to_str().ok()).map(Arc::from);
         let mut stream = request.into_inner();
         let mut sender = StreamSender {
@@ -540,7 +521,7 @@ impl Peer for Service {
         };
         while let Some(message) = stream.message().await? {
             let bytes = message.encoded_len();
-            let (from, message) = self.accept(message, &connection)?;
+            let (from, message) = self.accept(message)?;
             if sender.node.replace(from).is_none()
                 && let Some(address) = &sender.address
             {
@@ -561,7 +542,6 @@ impl Peer for Service {
         &self,
         request: Request<Streaming<pb::Chunk>>,
     ) -> Result<Response<pb::End>, Status> {
-        let connection = Arc::clone(Connection::of(request.extensions()));
         let mut stream = request.into_inner();
         let first = stream.message().await?;
         let first = first.ok_or_else(|| Status::data_loss("the snapshot is empty"))?;
@@ -569,7 +549,7 @@ impl Peer for Service {
         let message = message.ok_or_else(|| {
             Status::invalid_argument("the first chunk of the snapshot has no Raft message")
         })?;
-        let (from, PeerMessage::Raft(envelope)) = self.accept(message, &connection)? else {
+        let (from, PeerMessage::Raft(envelope)) = self.accept(message)? else {
             return Err(Status::invalid_argument(
                 "the snapshot does not begin with a Raft message",
             ));
@@ -586,11 +566,7 @@ impl Peer for Service {
         // Two snapshots at the same time would need twice the disk space.
         let _turn = self.turn.lock().await;
         tracing::info!(from, index = snapshot.last.index, "receiving a snapshot");
-        let authenticator = self.shared.look().authenticator.clone();
-        let staged = tokio::select! {
-            staged = snapshots::receive(states, snapshot.clone(), first.data, stream) => staged,
-            () = authenticator.old_nodes_forbidden(), if !connection.knows_token() => Err(unproven()),
-        };
+        let staged = snapshots::receive(states, snapshot.clone(), first.data, stream).await;
         let staged = staged.inspect_err(|status| {
             if snapshots::is_disk_full(status) {
                 self.inbox
@@ -607,7 +583,7 @@ impl Peer for Service {
 #[cfg(test)]
 #[allow(clippy::unwrap_used)] // clippy exempts test functions only, not their helpers
 mod tests {
-    use replica::{Machine, Member, RequestId};
+    use replica::{Member, RequestId, StateMachine};
     use storage::{Batch, Durability, MemoryEngine};
     use test_support::DEADLINE;
 
@@ -616,16 +592,16 @@ mod tests {
 
     fn connect(
         inbox: NodeHandle,
-        places: BTreeMap<NodeId, String>,
+        addresses: BTreeMap<NodeId, String>,
         given: &BTreeMap<NodeId, String>,
     ) -> Peers {
         let mut state = crate::node::cluster_state::ClusterState::default();
-        (state.identity.node, state.identity.places) = (1, places);
+        (state.identity.node, state.identity.addresses) = (1, addresses);
         Peers::connect(Shared::new(state), inbox, "", given, Duration::from_secs(1)).unwrap()
     }
 
-    fn registry(places: &[(NodeId, &str)]) -> Registry {
-        let members = places.iter().map(|&(node, address)| {
+    fn registry(addresses: &[(NodeId, &str)]) -> Registry {
+        let members = addresses.iter().map(|&(node, address)| {
             let member = Member {
                 peer_addr: address.to_owned(),
                 ..Member::default()
@@ -638,9 +614,9 @@ mod tests {
     #[tokio::test]
     async fn peer_option_overrides_the_address_announced_by_the_peer() {
         let given = [(2, "127.0.0.1:2".to_owned())].into();
-        let places = [(3, "127.0.0.1:3".to_owned())].into();
+        let addresses = [(3, "127.0.0.1:3".to_owned())].into();
         let (inbox, _) = NodeHandle::new();
-        let mut peers = connect(inbox, places, &given);
+        let mut peers = connect(inbox, addresses, &given);
         peers.learn(&registry(&[
             (1, "127.0.0.1:71"),
             (2, "127.0.0.1:72"),
@@ -690,7 +666,7 @@ mod tests {
         let mut peers = connect(inbox, none, &given);
         // No message leaves the queue during this test, because the test never yields to the
         // runtime.
-        let room = |count, bytes| Quota::new(Limit { count, bytes });
+        let quota = |count, bytes| Quota::new(Limit { count, bytes });
         let refusal = |attempt| {
             Some(PeerMessage::NotProposed {
                 boot: 1,
@@ -699,11 +675,11 @@ mod tests {
                 why: Refused::Busy,
             })
         };
-        peers.links.get_mut(&2).unwrap().forwards = room(1, 1 << 20);
+        peers.links.get_mut(&2).unwrap().forwards = quota(1, 1 << 20);
         assert_eq!(peers.send(2, forward(1, 10)), None);
         assert_eq!(peers.send(2, forward(2, 10)), refusal(2));
         assert_eq!(peers.send(2, PeerMessage::Removed), None);
-        peers.links.get_mut(&2).unwrap().forwards = room(10, 1000);
+        peers.links.get_mut(&2).unwrap().forwards = quota(10, 1000);
         assert_eq!(peers.send(2, forward(3, 600)), None);
         assert_eq!(peers.send(2, forward(4, 600)), refusal(4));
         assert_eq!(peers.send(2, PeerMessage::Removed), None);
@@ -748,7 +724,7 @@ mod tests {
         batch.put(&b"value"[..], vec![0; 8 << 20]);
         engine.submit(&batch).unwrap();
         engine.commit().unwrap();
-        let machine = Machine::open(Arc::new(engine), &raft::Configuration::of_voters([1, 2]));
+        let machine = StateMachine::open(Arc::new(engine), &raft::Configuration::of_voters([1, 2]));
         let data = machine.unwrap().export().unwrap();
         let envelope = raft::Envelope {
             from: 1,

@@ -19,8 +19,8 @@ use std::time::{Duration, Instant};
 use percolator::Timestamp;
 use raft::{Configuration, Envelope, Index, LogId, NodeId, Refused, Role, Term};
 use replica::{
-    Answer, Changes, MachineError, Order, PeerMessage, ReceivedSnapshot, Request, Snapshot,
-    StateEngine,
+    AdminCommand, Answer, Changes, PeerMessage, ReceivedSnapshot, Request, Snapshot, StateEngine,
+    StateMachineError,
 };
 use resp::Reply;
 use resp_server::{Client, Memory, coarse_time};
@@ -30,7 +30,7 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore, oneshot, watch};
 use super::keep_alive::Arrivals;
 use super::slow_disk::DiskSpeeds;
 use super::timed_files::Timed;
-use crate::base::metrics::{Consistency, Metrics};
+use crate::metrics::{Consistency, Metrics};
 
 /// Limits on client requests that are not answered yet.
 const CLIENTS: Limit = Limit {
@@ -154,7 +154,7 @@ pub(crate) enum NodeRequest {
     /// Asks whether this node leads. If it does, the response contains the applied state.
     Lead(ResponseSender),
     /// Changes that were computed from the applied state of this node.
-    Decided(Changes, ResponseSender),
+    Changes(Changes, ResponseSender),
     /// The results of the thread that executes scripts.
     Executed(replica::JobResult),
     /// A peer's message.
@@ -182,9 +182,9 @@ pub(crate) enum NodeRequest {
     /// Asks for the message of the claim that the log entry with this index has created.
     Claim(Index, oneshot::Sender<Option<attestation::Hash>>),
     /// An operator's command.
-    Order(Order, ResponseSender),
+    AdminCommand(AdminCommand, ResponseSender),
     /// Asks for a snapshot of the whole state, for a backup.
-    Export(oneshot::Sender<Result<Snapshot, MachineError>>),
+    Export(oneshot::Sender<Result<Snapshot, StateMachineError>>),
     /// A peer reports that this node was removed from the cluster.
     Removed,
     /// Asks the node to stop, after handing over leadership if possible.
@@ -195,7 +195,7 @@ impl NodeRequest {
     /// Tells the client that the request was not executed. The sender of a question sees its
     /// channel close.
     fn refuse(self) {
-        if let Self::Execute(.., asker) | Self::Lead(asker) | Self::Decided(_, asker) = self {
+        if let Self::Execute(.., asker) | Self::Lead(asker) | Self::Changes(_, asker) = self {
             asker.tell(Answer::NoLeader);
         }
     }
@@ -259,7 +259,7 @@ pub struct Status {
 #[derive(Debug)]
 pub(crate) struct ResponseSender {
     answer: oneshot::Sender<Answer>,
-    place: Option<Permit>,
+    permit: Option<Permit>,
     /// The connection of the Redis client that waits for the response.
     client: Option<Arc<Client>>,
     /// The [`coarse_time`] at which the request was queued.
@@ -273,7 +273,7 @@ impl ResponseSender {
         let (answer, answered) = oneshot::channel();
         let sender = Self {
             answer,
-            place: None,
+            permit: None,
             client: None,
             queued: coarse_time() - time,
         };
@@ -297,7 +297,7 @@ impl ResponseSender {
 
     pub(crate) fn tell(self, answer: Answer) {
         // Return the quota first, so that the client can use it for its next request.
-        drop(self.place);
+        drop(self.permit);
         // Count the replies at once: the node may compute replies for many clients before their
         // connections take them.
         if let (Some(client), Answer::Replies(replies)) = (&self.client, &answer) {
@@ -388,18 +388,15 @@ impl RequestReceiver {
         self.0.queues().is_stop_requested
     }
 
-    /// Returns the next request. Waits up to `patience` for it.
-    pub(crate) fn next(&self, patience: Duration) -> Option<NodeRequest> {
+    /// Returns the next request. Waits up to `timeout` for it.
+    pub(crate) fn next(&self, timeout: Duration) -> Option<NodeRequest> {
         let mut queues = self.0.queues();
         queues.is_taken_from = true;
         let is_empty = |queues: &mut Queues| {
             queues.is_waiting = queues.clients.is_empty() && queues.others.is_empty();
             queues.is_waiting
         };
-        let waited = self
-            .0
-            .arrived
-            .wait_timeout_while(queues, patience, is_empty);
+        let waited = self.0.arrived.wait_timeout_while(queues, timeout, is_empty);
         let (mut queues, _) = waited.unwrap_or_else(PoisonError::into_inner);
         queues.take()
     }
@@ -537,22 +534,22 @@ impl NodeHandle {
         self.put(input, None)
     }
 
-    fn put(&self, input: NodeRequest, place: Option<Permit>) -> bool {
-        let is_queued = self.enqueue(input, place);
+    fn put(&self, input: NodeRequest, permit: Option<Permit>) -> bool {
+        let is_queued = self.enqueue(input, permit);
         self.wake();
         is_queued
     }
 
     /// Adds a request to its queue, but does not wake the node's thread. Returns false if the node
     /// has stopped.
-    fn enqueue(&self, input: NodeRequest, place: Option<Permit>) -> bool {
+    fn enqueue(&self, input: NodeRequest, permit: Option<Permit>) -> bool {
         let is_clients = matches!(
             input,
             NodeRequest::Execute(..)
                 | NodeRequest::Status(_)
                 | NodeRequest::Claim(..)
                 | NodeRequest::Lead(_)
-                | NodeRequest::Decided(..)
+                | NodeRequest::Changes(..)
         );
         let mut queues = self.waiting.queues();
         if queues.is_closed {
@@ -562,8 +559,8 @@ impl NodeHandle {
         }
         match is_clients {
             true if queues.is_stuck => input.refuse(),
-            true => queues.clients.push_back((input, place)),
-            false => queues.others.push_back((input, place)),
+            true => queues.clients.push_back((input, permit)),
+            false => queues.others.push_back((input, permit)),
         }
         true
     }
@@ -579,8 +576,8 @@ impl NodeHandle {
     /// Adds a peer's message with a size of `bytes` to the queue, after waiting for the quota.
     /// Returns false if the node has stopped.
     pub(crate) async fn peer(&self, from: NodeId, message: PeerMessage, bytes: usize) -> bool {
-        let place = self.peers.enter(bytes).await;
-        self.put(NodeRequest::Peer(from, message), Some(place))
+        let permit = self.peers.enter(bytes).await;
+        self.put(NodeRequest::Peer(from, message), Some(permit))
     }
 
     /// Executes a client's request, and returns the response.
@@ -598,13 +595,13 @@ impl NodeHandle {
     ) -> Answer {
         let came = Instant::now();
         let answer = match self.clients.try_enter(size(&request)) {
-            Some(place) => {
+            Some(permit) => {
                 let execute =
                     |asker| NodeRequest::Execute(kind, request, ResponseSender { client, ..asker });
-                self.answer(Some(place), execute).await
+                self.answer(Some(permit), execute).await
             }
             None => {
-                self.metrics.no_room.add(1);
+                self.metrics.no_headroom.inc();
                 Answer::Refused(Refused::Busy)
             }
         };
@@ -614,7 +611,7 @@ impl NodeHandle {
 
     /// Takes a part of the clients' quota for a change with a size of `bytes`. Waits until enough
     /// is left.
-    pub(crate) async fn room(&self, bytes: usize) -> [Permit; 2] {
+    pub(crate) async fn permits(&self, bytes: usize) -> [Permit; 2] {
         // Wait for the smaller quota first. While a change waits for the clients' quota, all Redis
         // requests are refused.
         let changes = match bytes >= LARGE_CHANGE_BYTES {
@@ -626,8 +623,8 @@ impl NodeHandle {
 
     /// Asks whether this node leads. If it does, the answer contains the applied state.
     pub(crate) async fn lead(&self) -> Answer {
-        let place = self.leads.enter(0).await;
-        self.answer(Some(place), NodeRequest::Lead).await
+        let permit = self.leads.enter(0).await;
+        self.answer(Some(permit), NodeRequest::Lead).await
     }
 
     /// Sends an empty read, which the metrics do not count. It has replies once this node has
@@ -638,30 +635,30 @@ impl NodeHandle {
     }
 
     /// Applies changes that were computed from the applied state of this node.
-    pub(crate) async fn decided(&self, changes: Changes) -> Answer {
-        let decided = |asker| NodeRequest::Decided(changes, asker);
-        self.answer(None, decided).await
+    pub(crate) async fn commit_changes(&self, changes: Changes) -> Answer {
+        let proposals = |asker| NodeRequest::Changes(changes, asker);
+        self.answer(None, proposals).await
     }
 
     /// Carries out an operator's command, if this node leads.
-    pub(crate) async fn order(&self, order: Order) -> Answer {
-        let order = |asker| NodeRequest::Order(order, asker);
-        self.answer(None, order).await
+    pub(crate) async fn admin_command(&self, admin_command: AdminCommand) -> Answer {
+        let admin_command = |asker| NodeRequest::AdminCommand(admin_command, asker);
+        self.answer(None, admin_command).await
     }
 
-    /// Sends a request and returns its answer. The request holds `place`, its part of the quota,
+    /// Sends a request and returns its answer. The request holds `permit`, its part of the quota,
     /// until it is answered. Returns [`Answer::Unknown`] if the node takes the request, and
     /// stops before it answers.
     async fn answer(
         &self,
-        place: Option<Permit>,
+        permit: Option<Permit>,
         input: impl FnOnce(ResponseSender) -> NodeRequest,
     ) -> Answer {
         let (answer, answered) = oneshot::channel();
         let asker = ResponseSender {
             queued: coarse_time(),
             answer,
-            place,
+            permit,
             client: None,
         };
         self.enqueue(input(asker), None);
@@ -700,7 +697,7 @@ impl NodeHandle {
     }
 
     /// Returns a snapshot of the whole state; `None` if the node has stopped.
-    pub(crate) async fn export(&self) -> Option<Result<Snapshot, MachineError>> {
+    pub(crate) async fn export(&self) -> Option<Result<Snapshot, StateMachineError>> {
         self.question(NodeRequest::Export).await
     }
 
@@ -728,7 +725,7 @@ mod tests {
 
     use super::*;
 
-    const PATIENCE: Duration = Duration::from_secs(10);
+    const TIMEOUT: Duration = Duration::from_secs(10);
 
     fn limit(count: usize, bytes: usize) -> Limit {
         Limit { count, bytes }
@@ -744,7 +741,7 @@ mod tests {
     }
 
     fn answer(incoming: &RequestReceiver) {
-        match incoming.next(PATIENCE) {
+        match incoming.next(TIMEOUT) {
             Some(NodeRequest::Execute(.., asker)) => asker.tell(Answer::Replies(Vec::new())),
             _ => panic!("expected a client's request"),
         }
@@ -834,7 +831,7 @@ mod tests {
         assert_eq!(state(&mut third).await, BUSY);
         answer(&incoming);
         // The quota is in use until the answer, not only until the node takes the request.
-        let Some(NodeRequest::Execute(.., taken)) = incoming.next(PATIENCE) else {
+        let Some(NodeRequest::Execute(.., taken)) = incoming.next(TIMEOUT) else {
             panic!("expected the second request");
         };
         assert!(
@@ -938,16 +935,19 @@ mod tests {
     #[tokio::test]
     async fn waiting_large_changes_leave_room_for_other_requests() {
         let (inbox, _incoming) = NodeHandle::new();
-        let mut changes: Vec<_> = (0..300).map(|_| Box::pin(inbox.room(1 << 20))).collect();
-        let (mut places, mut context) = (
+        let mut changes: Vec<_> = (0..300).map(|_| Box::pin(inbox.permits(1 << 20))).collect();
+        let (mut permits, mut context) = (
             Vec::new(),
             std::task::Context::from_waker(std::task::Waker::noop()),
         );
         for change in &mut changes {
             let mut change = tokio::task::unconstrained(change);
-            places.push(std::pin::Pin::new(&mut change).poll(&mut context));
+            permits.push(std::pin::Pin::new(&mut change).poll(&mut context));
         }
-        assert_eq!(places.iter().filter(|place| place.is_ready()).count(), 32);
+        assert_eq!(
+            permits.iter().filter(|permit| permit.is_ready()).count(),
+            32
+        );
         assert!(inbox.clients().try_enter(100).is_some());
     }
 }

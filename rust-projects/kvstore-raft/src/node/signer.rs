@@ -14,9 +14,9 @@ use tokio::sync::Mutex;
 
 use super::cluster_state::Shared;
 use super::request_queue::NodeHandle;
-use crate::base::metrics::Consistency;
-use crate::base::on_new_thread;
-use crate::base::token::{random, write_private};
+use crate::auth::token::{random, write_private};
+use crate::metrics::Consistency;
+use crate::system::on_new_thread;
 
 /// The file in the data directory from which the key is derived.
 const FILE: &str = "SIGNING_KEY";
@@ -81,7 +81,7 @@ fn load(path: &Path, registered: Option<Address>) -> io::Result<SigningKey> {
 pub(crate) async fn sign(shared: &Shared, message: Hash) -> io::Result<Signature> {
     let (signer, registered, cluster) = {
         let view = shared.look();
-        let registered = view.standing.attestation.signers.get(&view.identity.node);
+        let registered = view.leadership.attestation.signers.get(&view.identity.node);
         (
             Arc::clone(&view.signer),
             registered.copied(),
@@ -128,7 +128,7 @@ async fn next_request(
 /// completes.
 pub(crate) async fn serve_committee(shared: Shared, inbox: NodeHandle) {
     let (node, mut is_key_checked) = (shared.look().identity.node, false);
-    let current = || Arc::clone(&shared.look().standing.attestation);
+    let current = || Arc::clone(&shared.look().leadership.attestation);
     loop {
         let has_work = |state: &Attestation| {
             state.prefix.is_some()
@@ -137,7 +137,7 @@ pub(crate) async fn serve_committee(shared: Shared, inbox: NodeHandle) {
                     || unsigned_handover(node, state).is_some())
         };
         shared
-            .until(|view| has_work(&view.standing.attestation))
+            .until(|view| has_work(&view.leadership.attestation))
             .await;
         // A node that replays its log sees old states. It must not create a second key for them.
         let is_current = matches!(inbox.catch_up().await, Answer::Replies(_));
@@ -160,7 +160,7 @@ pub(crate) async fn serve_committee(shared: Shared, inbox: NodeHandle) {
         };
         let _ = tokio::time::timeout(
             pause,
-            shared.until(|view| view.standing.attestation != state),
+            shared.until(|view| view.leadership.attestation != state),
         )
         .await;
     }

@@ -10,14 +10,14 @@ use bytes::Bytes;
 use proto::peer as pb;
 use proto::peer::peer_client::PeerClient;
 use raft::SnapshotMeta;
-use replica::{CHUNK_BYTES, MachineError, ReceivedSnapshot, Snapshot, SnapshotReceiver};
+use replica::{CHUNK_BYTES, ReceivedSnapshot, Snapshot, SnapshotReceiver, StateMachineError};
 use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::transport::Channel;
 use tonic::{Status, Streaming};
 
-use crate::base::on_new_thread;
 use crate::data_dir::engines::StateDirs;
+use crate::system::on_new_thread;
 
 /// Maximum number of chunks that are read before the consumer takes them.
 const QUEUE: usize = 2;
@@ -139,13 +139,13 @@ async fn receive_rest(
 
 /// Runs `work`, which accesses the disk, on another thread.
 async fn on_disk<T: Send + 'static>(
-    work: impl FnOnce() -> Result<T, MachineError> + Send + 'static,
+    work: impl FnOnce() -> Result<T, StateMachineError> + Send + 'static,
 ) -> Result<T, Status> {
     let done = on_new_thread(work).await;
     let done = done.map_err(|error| Status::internal(error.to_string()))?;
     done.map_err(|error| match error {
-        MachineError::Snapshot(_) => Status::data_loss(error.to_string()),
-        MachineError::Engine(error @ storage::Error::DiskFull { .. }) => {
+        StateMachineError::Snapshot(_) => Status::data_loss(error.to_string()),
+        StateMachineError::Engine(error @ storage::Error::DiskFull { .. }) => {
             let mut status = Status::resource_exhausted(error.to_string());
             status.set_source(Arc::new(error));
             status

@@ -29,7 +29,7 @@ use super::request_queue::{NodeHandle, NodeRequest, RequestReceiver};
 use super::snapshots;
 use super::thread::{Node, NodeError};
 use super::watchdog::watch_thread;
-use crate::base::config::Config;
+use crate::config::Config;
 use crate::data_dir::engines::StateDirs;
 use crate::data_dir::open::{compacted_index, open};
 
@@ -83,10 +83,10 @@ impl Supervisor {
                 ended => return ended,
             };
             tracing::error!(%error, "asking the other nodes for a copy of the state");
-            let standing = self.shared.look().standing.clone();
-            self.shared.stand(Leadership {
+            let leadership = self.shared.look().leadership.clone();
+            self.shared.set_leadership(Leadership {
                 leader: None,
-                ..standing
+                ..leadership
             });
             // The node can continue with damage that no command has run into.
             let is_usable = matches!(error, NodeError::FoundDamage(_));
@@ -226,7 +226,7 @@ impl Supervisor {
     /// Returns a client for each other member whose address is known and usable.
     fn peers(&self) -> BTreeMap<NodeId, PeerClient<Channel>> {
         let view = self.shared.look();
-        let mut addresses = view.identity.places.clone();
+        let mut addresses = view.identity.addresses.clone();
         addresses.extend(view.addresses(&view.registry));
         addresses.extend(self.config.peers());
         addresses.retain(|&node, _| node != self.config.id && !view.registry.is_removed(node));

@@ -18,8 +18,8 @@ use std::time::{Duration, Instant};
 use raft::{Index, Liveness, Message, NodeId};
 use raft_log::RaftLog;
 use replica::{
-    Actions, Answer, Client, Event, Job, MachineError, Now, OpenError, Order, PeerMessage, Replica,
-    Request, StateEngine, Stop,
+    Actions, AdminCommand, Answer, Client, Event, Job, Now, OpenError, PeerMessage, Replica,
+    Request, StateEngine, StateMachineError, Stop,
 };
 use tokio::sync::oneshot;
 
@@ -29,13 +29,13 @@ use super::peers::Peers;
 use super::request_queue::{
     DataStatus, NodeHandle, NodeRequest, Report, RequestReceiver, ResponseSender, Status,
 };
-use crate::base::metrics::Consistency;
-use crate::base::tls::AddressError;
-use crate::base::{now_ms, run_in_background};
+use crate::auth::tls::AddressError;
 use crate::data_dir::DataDirError;
 use crate::data_dir::engines::StateDirs;
 use crate::data_dir::open::GROUP;
 use crate::data_dir::safe_points;
+use crate::metrics::Consistency;
+use crate::system::{now_ms, run_in_background};
 
 /// Maximum number of requests that are processed between two syncs of the log.
 const MAX_BATCH: usize = 4096;
@@ -55,7 +55,7 @@ const MAX_UNWRITTEN_TIME: Duration = Duration::from_secs(2);
 /// exceeded.
 const MEMORY_PAUSE: Duration = Duration::from_millis(10);
 /// The node warns if its disk has room for less than this number of bytes.
-const LITTLE_ROOM: u64 = 1 << 20;
+const LITTLE_HEADROOM: u64 = 1 << 20;
 
 /// The reason why a node stopped with an error.
 #[derive(Debug, thiserror::Error)]
@@ -65,7 +65,7 @@ pub enum NodeError {
     Log(#[from] raft_log::Error),
     /// The state machine cannot continue.
     #[error(transparent)]
-    Machine(#[from] MachineError),
+    StateMachine(#[from] StateMachineError),
     /// The engine cannot be synced.
     #[error("the state machine's engine failed: {0}")]
     Engine(#[from] storage::Error),
@@ -94,19 +94,19 @@ impl NodeError {
     /// Returns whether the state is damaged, missing or outdated. A copy from another node repairs
     /// this.
     pub(super) fn needs_new_state(&self) -> bool {
-        let error =
-            match self {
-                Self::NoSpaceForSnapshot
-                | Self::DataDir(DataDirError::Open(OpenError::Gap { .. })) => return true,
-                Self::Engine(error) | Self::FoundDamage(error) => error,
-                Self::Machine(error)
-                | Self::DataDir(DataDirError::Open(OpenError::Machine(error))) => match error {
-                    MachineError::Engine(error)
-                    | MachineError::Command(commands::Error::Storage(error)) => error,
-                    _ => return false,
-                },
+        let error = match self {
+            Self::NoSpaceForSnapshot | Self::DataDir(DataDirError::Open(OpenError::Gap { .. })) => {
+                return true;
+            }
+            Self::Engine(error) | Self::FoundDamage(error) => error,
+            Self::StateMachine(error)
+            | Self::DataDir(DataDirError::Open(OpenError::StateMachine(error))) => match error {
+                StateMachineError::Engine(error)
+                | StateMachineError::Command(commands::Error::Storage(error)) => error,
                 _ => return false,
-            };
+            },
+            _ => return false,
+        };
         error.is_damage()
     }
 }
@@ -142,7 +142,7 @@ pub(crate) struct Node {
     started: Instant,
     observer: Observer,
     /// The term, the leader and the region that this thread has last published to the services.
-    standing: Leadership,
+    leadership: Leadership,
     /// Actions that the replica has returned, and whose entries are not in the log yet.
     actions: Vec<Actions>,
     /// The reason why the replica asked the node to stop; `None` while the node runs.
@@ -203,7 +203,7 @@ impl Node {
             clients: HashMap::new(),
             last_client: 0,
             started,
-            standing: Leadership::default(),
+            leadership: Leadership::default(),
             actions: Vec::new(),
             stop: None,
             applied_before_repair: 0,
@@ -213,7 +213,7 @@ impl Node {
         let registry = Arc::clone(node.replica.machine().registry());
         node.peers.learn(&registry);
         node.shared.learn(&registry);
-        node.tell_standing();
+        node.publish_leadership();
         Ok(node)
     }
 
@@ -251,7 +251,7 @@ impl Node {
             if is_due {
                 self.step(Event::Tick)?;
             }
-            self.carry_out()?;
+            self.handle_actions()?;
         }
     }
 
@@ -276,11 +276,11 @@ impl Node {
             ) = (0, 0, 0);
         }
         self.step(Event::Space(space))?;
-        let room = self.replica.room();
-        if !self.is_disk_full && room < LITTLE_ROOM {
+        let headroom = self.replica.headroom();
+        if !self.is_disk_full && headroom < LITTLE_HEADROOM {
             self.is_disk_full = true;
             tracing::warn!("the disk is full or nearly full: delete keys or add disk space");
-        } else if self.is_disk_full && room > 2 * LITTLE_ROOM {
+        } else if self.is_disk_full && headroom > 2 * LITTLE_HEADROOM {
             self.is_disk_full = false;
             tracing::info!("the disk has space again");
         }
@@ -289,7 +289,7 @@ impl Node {
 
     /// Processes the waiting requests, up to [`MAX_BATCH`] and until [`MAX_BATCH_TIME`] has passed.
     fn take(&mut self, first: Option<NodeRequest>) -> Result<(), NodeError> {
-        let (mut reads, mut writes, mut decided) = (Vec::new(), Vec::new(), Vec::new());
+        let (mut reads, mut writes, mut proposals) = (Vec::new(), Vec::new(), Vec::new());
         let mut next = first;
         let begun = Instant::now();
         for _ in 0..MAX_BATCH {
@@ -301,9 +301,9 @@ impl Node {
                     let client = self.client(answer, Some(Instant::now()));
                     writes.push((client, request));
                 }
-                NodeRequest::Order(order, answer) => {
+                NodeRequest::AdminCommand(admin_command, answer) => {
                     let client = self.client(answer, None);
-                    self.step(Event::Order(client, order))?;
+                    self.step(Event::AdminCommand(client, admin_command))?;
                 }
                 NodeRequest::Execute(Consistency::Read, request, answer) => {
                     let client = self.client(answer, None);
@@ -313,9 +313,9 @@ impl Node {
                     let client = self.client(answer, None);
                     self.step(Event::Lead(client))?;
                 }
-                NodeRequest::Decided(changes, answer) => {
+                NodeRequest::Changes(changes, answer) => {
                     let client = self.client(answer, Some(Instant::now()));
-                    decided.push((client, changes));
+                    proposals.push((client, changes));
                 }
                 NodeRequest::Execute(Consistency::StaleRead, request, answer) => {
                     self.read_stale(request, answer)?;
@@ -355,8 +355,8 @@ impl Node {
         if !writes.is_empty() {
             self.step(Event::Write(writes))?;
         }
-        if !decided.is_empty() {
-            self.step(Event::Decided(decided))?;
+        if !proposals.is_empty() {
+            self.step(Event::Changes(proposals))?;
         }
         Ok(())
     }
@@ -421,7 +421,7 @@ impl Node {
     }
 
     /// Passes an event to the replica. Sends the replica's messages and answers at once, and keeps
-    /// the writes for [`Node::carry_out`].
+    /// the writes for [`Node::handle_actions`].
     fn step_replica(&mut self, event: Event) -> Result<(), NodeError> {
         let now = self.now();
         for (peer, (arrived, hint)) in self.inbox.keep_alives().take() {
@@ -446,7 +446,7 @@ impl Node {
         }
         // Publish the current leader before the answers are sent. So a client that has received an
         // answer never sees an older leader.
-        self.tell_standing();
+        self.publish_leadership();
         for (client, answer) in actions.answers.drain(..) {
             if let Some(waiting) = self.clients.remove(&client) {
                 if let (Some(proposed), Answer::Replies(_) | Answer::Done(_)) =
@@ -486,9 +486,9 @@ impl Node {
         Ok(())
     }
 
-    fn tell_standing(&mut self) {
+    fn publish_leadership(&mut self) {
         let core = self.replica.core();
-        let standing = Leadership {
+        let leadership = Leadership {
             version: self.replica.machine().version(),
             term: core.hard_state().term,
             leader: core.leader(),
@@ -497,18 +497,17 @@ impl Node {
             clock: self.replica.steady_clock().map(|steady| TikvClock {
                 steady,
                 started: self.started,
-                ahead_at_upgrade_ms: self.replica.machine().ahead_at_upgrade_ms(),
                 offset_ms: self.replica.machine().time().offset_ms,
             }),
         };
-        if self.standing != standing {
+        if self.leadership != leadership {
             // A follower ignores the snapshot of a former leader, and cannot receive another one in
             // the meantime.
             if !self.replica.is_leader() {
                 self.peers.cancel_snapshots();
             }
-            self.shared.stand(standing.clone());
-            self.standing = standing;
+            self.shared.set_leadership(leadership.clone());
+            self.leadership = leadership;
         }
     }
 
@@ -516,7 +515,7 @@ impl Node {
     /// syncs the log once. The sync can lead to new entries. They wait for the next call,
     /// because clients must be served in between: a single node commits each entry with the sync,
     /// and at once proposes the next one while keys expire.
-    fn carry_out(&mut self) -> Result<(), NodeError> {
+    fn handle_actions(&mut self) -> Result<(), NodeError> {
         if self.log.keep_purged(GROUP, self.replica.first_kept()) {
             self.states.write_log(|| self.log.reclaim())?;
         }
@@ -564,8 +563,8 @@ impl Node {
         }
         self.unwritten_since = None;
         let metrics = self.inbox.metrics();
-        metrics.log_appends.add(1);
-        metrics.log_entries.add(entries().count() as u64);
+        metrics.log_appends.inc();
+        metrics.log_entries.inc_by(entries().count() as u64);
         let began = Instant::now();
         self.log.sync()?;
         metrics.log_sync.observe(began.elapsed());
@@ -596,7 +595,10 @@ impl Node {
         // No client waits for the answer. If the transfer fails, the next slow operation starts
         // another one.
         self.last_client += 1;
-        self.step_replica(Event::Order(self.last_client, Order::Transfer(Some(to))))
+        self.step_replica(Event::AdminCommand(
+            self.last_client,
+            AdminCommand::Transfer(Some(to)),
+        ))
     }
 
     /// Sends a message to a peer. If the message is a forwarded request and cannot be sent, returns

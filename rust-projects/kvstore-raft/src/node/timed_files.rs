@@ -8,7 +8,7 @@ use storage::Result;
 use storage::file::{DirLock, DiskSpace, File, FileSystem, RealFs};
 
 use super::slow_disk::DiskSpeeds;
-use crate::base::run_blocking;
+use crate::system::run_blocking;
 
 /// A file system or a file that reports the duration of its operations. Syncs are not reported:
 /// they run in the background, and write an unknown amount of data.

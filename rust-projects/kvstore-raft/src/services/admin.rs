@@ -5,21 +5,21 @@ use std::time::Duration;
 use proto::admin as pb;
 use proto::admin::admin_server::{Admin, AdminServer};
 use raft::{NodeId, Refused};
-use replica::{Answer, Member, Order, Registry, Snapshot};
+use replica::{AdminCommand, Answer, Member, Registry, Snapshot};
 use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Request, Response, Status};
 
-use crate::base::admin_client::LEADER;
-use crate::base::authentication::ProofError;
-use crate::base::metrics::Consistency;
-use crate::base::peer_protocol::{checked_member, format, number, read_number};
+use crate::auth::authentication::ProofError;
+use crate::metrics::Consistency;
 use crate::node::cluster_state::Shared;
 use crate::node::request_queue::{NodeHandle, Report};
 use crate::node::snapshots::pieces;
+use crate::transport::admin_client::LEADER;
+use crate::transport::peer_protocol::{checked_member, format, number, read_number};
 
 /// Time after which a node that does not report its status is considered stuck.
-const PATIENCE: Duration = Duration::from_secs(5);
+const TIMEOUT: Duration = Duration::from_secs(5);
 /// Maximum length of the prefix of attested keys, in bytes.
 const MAX_PREFIX_BYTES: usize = 256;
 
@@ -42,15 +42,15 @@ impl AdminService {
         }
     }
 
-    fn order_of(&self, request: pb::OrderRequest) -> Result<Order, Status> {
-        use pb::order_request::Order as Pb;
-        let order = request.order;
-        let order =
-            order.ok_or_else(|| Status::invalid_argument("the request contains no command"))?;
-        Ok(match order {
-            Pb::Promote(node) => Order::Promote(node),
-            Pb::Remove(node) => Order::Remove(node),
-            Pb::Transfer(node) => Order::Transfer((node != 0).then_some(node)),
+    fn command_of(&self, request: pb::CommandRequest) -> Result<AdminCommand, Status> {
+        use pb::command_request::AdminCommand as Pb;
+        let admin_command = request.admin_command;
+        let admin_command = admin_command
+            .ok_or_else(|| Status::invalid_argument("the request contains no command"))?;
+        Ok(match admin_command {
+            Pb::Promote(node) => AdminCommand::Promote(node),
+            Pb::Remove(node) => AdminCommand::Remove(node),
+            Pb::Transfer(node) => AdminCommand::Transfer((node != 0).then_some(node)),
             Pb::Attest(pb::Attest {
                 prefix: Some(prefix),
             }) if prefix.len() > MAX_PREFIX_BYTES => {
@@ -58,7 +58,7 @@ impl AdminService {
                     "the prefix may have at most {MAX_PREFIX_BYTES} bytes"
                 )));
             }
-            Pb::Attest(attest) => Order::Attest(
+            Pb::Attest(attest) => AdminCommand::Attest(
                 attest.prefix.map(|prefix| prefix.to_vec().into()),
                 self.shared.look().identity.cluster.unwrap_or(0),
             ),
@@ -71,7 +71,7 @@ impl AdminService {
                     );
                     return Err(Status::permission_denied(message));
                 }
-                let broken = |error: crate::base::peer_protocol::Incomplete| {
+                let broken = |error: crate::transport::peer_protocol::Incomplete| {
                     Status::invalid_argument(error.to_string())
                 };
                 let member = Member {
@@ -91,20 +91,19 @@ impl AdminService {
                     .credentials
                     .endpoint(&member.peer_addr);
                 reached.map_err(|error| Status::invalid_argument(error.to_string()))?;
-                Order::Add(add.node, checked_member(member).map_err(broken)?)
+                AdminCommand::Add(add.node, checked_member(member).map_err(broken)?)
             }
         })
     }
 
-    fn done(&self) -> pb::OrderReply {
+    fn done(&self) -> pb::CommandReply {
         let view = self.shared.look();
         let members = view.registry.members();
-        pb::OrderReply {
+        pb::CommandReply {
             name: view.identity.name.clone(),
             cluster: number(view.identity.cluster.unwrap_or(0)),
-            requires_proof: !view.authenticator.allows_old_nodes(),
-            places: members
-                .map(|(node, member)| pb::Place {
+            addresses: members
+                .map(|(node, member)| pb::PeerAddress {
                     node,
                     peer_addr: member.peer_addr.clone(),
                 })
@@ -178,7 +177,7 @@ impl Admin for AdminService {
         _: Request<pb::StatusRequest>,
     ) -> Result<Response<pb::StatusReply>, Status> {
         self.check_membership()?;
-        let report = tokio::time::timeout(PATIENCE, self.inbox.report()).await;
+        let report = tokio::time::timeout(TIMEOUT, self.inbox.report()).await;
         let Ok(Some(report)) = report else {
             return Err(Status::unavailable(
                 "the node has stopped, or its disk is stuck",
@@ -199,19 +198,19 @@ impl Admin for AdminService {
             applied: status.applied,
             hash: status.hash,
             members: members(&report, &view.registry),
-            cluster_version: view.standing.version.to_string(),
+            cluster_version: view.leadership.version.to_string(),
             version: env!("CARGO_PKG_VERSION").to_owned(),
             format: replica::FORMAT.into(),
         }))
     }
 
-    async fn order(
+    async fn execute(
         &self,
-        request: Request<pb::OrderRequest>,
-    ) -> Result<Response<pb::OrderReply>, Status> {
+        request: Request<pb::CommandRequest>,
+    ) -> Result<Response<pb::CommandReply>, Status> {
         self.check_membership()?;
-        let order = self.order_of(request.into_inner())?;
-        match self.inbox.order(order).await {
+        let admin_command = self.command_of(request.into_inner())?;
+        match self.inbox.admin_command(admin_command).await {
             Answer::Done(_) => Ok(Response::new(self.done())),
             other => Err(self.refusal(&other)),
         }

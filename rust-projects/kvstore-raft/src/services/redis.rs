@@ -15,21 +15,21 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use commands::{
-    Admitted, Command, CommandKind, Connections, Database, ServerInfo, Session, Topology, Version,
+    Admitted, Command, CommandKind, Connections, Database, ServerInfo, Session, Topology,
 };
 use raft::Refused;
 use replica::{Answer, Request};
 use resp::{Limits, Protocol, Reply};
-use resp_server::overload::{MAX_WAIT, Queue, SLOW_BURST};
+use resp_server::overload::{MAX_WAIT, Queue, SLOW_PIPELINE};
 use resp_server::{
     Client, ClientOptions, Clients, Event, Handler, Memory, Next, REDIS_VERSION, Requests, Turns,
     coarse_time,
 };
 use tokio::net::TcpListener;
 
-use crate::base::access::Guard;
-use crate::base::handshake::handshake;
-use crate::base::metrics::Consistency;
+use crate::auth::access::Guard;
+use crate::auth::handshake::handshake;
+use crate::metrics::Consistency;
 use crate::node::cluster_state::Shared;
 use crate::node::request_queue::{self, ARGUMENT_OVERHEAD_BYTES, DataStatus, NodeHandle, Status};
 use failover::Failover;
@@ -252,7 +252,6 @@ impl ClientHandler {
                 clients,
                 status: None,
                 failover,
-                version: Version::V0_1,
                 is_late: false,
             },
             shared,
@@ -294,13 +293,7 @@ impl ClientHandler {
                 self.postponed = Some(request);
                 return Next::Again;
             }
-            if let Err(reply) = self.prepare(&request.args).await {
-                // Many clients do not wait for the reply to SELECT. Their next commands must not
-                // run in the old database.
-                let last = (self.session.reply_protocol(), Step::Reply(reply));
-                self.steps.push_back(last);
-                return Next::Close;
-            }
+            self.prepare(&request.args).await;
             if count == 0 {
                 let arrived = coarse_time();
                 if queue.is_used(arrived) {
@@ -323,7 +316,7 @@ impl ClientHandler {
                 return Next::Close;
             }
             if is_slow {
-                let duration = (coarse_time() - began).max(SLOW_BURST);
+                let duration = (coarse_time() - began).max(SLOW_PIPELINE);
                 queue.admit_others(turn, duration).await;
                 return Next::Again;
             }
@@ -366,21 +359,18 @@ impl ClientHandler {
         (Some(step), false)
     }
 
-    /// Gets the facts that the session needs for a request from the node's thread. Returns an error
-    /// reply if a SELECT cannot be answered.
-    async fn prepare(&mut self, args: &[Bytes]) -> Result<(), Reply> {
+    /// Gets the facts that the session needs for a request from the node's thread.
+    async fn prepare(&mut self, args: &[Bytes]) {
         // A client without the password must not cause work for the node's thread.
         match args.first().filter(|_| self.is_allowed()) {
             Some(name) if name.eq_ignore_ascii_case(b"INFO") => {
                 self.host.status = self.inbox.status().await;
             }
-            Some(name) if name.eq_ignore_ascii_case(b"SELECT") => self.learn_version(args).await?,
             Some(name) if Failover::is_needed_for(name) => {
                 self.host.failover.refresh(&self.inbox, &self.session).await;
             }
             _ => {}
         }
-        Ok(())
     }
 
     /// Returns true if the planned steps may select another database for the next request.
@@ -392,29 +382,6 @@ impl ClientHandler {
     /// Returns true if the client has authenticated, or needs no password.
     fn is_allowed(&self) -> bool {
         self.session.is_authenticated() || !self.host.requires_password()
-    }
-
-    /// Finds out whether the cluster has more than one database. If this node's state is at version
-    /// 0.1, it may be outdated, so the leader is asked too. Returns an error reply if the
-    /// SELECT in `args` needs the leader's answer, but there is none.
-    async fn learn_version(&mut self, args: &[Bytes]) -> Result<(), Reply> {
-        let own = self.shared.look().standing.version;
-        self.host.version = self.host.version.max(own);
-        if self.host.version > Version::V0_1 {
-            return Ok(());
-        }
-        let is_needed = args.get(1).is_some_and(|number| number != "0");
-        let kind = match is_needed {
-            true => Consistency::Read,
-            false => self.kind(false),
-        };
-        match self.inbox.ask(vec![select(1)], kind).await {
-            Answer::Replies(replies) if replies == [Reply::OK] => self.host.version = Version::V0_2,
-            Answer::Replies(_) => {}
-            other if is_needed => return Err(refusal(&other)),
-            _ => {}
-        }
-        Ok(())
     }
 
     /// Executes commands in the selected database.
@@ -604,10 +571,8 @@ fn shows_earlier_commands(args: &[Bytes]) -> bool {
 /// Returns true for the commands for which [`ClientHandler::prepare`] may wait for the node's
 /// thread.
 fn needs_node(args: &[Bytes]) -> bool {
-    args.first().is_some_and(|name| {
-        let is = |command: &[u8]| name.eq_ignore_ascii_case(command);
-        is(b"INFO") || is(b"SELECT") || Failover::is_needed_for(name)
-    })
+    args.first()
+        .is_some_and(|name| name.eq_ignore_ascii_case(b"INFO") || Failover::is_needed_for(name))
 }
 
 fn select(database: u8) -> Vec<Bytes> {
@@ -619,7 +584,7 @@ fn last_selected(commands: &Request) -> Option<Database> {
     commands
         .iter()
         .rev()
-        .find_map(|args| Command::parse(args).ok()?.selected(Version::LATEST))
+        .find_map(|args| Command::parse(args).ok()?.selected())
 }
 
 /// Returns the approximate memory of a request's arguments in bytes.
@@ -656,8 +621,6 @@ struct NodeHost {
     clients: Arc<Clients>,
     /// Status of the node at the client's last INFO command.
     status: Option<(Status, DataStatus)>,
-    /// The cluster version at the client's last SELECT command.
-    version: Version,
     /// True if the requests that are being planned have waited too long for other connections.
     is_late: bool,
 }
@@ -713,10 +676,6 @@ impl ServerInfo for NodeHost {
         REDIS_VERSION
     }
 
-    fn cluster_version(&self) -> Version {
-        self.version
-    }
-
     fn is_overloaded(&self) -> bool {
         self.is_late
     }
@@ -735,7 +694,7 @@ mod tests {
     use tokio::net::TcpStream;
 
     use super::*;
-    use crate::base::access::Access;
+    use crate::auth::access::Access;
     use crate::node::cluster_state::ClusterState;
     use crate::node::request_queue::{Limit, NodeRequest};
 
@@ -789,11 +748,11 @@ mod tests {
 
     #[tokio::test(flavor = "multi_thread")]
     async fn request_that_arrives_between_two_steps_is_executed() {
-        const PATIENCE: Duration = Duration::from_secs(30);
+        const TIMEOUT: Duration = Duration::from_secs(30);
         let (inbox, incoming) = NodeHandle::new();
         let stats = Arc::clone(&inbox.metrics().clients);
         let mut client = TcpStream::connect(start(inbox, None).await).await.unwrap();
-        let answer = |reply| match tokio::task::block_in_place(|| incoming.next(PATIENCE)) {
+        let answer = |reply| match tokio::task::block_in_place(|| incoming.next(TIMEOUT)) {
             Some(NodeRequest::Execute(.., asker)) => asker.tell(Answer::Replies(vec![reply])),
             _ => panic!("expected a client's request"),
         };
@@ -802,13 +761,13 @@ mod tests {
         // MULTI waits.
         answer(Reply::bulk(vec![b'x'; 32 << 20]));
         client.write_all(b"QUIT\n").await.unwrap();
-        let deadline = std::time::Instant::now() + PATIENCE;
+        let deadline = std::time::Instant::now() + TIMEOUT;
         while stats.bytes_in.load(Ordering::Relaxed) < 17 {
             assert!(std::time::Instant::now() < deadline, "QUIT is not read");
             tokio::task::yield_now().await;
         }
         let mut replies = Vec::new();
-        let read = tokio::time::timeout(PATIENCE, client.read_to_end(&mut replies));
+        let read = tokio::time::timeout(TIMEOUT, client.read_to_end(&mut replies));
         read.await.expect("QUIT closes the connection").unwrap();
         assert!(replies.ends_with(b"x\r\n+OK\r\n+OK\r\n"));
     }
@@ -912,22 +871,16 @@ mod tests {
 
     #[tokio::test]
     async fn busy_node_runs_no_command_in_the_wrong_database() {
-        for (version, expected) in [
-            (Version::V0_2, &["+OK", "-BUSY", "+OK"][..]),
-            (Version::V0_1, &["-BUSY"]),
-        ] {
-            let full = Limit { count: 0, bytes: 1 };
-            let (inbox, _incoming) = NodeHandle::with_limits(full, full);
-            let mut state = ClusterState::default();
-            state.standing.version = version;
-            let addr = start_with(state, inbox, None).await;
-            let mut client = TcpStream::connect(addr).await.unwrap();
-            let pipeline = b"SELECT 1\r\nFLUSHDB\r\nQUIT\r\n";
-            client.write_all(pipeline).await.unwrap();
-            let mut replies = String::new();
-            client.read_to_string(&mut replies).await.unwrap();
-            let codes = replies.lines().filter_map(|line| line.split(' ').next());
-            assert_eq!(codes.collect::<Vec<_>>(), expected);
-        }
+        let full = Limit { count: 0, bytes: 1 };
+        let (inbox, _incoming) = NodeHandle::with_limits(full, full);
+        let state = ClusterState::default();
+        let addr = start_with(state, inbox, None).await;
+        let mut client = TcpStream::connect(addr).await.unwrap();
+        let pipeline = b"SELECT 1\r\nFLUSHDB\r\nQUIT\r\n";
+        client.write_all(pipeline).await.unwrap();
+        let mut replies = String::new();
+        client.read_to_string(&mut replies).await.unwrap();
+        let codes = replies.lines().filter_map(|line| line.split(' ').next());
+        assert_eq!(codes.collect::<Vec<_>>(), ["+OK", "-BUSY", "+OK"]);
     }
 }

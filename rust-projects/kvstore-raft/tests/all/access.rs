@@ -77,8 +77,8 @@ fn every_node_requires_the_password() {
 fn unauthenticated_requests_must_be_small() {
     let (place, _nodes) = guarded(1);
     let large = "x".repeat(100_000);
-    let mut stranger = connect(place.port(1));
-    let refused = stranger.call(&[b"SET", b"a", large.as_bytes()]);
+    let mut unauthenticated = connect(place.port(1));
+    let refused = unauthenticated.call(&[b"SET", b"a", large.as_bytes()]);
     assert!(
         !matches!(&refused, Ok(reply) if !is_error(reply, "ERR Protocol error")),
         "{refused:?}"
@@ -159,7 +159,7 @@ fn public_address_without_password_or_tls_is_refused() {
 }
 
 /// Returns a connection to the peer port of node 1 that has no proof of the token.
-fn stranger(place: &Place) -> Channel {
+fn unauthenticated(place: &Place) -> Channel {
     until("the node belongs to a cluster", || {
         http_get(place.peer_addr(1), "/healthz")
             .ok()
@@ -170,8 +170,11 @@ fn stranger(place: &Place) -> Channel {
         .connect_lazy()
 }
 
-async fn assert_proof_is_required(place: &Place) {
-    let mut peer = PeerClient::new(stranger(place));
+#[tokio::test]
+async fn peer_messages_need_a_proof_of_the_token() {
+    let place = place(1, 1);
+    let _node = place.start(1);
+    let mut peer = PeerClient::new(unauthenticated(&place));
     let refused = peer.messages(tokio_stream::empty()).await.unwrap_err();
     assert_eq!(refused.code(), Code::Unauthenticated);
     let refused = peer.snapshot(tokio_stream::empty()).await.unwrap_err();
@@ -179,46 +182,18 @@ async fn assert_proof_is_required(place: &Place) {
     let founder = proto::peer::Founder::default();
     let refused = peer.found(founder).await.unwrap_err();
     assert_eq!(refused.code(), Code::Unauthenticated);
-    let mut admin = AdminClient::new(stranger(place));
+    let mut admin = AdminClient::new(unauthenticated(&place));
     let refused = admin
         .backup(proto::admin::BackupRequest {})
         .await
         .unwrap_err();
     assert_eq!(refused.code(), Code::Unauthenticated);
-}
-
-#[tokio::test]
-async fn peer_messages_need_a_proof_of_the_token() {
-    let place = place(1, 1);
-    let _node = place.start(1);
-    assert_proof_is_required(&place).await;
     let (_, page) = http_get(place.peer_addr(1), "/metrics").unwrap();
     assert!(page.contains("\nkvs_token_failures_total 4\n"), "{page}");
 }
 
 #[tokio::test]
-async fn upgraded_cluster_requires_a_proof_of_the_token() {
-    let place = place(1, 1);
-    let mut node = place.start(1);
-    place.ask(1, &["SET", "a", "1"]);
-    node.kill();
-    let file = place.data_dir(1).join("NODE");
-    let upgraded = fs::read_to_string(&file).unwrap();
-    private_file(
-        &file,
-        &upgraded.replace("keyproof-node 2", "keyproof-node 1"),
-    );
-    let _node = place.start(1);
-    until("the node has recorded the upgrade", || {
-        fs::read_to_string(&file)
-            .ok()
-            .filter(|text| *text == upgraded)
-    });
-    assert_proof_is_required(&place).await;
-}
-
-#[tokio::test]
-async fn token_is_not_sent_to_a_program_that_acts_as_an_old_node() {
+async fn token_is_not_sent_to_a_program_that_is_not_a_node() {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     let addr = listener.local_addr().unwrap().to_string();
     let program = std::thread::spawn(move || {
@@ -232,7 +207,7 @@ async fn token_is_not_sent_to_a_program_that_acts_as_an_old_node() {
     fs::write(&file, "token").unwrap();
     let operator = Operator::new(addr, Token::read(file.path()).ok(), Credentials::default());
     let said = operator.status().await.unwrap_err().to_string();
-    assert!(said.contains("add --allow-old-nodes"), "{said}");
+    assert!(said.contains("cannot prove"), "{said}");
     program.join().unwrap();
 }
 
@@ -256,10 +231,10 @@ fn program_with_another_token_does_not_stop_an_initial_member() {
     let place = place(2, 2);
     let file = place.path().join("other");
     private_file(&file, &"x".repeat(32));
-    let mut stranger = place.found_with(2, &[format!("--token-file={}", file.display())]);
+    let mut unauthenticated = place.found_with(2, &[format!("--token-file={}", file.display())]);
     let _first = place.start(1);
     place.logs(1, "has another token");
-    stranger.kill();
+    unauthenticated.kill();
     let _second = place.start(2);
     assert_eq!(place.ask(1, &["SET", "a", "1"]), Reply::OK);
 }
@@ -295,19 +270,12 @@ fn initial_members_use_the_token_in_the_home_directory() {
 }
 
 #[test]
-fn short_token_is_refused_unless_it_is_already_in_use() {
-    let place = place(2, 1);
-    let mut node = place.start(1);
-    place.ask(1, &["SET", "a", "1"]);
-    node.kill();
+fn short_token_is_refused() {
+    let place = place(1, 1);
     let file = place.path().join("short");
     private_file(&file, "short");
     let option = [format!("--token-file={}", file.display())];
     assert_eq!(place.refusal(&option).0, MISUSE);
-    private_file(&place.token_file(1), "short");
-    let _nodes = [place.start_with(1, &option), place.join(2, 1, &file, &[])];
-    assert_eq!(place.ask(2, &["GET", "a"]), Reply::bulk("1"));
-    place.logs(1, "token is short");
 }
 
 #[test]
@@ -324,7 +292,7 @@ fn nodes_log_settings_that_differ() {
 async fn tikv_clients_do_not_get_around_the_password() {
     let (place, nodes) = guarded(1);
     let ask = async || {
-        PdClient::new(stranger(&place))
+        PdClient::new(unauthenticated(&place))
             .get_members(GetMembersRequest::default())
             .await
     };
@@ -369,7 +337,7 @@ async fn http2_refusal_has_an_empty_body() {
     place.ask(1, &["PING"]);
     let request = hyper::Request::get("/livez").header("origin", "null");
     let request = request.body(tonic::body::Body::empty()).unwrap();
-    let response = tower::ServiceExt::oneshot(stranger(&place), request)
+    let response = tower::ServiceExt::oneshot(unauthenticated(&place), request)
         .await
         .unwrap();
     assert_eq!(response.status(), 403);
@@ -382,8 +350,8 @@ fn http_client_that_reads_nothing_fills_only_small_buffers() {
     drop(connect(place.port(1)));
     let mut stream = TcpStream::connect(place.peer_addr(1)).unwrap();
     rustix::net::sockopt::set_socket_send_buffer_size(&stream, 32 << 10).unwrap();
-    let patience = std::time::Duration::from_secs(1);
-    stream.set_write_timeout(Some(patience)).unwrap();
+    let timeout = std::time::Duration::from_secs(1);
+    stream.set_write_timeout(Some(timeout)).unwrap();
     let requests = b"GET /livez HTTP/1.1\r\n\r\n".repeat(1000);
     let sent = (0..25).try_for_each(|_| stream.write_all(&requests));
     let error = sent.expect_err("the node takes all requests");

@@ -1,8 +1,9 @@
 //! Common mistakes of new users. Each must cause an error message that says what to do.
 
+use std::collections::BTreeMap;
 use std::fs::{self, File};
 use std::net::{SocketAddr, TcpListener, TcpStream};
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::process::{Command, Output};
 
 use rustix::process::{Pid, Signal, kill_process};
@@ -142,6 +143,33 @@ fn kvs_node_refuses_a_data_directory_of_kvs_server() {
     let (code, said) = place.refusal(&[]);
     assert_eq!(code, Some(1));
     assert!(said.contains("kvs-client export"), "{said}");
+}
+
+#[test]
+fn old_data_directory_is_refused_and_left_unchanged() {
+    let place = place(1, 1);
+    let mut node = place.start(1);
+    place.ask(1, &["SET", "key", "value"]);
+    node.kill();
+    let file = place.data_dir(1).join("NODE");
+    let current = fs::read_to_string(&file).unwrap();
+    for old in ["keyproof-node 1", "keyproof-node 2"] {
+        fs::write(&file, current.replace("keyproof-node 3", old)).unwrap();
+        let before = contents(&place.data_dir(1));
+        let (_, said) = place.refusal(&[]);
+        assert!(said.contains("kvs-client export"), "{said}");
+        assert!(contents(&place.data_dir(1)) == before);
+    }
+}
+
+/// Returns the bytes of all files at or below `path`.
+fn contents(path: &Path) -> BTreeMap<PathBuf, Vec<u8>> {
+    match fs::read_dir(path) {
+        Ok(entries) => entries
+            .flat_map(|entry| contents(&entry.unwrap().path()))
+            .collect(),
+        Err(_) => [(path.to_owned(), fs::read(path).unwrap())].into(),
+    }
 }
 
 #[test]

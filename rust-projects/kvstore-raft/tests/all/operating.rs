@@ -1,13 +1,11 @@
 //! Operators' tasks: adding, promoting, removing and stopping nodes, transferring leadership, and
 //! the errors for nodes and operators without access.
 
-mod upgrade;
-
 use std::fs;
 use std::os::unix::fs::PermissionsExt;
 
 use kvstore_raft::messages::StatusReply;
-use kvstore_raft::messages::order_request::Order;
+use kvstore_raft::messages::command_request::AdminCommand;
 use kvstore_raft::{AdminError, Credentials, Operator, Token};
 use resp::Reply;
 use test_support::{Place, Process, leader, private_file, until};
@@ -48,21 +46,32 @@ impl Admin {
 
     /// Sends an operator's command to a node. Repeats the command until it is carried out, or until
     /// it is refused with a permanent error.
-    fn order(&self, place: &Place, id: usize, order: &Order) -> Result<(), AdminError> {
-        until(&format!("{order:?} is carried out or refused"), || {
-            let mut operator = self.operator(place.peer_addr(id));
-            match self.runtime.block_on(operator.order(order.clone())) {
-                Ok(_) => Some(Ok(())),
-                Err(AdminError::NotNow(_) | AdminError::Unreachable { .. }) => None,
-                Err(error) => Some(Err(error)),
-            }
-        })
+    fn execute(
+        &self,
+        place: &Place,
+        id: usize,
+        admin_command: &AdminCommand,
+    ) -> Result<(), AdminError> {
+        until(
+            &format!("{admin_command:?} is carried out or refused"),
+            || {
+                let mut operator = self.operator(place.peer_addr(id));
+                match self
+                    .runtime
+                    .block_on(operator.execute(admin_command.clone()))
+                {
+                    Ok(_) => Some(Ok(())),
+                    Err(AdminError::NotNow(_) | AdminError::Unreachable { .. }) => None,
+                    Err(error) => Some(Err(error)),
+                }
+            },
+        )
     }
 
     /// Gives a vote to a new node, after waiting until its log has caught up.
     fn promote(&self, place: &Place, by: usize, id: u64) {
         until("the new node has caught up", || {
-            match self.order(place, by, &Order::Promote(id)) {
+            match self.execute(place, by, &AdminCommand::Promote(id)) {
                 Ok(()) => Some(()),
                 Err(AdminError::Refused(why))
                     if why.contains("behind") || why.contains("not a member") =>
@@ -104,7 +113,9 @@ fn dead_node_is_replaced_without_losing_writes() {
     admin.promote(&place, 1, 4);
     let dead = (1..=3).find(|&id| id != leader(place.port(1))).unwrap();
     nodes[dead - 1].take().unwrap().kill();
-    admin.order(&place, 4, &Order::Remove(dead as u64)).unwrap();
+    admin
+        .execute(&place, 4, &AdminCommand::Remove(dead as u64))
+        .unwrap();
     assert_all_there(&place, 4);
 
     // The removed node learns that it is not a member, although the others no longer send it
@@ -118,7 +129,9 @@ fn dead_node_is_replaced_without_losing_writes() {
         votes.then_some(status.members.len())
     });
     assert_eq!(voters, 3);
-    admin.order(&place, 4, &Order::Transfer(4)).unwrap();
+    admin
+        .execute(&place, 4, &AdminCommand::Transfer(4))
+        .unwrap();
     let status = until("node 4 leads", || {
         admin.status(&place, 4).filter(|status| status.leader == 4)
     });
@@ -130,7 +143,9 @@ fn dead_node_is_replaced_without_losing_writes() {
 
     // A leader that is removed stops, and another node becomes the leader.
     let other = (1..=3).find(|&id| id != dead).unwrap();
-    admin.order(&place, other, &Order::Remove(4)).unwrap();
+    admin
+        .execute(&place, other, &AdminCommand::Remove(4))
+        .unwrap();
     assert_eq!(
         nodes[3].as_mut().unwrap().wait().unwrap().code(),
         Some(NO_MEMBER)
@@ -147,7 +162,7 @@ fn learner_that_was_removed_while_it_was_stopped_exits() {
     let mut learner = place.join(2, 1, &place.token_file(1), &[]);
     assert_eq!(place.ask(2, &["SET", "key", "value"]), Reply::OK);
     learner.terminate().unwrap();
-    admin.order(&place, 1, &Order::Remove(2)).unwrap();
+    admin.execute(&place, 1, &AdminCommand::Remove(2)).unwrap();
     learner.restart().unwrap();
     assert_eq!(learner.wait().unwrap().code(), Some(NO_MEMBER));
 }
@@ -163,7 +178,7 @@ fn node_warns_if_another_node_has_the_address_of_a_peer() {
         ..Default::default()
     };
     let admin = Admin::new(&place);
-    admin.order(&place, 1, &Order::Add(add)).unwrap();
+    admin.execute(&place, 1, &AdminCommand::Add(add)).unwrap();
     place.logs(1, "reached node 1, but was meant for node 2");
 }
 
@@ -186,8 +201,10 @@ fn node_follows_a_leader_that_joined_while_it_was_stopped() {
     nodes[2].take().unwrap().kill();
     nodes.push(Some(place.join(4, 1, &place.token_file(1), &[])));
     admin.promote(&place, 1, 4);
-    admin.order(&place, 4, &Order::Remove(2)).unwrap();
-    admin.order(&place, 4, &Order::Transfer(4)).unwrap();
+    admin.execute(&place, 4, &AdminCommand::Remove(2)).unwrap();
+    admin
+        .execute(&place, 4, &AdminCommand::Transfer(4))
+        .unwrap();
     assert_eq!(place.ask(4, &["SET", "after", "it"]), Reply::OK);
     nodes[0].take().unwrap().kill();
     // Nodes 3 and 4 are a majority, but the log of node 3 does not mention node 4.
@@ -302,8 +319,8 @@ fn joining_nodes_and_admin_commands_need_the_cluster_token() {
 
     private_file(&wrong, "not-the-token\n");
     admin.token = Token::read(&wrong).unwrap();
-    for order in [Order::Remove(3), Order::Transfer(0)] {
-        let refused = admin.order(&place, 1, &order);
+    for admin_command in [AdminCommand::Remove(3), AdminCommand::Transfer(0)] {
+        let refused = admin.execute(&place, 1, &admin_command);
         assert!(matches!(refused, Err(AdminError::Token(_))), "{refused:?}");
     }
     assert_eq!(place.ask(3, &["SET", "still", "three"]), Reply::OK);
@@ -326,7 +343,7 @@ fn only_one_of_two_simultaneous_nodes_gets_a_number() {
                 ..Default::default()
             };
             let mut operator = admin.operator(place.peer_addr(1));
-            operator.order(Order::Add(add)).await
+            operator.execute(AdminCommand::Add(add)).await
         };
         let (first, second) = admin
             .runtime

@@ -146,7 +146,7 @@ fn cluster_restarts_on_full_disks_and_flushall_frees_them() {
     let disks = (1..=3).map(|id| SmallDisk::mount(&place.data_dir(id), 32));
     let disks = match disks.collect::<Result<Vec<_>, _>>() {
         Ok(disks) => disks,
-        Err(why) => return eprintln!("SKIPPED: no disk can be mounted: {why}"),
+        Err(why) => return test_support::skip(&format!("no disk can be mounted: {why}")),
     };
     let start = || [1, 2, 3].map(|id| place.start(id));
     let (mut nodes, value) = (start(), "x".repeat(200_000));

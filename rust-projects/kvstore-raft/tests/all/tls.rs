@@ -87,8 +87,8 @@ fn peer_without_a_valid_certificate_is_refused_and_logged() {
     let token_file = place.token_file(1);
 
     // This node does not trust the members' certificates.
-    let stranger = other.issue(place.path(), "stranger");
-    let _stranger = place.join(4, 1, &token_file, &stranger.options());
+    let unauthenticated = other.issue(place.path(), "stranger");
+    let _unauthenticated = place.join(4, 1, &token_file, &unauthenticated.options());
     place.logs(4, "UnknownIssuer");
     place.logs(1, "refused the TLS handshake");
     // This node trusts the members, but they do not trust its certificate.

@@ -65,7 +65,7 @@ impl<S: Store> Transaction<'_, S> {
             (Outcome::Committed(commit_ts), Mode::Async { .. }) => {
                 client.commit_keys(&keys, start_ts, *commit_ts);
             }
-            (Outcome::Aborted(_), _) => client.give_up(&keys, start_ts),
+            (Outcome::Aborted(_), _) => client.abort(&keys, start_ts),
         }
         outcome
     }
@@ -218,7 +218,7 @@ impl<S: Store> Client<S> {
 
     /// Rolls back the prewritten keys, so that other clients need not wait for their locks. The
     /// transaction is not committed even if the rollback fails.
-    fn give_up(&self, keys: &[Bytes], start_ts: Timestamp) {
+    fn abort(&self, keys: &[Bytes], start_ts: Timestamp) {
         for keys in keys.chunks(self.config.keys_per_request.max(1)) {
             let _ = self.send_with_retries(&Rollback {
                 keys: keys.to_vec(),

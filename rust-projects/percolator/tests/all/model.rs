@@ -249,15 +249,15 @@ fn ask_status(
         about_pessimistic_lock: false,
         force_two_phases: false,
     };
-    let (told, changes) = match request.decide(columns) {
-        Ok(decided) => (
-            match decided.reply {
+    let (told, changes) = match request.execute(columns) {
+        Ok(effects) => (
+            match effects.reply {
                 TxnStatus::Alive { .. } => Told::Alive,
                 TxnStatus::Committed(at) => Told::Committed(at.0),
                 TxnStatus::RolledBack(_) => Told::RolledBack,
                 other => panic!("{other:?} without pessimistic locks"),
             },
-            decided.changes,
+            effects.changes,
         ),
         Err(_) => (Told::Refused, Batch::new()),
     };
@@ -267,8 +267,8 @@ fn ask_status(
 
 /// Returns the changes of a request, or `None` if it is refused.
 fn changes(engine: &MemoryEngine, request: &impl percolator::Request) -> Option<Batch> {
-    let decided = request.decide(MvccReader::new(engine));
-    decided.ok().map(|decided| decided.changes)
+    let effects = request.execute(MvccReader::new(engine));
+    effects.ok().map(|effects| effects.changes)
 }
 
 fn ask(engine: &MemoryEngine, model: &mut Model, request: &Request) {
@@ -336,7 +336,7 @@ fn compare(engine: &MemoryEngine, model: &Model, ts: u64) {
             key: key(index),
             at: at(),
         };
-        let found = get.decide(columns);
+        let found = get.execute(columns);
         if let Some((owner, value)) = blocked {
             let error = found.unwrap_err();
             let Some(Refusal::Locked(locks)) = error.refusal() else {
@@ -362,7 +362,7 @@ fn compare(engine: &MemoryEngine, model: &Model, ts: u64) {
         keys: (0..KEYS.len()).map(key).collect(),
         at: at(),
     };
-    assert_eq!(short(everything.decide(columns).unwrap().reply), expected);
+    assert_eq!(short(everything.execute(columns).unwrap().reply), expected);
     for limit in 0..=KEYS.len() {
         let seen = |direction| {
             let scan = Scan {
@@ -372,7 +372,7 @@ fn compare(engine: &MemoryEngine, model: &Model, ts: u64) {
                 max_key_bytes: usize::MAX,
                 at: at(),
             };
-            short(scan.decide(columns).unwrap().reply)
+            short(scan.execute(columns).unwrap().reply)
         };
         let forward: Vec<_> = expected.iter().take(limit).cloned().collect();
         let reverse: Vec<_> = expected.iter().rev().take(limit).cloned().collect();
@@ -405,9 +405,9 @@ fn collect_all(engine: &MemoryEngine, safe_point: Timestamp) {
             keys: found.keys,
             safe_point,
         };
-        let decided = collect.decide(MvccReader::new(engine)).unwrap();
-        assert!(decided.reply >= least);
-        engine.write(&decided.changes).unwrap();
+        let effects = collect.execute(MvccReader::new(engine)).unwrap();
+        assert!(effects.reply >= least);
+        engine.write(&effects.changes).unwrap();
         rest = found.rest;
     }
 }

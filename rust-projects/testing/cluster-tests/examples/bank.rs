@@ -27,7 +27,7 @@ use bank::Bank;
 type Result<T> = std::result::Result<T, Box<dyn Error + Send + Sync>>;
 
 /// Maximum time until the cluster serves requests, both at the beginning and at the end.
-const PATIENCE: Duration = Duration::from_secs(60);
+const TIMEOUT: Duration = Duration::from_secs(60);
 /// Time without a reply after which a client gives up a transaction.
 const GIVING_UP: Duration = Duration::from_secs(20);
 /// Pause after a failure, and between two reads of all accounts.
@@ -120,7 +120,7 @@ async fn watch(arguments: &Arguments, bank: &Arc<Bank>) -> Result<()> {
     }
     let began = Instant::now();
     while let Err(error) = bank.look(false).await {
-        if began.elapsed() > PATIENCE {
+        if began.elapsed() > TIMEOUT {
             return Err(format!("the accounts cannot be read after all faults: {error}").into());
         }
         tokio::time::sleep(PAUSE).await;
@@ -149,7 +149,7 @@ async fn open(arguments: &Arguments) -> Result<Bank> {
         };
         match bank {
             Ok(bank) => return Ok(bank),
-            Err(error) if began.elapsed() > PATIENCE => return Err(error.into()),
+            Err(error) if began.elapsed() > TIMEOUT => return Err(error.into()),
             Err(_) => tokio::time::sleep(PAUSE).await,
         }
     }

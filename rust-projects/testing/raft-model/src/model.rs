@@ -67,7 +67,7 @@ pub struct RaftModel {
 impl RaftModel {
     /// Carries out the outputs of server `id` after a step, and checks the rules. `before` is the
     /// server's state before the step.
-    fn carry_out(&self, state: &mut State, before: &Server, mut server: Server, out: Outputs) {
+    fn handle_outputs(&self, state: &mut State, before: &Server, mut server: Server, out: Outputs) {
         let id = server.core.id();
         server.unsynced.extend(out.write);
         if let Some(snapshot) = out.install {
@@ -222,7 +222,7 @@ impl RaftModel {
         let before = Arc::clone(&state.servers[usize::try_from(id - 1).expect("servers are few")]);
         let mut server = before.value.clone();
         let out = server.step(input);
-        self.carry_out(state, &before.value, server, out);
+        self.handle_outputs(state, &before.value, server, out);
     }
 
     /// Starts an election of server `id`. Returns false if the server has lost the pre-vote.
@@ -252,7 +252,7 @@ impl RaftModel {
         if server.core.role() != Role::Candidate {
             return false;
         }
-        self.carry_out(state, &before, server, out);
+        self.handle_outputs(state, &before, server, out);
         true
     }
 
@@ -284,7 +284,7 @@ impl RaftModel {
         if let Some(number) = server.untold.take() {
             let before = server.clone();
             let out = server.step(Input::Persisted(number));
-            self.carry_out(state, &before, server, out);
+            self.handle_outputs(state, &before, server, out);
         }
     }
 

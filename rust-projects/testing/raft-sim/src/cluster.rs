@@ -256,8 +256,8 @@ impl Cluster {
     }
 
     /// Sends a server changes that a client has computed from the server's state.
-    pub(crate) fn decide(&mut self, id: NodeId, changes: Changes) -> Stepped<Client> {
-        self.ask(id, |client| Event::Decided(vec![(client, changes)]))
+    pub(crate) fn propose_changes(&mut self, id: NodeId, changes: Changes) -> Stepped<Client> {
+        self.ask(id, |client| Event::Changes(vec![(client, changes)]))
     }
 
     /// Asks a server to change the members of the cluster.

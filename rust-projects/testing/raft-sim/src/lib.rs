@@ -40,12 +40,11 @@
 //!                             '--> history of each key --> linearizable?
 //! ```
 
-mod carry_out;
+mod actions;
 mod clients;
 mod cluster;
 mod control;
 mod counters;
-mod deciders;
 mod disk;
 mod engine;
 mod expiring;
@@ -55,6 +54,7 @@ mod invariants;
 pub mod lab;
 mod node;
 mod observe;
+mod proposers;
 mod run;
 mod shrink;
 mod transport;

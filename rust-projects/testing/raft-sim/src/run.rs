@@ -13,13 +13,13 @@ use simulation::{Line, Network, Random, TRUE_RATE};
 use crate::clients::Clients;
 use crate::cluster::{Cluster, Notification, Setup, Stepped, request};
 use crate::counters::Counters;
-use crate::deciders::TransactionClients;
 use crate::disk::MemoryDisk;
 use crate::expiring::ExpiryClient;
 use crate::faults::{Fault, Faults};
 use crate::file_disk::FileDisk;
 use crate::invariants::{Violation, broken};
 use crate::node::DiskSpeed;
+use crate::proposers::TransactionClients;
 
 /// Maximum time after the last fault until the cluster works again.
 const RECOVERY: Duration = Duration::from_secs(20);
@@ -124,7 +124,7 @@ fn message(panic: &(dyn std::any::Any + Send)) -> String {
 struct Run {
     cluster: Cluster,
     clients: Clients,
-    deciders: TransactionClients,
+    proposers: TransactionClients,
     expiring: ExpiryClient,
     faults: Faults,
     events: u64,
@@ -155,7 +155,7 @@ impl Run {
             cluster,
             clients: Clients::new(random.fork()),
             faults: Faults::new(random.fork(), &options.without),
-            deciders: TransactionClients::new(random.fork()),
+            proposers: TransactionClients::new(random.fork()),
             expiring: ExpiryClient::new(random.fork()),
             events: options.events,
         }
@@ -177,9 +177,9 @@ impl Run {
     /// Processes the next event: of a server, a client or a fault.
     fn advance(&mut self) -> Stepped {
         let clients = self.clients.next_time();
-        let deciders = self.deciders.next_time();
+        let proposers = self.proposers.next_time();
         let faults = self.faults.next_time();
-        let drivers = [clients, deciders, faults, self.expiring.next_time()]
+        let drivers = [clients, proposers, faults, self.expiring.next_time()]
             .into_iter()
             .flatten()
             .min();
@@ -188,7 +188,7 @@ impl Run {
                 self.cluster.pass_to(driver);
                 self.faults.strike(&mut self.cluster)?;
                 self.clients.ask(&mut self.cluster)?;
-                self.deciders.ask(&mut self.cluster)?;
+                self.proposers.ask(&mut self.cluster)?;
                 self.expiring.ask(&mut self.cluster)?;
             }
             (_, Some(_)) => {
@@ -208,7 +208,7 @@ impl Run {
         self.expiring.watch(&self.cluster);
         for occurrence in self.cluster.take_occurrences() {
             self.expiring.notice(&occurrence, &mut self.cluster)?;
-            if !self.deciders.notice(&occurrence, &mut self.cluster)? {
+            if !self.proposers.notice(&occurrence, &mut self.cluster)? {
                 self.clients.notice(&occurrence, &mut self.cluster)?;
             }
             match &occurrence {
@@ -235,7 +235,7 @@ impl Run {
             self.cluster.cancel_crash(id);
         }
         self.clients.retire();
-        self.deciders.retire();
+        self.proposers.retire();
         self.cluster.start_all()
     }
 
@@ -243,7 +243,7 @@ impl Run {
     fn settle(&mut self) -> Stepped {
         let limit = self.cluster.now() + RECOVERY;
         loop {
-            let is_idle = self.clients.is_idle() && self.deciders.is_idle();
+            let is_idle = self.clients.is_idle() && self.proposers.is_idle();
             if is_idle && self.is_settled() {
                 return Ok(());
             }
@@ -365,7 +365,7 @@ impl Run {
             return broken("liveness", "there is no leader after the last fault");
         };
         if let Some(replica) = self.cluster.replica(member) {
-            self.deciders.ended(replica.machine().engine().latest())?;
+            self.proposers.ended(replica.machine().engine().latest())?;
         }
         let gets = names.iter().map(|name| request(&["GET", name]).concat());
         let client = self.cluster.read(member, gets.collect())?;
@@ -383,7 +383,7 @@ impl Run {
 fn settings(random: &mut Random) -> Settings {
     let mut settings = Settings::new(0);
     settings.retry = random.micros(80_000, 500_000);
-    settings.give_up = random.micros(500_000, 4_000_000);
+    settings.request_timeout = random.micros(500_000, 4_000_000);
     settings.flush_bytes = usize::try_from(random.between(100, 3000)).unwrap_or(100);
     settings.compact_bytes = usize::try_from(random.between(100, 4000)).unwrap_or(100);
     let keep = if random.chance(500) { 0 } else { 1500 };

@@ -177,7 +177,7 @@ impl Cluster {
             self.report_snapshot(from, transfer.boot, to, false);
             return Ok(());
         }
-        let failed = |error: replica::MachineError| Violation {
+        let failed = |error: replica::StateMachineError| Violation {
             invariant: "snapshot",
             what: format!("server {to} cannot receive a snapshot from server {from}: {error}"),
         };

@@ -43,7 +43,10 @@ pub fn leader(port: u16) -> usize {
         let Reply::Bulk(info) = ask(port, &["INFO"]) else {
             panic!("INFO is text");
         };
-        crate::Info::parse(std::str::from_utf8(&info).ok()?)?.leader
+        let (_, rest) = std::str::from_utf8(&info)
+            .ok()?
+            .split_once("\nraft_leader:")?;
+        rest.lines().next()?.parse().ok()
     })
 }
 

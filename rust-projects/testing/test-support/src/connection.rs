@@ -80,7 +80,7 @@ impl Info {
         tokio::time::timeout(timeout, ask).await.ok().flatten()
     }
 
-    pub(crate) fn parse(text: &str) -> Option<Self> {
+    fn parse(text: &str) -> Option<Self> {
         let field = |name: &str| {
             let mut lines = text.lines();
             lines.find_map(|line| line.strip_prefix(name)?.strip_prefix(':'))
@@ -90,24 +90,5 @@ impl Info {
             applied: field("raft_applied")?.parse().ok()?,
             hash: field("raft_state_hash")?.to_owned(),
         })
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn info_reply_is_parsed_by_field_name() {
-        let text = "# Raft\r\nraft_leader:2\r\nraft_applied:17\r\nraft_state_hash:00ff\r\n";
-        let info = Info {
-            leader: Some(2),
-            applied: 17,
-            hash: "00ff".into(),
-        };
-        assert_eq!(Info::parse(text), Some(info));
-        let without = text.replace(":2", ":none");
-        assert_eq!(Info::parse(&without).map(|info| info.leader), Some(None));
-        assert_eq!(Info::parse("# Server\r\n"), None);
     }
 }

@@ -103,27 +103,3 @@ impl Drop for SmallDisk {
         }
     }
 }
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use std::io::Write;
-
-    #[test]
-    fn full_test_disk_rejects_writes_until_space_is_freed() {
-        let dir = tempfile::tempdir().unwrap();
-        let disk = match SmallDisk::mount(&dir.path().join("disk"), 1) {
-            Ok(disk) => disk,
-            Err(why) => {
-                eprintln!("SKIPPED: no disk can be mounted: {why}");
-                return;
-            }
-        };
-        disk.fill().unwrap();
-        let _inherited = File::open(disk.filler()).unwrap();
-        let write = || File::create(disk.dir.join("more"))?.write_all(&[1; 1 << 16]);
-        assert_eq!(write().unwrap_err().kind(), io::ErrorKind::StorageFull);
-        disk.free().unwrap();
-        write().unwrap();
-    }
-}

@@ -5,6 +5,7 @@ mod client;
 pub mod client_commands;
 mod client_memory;
 mod clock;
+#[cfg(feature = "async")]
 mod connection;
 mod console;
 mod disk;
@@ -25,6 +26,7 @@ use std::process::{Command, ExitCode};
 pub use client::{ask, call, connect, http_get, leader};
 pub use client_memory::{check_client_memory_budget, info_number};
 pub use clock::FakeClock;
+#[cfg(feature = "async")]
 pub use connection::{Info, Resp};
 pub use console::{matches, session, skip, stderr, stdout};
 pub use disk::SmallDisk;
@@ -103,35 +105,33 @@ pub fn root() -> &'static Path {
 /// # Errors
 /// Returns an error if cargo fails.
 pub fn build(program: &str) -> Result<PathBuf> {
-    build_target("--bin", program, program)
+    let options: &[&str] = match program {
+        "kvs-node" => &["--package=kvstore-raft", "--bin"],
+        "kvs-server" => &["--package=kvs-server", "--features=tikv,fjall", "--bin"],
+        _ => &["--package", program, "--bin"],
+    };
+    build_target(options, program, program)
 }
 
-/// Builds an example of the workspace in release mode, and returns its path.
+/// Builds an example of `cluster-tests` in release mode, and returns its path.
 ///
 /// # Errors
 /// Returns an error if cargo fails.
 pub fn build_example(example: &str) -> Result<PathBuf> {
-    build_target("--example", example, &format!("examples/{example}"))
+    let options = ["--package=cluster-tests", "--example"];
+    build_target(&options, example, &format!("examples/{example}"))
 }
 
-fn build_target(kind: &str, program: &str, place: &str) -> Result<PathBuf> {
+fn build_target(options: &[&str], program: &str, place: &str) -> Result<PathBuf> {
     let failed = |reason: &str| Error::Program {
         program: program.into(),
         reason: reason.into(),
     };
     let cargo = std::env::var("CARGO").unwrap_or_else(|_| "cargo".into());
     let status = Command::new(cargo)
-        // Build an example always together with the whole workspace. An example alone would need
-        // its dependencies with fewer features, so cargo would compile them again.
-        .args([
-            "build",
-            "--release",
-            "--quiet",
-            "--workspace",
-            "--example",
-            "bank",
-        ])
-        .args([kind, program])
+        .args(["build", "--release"])
+        .args(options)
+        .arg(program)
         .current_dir(root())
         .status()
         .map_err(doing("run cargo"))?;

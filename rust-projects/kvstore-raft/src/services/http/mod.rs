@@ -3,7 +3,7 @@
 //! # What it is
 //!
 //! `/metrics` is a page for Prometheus ([`page`]). `/healthz` says whether the node can serve
-//! requests, `/livez` whether its process responds at all. [`metrics`](crate::base::metrics)
+//! requests, `/livez` whether its process responds at all. [`metrics`](crate::metrics)
 //! contains the counters of a node, and `node::events` counts and logs the changes of its replica.
 //!
 //! # What it guarantees
@@ -39,7 +39,7 @@ use tokio::sync::{Mutex, oneshot};
 use crate::node::request_queue::{NodeHandle, NodeRequest, Report};
 
 /// Time after which a node's thread that does not answer is considered stuck.
-const PATIENCE: Duration = Duration::from_secs(1);
+const TIMEOUT: Duration = Duration::from_secs(1);
 /// Number of election timeouts without a message from the leader after which the node is unhealthy.
 /// This limit matters only for learners: a voter starts an election earlier, and is then unhealthy
 /// because it does not know a leader.
@@ -49,7 +49,7 @@ const MAX_SILENCE: u32 = 4;
 struct Watched {
     inbox: NodeHandle,
     max_silence: Duration,
-    patience: Duration,
+    timeout: Duration,
     /// The request for a report that the node's thread has not answered yet; `None` if there is
     /// none.
     open: Mutex<Option<oneshot::Receiver<Report>>>,
@@ -69,7 +69,7 @@ pub(crate) fn pages(inbox: NodeHandle, election_timeout: Duration) -> Router {
     let watched = Arc::new(Watched {
         inbox,
         max_silence: election_timeout * MAX_SILENCE,
-        patience: PATIENCE,
+        timeout: TIMEOUT,
         open: Mutex::new(None),
         latest: Mutex::new(None),
     });
@@ -127,7 +127,7 @@ impl Watched {
         // node stays healthy under any load.
         let follows = report.is_some_and(|report| report.status.role != Role::Leader);
         if follows && pages.health.is_ok() {
-            let read = tokio::time::timeout(self.patience, self.inbox.catch_up()).await;
+            let read = tokio::time::timeout(self.timeout, self.inbox.catch_up()).await;
             if !matches!(read, Ok(Answer::Replies(_))) {
                 pages.health = Err("this node does not answer reads in time: it is behind the leader, or overloaded".to_owned());
             }
@@ -144,7 +144,7 @@ impl Watched {
         if !self.inbox.is_taken_from() {
             return None;
         }
-        tokio::time::timeout(self.patience, self.ask()).await.ok()?
+        tokio::time::timeout(self.timeout, self.ask()).await.ok()?
     }
 
     async fn ask(&self) -> Option<Report> {
@@ -219,7 +219,7 @@ mod tests {
         let watched = Watched {
             inbox,
             max_silence: Duration::ZERO,
-            patience: Duration::from_millis(20),
+            timeout: Duration::from_millis(20),
             open: Mutex::new(None),
             latest: Mutex::new(None),
         };
@@ -254,7 +254,7 @@ mod tests {
         let watched = Arc::new(Watched {
             inbox,
             max_silence: Duration::ZERO,
-            patience: PATIENCE,
+            timeout: TIMEOUT,
             open: Mutex::new(None),
             latest: Mutex::new(None),
         });
@@ -282,7 +282,7 @@ mod tests {
         let watched = Watched {
             inbox,
             max_silence: Duration::ZERO,
-            patience: PATIENCE,
+            timeout: TIMEOUT,
             open: Mutex::new(None),
             latest: Mutex::new(None),
         };
@@ -301,7 +301,7 @@ mod tests {
         let (inbox, _incoming) = NodeHandle::new();
         let page = page::render(&inbox, None);
         assert!(page.contains("\nkvs_up 0\n"), "{page}");
-        assert!(page.contains("\nkvs_clients 0\n"), "{page}");
+        assert!(page.contains("\nkvs_connected_clients 0\n"), "{page}");
         assert!(!page.contains("kvs_raft_term"), "{page}");
         let page = page::render(&inbox, Some(&report(Some(2), 1500)));
         for line in [

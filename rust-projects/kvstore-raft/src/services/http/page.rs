@@ -7,7 +7,7 @@ use raft::Role;
 use resp_server::prometheus::Page;
 use resp_server::values;
 
-use crate::base::metrics::{KINDS, Metrics, OUTCOMES, Requests, TIKV_OUTCOMES};
+use crate::metrics::{KINDS, Metrics, OUTCOMES, Requests, TIKV_OUTCOMES};
 use crate::node::request_queue::{NodeHandle, Quota, Report};
 
 const ROLES: [(Role, &str); 4] = [
@@ -15,36 +15,6 @@ const ROLES: [(Role, &str); 4] = [
     (Role::PreCandidate, "pre_candidate"),
     (Role::Candidate, "candidate"),
     (Role::Leader, "leader"),
-];
-
-/// Former names of metrics, which dashboards and alerts may still use, and the current names.
-const FORMER_NAMES: [(&str, &str); 17] = [
-    (
-        "kvs_raft_leader_silent_seconds",
-        "kvs_raft_leader_last_contact_seconds",
-    ),
-    (
-        "kvs_peer_silent_seconds",
-        "kvs_raft_peer_last_contact_seconds",
-    ),
-    ("kvs_peer_lag_entries", "kvs_raft_peer_lag_entries"),
-    ("kvs_clients", "kvs_connected_clients"),
-    ("kvs_inbox_requests", "kvs_queue_requests"),
-    ("kvs_inbox_bytes", "kvs_queue_bytes"),
-    ("kvs_inbox_limit_requests", "kvs_queue_limit_requests"),
-    ("kvs_inbox_limit_bytes", "kvs_queue_limit_bytes"),
-    ("kvs_requests_no_room_total", "kvs_requests_rejected_total"),
-    ("kvs_locks_met_total", "kvs_lock_conflicts_total"),
-    ("kvs_timestamps_total", "kvs_tso_timestamps_total"),
-    ("kvs_log_size_bytes", "kvs_raft_log_size_bytes"),
-    ("kvs_log_live_bytes", "kvs_raft_log_live_bytes"),
-    ("kvs_log_segments", "kvs_raft_log_segments"),
-    ("kvs_log_appends_total", "kvs_raft_log_appends_total"),
-    ("kvs_log_entries_total", "kvs_raft_log_entries_total"),
-    (
-        "kvs_log_sync_duration_seconds",
-        "kvs_raft_log_sync_duration_seconds",
-    ),
 ];
 
 /// Name and help text of a metric, and a function that reads its value from a quota.
@@ -67,38 +37,17 @@ pub(crate) fn render(inbox: &NodeHandle, report: Option<&Report>) -> String {
     events(&mut page, metrics);
     requests(&mut page, metrics);
     queues(&mut page, inbox);
-    with_former_names(page.into_text())
-}
-
-/// Repeats the renamed metrics under their former names.
-fn with_former_names(mut page: String) -> String {
-    let mut repeated = String::new();
-    for (former, name) in FORMER_NAMES {
-        for line in page.lines() {
-            let (comment, metric) = match line.strip_prefix("# HELP ") {
-                Some(metric) => ("# HELP ", metric),
-                None => line
-                    .strip_prefix("# TYPE ")
-                    .map_or(("", line), |metric| ("# TYPE ", metric)),
-            };
-            let rest = metric.strip_prefix(name);
-            if let Some(rest) = rest.filter(|rest| !rest.starts_with(char::is_alphabetic)) {
-                repeated.extend([comment, former, rest, "\n"]);
-            }
-        }
-    }
-    page.push_str(&repeated);
-    page
+    page.into_text()
 }
 
 fn raft(page: &mut Page, report: &Report) {
     let status = &report.status;
-    let mut role = page.gauge(
+    let role = page.gauge(
         "kvs_raft_role",
         "1 for the node's current role, 0 for the others.",
     );
     for (one, name) in ROLES {
-        role = role.series(&[("role", name)], u8::from(one == status.role));
+        role.series(&[("role", name)], f64::from(one == status.role));
     }
     values! { page;
         gauge "kvs_raft_term" "Current Raft term." = status.term;
@@ -122,20 +71,20 @@ fn raft(page: &mut Page, report: &Report) {
 fn peers(page: &mut Page, report: &Report) {
     let own = report.status.id;
     let peers = || report.progress.iter().filter(|(node, _)| **node != own);
-    let mut lag = page.gauge(
+    let lag = page.gauge(
         "kvs_raft_peer_lag_entries",
         "Number of log entries that the peer has not acknowledged; only on the leader.",
     );
     for (node, (matched, _)) in peers() {
         let behind = report.status.last.index.saturating_sub(*matched);
-        lag = lag.series(&[("peer", &node.to_string())], behind);
+        lag.series(&[("peer", &node.to_string())], behind as f64);
     }
-    let mut silent = page.gauge(
+    let silent = page.gauge(
         "kvs_raft_peer_last_contact_seconds",
         "Time since the leader last heard from the peer; only on the leader.",
     );
     for (node, (_, since)) in peers() {
-        silent = silent.series(&[("peer", &node.to_string())], since.as_secs_f64());
+        silent.series(&[("peer", &node.to_string())], since.as_secs_f64());
     }
 }
 
@@ -151,12 +100,12 @@ fn safe_point(page: &mut Page, report: &Report) {
 }
 
 fn certificates(page: &mut Page, metrics: &Metrics) {
-    let mut expiries = page.gauge(
+    let expiries = page.gauge(
         "kvs_certificate_expiry_timestamp_seconds",
         "Time at which a certificate of this node expires, in seconds since 1970.",
     );
     for (option, expiry_s) in metrics.certificate_expiries.get().into_iter().flatten() {
-        expiries = expiries.series(&[("option", option)], expiry_s);
+        expiries.series(&[("option", option)], *expiry_s as f64);
     }
 }
 
@@ -167,9 +116,12 @@ fn events(page: &mut Page, metrics: &Metrics) {
     )
     .series(
         &[("outcome", "delivered")],
-        metrics.snapshots_delivered.get(),
+        metrics.snapshots_delivered.get() as f64,
     )
-    .series(&[("outcome", "failed")], metrics.snapshots_failed.get());
+    .series(
+        &[("outcome", "failed")],
+        metrics.snapshots_failed.get() as f64,
+    );
     values! { page;
         counter "kvs_token_failures_total" "Connections and requests that were refused because the token was wrong or missing." = metrics.token_failures.get();
         counter "kvs_elections_started_total" "Elections that this node started." = metrics.elections_started.get();
@@ -183,36 +135,36 @@ fn events(page: &mut Page, metrics: &Metrics) {
         counter "kvs_deadlocks_total" "Lock requests that were refused because of a deadlock." = metrics.deadlocks.get();
         gauge "kvs_lock_waiters" "Requests that are waiting for a lock." = metrics.lock_waiters.load(Relaxed);
         counter "kvs_tso_timestamps_total" "Timestamps given to clients; only the leader gives them." = metrics.timestamps.get();
-        counter "kvs_requests_rejected_total" "Requests that this node refused because its queue was full. They are also counted in kvs_requests_total." = metrics.no_room.get();
+        counter "kvs_requests_rejected_total" "Requests that this node refused because its queue was full. They are also counted in kvs_requests_total." = metrics.no_headroom.get();
     }
 }
 
 fn requests(page: &mut Page, metrics: &Metrics) {
-    let mut counts = page.counter(
+    let counts = page.counter(
         "kvs_requests_total",
         "Client requests, by kind and outcome. Pipelined commands that are executed together count as one.",
     );
     for (kind, kind_name) in KINDS {
         for (outcome, name) in OUTCOMES {
             let labels = [("kind", kind_name), ("outcome", name)];
-            counts = counts.series(&labels, metrics.requests(kind).of(outcome).get());
+            counts.series(&labels, metrics.requests(kind).of(outcome).get() as f64);
         }
     }
     for (labels, requests) in tikv_requests(metrics) {
         for (outcome, name) in TIKV_OUTCOMES {
             let labels = [labels[0], labels[1], ("outcome", name)];
-            counts = counts.series(&labels, requests.of(outcome).get());
+            counts.series(&labels, requests.of(outcome).get() as f64);
         }
     }
-    let mut seconds = page.histogram(
+    let seconds = page.histogram(
         "kvs_request_duration_seconds",
         "Time from the arrival of a request to its reply, including error replies.",
     );
     for (kind, name) in KINDS {
-        seconds = seconds.durations(&[("kind", name)], &metrics.requests(kind).seconds);
+        seconds.durations(&[("kind", name)], &metrics.requests(kind).seconds);
     }
     for (labels, requests) in tikv_requests(metrics) {
-        seconds = seconds.durations(&labels, &requests.seconds);
+        seconds.durations(&labels, &requests.seconds);
     }
     page.histogram(
         "kvs_commit_duration_seconds",
@@ -237,33 +189,33 @@ fn tikv_requests(
 }
 
 fn queues(page: &mut Page, inbox: &NodeHandle) {
-    let rooms = [("clients", inbox.clients()), ("peers", inbox.peers())];
+    let headrooms = [("clients", inbox.clients()), ("peers", inbox.peers())];
     let figures: [Figure; 4] = [
         (
             "kvs_queue_requests",
             "Unanswered client requests, and unprocessed messages of peers.",
-            |room| room.used().count,
+            |headroom| headroom.used().count,
         ),
         (
             "kvs_queue_bytes",
             "Size of the requests or messages in the queue.",
-            |room| room.used().bytes,
+            |headroom| headroom.used().bytes,
         ),
         (
             "kvs_queue_limit_requests",
             "Maximum number of requests or messages in the queue.",
-            |room| room.limit().count,
+            |headroom| headroom.limit().count,
         ),
         (
             "kvs_queue_limit_bytes",
             "Maximum size of the requests or messages in the queue.",
-            |room| room.limit().bytes,
+            |headroom| headroom.limit().bytes,
         ),
     ];
     for (name, help, figure) in figures {
-        let mut family = page.gauge(name, help);
-        for (from, room) in rooms {
-            family = family.series(&[("from", from)], figure(room));
+        let family = page.gauge(name, help);
+        for (from, headroom) in headrooms {
+            family.series(&[("from", from)], figure(headroom) as f64);
         }
     }
 }

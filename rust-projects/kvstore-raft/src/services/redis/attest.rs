@@ -10,7 +10,7 @@ use replica::{ATTESTATION_IS_OFF, Answer, AttestRequest, Attestation};
 use resp::Reply;
 
 use super::{ClientHandler, refusal};
-use crate::base::metrics::Consistency;
+use crate::metrics::Consistency;
 use crate::node::signer;
 
 /// Time for which a request waits for the first committee.
@@ -59,9 +59,9 @@ impl ClientHandler {
             |state: &Attestation| state.prefix.is_some() && state.committee.members.is_empty();
         let formed = self
             .shared
-            .until(|view| !is_forming(&view.standing.attestation));
+            .until(|view| !is_forming(&view.leadership.attestation));
         let _ = tokio::time::timeout(COMMITTEE_WAIT, formed).await;
-        let state = Arc::clone(&self.shared.look().standing.attestation);
+        let state = Arc::clone(&self.shared.look().leadership.attestation);
         // While attestation is off, a contract can still follow the earlier handovers.
         if state.prefix.is_none() && state.committee.members.is_empty() {
             Err(Reply::error(ATTESTATION_IS_OFF))

@@ -8,7 +8,7 @@ use replica::{Answer, Member};
 use resp::Reply;
 use resp_server::Event;
 
-use crate::base::metrics::Consistency;
+use crate::metrics::Consistency;
 use crate::node::cluster_state::{ClusterState, Shared};
 use crate::node::request_queue::NodeHandle;
 
@@ -76,7 +76,7 @@ impl Failover {
         Some(Topology {
             name: state.identity.name.clone(),
             own_id: state.identity.node,
-            epoch: state.standing.term,
+            epoch: state.leadership.term,
             offset: report.status.applied,
             replicas: replicas.collect(),
             master,
@@ -111,7 +111,7 @@ impl Failover {
 }
 
 fn leader(state: &ClusterState, local_ip: IpAddr) -> Option<Endpoint> {
-    let id = state.standing.leader?;
+    let id = state.leadership.leader?;
     endpoint(id, state.registry.get(id)?, local_ip)
 }
 

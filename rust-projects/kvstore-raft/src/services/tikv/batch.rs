@@ -10,7 +10,7 @@ use tokio::task::{JoinError, JoinSet};
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Code, Request, Status, Streaming};
 
-use crate::base::request_memory::{self, Dispatcher};
+use crate::transport::request_memory::{self, Dispatcher};
 
 /// Maximum number of requests of one stream that are in progress or whose replies are not sent yet.
 /// Further requests wait.
@@ -114,8 +114,8 @@ async fn answer_all(
                 None => is_open = false,
             },
             Some(first) = running.join_next() => {
-                let Ok(room) = sender.reserve().await else { break };
-                room.send(Ok(collect(first, &mut running)?));
+                let Ok(headroom) = sender.reserve().await else { break };
+                headroom.send(Ok(collect(first, &mut running)?));
             }
         }
     }

@@ -11,7 +11,7 @@ use replica::{Answer, Epoch, Lead};
 use storage::{Batch, Engine, MemoryEngine};
 
 use super::store::Store;
-use crate::base::config::Splits;
+use crate::config::Splits;
 use crate::node::cluster_state::{ClusterState, Leadership, Shared};
 use crate::node::request_queue::{Limit, NodeHandle, NodeRequest, RequestReceiver};
 
@@ -30,22 +30,22 @@ pub(super) fn prewrite(key: Bytes, intent: Intent, start_ts: Timestamp, mode: Mo
 }
 
 /// A fake node that leads term 1 as long as `leads` is true, and applies changes at once.
-pub(super) struct Led {
+pub(super) struct FakeLeader {
     pub(super) leads: AtomicBool,
     pub(super) questions: AtomicU64,
     /// The node answers no request while a test holds this lock.
     pub(super) pause: tokio::sync::Mutex<()>,
     /// Larger changes are refused as on a full disk.
-    pub(super) room_bytes: AtomicUsize,
+    pub(super) headroom_bytes: AtomicUsize,
     /// Number of further changes that the node accepts. Later ones are refused as on a full disk.
     pub(super) changes_left: AtomicU64,
     pub(super) engine: Arc<MemoryEngine>,
 }
 
-impl Led {
-    fn has_room(&self, batch: &Batch) -> bool {
+impl FakeLeader {
+    fn has_headroom(&self, batch: &Batch) -> bool {
         let sizes = batch.ops().iter().map(commands::keyspace::op_bytes);
-        sizes.sum::<usize>() <= self.room_bytes.load(Ordering::Relaxed)
+        sizes.sum::<usize>() <= self.headroom_bytes.load(Ordering::Relaxed)
             && self.changes_left.load(Ordering::Relaxed) > 0
     }
 
@@ -65,8 +65,10 @@ impl Led {
                         false => Answer::Refused(Refused::NotLeader(None)),
                     });
                 }
-                NodeRequest::Decided(changes, asker) => asker.tell(match leads {
-                    true if !self.has_room(&changes.batch) => Answer::Refused(Refused::DiskFull),
+                NodeRequest::Changes(changes, asker) => asker.tell(match leads {
+                    true if !self.has_headroom(&changes.batch) => {
+                        Answer::Refused(Refused::DiskFull)
+                    }
                     true => {
                         self.changes_left.fetch_sub(1, Ordering::Relaxed);
                         self.engine.write(&changes.batch).unwrap();
@@ -82,7 +84,7 @@ impl Led {
 
 pub(super) struct World {
     pub(super) store: Arc<Store>,
-    pub(super) node: Arc<Led>,
+    pub(super) node: Arc<FakeLeader>,
     pub(super) inbox: NodeHandle,
     thread: Option<std::thread::JoinHandle<()>>,
 }
@@ -101,18 +103,18 @@ impl World {
         let shared = Shared::new(ClusterState {
             cluster: identity.cluster_text(),
             identity,
-            standing: Leadership {
+            leadership: Leadership {
                 term: 1,
                 leader: Some(1),
                 ..Leadership::default()
             },
             ..ClusterState::default()
         });
-        let node = Arc::new(Led {
+        let node = Arc::new(FakeLeader {
             leads: AtomicBool::new(true),
             questions: AtomicU64::new(0),
             pause: tokio::sync::Mutex::default(),
-            room_bytes: AtomicUsize::new(usize::MAX),
+            headroom_bytes: AtomicUsize::new(usize::MAX),
             changes_left: AtomicU64::new(u64::MAX),
             engine: Arc::new(MemoryEngine::new()),
         });
@@ -127,7 +129,7 @@ impl World {
     }
 
     pub(super) fn epoch(&self) -> Epoch {
-        self.store.standing().epoch
+        self.store.leadership().epoch
     }
 
     pub(super) async fn timestamp(&self) -> Timestamp {
@@ -140,11 +142,11 @@ impl World {
             keys: bounds.into(),
             interval_ms: None,
         });
-        let standing = Leadership {
+        let leadership = Leadership {
             epoch,
-            ..self.store.standing()
+            ..self.store.leadership()
         };
-        self.store.shared().stand(standing);
+        self.store.shared().set_leadership(leadership);
     }
 }
 

@@ -7,7 +7,7 @@ use tokio::time::{Instant, timeout_at};
 use tonic::transport::Channel;
 
 use super::store::Store;
-use crate::base::authentication::{PING_INTERVAL, PING_TIMEOUT};
+use crate::auth::authentication::{PING_INTERVAL, PING_TIMEOUT};
 use crate::node::cluster_state::{ClusterState, Shared};
 
 /// Maximum number of forwarded requests that wait for the leader's reply. Further requests wait on
@@ -22,8 +22,8 @@ pub(super) struct LeaderChannel(Mutex<Option<(Term, String, Channel)>>);
 impl LeaderChannel {
     /// Returns the connection to the leader of `view`; `None` if its address is unknown or invalid.
     fn get(&self, view: &ClusterState) -> Option<Channel> {
-        let term = view.standing.term;
-        let address = &view.registry.get(view.standing.leader?)?.peer_addr;
+        let term = view.leadership.term;
+        let address = &view.registry.get(view.leadership.leader?)?.peer_addr;
         let mut last = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         if let Some((last_term, last_address, channel)) = &*last
             && (*last_term, last_address) == (term, address)
@@ -61,7 +61,7 @@ pub(super) async fn way(store: &Store, deadline: Instant) -> LeaderLocation {
         return LeaderLocation::Nowhere;
     }
     let view = shared.look();
-    if view.standing.leader == Some(view.identity.node) {
+    if view.leadership.leader == Some(view.identity.node) {
         return LeaderLocation::Here;
     }
     let channel = store.to_leader.get(&view);
@@ -72,7 +72,7 @@ pub(super) async fn way(store: &Store, deadline: Instant) -> LeaderLocation {
 /// none at `deadline`.
 pub(super) async fn leader(shared: &Shared, deadline: Instant) -> Option<raft::NodeId> {
     let known = |view: &ClusterState| {
-        let leader = view.standing.leader;
+        let leader = view.leadership.leader;
         leader.filter(|leader| view.registry.get(*leader).is_some())
     };
     let _ = timeout_at(deadline, shared.until(|view| known(view).is_some())).await;

@@ -28,7 +28,7 @@ async fn list_regions(State(store): State<Arc<Store>>) -> Response {
             "end_key": hex(&region.end),
             "epoch": {"conf_ver": region.epoch.conf_ver, "version": region.epoch.version},
             "peers": view.registry.members().map(|(node, _)| peer(node)).collect::<Vec<_>>(),
-            "leader": view.standing.leader.map(peer),
+            "leader": view.leadership.leader.map(peer),
         })
     };
     let regions: Vec<_> = regions::all(&view).map(describe).collect();

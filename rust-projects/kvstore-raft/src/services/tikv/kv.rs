@@ -10,7 +10,7 @@ use super::convert::Reply;
 use super::refusal::tell;
 use super::store::{Failure, Store};
 use super::{MAX_CLIENT_MESSAGE_BYTES, batch};
-use crate::base::metrics::Outcome;
+use crate::metrics::Outcome;
 
 type Done<T> = Result<Response<T>, Status>;
 
@@ -60,13 +60,13 @@ impl KvService {
             (error.locked.is_some(), &metrics.locks_met),
             (error.deadlock.is_some(), &metrics.deadlocks),
         ] {
-            counter.add(is_so.into());
+            counter.inc_by(is_so.into());
         }
     }
 }
 
 macro_rules! methods {
-    ($($method:ident: $request:ty => $response:ty = $module:ident::$carry_out:ident;)*) => {
+    ($($method:ident: $request:ty => $response:ty = $module:ident::$apply:ident;)*) => {
         /// The methods of TiKV's service.
         #[allow(non_camel_case_types, reason = "named as the methods are")]
         #[derive(Clone, Copy, Debug)]
@@ -88,7 +88,7 @@ macro_rules! methods {
             $(async fn $method(&self, request: Request<$request>) -> Done<$response> {
                 let mut begun = self.store.metrics().tikv()[Method::$method as usize].1.begin();
                 let region_id = request.get_ref().context.as_ref().map_or(0, |context| context.region_id);
-                let done = super::$module::$carry_out(&self.store, request.into_inner()).await;
+                let done = super::$module::$apply(&self.store, request.into_inner()).await;
                 let reply;
                 (begun.outcome, reply) = self.reply(region_id, done);
                 reply

@@ -16,7 +16,6 @@ use tokio::sync::oneshot;
 use tokio::time::{Instant, timeout_at};
 
 use super::store::{Failure, Reads, Store};
-use crate::base::now_ms;
 
 /// The place of a request in a key's queue. After the request was woken, no other request in the
 /// queue is woken until this value is dropped.
@@ -34,7 +33,7 @@ impl Drop for Permit {
     fn drop(&mut self) {
         let waiters = &mut self.store.state().waiters;
         if waiters.leave(self.ticket) {
-            waiters.end_turn(&self.key, self.holder, now_ms());
+            waiters.end_turn(&self.key, self.holder);
         }
     }
 }
@@ -62,10 +61,10 @@ impl Store {
         epoch: Epoch,
         deadline: Instant,
     ) -> Result<Vec<Option<Bytes>>, Failure> {
-        let mut place = None;
+        let mut permit = None;
         loop {
             match self
-                .attempt(&mut request, takes_newest, epoch, deadline, place)
+                .attempt(&mut request, takes_newest, epoch, deadline, permit)
                 .await?
             {
                 Attempt::Locked(values) => return Ok(values),
@@ -73,7 +72,7 @@ impl Store {
                     // If this node loses leadership in the meantime, the next attempt fails, at the
                     // latest after the deadline.
                     let _ = timeout_at(deadline, &mut waiting.woken).await;
-                    place = Some(waiting);
+                    permit = Some(waiting);
                 }
             }
         }
@@ -85,11 +84,12 @@ impl Store {
         takes_newest: bool,
         epoch: Epoch,
         deadline: Instant,
-        mut place: Option<Permit>,
+        mut permit: Option<Permit>,
     ) -> Result<Attempt, Failure> {
-        let (held, term, decided) = loop {
-            let (held, term, decided) = self.decide(request.clone(), epoch, Reads::Limited).await?;
-            match decided {
+        let (held, term, effects) = loop {
+            let (held, term, effects) =
+                self.execute(request.clone(), epoch, Reads::Limited).await?;
+            match effects {
                 Err(Failure::Refused(Refusal::WriteConflict {
                     reason: ConflictReason::Pessimistic,
                     conflict_commit_ts,
@@ -103,31 +103,31 @@ impl Store {
                     // primary does the request show how long the lock was safe from removal.
                     let now_ms = self.timestamps(&[1]).await?[0].last().physical_ms();
                     if now_ms.saturating_sub(request.start_ts.physical_ms()) >= request.ttl_ms {
-                        break (held, term, decided);
+                        break (held, term, effects);
                     }
                     request.accepts_up_to = conflict_commit_ts;
                 }
-                decided => break (held, term, decided),
+                effects => break (held, term, effects),
             }
         };
-        let locks = match decided {
+        let locks = match effects {
             Err(Failure::Refused(Refusal::Locked(locks))) if Instant::now() < deadline => locks,
-            decided => {
-                let values = self.finish(held, term, epoch, decided).await?;
-                if let Some(place) = &mut place {
+            effects => {
+                let values = self.finish(held, term, epoch, effects).await?;
+                if let Some(permit) = &mut permit {
                     let is_locked = !request.only_if_exists;
-                    place.holder = is_locked.then_some(request.start_ts);
+                    permit.holder = is_locked.then_some(request.start_ts);
                 }
                 return Ok(Attempt::Locked(values));
             }
         };
-        if let Some(mut place) = place.take() {
-            let there = locks.iter().find(|lock| lock.key == place.key);
-            place.holder = there.map(|lock| lock.start_ts);
+        if let Some(mut permit) = permit.take() {
+            let there = locks.iter().find(|lock| lock.key == permit.key);
+            permit.holder = there.map(|lock| lock.start_ts);
         }
         // Join the queue while the latch is held, so that the lock cannot be released in between.
-        let place = self.wait_for(request, &locks, held.ticket, deadline)?;
-        Ok(Attempt::Wait(place))
+        let permit = self.wait_for(request, &locks, held.ticket)?;
+        Ok(Attempt::Wait(permit))
     }
 
     fn wait_for(
@@ -135,16 +135,14 @@ impl Store {
         request: &Acquire,
         locks: &[LockInfo],
         ticket: Ticket,
-        deadline: Instant,
     ) -> Result<Permit, Failure> {
         let Some(lock) = locks.first() else {
             return Err(Failure::Broken(
                 "a key is locked, but the transaction that holds the lock is unknown".into(),
             ));
         };
-        let patience = deadline.saturating_duration_since(Instant::now());
         let waiters = &mut self.state().waiters;
-        let woken = waiters.join(request.start_ts, lock, ticket, patience, now_ms());
+        let woken = waiters.join(request.start_ts, lock, ticket);
         Ok(Permit {
             store: Arc::clone(self),
             ticket,

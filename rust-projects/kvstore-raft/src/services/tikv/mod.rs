@@ -9,7 +9,7 @@
 //!
 //! Execution: [`store`] carries requests out, [`locking`] waits for the locks of other
 //! transactions, and [`work`] keeps long reads from blocking other tasks. [`oracle`] issues
-//! timestamps, and [`upkeep`] removes old data. [`values`] defines how raw values are stored;
+//! timestamps, and [`gc_worker`] removes old data. [`values`] defines how raw values are stored;
 //! [`convert`] and [`refusal`] convert between messages and values of `percolator`.
 //!
 //! # What it guarantees
@@ -27,7 +27,7 @@
 //! # How it works
 //!
 //! ```text
-//!   client --> kv --> route --> store: latch, ask whether this node leads, decide --> node: log --> applied --> reply
+//!   client --> kv --> route --> store: latch, ask whether this node leads, execute --> node: log --> applied --> reply
 //!                                 |                                                        '--> another leader: NotLeader
 //!          --> placement --> oracle: window in the log, timestamps below it
 //! ```
@@ -37,6 +37,7 @@ mod convert;
 #[cfg(test)]
 mod fake;
 mod forward;
+mod gc_worker;
 mod go_client;
 mod http;
 mod kv;
@@ -51,7 +52,6 @@ mod resolving;
 mod route;
 mod store;
 mod transactional;
-mod upkeep;
 mod values;
 mod waiters;
 mod work;
@@ -98,9 +98,9 @@ pub(crate) fn add_services(
     let kv = TikvServer::new(KvService::new(Arc::clone(&store)))
         .max_decoding_message_size(MAX_REQUEST_BYTES)
         .max_encoding_message_size(MAX_REQUEST_BYTES);
-    runtime.spawn(upkeep::renew_windows(Arc::clone(&store)));
-    runtime.spawn(upkeep::run_gc(Arc::clone(&store)));
-    runtime.spawn(upkeep::run_expiry(Arc::clone(&store)));
+    runtime.spawn(gc_worker::renew_windows(Arc::clone(&store)));
+    runtime.spawn(gc_worker::run_gc(Arc::clone(&store)));
+    runtime.spawn(gc_worker::run_expiry(Arc::clone(&store)));
     let routes = routes
         .add_service(kv)
         .add_service(PdServer::new(placement.clone()))

@@ -22,7 +22,7 @@ const WINDOW_KEY: &[u8] = b"o";
 
 /// The timestamp oracle of one term.
 #[derive(Debug)]
-struct Given {
+struct TermOracle {
     term: Term,
     oracle: Oracle,
 }
@@ -30,7 +30,7 @@ struct Given {
 /// Issues timestamps while this node leads.
 #[derive(Debug, Default)]
 pub(super) struct LeaderOracle {
-    given: Mutex<Option<Given>>,
+    given: Mutex<Option<TermOracle>>,
     /// Held while the window is extended, so that a lower window cannot replace a higher one in
     /// the log. A latch of the store cannot be used for this, because a request that holds
     /// latches may need a timestamp.
@@ -38,7 +38,7 @@ pub(super) struct LeaderOracle {
 }
 
 impl LeaderOracle {
-    fn given(&self) -> MutexGuard<'_, Option<Given>> {
+    fn given(&self) -> MutexGuard<'_, Option<TermOracle>> {
         // No code that holds the lock can panic halfway through a change, so the value is
         // consistent.
         self.given.lock().unwrap_or_else(PoisonError::into_inner)
@@ -113,10 +113,10 @@ impl LeaderOracle {
     }
 
     /// Returns whether this node issued `ts` in `term` or earlier.
-    pub(super) fn has_given(&self, term: Term, ts: Timestamp) -> bool {
+    pub(super) fn has_issued(&self, term: Term, ts: Timestamp) -> bool {
         let given = self.given();
         let given = given.as_ref().filter(|given| given.term == term);
-        given.is_some_and(|given| given.oracle.has_given(ts))
+        given.is_some_and(|given| given.oracle.has_issued(ts))
     }
 
     /// Issues timestamps for the requests that have none yet. The inner error is the reason why the
@@ -136,7 +136,7 @@ impl LeaderOracle {
             _ => {
                 let oracle = Oracle::recover(read_window(lead.engine.latest())?);
                 let term = lead.term;
-                &mut given.insert(Given { term, oracle }).oracle
+                &mut given.insert(TermOracle { term, oracle }).oracle
             }
         };
         Ok(counts[taken.len()..].iter().try_for_each(|&count| {

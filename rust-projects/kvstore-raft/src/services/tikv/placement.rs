@@ -25,7 +25,7 @@ use tonic::{Request, Response, Status, Streaming};
 
 use super::forward::{self, LeaderLocation};
 use super::regions::{self, Region, peer};
-use super::store::{Failure, PATIENCE, Store};
+use super::store::{Failure, REQUEST_TIMEOUT, Store};
 use crate::node::cluster_state::ClusterState;
 
 type Done<T> = Result<Response<T>, Status>;
@@ -75,7 +75,7 @@ impl PlacementService {
 
     /// Returns the leader. If there is none, waits for an election.
     async fn leader(&self) -> Result<NodeId, Status> {
-        let leader = forward::leader(self.store.shared(), Instant::now() + PATIENCE).await;
+        let leader = forward::leader(self.store.shared(), Instant::now() + REQUEST_TIMEOUT).await;
         leader.ok_or_else(|| Status::unavailable("no leader was found in time; try again later"))
     }
 
@@ -170,7 +170,7 @@ impl PlacementService {
         self.check(*header)?;
         let sender = &mut header.get_or_insert_default().sender_id;
         let was_passed_on = std::mem::replace(sender, PASSED_ON) == PASSED_ON;
-        match forward::way(&self.store, Instant::now() + PATIENCE).await {
+        match forward::way(&self.store, Instant::now() + REQUEST_TIMEOUT).await {
             LeaderLocation::Here => Ok(None),
             LeaderLocation::There(channel) if !was_passed_on => Ok(Some(PdClient::new(channel))),
             LeaderLocation::There(_) | LeaderLocation::Nowhere => Err(Failure::NotLeader.into()),
@@ -248,7 +248,7 @@ impl Pd for PlacementService {
 
     async fn tso(&self, request: Request<Streaming<pb::TsoRequest>>) -> Done<Self::TsoStream> {
         let (sender, receiver) = mpsc::channel(STREAM_QUEUE);
-        let answers = give_timestamps(self.clone(), request.into_inner(), sender.clone());
+        let answers = issue_timestamps(self.clone(), request.into_inner(), sender.clone());
         tokio::spawn(async move {
             // Large requests can wait long for their timestamps, so stop as soon as the client has
             // gone.
@@ -428,7 +428,7 @@ impl Pd for PlacementService {
         let wanted = Timestamp(request.safe_point);
         // The safe point never moves back, and reads below it are refused. So check first that the
         // timestamp was issued.
-        self.store.check_given(wanted).await?;
+        self.store.check_issued(wanted).await?;
         let now_ms = self.store.leader_now_ms().await?;
         let change = move |points: &mut SafePoints| points.advance(wanted, now_ms);
         let new_safe_point = self.store.change_safe_points(change).await?;
@@ -477,7 +477,7 @@ impl Pd for PlacementService {
 
 /// Answers timestamp requests in order, as long as this node leads. Requests that have arrived in
 /// the meantime are answered together, with a single confirmation of the leadership.
-async fn give_timestamps(
+async fn issue_timestamps(
     service: PlacementService,
     mut requests: Streaming<pb::TsoRequest>,
     sender: mpsc::Sender<Result<pb::TsoResponse, Status>>,
@@ -494,7 +494,7 @@ async fn give_timestamps(
         }
         let counts = tokio::select! {
             counts = next_counts(&service, &mut requests) => counts,
-            () = shared.until(|view| view.standing.leader != Some(node)) => {
+            () = shared.until(|view| view.leadership.leader != Some(node)) => {
                 let _ = sender.send(Err(ended())).await;
                 return;
             }
@@ -508,7 +508,11 @@ async fn give_timestamps(
         pause_until = (counts.len() > 1).then(|| Instant::now() + PACE);
         let responses = match service.store.timestamps(&counts).await {
             Ok(given) => {
-                service.store.metrics().timestamps.add(counts.iter().sum());
+                service
+                    .store
+                    .metrics()
+                    .timestamps
+                    .inc_by(counts.iter().sum());
                 let given = given.into_iter();
                 given.map(|given| Ok(timestamps(&service, given))).collect()
             }
@@ -552,7 +556,7 @@ async fn next_counts(
 }
 
 fn timestamps(service: &PlacementService, given: Timestamps) -> pb::TsoResponse {
-    let clock = service.store.shared().look().standing.clock;
+    let clock = service.store.shared().look().leadership.clock;
     pb::TsoResponse {
         unix_offset_ms: clock.map_or(0, |clock| clock.unix_offset_ms(given.last().physical_ms())),
         header: Some(service.header()),

@@ -1,7 +1,7 @@
 //! Requests about raw keys, which have a single version and an optional time to live.
 //!
 //! The leader's clock decides when a value has expired. Expired values are not returned, and
-//! [`super::upkeep`] removes them later.
+//! [`super::gc_worker`] removes them later.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -19,7 +19,7 @@ use super::convert::{ascending, direction};
 use super::forward::{self, LeaderLocation};
 use super::regions;
 use super::route::{Admission, Mode, check_count, check_value};
-use super::store::{Failure, PATIENCE, Store};
+use super::store::{Failure, REQUEST_TIMEOUT, Store};
 use super::values::{Swap, Write, column, living, value_of};
 use super::work::look_in_turn;
 
@@ -287,7 +287,8 @@ pub(super) async fn scan(
     let (Err(Failure::NotLeader), Some(context)) = (&result, context) else {
         return result;
     };
-    let LeaderLocation::There(channel) = forward::way(store, Instant::now() + PATIENCE).await
+    let LeaderLocation::There(channel) =
+        forward::way(store, Instant::now() + REQUEST_TIMEOUT).await
     else {
         return scan_here(store, request).await;
     };
@@ -295,7 +296,7 @@ pub(super) async fn scan(
         return result;
     };
     context.is_retry_request = true;
-    context.peer = store.standing().leader.map(regions::peer);
+    context.peer = store.leadership().leader.map(regions::peer);
     match timeout(FORWARD_TIMEOUT, TikvClient::new(channel).raw_scan(request)).await {
         Ok(Ok(response)) => Ok(response.into_inner()),
         _ => result,

@@ -9,7 +9,7 @@ use tonic::{Code, Status};
 use super::convert::Reply;
 use super::route;
 use super::store::Failure;
-use crate::base::metrics::Outcome;
+use crate::metrics::Outcome;
 use crate::node::cluster_state::ClusterState;
 
 /// Writes an error to the matching field of the reply, and returns the outcome for the metrics.

@@ -65,10 +65,13 @@ pub(super) fn peer(node: NodeId) -> metapb::Peer {
 
 /// Returns the current regions, in the order of their keys.
 pub(super) fn all(view: &ClusterState) -> impl Iterator<Item = Region> {
-    let round = view.splits.interval_ms.map(|ms| crate::base::now_ms() / ms);
+    let round = view
+        .splits
+        .interval_ms
+        .map(|ms| crate::system::now_ms() / ms);
     let epoch = RegionEpoch {
-        conf_ver: view.standing.epoch.configuration,
-        version: view.standing.epoch.version + round.unwrap_or(0),
+        conf_ver: view.leadership.epoch.configuration,
+        version: view.leadership.epoch.version + round.unwrap_or(0),
     };
     // A region's id depends only on its start, so it stays the same when the region's neighbours
     // split or merge.

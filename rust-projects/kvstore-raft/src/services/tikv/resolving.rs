@@ -18,8 +18,8 @@ use storage::{Batch, Direction, KeyRange};
 use super::convert::range;
 use super::forward::{self, LeaderLocation};
 use super::refusal::lock_info;
-use super::route::{Admission, Mode, check_count, check_key_length};
-use super::store::{Failure, PATIENCE, Reads, Store};
+use super::route::{Admission, Mode, check_count};
+use super::store::{Failure, REQUEST_TIMEOUT, Reads, Store};
 use super::transactional::{admit, bounded, distinct};
 use super::values;
 use super::work::look;
@@ -242,11 +242,11 @@ async fn finish(
         let Some(lowest) = commit_ts else { break };
         let keys = keys.to_vec();
         let check = CheckSecondaries { keys, start_ts };
-        let (held, term, mut decided) = store.decide(check, epoch, reads).await?;
-        if let (Caller::GarbageCollection, Ok(decided)) = (caller, &mut decided) {
-            decided.changes = Batch::new();
+        let (held, term, mut effects) = store.execute(check, epoch, reads).await?;
+        if let (Caller::GarbageCollection, Ok(effects)) = (caller, &mut effects) {
+            effects.changes = Batch::new();
         }
-        let state = store.finish(held, term, epoch, decided).await?;
+        let state = store.finish(held, term, epoch, effects).await?;
         commit_ts = state.commit_ts(lowest);
         if state.needs_two_phases() {
             asked.force_two_phases = true;
@@ -445,7 +445,7 @@ pub(super) async fn finish_below(store: &Arc<Store>, safe_point: Timestamp) -> R
     store.wait_for_changes().await;
     let mut range = KeyRange::all();
     loop {
-        let epoch = store.standing().epoch;
+        let epoch = store.leadership().epoch;
         let view = store.view(epoch).await?;
         let locks = look(&store.long_lock_reads, &*view, |view| {
             percolator::scan_locks(MvccReader::new(view), &range, safe_point, RESOLVED_TOGETHER)
@@ -501,11 +501,7 @@ async fn finish_locks(
         about_pessimistic_lock: true,
         force_two_phases: false,
     };
-    // Release 0.1 accepted a primary key of any length.
-    let status = match check_key_length(&check.primary) {
-        Ok(()) => status(store, check, Caller::GarbageCollection, epoch).await,
-        Err(_) => Ok(TxnStatus::RolledBack(RollbackCause::Unknown)),
-    };
+    let status = status(store, check, Caller::GarbageCollection, epoch).await;
     let commit_ts = match status {
         // A faulty client may have committed the primary key at a timestamp that this lock does not
         // allow.
@@ -583,7 +579,7 @@ pub(super) async fn destroy_range(
     let context = request.context.get_or_insert_default();
     // A node that does not lead forwards the request once, marked as a retry.
     let was_passed_on = std::mem::replace(&mut context.is_retry_request, true);
-    let deadline = tokio::time::Instant::now() + PATIENCE;
+    let deadline = tokio::time::Instant::now() + REQUEST_TIMEOUT;
     loop {
         match forward::way(store, deadline).await {
             LeaderLocation::Here => match destroy(store, &request).await {
@@ -643,8 +639,8 @@ mod tests {
 
     fn lock(engine: &MemoryEngine, key: String, start_ts: Timestamp) {
         let prewrite = prewrite(key.into(), Intent::Lock, start_ts, Mode::TwoPhases);
-        let decided = prewrite.decide(MvccReader::new(engine)).unwrap();
-        engine.write(&decided.changes).unwrap();
+        let effects = prewrite.execute(MvccReader::new(engine)).unwrap();
+        engine.write(&effects.changes).unwrap();
     }
 
     #[tokio::test]

@@ -53,7 +53,7 @@ impl Mode {
 
 /// Returns an error which says that this node is not the leader. It names the leader, if known.
 pub(super) fn not_leader(view: &ClusterState, region_id: u64) -> errorpb::Error {
-    let leader = view.standing.leader;
+    let leader = view.leadership.leader;
     let other = leader.filter(|leader| *leader != view.identity.node);
     errorpb::Error {
         message: "this node is not the leader of the region".into(),
@@ -79,7 +79,7 @@ pub(super) fn epoch_not_match(view: &ClusterState, region_id: u64) -> errorpb::E
 }
 
 /// Checks that a key is not too long.
-pub(super) fn check_key_length(key: &[u8]) -> Result<()> {
+fn check_key_length(key: &[u8]) -> Result<()> {
     match key.len() {
         ..=MAX_KEY_BYTES => Ok(()),
         len => Err(Failure::Invalid(format!(
@@ -147,7 +147,7 @@ impl Admission {
                 ..errorpb::Error::default()
             });
         };
-        if view.standing.leader != Some(own) {
+        if view.leadership.leader != Some(own) {
             return Err(Failure::NotLeader);
         }
         check_count(context.resolved_locks.len() + context.committed_locks.len())?;
@@ -158,7 +158,7 @@ impl Admission {
             version: context.api_version(),
             mode,
             region,
-            epoch: view.standing.epoch,
+            epoch: view.leadership.epoch,
         })
     }
 

@@ -2,9 +2,9 @@
 //! `percolator` demands of a server.
 //!
 //! ```text
-//!   read    announce to InFlight --> does this node lead? --> snapshot --> decide
+//!   read    announce to InFlight --> does this node lead? --> snapshot --> execute
 //!                        '--> its oracle issued the timestamp -^
-//!   change  latch --> announce to InFlight --> snapshot --> decide --> log --> applied --> unlatch, wake waiters
+//!   change  latch --> announce to InFlight --> snapshot --> execute --> log --> applied --> unlatch, wake waiters
 //!                                                              '--> nothing to change: does this node lead? --> reply
 //! ```
 //!
@@ -31,7 +31,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use percolator::{
-    Column, ConcurrencyManager, Deadlock, Decided, Latches, MvccReader, Refusal, Request, Ticket,
+    Column, ConcurrencyManager, Deadlock, Effects, Latches, MvccReader, Refusal, Request, Ticket,
     Timestamp, decode_key,
 };
 use proto::tikv::errorpb;
@@ -46,14 +46,14 @@ use super::oracle::LeaderOracle;
 use super::points::safe_points;
 use super::waiters::Waiters;
 use super::work::{Memory, detached, look, look_in_turn};
-use crate::base::metrics::Metrics;
+use crate::metrics::Metrics;
 use crate::node::cluster_state::{Leadership, Shared, TikvClock};
 use crate::node::peers::MAX_MESSAGE_BYTES;
 use crate::node::request_queue::NodeHandle;
 
 /// Maximum time that a request waits for its part of the quota for client requests, or for a
 /// leader. The request is not refused at once, because clients do not retry after such an error.
-pub(super) const PATIENCE: Duration = Duration::from_millis(1500);
+pub(super) const REQUEST_TIMEOUT: Duration = Duration::from_millis(1500);
 /// Pause before a change that the log did not accept is proposed again.
 const PAUSE: Duration = Duration::from_millis(10);
 /// Approximate maximum size of a request's changes: their entry of the log must fit into a message
@@ -92,8 +92,8 @@ pub(super) enum Failure {
     #[error("timestamp {0} was not issued yet: get one from the placement driver")]
     TimestampNotIssued(Timestamp),
     /// The node is overloaded. Either other requests use too much memory, or this request has
-    /// waited for [`PATIENCE`] because the quota for client requests was exhausted or the log
-    /// accepted no changes.
+    /// waited for [`REQUEST_TIMEOUT`] because the quota for client requests was exhausted or the
+    /// log accepted no changes.
     #[error("this node is busy; try again later")]
     Busy,
     /// The disks have too little space for the changes.
@@ -261,16 +261,15 @@ impl Store {
         self.shared.look().identity.node
     }
 
-    pub(super) fn standing(&self) -> Leadership {
-        self.shared.look().standing.clone()
+    pub(super) fn leadership(&self) -> Leadership {
+        self.shared.look().leadership.clone()
     }
 
     /// Returns the time for timestamps and TTLs, in milliseconds since 1970. Call it only after
-    /// this node was confirmed as the leader. At cluster version 0.1, the result is the wall
-    /// clock.
+    /// this node was confirmed as the leader.
     pub(super) fn now_ms(&self) -> u64 {
-        let clock = self.shared.look().standing.clock;
-        clock.map_or_else(crate::base::now_ms, TikvClock::now_ms)
+        let clock = self.shared.look().leadership.clock;
+        clock.map_or_else(crate::system::now_ms, TikvClock::now_ms)
     }
 
     /// Returns [`Store::now_ms`]. A new leader first waits until it knows the time.
@@ -317,9 +316,9 @@ impl Store {
     fn presumed_lead(&self) -> Option<Lead> {
         let (term, engine) = self.state().lead.clone()?;
         let view = self.shared.look();
-        let leads = view.standing.leader == Some(view.identity.node);
+        let leads = view.leadership.leader == Some(view.identity.node);
         let engine = engine.upgrade()?;
-        (leads && view.standing.term == term).then_some(Lead { term, engine })
+        (leads && view.leadership.term == term).then_some(Lead { term, engine })
     }
 
     /// Confirms that no other node led between the start of `term` and now, so that a decision of
@@ -349,9 +348,9 @@ impl Store {
         epoch: Epoch,
     ) -> Result<R::Reply, Failure> {
         let presumed = self.presumed_lead();
-        let gave = presumed.filter(|lead| self.oracle.has_given(lead.term, ts));
+        let gave = presumed.filter(|lead| self.oracle.has_issued(lead.term, ts));
         if gave.is_none() && ts != Timestamp::MAX {
-            self.check_given(ts).await?;
+            self.check_issued(ts).await?;
         }
         self.announce(&mut request).await?;
         // Check again that this node leads. Otherwise the next leader may apply a commit below `ts`
@@ -368,8 +367,8 @@ impl Store {
             None => self.view(epoch).await?,
         };
         safe_points(&*view)?.check(ts).map_err(Failure::Refused)?;
-        let decide = |view: &dyn Reader| Ok(request.decide(MvccReader::new(view))?);
-        Ok(look_in_turn(self, &self.long_reads, &*view, decide)
+        let execute = |view: &dyn Reader| Ok(request.execute(MvccReader::new(view))?);
+        Ok(look_in_turn(self, &self.long_reads, &*view, execute)
             .await?
             .0
             .reply)
@@ -378,7 +377,7 @@ impl Store {
     /// Registers a read, so that later commits without a second phase get a higher timestamp than
     /// the read. Waits for the commits in progress that may get a lower timestamp.
     async fn announce(self: &Arc<Self>, request: &mut impl Request) -> Result<(), Failure> {
-        let deadline = Instant::now() + PATIENCE;
+        let deadline = Instant::now() + REQUEST_TIMEOUT;
         loop {
             let announced = request.announce(self.ticket(), &mut self.state().in_flight);
             let refusal = match announced {
@@ -403,7 +402,7 @@ impl Store {
     ///
     /// # Errors
     /// [`Failure::TimestampNotIssued`].
-    pub(super) async fn check_given(&self, ts: Timestamp) -> Result<(), Failure> {
+    pub(super) async fn check_issued(&self, ts: Timestamp) -> Result<(), Failure> {
         let now = self.timestamps(&[1]).await?;
         match now.iter().any(|now| ts > now.last()) {
             true => Err(Failure::TimestampNotIssued(ts)),
@@ -417,13 +416,13 @@ impl Store {
     /// # Errors
     /// [`Failure::TimestampNotIssued`].
     pub(super) async fn check_not_in_future(&self, highest: Timestamp) -> Result<(), Failure> {
-        let term = self.shared.look().standing.term;
+        let term = self.shared.look().leadership.term;
         match self
             .oracle
-            .has_given(term, highest.previous().unwrap_or_default())
+            .has_issued(term, highest.previous().unwrap_or_default())
         {
             true => Ok(()),
-            false => self.check_given(highest).await,
+            false => self.check_issued(highest).await,
         }
     }
 
@@ -441,7 +440,7 @@ impl Store {
     }
 
     fn still_at(&self, epoch: Epoch) -> Result<(), Failure> {
-        match self.standing().epoch == epoch {
+        match self.leadership().epoch == epoch {
             true => Ok(()),
             false => Err(Failure::Stale),
         }
@@ -456,8 +455,8 @@ impl Store {
         request: R,
         epoch: Epoch,
     ) -> Result<R::Reply, Failure> {
-        let (held, term, decided) = self.decide(request, epoch, Reads::Limited).await?;
-        self.finish(held, term, epoch, decided).await
+        let (held, term, effects) = self.execute(request, epoch, Reads::Limited).await?;
+        self.finish(held, term, epoch, effects).await
     }
 
     /// Executes a request as [`Self::change`] does, but with [`Reads::Unlimited`].
@@ -469,19 +468,19 @@ impl Store {
         request: R,
         epoch: Epoch,
     ) -> Result<R::Reply, Failure> {
-        let (held, term, decided) = self.decide(request, epoch, Reads::Unlimited).await?;
-        self.finish(held, term, epoch, decided).await
+        let (held, term, effects) = self.execute(request, epoch, Reads::Unlimited).await?;
+        self.finish(held, term, epoch, effects).await
     }
 
     /// Latches the keys of a request, and computes its reply and its changes without applying them.
     /// Returns the latches, the term in which the changes are valid, and the reply with the
     /// changes.
-    pub(super) async fn decide<R: Request>(
+    pub(super) async fn execute<R: Request>(
         self: &Arc<Self>,
         mut request: R,
         epoch: Epoch,
         reads: Reads,
-    ) -> Result<(Held, Term, Result<Decided<R::Reply>, Failure>), Failure> {
+    ) -> Result<(Held, Term, Result<Effects<R::Reply>, Failure>), Failure> {
         let keys = request.keys_to_latch();
         let latch_bytes =
             keys.iter().map(Bytes::len).sum::<usize>() + keys.len() * LATCH_OVERHEAD_BYTES;
@@ -500,23 +499,26 @@ impl Store {
             let points = safe_points(&*view)?;
             points.check(start_ts).map_err(Failure::Refused)?;
         }
-        let decide =
-            |view: &dyn Reader| request.decide(MvccReader::new(view)).map_err(Failure::from);
-        let decided = match reads {
-            Reads::Unlimited => look(&self.long_lock_reads, &*view, decide).await,
+        let execute = |view: &dyn Reader| {
+            request
+                .execute(MvccReader::new(view))
+                .map_err(Failure::from)
+        };
+        let effects = match reads {
+            Reads::Unlimited => look(&self.long_lock_reads, &*view, execute).await,
             Reads::Limited => {
-                let read = look_in_turn(self, &self.long_changes, &*view, |view| Ok(decide(view)));
-                read.await.and_then(|(decided, memory)| {
+                let read = look_in_turn(self, &self.long_changes, &*view, |view| Ok(execute(view)));
+                read.await.and_then(|(effects, memory)| {
                     // A refusal keeps the memory too, because it may list many locks.
-                    let (memory, decided) = (held.memory.insert(memory), decided?);
+                    let (memory, effects) = (held.memory.insert(memory), effects?);
                     // The changes and the latches wait for the log, even after the client has
                     // disconnected.
-                    memory.add(size(&decided.changes) + latch_bytes)?;
-                    Ok(decided)
+                    memory.add(size(&effects.changes) + latch_bytes)?;
+                    Ok(effects)
                 })
             }
         };
-        Ok((held, lead.term, decided))
+        Ok((held, lead.term, effects))
     }
 
     /// Applies the changes, releases the latches, and wakes requests that waited for removed locks,
@@ -527,19 +529,19 @@ impl Store {
         mut held: Held,
         term: Term,
         epoch: Epoch,
-        decided: Result<Decided<T>, Failure>,
+        effects: Result<Effects<T>, Failure>,
     ) -> Result<T, Failure> {
-        let decided = match decided {
-            Ok(decided) if !decided.changes.is_empty() => decided,
+        let effects = match effects {
+            Ok(effects) if !effects.changes.is_empty() => effects,
             other => {
                 // The reply may contain the values that the request has read, so they still count.
                 let _memory = held.memory.take();
                 drop(held);
                 self.confirm(term).await?;
-                return other.map(|decided| decided.reply);
+                return other.map(|effects| effects.reply);
             }
         };
-        let (store, changes) = (Arc::clone(&held.store), decided.changes);
+        let (store, changes) = (Arc::clone(&held.store), effects.changes);
         detached(async move {
             let unlocked = unlocked(&changes);
             store.apply(term, epoch, changes).await?;
@@ -549,7 +551,7 @@ impl Store {
             Ok(())
         })
         .await?;
-        Ok(decided.reply)
+        Ok(effects.reply)
     }
 
     pub(super) async fn latch(self: &Arc<Self>, keys: BTreeSet<Bytes>) -> Result<Held, Failure> {
@@ -599,11 +601,13 @@ impl Store {
     }
 
     /// Waits until no change is in progress, and keeps new ones out. New changes wait behind this
-    /// call, so it lets them pass after each [`PATIENCE`]. Otherwise slow changes that
+    /// call, so it lets them pass after each [`REQUEST_TIMEOUT`]. Otherwise slow changes that
     /// alternate with deletions would run one by one, and delay all others for minutes.
     async fn exclude_changes(&self) -> OwnedRwLockWriteGuard<()> {
         loop {
-            if let Ok(alone) = timeout(PATIENCE, Arc::clone(&self.deleting).write_owned()).await {
+            if let Ok(alone) =
+                timeout(REQUEST_TIMEOUT, Arc::clone(&self.deleting).write_owned()).await
+            {
                 return alone;
             }
         }
@@ -638,7 +642,7 @@ impl Store {
     /// [`Failure`].
     pub(super) async fn apply_anywhere(&self, term: Term, batch: Batch) -> Result<(), Failure> {
         loop {
-            let epoch = self.standing().epoch;
+            let epoch = self.leadership().epoch;
             match self.apply(term, epoch, batch.clone()).await {
                 // Nothing was changed, because the epoch is outdated. Try again with the current
                 // epoch.
@@ -648,7 +652,7 @@ impl Store {
         }
     }
 
-    /// Applies changes that were decided in `term`.
+    /// Applies changes that were computed in `term`.
     ///
     /// # Errors
     /// [`Failure`].
@@ -665,8 +669,8 @@ impl Store {
         // Check the limits here: a batch that the engine refuses would stop every node that applies
         // it.
         Limits::default().check(&batch)?;
-        let deadline = Instant::now() + PATIENCE;
-        let Ok(_place) = timeout_at(deadline, self.inbox.room(bytes)).await else {
+        let deadline = Instant::now() + REQUEST_TIMEOUT;
+        let Ok(_place) = timeout_at(deadline, self.inbox.permits(bytes)).await else {
             return Err(Failure::Busy);
         };
         loop {
@@ -675,7 +679,7 @@ impl Store {
                 epoch,
                 batch: batch.clone(),
             };
-            match self.inbox.decided(changes).await {
+            match self.inbox.commit_changes(changes).await {
                 Answer::Done(_) => return Ok(()),
                 Answer::Stale => return Err(Failure::Stale),
                 Answer::Refused(Refused::Busy) if Instant::now() < deadline => sleep(PAUSE).await,

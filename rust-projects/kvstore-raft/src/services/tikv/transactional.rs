@@ -351,7 +351,7 @@ pub(super) async fn lock(
         min_commit_ts: Timestamp(request.min_commit_ts),
     };
     store.check_not_in_future(acquire.highest_ts()).await?;
-    let deadline = Instant::now() + patience(request.wait_timeout);
+    let deadline = Instant::now() + lock_wait_timeout(request.wait_timeout);
     let mut response = pb::PessimisticLockResponse::default();
     // tikv-client takes a new `for_update_ts` for each call, and reads nothing else at it. The Go
     // client lets the application choose this timestamp, so it must learn about newer commits.
@@ -383,7 +383,7 @@ pub(super) async fn lock(
 }
 
 /// Returns the time to wait for a lock. 0 means the default, a negative number means not to wait.
-fn patience(wait_timeout_ms: i64) -> Duration {
+fn lock_wait_timeout(wait_timeout_ms: i64) -> Duration {
     match u64::try_from(wait_timeout_ms) {
         Err(_) => Duration::ZERO,
         Ok(0) => MAX_WAIT,

@@ -12,7 +12,7 @@ use std::ops::Bound;
 
 use bytes::{BufMut, Bytes, BytesMut};
 use commands::keyspace::{Value, encode};
-use percolator::{Decided, MvccReader};
+use percolator::{Effects, MvccReader};
 use replica::RAW_COLUMN;
 use storage::{Batch, Direction, KeyRange, Reader};
 
@@ -77,7 +77,7 @@ impl percolator::Request for Write {
     type Reply = ();
     const NAME: &'static str = "raw-write";
 
-    fn decide(&self, _: MvccReader<'_>) -> percolator::Result<Decided<()>> {
+    fn execute(&self, _: MvccReader<'_>) -> percolator::Result<Effects<()>> {
         let mut changes = Batch::new();
         for (key, value, expires_at_ms) in &self.changes {
             match value {
@@ -85,7 +85,7 @@ impl percolator::Request for Write {
                 None => changes.delete(engine_key(key)),
             };
         }
-        Ok(Decided { reply: (), changes })
+        Ok(Effects { reply: (), changes })
     }
 
     fn keys_to_latch(&self) -> BTreeSet<Bytes> {
@@ -113,7 +113,7 @@ impl percolator::Request for Swap {
     type Reply = Swapped;
     const NAME: &'static str = "raw-compare-and-swap";
 
-    fn decide(&self, columns: MvccReader<'_>) -> percolator::Result<Decided<Swapped>> {
+    fn execute(&self, columns: MvccReader<'_>) -> percolator::Result<Effects<Swapped>> {
         let there = value_of(columns.reader(), &self.key, self.now_ms)?;
         let there = there.map(|value| value.payload);
         let mut changes = Batch::new();
@@ -124,7 +124,7 @@ impl percolator::Request for Swap {
                 encode(&self.value, self.expires_at_ms),
             );
         }
-        Ok(Decided {
+        Ok(Effects {
             reply: (is_as_expected, there),
             changes,
         })
@@ -146,7 +146,7 @@ impl percolator::Request for Expire {
     type Reply = ();
     const NAME: &'static str = "raw-expire";
 
-    fn decide(&self, columns: MvccReader<'_>) -> percolator::Result<Decided<()>> {
+    fn execute(&self, columns: MvccReader<'_>) -> percolator::Result<Effects<()>> {
         let mut changes = Batch::new();
         for key in &self.keys {
             let envelope = columns.reader().get(&engine_key(key))?;
@@ -156,7 +156,7 @@ impl percolator::Request for Expire {
                 changes.delete(engine_key(key));
             }
         }
-        Ok(Decided { reply: (), changes })
+        Ok(Effects { reply: (), changes })
     }
 
     fn keys_to_latch(&self) -> BTreeSet<Bytes> {
@@ -222,13 +222,13 @@ mod tests {
         let write = Write {
             changes: vec![(key.into(), Some("v".into()), expires_at_ms)],
         };
-        carry_out(engine, &write);
+        apply(engine, &write);
     }
 
-    fn carry_out<R: Request>(engine: &MemoryEngine, request: &R) -> R::Reply {
-        let decided = request.decide(MvccReader::new(engine)).unwrap();
-        engine.write(&decided.changes).unwrap();
-        decided.reply
+    fn apply<R: Request>(engine: &MemoryEngine, request: &R) -> R::Reply {
+        let effects = request.execute(MvccReader::new(engine)).unwrap();
+        engine.write(&effects.changes).unwrap();
+        effects.reply
     }
 
     fn is_stored(engine: &MemoryEngine, key: &str) -> bool {
@@ -253,10 +253,10 @@ mod tests {
             keys: vec!["a".into(), "b".into()],
             now_ms: 1001,
         };
-        carry_out(&engine, &expire);
+        apply(&engine, &expire);
         assert!(is_stored(&engine, "a") && is_stored(&engine, "b"));
         put(&engine, "a", Some(1000));
-        carry_out(&engine, &expire);
+        apply(&engine, &expire);
         assert!(!is_stored(&engine, "a") && is_stored(&engine, "b"));
     }
 
@@ -280,10 +280,10 @@ mod tests {
             expires_at_ms: None,
             now_ms: 1000,
         };
-        assert_eq!(carry_out(&engine, &swap), (false, Some("v".into())));
+        assert_eq!(apply(&engine, &swap), (false, Some("v".into())));
         swap.now_ms = 1001;
-        assert_eq!(carry_out(&engine, &swap), (true, None));
-        assert_eq!(carry_out(&engine, &swap), (false, Some("new".into())));
+        assert_eq!(apply(&engine, &swap), (true, None));
+        assert_eq!(apply(&engine, &swap), (false, Some("new".into())));
     }
 
     #[test]

@@ -4,7 +4,6 @@
 use std::collections::HashMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
-use std::time::Duration;
 
 use bytes::Bytes;
 use percolator::{Deadlock, LockInfo, Ticket, Timestamp, WaitFor, WaitGraph, WaitQueues, Waiter};
@@ -41,21 +40,17 @@ impl Waiters {
         start_ts: Timestamp,
         lock: &LockInfo,
         ticket: Ticket,
-        patience: Duration,
-        now_ms: u64,
     ) -> Result<oneshot::Receiver<()>, Deadlock> {
         let wait = WaitFor {
             waiter: start_ts,
             holder: lock.start_ts,
             key: lock.key.clone(),
         };
-        self.graph.wait(&wait, now_ms)?;
-        let patience_ms = u64::try_from(patience.as_millis()).unwrap_or(u64::MAX);
+        self.graph.wait(&wait)?;
         let waiter = Waiter {
             ticket,
             start_ts,
             holder: lock.start_ts,
-            deadline_ms: now_ms.saturating_add(patience_ms),
         };
         self.queues.wait(lock.key.clone(), waiter);
         let (sender, receiver) = oneshot::channel();
@@ -87,7 +82,7 @@ impl Waiters {
 
     /// Records that the woken request has retried. `holder` is the transaction that now has the
     /// lock on `key`. If the key is not locked, wakes the next request in its queue.
-    pub(super) fn end_turn(&mut self, key: &[u8], holder: Option<Timestamp>, now_ms: u64) {
+    pub(super) fn end_turn(&mut self, key: &[u8], holder: Option<Timestamp>) {
         let was_unlocked = self.turns.remove(key).unwrap_or_default();
         let Some(holder) = holder.filter(|_| !was_unlocked) else {
             return self.wake(key);
@@ -97,9 +92,9 @@ impl Waiters {
             self.graph.stop(waiter.start_ts, waiter.holder);
         }
         let transactions = waiters.iter().map(|waiter| waiter.start_ts);
-        let deadlocked =
-            self.graph
-                .wait_all(transactions, holder, &Bytes::copy_from_slice(key), now_ms);
+        let deadlocked = self
+            .graph
+            .wait_all(transactions, holder, &Bytes::copy_from_slice(key));
         for waiter in waiters {
             if deadlocked.contains(&waiter.start_ts) {
                 // Wake the request: its next attempt returns the deadlock error.

@@ -11,17 +11,17 @@ use storage::{Direction, EngineKind, Entries, Error, KeyRange, Keys, Reader};
 use tokio::sync::Semaphore;
 
 use super::store::{Failure, Store};
-use crate::base::connections::{client_has_gone, long_read_of_connection};
-use crate::base::run_blocking;
+use crate::system::run_blocking;
+use crate::transport::connections::{client_has_gone, long_read_of_connection};
 
 /// Maximum number of records that a request may read on an async thread. A longer read is started
 /// again as blocking work.
-const GLANCE: usize = 256;
+const INLINE_READ_LIMIT: usize = 256;
 /// Maximum time for which a request may read on an async thread.
-const GLANCE_TIME: Duration = Duration::from_millis(5);
+const INLINE_READ_TIME: Duration = Duration::from_millis(5);
 /// Maximum time for which a request may read.
 const MAX_TIME: Duration = Duration::from_secs(10);
-/// For the limit [`GLANCE`], a value counts as `1 + length / RECORD_BYTES` records.
+/// For the limit [`INLINE_READ_LIMIT`], a value counts as `1 + length / RECORD_BYTES` records.
 const RECORD_BYTES: usize = 64 << 10;
 /// Maximum size of the values that the running requests have read, and of their changes and
 /// latches. A request may keep all of them in memory.
@@ -51,16 +51,16 @@ pub(super) async fn detached<T: Send + 'static>(
 /// Runs `work` on this thread with a limit of 256 records and 5 ms. If it needs more, starts it
 /// again with [`run_blocking`], so that a long scan does not hold up other tasks. The number of
 /// records is not known in advance: a scan for ten pairs may pass thousands of deleted ones. A long
-/// read first waits for one of `places`. Fails if the client disconnects meanwhile.
+/// read first waits for one of `permits`. Fails if the client disconnects meanwhile.
 pub(super) async fn look<T, E: From<Error>>(
-    places: &Semaphore,
+    permits: &Semaphore,
     view: &(dyn Reader + Send + Sync),
     work: impl Fn(&dyn Reader) -> Result<T, E>,
 ) -> Result<T, E> {
-    if let Some(done) = glance(view, GLANCE_TIME, &work) {
+    if let Some(done) = read_inline(view, INLINE_READ_TIME, &work) {
         return done;
     }
-    let _permit = places.acquire().await;
+    let _permit = permits.acquire().await;
     let deadline = &Deadline::after(Duration::MAX);
     let view = LimitedReader {
         view,
@@ -71,21 +71,21 @@ pub(super) async fn look<T, E: From<Error>>(
     allowed(!deadline.was_missed(), done)?
 }
 
-/// Runs `work`. Stops it and returns `None` if it reads more than [`GLANCE`] records, or for longer
-/// than `max_time`.
-fn glance<T, E>(
+/// Runs `work`. Stops it and returns `None` if it reads more than [`INLINE_READ_LIMIT`] records, or
+/// for longer than `max_time`.
+fn read_inline<T, E>(
     view: &dyn Reader,
     max_time: Duration,
     work: impl Fn(&dyn Reader) -> Result<T, E>,
 ) -> Option<Result<T, E>> {
     let (records, deadline) = (AtomicUsize::new(0), &Deadline::after(max_time));
-    let may_read = |bytes| add(&records, 1 + bytes / RECORD_BYTES) <= GLANCE;
+    let may_read = |bytes| add(&records, 1 + bytes / RECORD_BYTES) <= INLINE_READ_LIMIT;
     let done = work(&LimitedReader {
         view,
         may_read,
         deadline,
     });
-    (records.into_inner() <= GLANCE && !deadline.was_missed()).then_some(done)
+    (records.into_inner() <= INLINE_READ_LIMIT && !deadline.was_missed()).then_some(done)
 }
 
 /// One request's share of the memory budget of all requests. Dropping it releases the share.
@@ -122,7 +122,7 @@ impl Drop for Memory {
 }
 
 /// Runs `work` as [`look`] does, and limits the bytes that it reads and its time. A long read first
-/// waits for one of `places`.
+/// waits for one of `permits`.
 ///
 /// # Errors
 /// Errors of [`Memory::add`] and of `work`; [`Failure::ReplyTooLong`] after reading for
@@ -130,17 +130,17 @@ impl Drop for Memory {
 /// connections.
 pub(super) async fn look_in_turn<T>(
     store: &Store,
-    places: &Semaphore,
+    permits: &Semaphore,
     view: &(dyn Reader + Send + Sync),
     work: impl Fn(&dyn Reader) -> Result<T, Failure>,
 ) -> Result<(T, Memory), Failure> {
     let work = |view: &dyn Reader| limited(view, &store.used_bytes, MAX_TIME, &work);
-    if let Some(done) = glance(view, GLANCE_TIME, work) {
+    if let Some(done) = read_inline(view, INLINE_READ_TIME, work) {
         return done;
     }
     let _open = store.open_reads.try_acquire().map_err(|_| Failure::Busy)?;
     let _own = long_read_of_connection().await;
-    let permit = tokio::time::timeout(MAX_TIME, places.acquire()).await;
+    let permit = tokio::time::timeout(MAX_TIME, permits.acquire()).await;
     let _permit = permit.map_err(|_| Failure::Busy)?;
     run_blocking(|| work(view))
 }
@@ -301,16 +301,23 @@ mod tests {
                 Ok::<_, Error>(keys.len())
             }
         };
-        let short = glance(&engine, test_support::DEADLINE, count(GLANCE));
-        assert_eq!(short.unwrap().unwrap(), GLANCE);
-        assert!(glance(&engine, test_support::DEADLINE, count(GLANCE + 1)).is_none());
+        let short = read_inline(&engine, test_support::DEADLINE, count(INLINE_READ_LIMIT));
+        assert_eq!(short.unwrap().unwrap(), INLINE_READ_LIMIT);
+        assert!(
+            read_inline(
+                &engine,
+                test_support::DEADLINE,
+                count(INLINE_READ_LIMIT + 1)
+            )
+            .is_none()
+        );
         let runtime = Builder::new_current_thread().enable_time().build().unwrap();
         runtime.block_on(async {
-            let places = Semaphore::new(0);
-            let mut all = std::pin::pin!(look(&places, &engine, count(usize::MAX)));
+            let permits = Semaphore::new(0);
+            let mut all = std::pin::pin!(look(&permits, &engine, count(usize::MAX)));
             let at_once = tokio::time::timeout(Duration::ZERO, &mut all);
             assert!(at_once.await.is_err(), "a long read needs a place");
-            places.add_permits(1);
+            permits.add_permits(1);
             assert_eq!(all.await.unwrap(), 1000);
         });
     }
@@ -341,7 +348,7 @@ mod tests {
             }
             Ok::<_, Failure>(())
         };
-        assert!(glance(&engine, max_time, scans).is_none());
+        assert!(read_inline(&engine, max_time, scans).is_none());
         let stopped = limited(&engine, &Arc::default(), max_time, scans);
         assert!(matches!(stopped, Err(Failure::ReplyTooLong)));
     }
@@ -359,7 +366,7 @@ mod tests {
             })
             .await
         };
-        let read = crate::base::connections::tests::as_client(request).await;
+        let read = crate::transport::connections::tests::as_client(request).await;
         assert!(matches!(read, Some(Err(_))), "{read:?}");
     }
 }

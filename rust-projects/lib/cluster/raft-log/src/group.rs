@@ -47,12 +47,11 @@ impl Extent {
     pub(crate) fn after(self, change: &Change<'_>) -> Result<Self, &'static str> {
         match change {
             Change::Write {
-                anew,
                 hard_state,
                 base,
                 entries,
             } => {
-                let mut next = if *anew { Self::default() } else { self };
+                let mut next = self;
                 if let Some(new) = hard_state {
                     next.hard_state = follow(next.hard_state, *new)?;
                 }
@@ -95,7 +94,6 @@ impl Extent {
                     false => Err("the moved entries are not in the log"),
                 }
             }
-            Change::Remove => Ok(Self::default()),
         }
     }
 }
@@ -156,7 +154,6 @@ impl GroupState {
                     self.replace_run(first.id.index, last.id.index, segment, size_of(entries));
                 }
             }
-            Change::Remove => {}
         }
         self.latest = seq;
     }
@@ -238,7 +235,6 @@ mod tests {
 
     fn write(indexes: std::ops::RangeInclusive<Index>) -> Change<'static> {
         Change::Write {
-            anew: false,
             hard_state: None,
             base: None,
             entries: entries(indexes).into(),

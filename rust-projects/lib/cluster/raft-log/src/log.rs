@@ -439,7 +439,6 @@ fn change(write: &Write) -> Change<'_> {
         snapshot: Some(snapshot.id),
     });
     Change::Write {
-        anew: false,
         hard_state: write.hard_state,
         base,
         entries: Cow::Borrowed(&write.entries),

@@ -150,7 +150,7 @@ pub(crate) fn decode_entries(bytes: &[u8]) -> (Entries, Option<(u64, String)>) {
             let entries = match record.change {
                 Change::Write { entries, .. } => entries.into_owned(),
                 Change::Moved(entries) => entries,
-                Change::Purge(_) | Change::Remove => continue,
+                Change::Purge(_) => continue,
             };
             let place = |entry: &Entry| (record.group, entry.id.index);
             found.extend(entries.into_iter().map(|entry| (place(&entry), entry)));

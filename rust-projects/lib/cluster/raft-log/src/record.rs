@@ -33,10 +33,8 @@ pub(crate) const LAYOUT: Layout = Layout {
 /// The change that a record makes to its group.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum Change<'a> {
-    /// Writes the content of [`raft::Write`]; with `anew`, removes the group's earlier data first.
-    /// Only earlier versions wrote records with `anew`.
+    /// Writes the content of [`raft::Write`].
     Write {
-        anew: bool,
         hard_state: Option<HardState>,
         base: Option<Base>,
         entries: Cow<'a, [Entry]>,
@@ -45,8 +43,6 @@ pub(crate) enum Change<'a> {
     Purge(Base),
     /// Entries that were copied unchanged from an old segment.
     Moved(Vec<Entry>),
-    /// Removes the group. Only earlier versions wrote such records.
-    Remove,
 }
 
 /// A decoded record of a batch.
@@ -78,9 +74,7 @@ pub(crate) struct State {
 const WRITE: u8 = 1;
 const PURGE: u8 = 2;
 const MOVED: u8 = 3;
-const REMOVE: u8 = 4;
 
-const ANEW: u8 = 1;
 const HARD_STATE: u8 = 2;
 const SNAPSHOT: u8 = 4;
 const ENTRIES: u8 = 8;
@@ -105,7 +99,6 @@ pub(crate) fn put_record(
     put_varint(out, seq - previous);
     match change {
         Change::Write {
-            anew,
             hard_state,
             base,
             entries,
@@ -113,8 +106,7 @@ pub(crate) fn put_record(
             let flag = |is_set, flag| if is_set { flag } else { 0 };
             out.push(WRITE);
             out.push(
-                flag(*anew, ANEW)
-                    | flag(hard_state.is_some(), HARD_STATE)
+                flag(hard_state.is_some(), HARD_STATE)
                     | flag(base.is_some(), SNAPSHOT)
                     | flag(!entries.is_empty(), ENTRIES),
             );
@@ -134,7 +126,6 @@ pub(crate) fn put_record(
             out.push(MOVED);
             put_entries(out, entries);
         }
-        Change::Remove => out.push(REMOVE),
     }
 }
 
@@ -162,7 +153,7 @@ fn take_change(cursor: &mut Cursor<'_>) -> Option<Change<'static>> {
     let change = match cursor.byte()? {
         WRITE => {
             let flags = cursor.byte()?;
-            if flags >= ENTRIES << 1 {
+            if flags & !(HARD_STATE | SNAPSHOT | ENTRIES) != 0 {
                 return None;
             }
             let is_set = |flag| flags & flag != 0;
@@ -179,7 +170,6 @@ fn take_change(cursor: &mut Cursor<'_>) -> Option<Change<'static>> {
                 false => Vec::new(),
             };
             Change::Write {
-                anew: is_set(ANEW),
                 hard_state,
                 base,
                 entries: entries.into(),
@@ -187,7 +177,6 @@ fn take_change(cursor: &mut Cursor<'_>) -> Option<Change<'static>> {
         }
         PURGE => Change::Purge(take_base(cursor)?),
         MOVED => Change::Moved(take_entries(cursor)?),
-        REMOVE => Change::Remove,
         _ => return None,
     };
     Some(change)
@@ -480,21 +469,18 @@ mod tests {
     fn change() -> impl Strategy<Value = Change<'static>> {
         let some_entries = prop_oneof![entries(0), entries(5)];
         let write = (
-            any::<bool>(),
             prop::option::of(hard_state()),
             prop::option::of(base()),
             some_entries,
         );
         prop_oneof![
-            write.prop_map(|(anew, hard_state, base, entries)| Change::Write {
-                anew,
+            write.prop_map(|(hard_state, base, entries)| Change::Write {
                 hard_state,
                 base,
                 entries: entries.into(),
             }),
             base().prop_map(Change::Purge),
             entries(5).prop_map(Change::Moved),
-            Just(Change::Remove),
         ]
     }
 

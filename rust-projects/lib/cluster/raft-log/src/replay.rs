@@ -157,24 +157,15 @@ impl Replay {
             previous,
             change,
         } = record;
-        if change == Change::Remove {
-            self.groups.remove(&group);
-            return;
-        }
         let latest = self.groups.get(&group).map_or(0, |m| m.state.latest);
-        let lost = (previous != latest && previous != 0).then(|| self.blame(previous));
+        let lost = (previous != latest).then(|| self.blame(previous));
         let seq = self.seq;
         let member = self.groups.entry(group).or_default();
-        if previous == 0 && latest != 0 {
-            // This record is the first one of a new group, so a lost record must have removed the
-            // old group with this id.
-            *member = Member::default();
-        }
         if let Some(place) = lost {
             member.lost = Some(Lost::everything(place));
         }
         member.confirmed = seq;
-        if member.state.damage.is_some() && !matches!(change, Change::Write { anew: true, .. }) {
+        if member.state.damage.is_some() {
             member.state.latest = seq;
             return;
         }
@@ -281,19 +272,12 @@ impl Member {
             self.state.latest = seq;
             return;
         }
-        if let Change::Write { anew: true, .. } = change {
-            *self = Self {
-                confirmed: seq,
-                ..Self::default()
-            };
-        }
         if let (
             Some(lost),
             Change::Write {
                 hard_state,
                 base,
                 entries,
-                ..
             },
         ) = (&mut self.lost, &change)
         {
@@ -318,7 +302,6 @@ impl Member {
             }
             Change::Purge(base) => self.entries = self.entries.split_off(&(base.last.index + 1)),
             Change::Moved(entries) => self.insert(entries),
-            Change::Remove => {}
         }
     }
 
@@ -375,73 +358,5 @@ impl Member {
         run.take_while(|((index, _), expected)| index == expected)
             .map(|((_, entry), _)| entry)
             .collect()
-    }
-}
-
-/// Tests of records that only earlier versions wrote. Such a record removes a group, or removes its
-/// earlier data.
-#[cfg(test)]
-mod tests {
-    use raft::HardState;
-
-    use super::*;
-
-    fn place() -> Place {
-        Place {
-            segment: 1,
-            offset: 64,
-            what: "a record cannot be decoded".into(),
-        }
-    }
-
-    /// Returns a batch that sets the term of group 1 to `term`; with `anew`, it first removes the
-    /// group's earlier data. `previous` is the number of the batch with the group's previous
-    /// record.
-    fn batch(previous: u64, anew: bool, term: u64) -> Content {
-        let change = Change::Write {
-            anew,
-            hard_state: Some(HardState {
-                term,
-                voted_for: None,
-            }),
-            base: None,
-            entries: Vec::<Entry>::new().into(),
-        };
-        Content::Batch(vec![Record {
-            group: 1,
-            previous,
-            change,
-        }])
-    }
-
-    #[test]
-    fn damaged_raft_group_is_repaired_by_replacing_its_data() {
-        for anew in [false, true] {
-            let damaged = GroupState {
-                latest: 3,
-                damage: Some(place()),
-                ..GroupState::default()
-            };
-            let state = State {
-                unlisted: None,
-                groups: BTreeMap::from([(1, damaged)]),
-            };
-            let mut replay = Replay::default();
-            replay.frame(2, 32, 3, Content::State(state));
-            replay.frame(2, 128, 4, batch(3, anew, 1));
-            let found = replay.finish(Path::new("/raft")).recovered;
-            assert_eq!(found.groups[&1].health == Health::Intact, anew);
-        }
-    }
-
-    #[test]
-    fn lost_removal_record_does_not_damage_a_recreated_group() {
-        let mut replay = Replay::default();
-        replay.frame(1, 32, 1, batch(0, false, 5));
-        replay.bad(place());
-        replay.frame(1, 128, 3, batch(0, false, 1));
-        let found = replay.finish(Path::new("/raft")).recovered;
-        assert_eq!(found.groups[&1].health, Health::Intact);
-        assert_eq!(found.groups[&1].hard_state.term, 1);
     }
 }

@@ -4,10 +4,10 @@
 use raft::{NodeId, Time};
 
 use crate::event::PeerMessage;
-use crate::machine::MachineError;
 use crate::record::Body;
 use crate::registry::Member;
 use crate::replica::Replica;
+use crate::state_machine::StateMachineError;
 
 /// The time at which this server next announces its address and version. Nothing is sent if the
 /// members already know the current values.
@@ -49,7 +49,7 @@ impl Replica {
     /// Sends the announcement to the leader, or to all members if this server does not know the
     /// leader. A member that does not know this server's address cannot send it any messages,
     /// so the server may not learn of the leader otherwise.
-    pub(crate) fn retry_announcement(&mut self) -> Result<(), MachineError> {
+    pub(crate) fn retry_announcement(&mut self) -> Result<(), StateMachineError> {
         let now = self.now.time;
         let Some(own) = self
             .unannounced()
@@ -77,7 +77,11 @@ impl Replica {
 
     /// Handles the address and version that a member has announced. If one of them is new, the
     /// leader proposes a log entry with both.
-    pub(crate) fn announced(&mut self, from: NodeId, member: Member) -> Result<(), MachineError> {
+    pub(crate) fn announced(
+        &mut self,
+        from: NodeId,
+        member: Member,
+    ) -> Result<(), StateMachineError> {
         let registry = self.machine.registry();
         let is_news = registry.get(from) != Some(&member) && registry.admits(from, &member).is_ok();
         let mut members = self.core.configuration().1.members();

@@ -15,16 +15,15 @@ use std::sync::Arc;
 
 use attestation::{Address, Claim, Committee, Handover, Hash, Signature, quorum};
 use bytes::{BufMut, Bytes};
-use commands::keyspace::VALUE_OVERHEAD_BYTES;
 use commands::{Command, Database};
 use raft::{Configuration, Entry, Index, NodeId, Payload};
 use resp::Reply;
 use storage::{Batch, Reader};
 
 use crate::codec::{Decoder, Malformed, put_len, put_optional_bytes};
-use crate::machine::{Machine, MachineError, malformed};
 use crate::record::{Body, Record, Request};
 use crate::replica::Replica;
+use crate::state_machine::{StateMachine, StateMachineError, malformed};
 
 /// The key under which the state is stored. No user's key begins with this byte.
 pub(crate) const STATE_KEY: &[u8] = b"c";
@@ -202,7 +201,7 @@ impl Attestation {
         }
     }
 
-    pub(crate) fn load(reader: &dyn Reader) -> Result<Self, MachineError> {
+    pub(crate) fn load(reader: &dyn Reader) -> Result<Self, StateMachineError> {
         match reader.get(STATE_KEY)? {
             None => Ok(Self::default()),
             Some(bytes) => Self::decode(bytes).map_err(malformed("state of attestation")),
@@ -290,7 +289,7 @@ fn handover(decoder: &mut Decoder) -> Result<Handover, Malformed> {
 /// when the server restarts.
 pub(crate) type RecentClaims = VecDeque<(Index, Hash)>;
 
-impl Machine {
+impl StateMachine {
     /// Returns the state of attestation at the last applied entry.
     #[must_use]
     pub fn attestation(&self) -> &Arc<Attestation> {
@@ -313,7 +312,7 @@ impl Machine {
         members: Configuration,
         batch: &mut Batch,
     ) {
-        self.own.configuration = members;
+        self.apply_state.configuration = members;
         self.change_attestation(batch, |state| {
             (state.prefix, state.cluster) = (prefix, cluster);
         });
@@ -327,7 +326,7 @@ impl Machine {
     ) {
         let mut state = Attestation::clone(&self.attestation);
         change(&mut state);
-        state.follow(&self.own.configuration);
+        state.follow(&self.apply_state.configuration);
         if state.prefix != self.attestation.prefix {
             self.claims = RecentClaims::new();
         }
@@ -344,7 +343,7 @@ impl Machine {
         (node, index): (NodeId, Index),
         reader: &dyn Reader,
         batch: &mut Batch,
-    ) -> Result<Reply, MachineError> {
+    ) -> Result<Reply, StateMachineError> {
         match request {
             AttestRequest::Claim(key) => return self.claim(key, index, reader),
             AttestRequest::Register(address) => self.change_attestation(batch, |state| {
@@ -367,10 +366,10 @@ impl Machine {
         key: Bytes,
         index: Index,
         reader: &dyn Reader,
-    ) -> Result<Reply, MachineError> {
+    ) -> Result<Reply, StateMachineError> {
         let context = self
-            .own
-            .moment(&self.local)
+            .apply_state
+            .execution_context(&self.local)
             .context(reader, Database::default());
         let read = |name: &'static str| {
             let args = [name.into(), key.clone()];
@@ -381,13 +380,7 @@ impl Machine {
         if let Err(refusal) = self.attestation.admit(&key) {
             return Ok(refusal);
         }
-        // Release 0.1 stored even the largest value in one record, and STRLEN would read all of it.
-        let head = Database::default().value_key(&key);
-        let head_bytes = match reader.known_len(&head) {
-            Some(len) => len,
-            None => reader.get(&head)?.map_or(0, |head| head.len()),
-        };
-        if head_bytes > MAX_ATTESTED_BYTES + VALUE_OVERHEAD_BYTES || !fits(read("STRLEN")?) {
+        if !fits(read("STRLEN")?) {
             return Ok(Reply::error(format!(
                 "ERR only values of up to {MAX_ATTESTED_BYTES} bytes can be attested: store the hash of a longer value"
             )));
@@ -401,7 +394,11 @@ impl Machine {
         let claim = Claim {
             epoch: committee.epoch,
             index,
-            time_ms: self.own.moment(&self.local).now.unix_ms(),
+            time_ms: self
+                .apply_state
+                .execution_context(&self.local)
+                .now
+                .unix_ms(),
             key,
             value,
         };
@@ -435,39 +432,3 @@ impl Replica {
 /// The error reply to ATTEST while attestation is off.
 pub const ATTESTATION_IS_OFF: &str =
     "ERR attestation is off: turn it on with `kvs-admin cluster attest --prefix PREFIX`";
-
-#[cfg(test)]
-mod tests {
-    use storage::Engine;
-    use storage::file::fault::{Fault, FaultFs, Operation};
-    use storage::kvs::{LogEngine, Options};
-
-    use super::*;
-
-    #[test]
-    fn long_value_of_release_0_1_is_refused_without_reading_it() {
-        let disk = FaultFs::new();
-        let options = Options {
-            files: Arc::new(disk.clone()),
-            background: false,
-            ..Options::small()
-        };
-        let engine = Arc::new(LogEngine::open(std::path::Path::new("/state"), options).unwrap());
-        let (members, mut batch) = (Configuration::of_voters([1]), Batch::new());
-        let mut machine = Machine::open(engine.clone(), &members).unwrap();
-        machine.set_prefix(Some(Bytes::new()), 1, members, &mut batch);
-        commands::keyspace::set(&mut batch, b"long", &vec![0; 200_000], None);
-        commands::keyspace::set(
-            &mut batch,
-            b"short",
-            &[0; MAX_ATTESTED_BYTES],
-            Some(1 << 60),
-        );
-        engine.write(&batch).unwrap();
-        let mut claim = |key: &'static str| machine.claim(key.into(), 1, &*engine);
-        assert!(matches!(claim("short"), Ok(Reply::Array(_))));
-        disk.fail_from(1, Fault::Io, |it| matches!(it, Operation::Read { .. }));
-        assert!(matches!(claim("long"), Ok(Reply::Error(_))));
-        claim("short").unwrap_err();
-    }
-}

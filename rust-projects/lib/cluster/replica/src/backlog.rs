@@ -1,4 +1,4 @@
-//! Limits the work that waits in the log. Applies since cluster version 0.2.
+//! Limits the work that waits in the log.
 //!
 //! A short request such as `COPY a b` can read and write hundreds of megabytes. The leader does not
 //! know this when it proposes the request, because the cost depends on the entries before it.
@@ -17,7 +17,7 @@
 //! So expensive requests enter the log only as fast as the leader applies them, and other requests
 //! are never refused because of them.
 
-use crate::decide::Bounds;
+use crate::executor::Bounds;
 use crate::record::Request;
 
 /// Expensive requests are refused when the backlog has reached this many bytes.

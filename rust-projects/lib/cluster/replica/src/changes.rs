@@ -12,7 +12,7 @@
 //!
 //!   (the caller computes changes from a snapshot of the engine)
 //!
-//!   Event::Decided  -->  Answer::Done       the changes were applied
+//!   Event::Changes  -->  Answer::Done       the changes were applied
 //!                   -->  Answer::Refused    not applied: this server no longer leads in term 7
 //!                   -->  Answer::Stale      not applied: the region's epoch has changed
 //!                   -->  Answer::Unknown    leadership ended after the changes were proposed: the next leader may still apply them
@@ -28,10 +28,10 @@ use raft::{Index, LogId, Refused, Term};
 use storage::Batch;
 
 use crate::event::{Answer, Client};
-use crate::machine::{MachineError, StateEngine};
 use crate::record::Body;
 use crate::region::Epoch;
 use crate::replica::Replica;
+use crate::state_machine::{StateEngine, StateMachineError};
 
 /// Changes to the state, with the term and the region's epoch for which they are valid.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -70,12 +70,12 @@ impl PartialEq for Lead {
 
 /// Clients that wait for the outcome of changes that this leader has proposed.
 #[derive(Debug, Default)]
-pub(crate) struct Decided {
+pub(crate) struct PendingChanges {
     term: Term,
     pending: BTreeMap<Index, Client>,
 }
 
-impl Decided {
+impl PendingChanges {
     pub(crate) fn is_empty(&self) -> bool {
         self.pending.is_empty()
     }
@@ -87,15 +87,15 @@ impl Replica {
         self.is_leader() && self.core.hard_state().term == term
     }
 
-    pub(crate) fn take_decided(
+    pub(crate) fn take_changes(
         &mut self,
-        decided: Vec<(Client, Changes)>,
-    ) -> Result<(), MachineError> {
+        proposals: Vec<(Client, Changes)>,
+    ) -> Result<(), StateMachineError> {
         if self.scripts.holds_log() {
-            self.scripts.changes.extend(decided);
+            self.scripts.changes.extend(proposals);
             return Ok(());
         }
-        let (mut good, stale): (Vec<_>, Vec<_>) = decided
+        let (mut good, stale): (Vec<_>, Vec<_>) = proposals
             .into_iter()
             .partition(|(_, changes)| self.leads_in(changes.term));
         let why = Refused::NotLeader(self.core.leader());
@@ -123,9 +123,9 @@ impl Replica {
                 .for_each(|client| self.refuse(client, why)),
             // Answer the clients later, when their changes are applied.
             Ok(last) => {
-                self.decided.term = last.term;
+                self.changes.term = last.term;
                 let first = last.index + 1 - clients.len() as u64;
-                self.decided.pending.extend((first..).zip(clients));
+                self.changes.pending.extend((first..).zip(clients));
             }
         }
         Ok(())
@@ -133,11 +133,11 @@ impl Replica {
 
     /// Answers the client whose changes are in entry `id`. `were_applied` is false if the changes
     /// were skipped because the region's epoch had changed.
-    pub(crate) fn decided_applied(&mut self, id: LogId, were_applied: bool) {
-        if id.term != self.decided.term {
+    pub(crate) fn changes_applied(&mut self, id: LogId, were_applied: bool) {
+        if id.term != self.changes.term {
             return;
         }
-        if let Some(client) = self.decided.pending.remove(&id.index) {
+        if let Some(client) = self.changes.pending.remove(&id.index) {
             let answer = match were_applied {
                 true => Answer::Done(id),
                 false => Answer::Stale,
@@ -149,8 +149,8 @@ impl Replica {
     /// Answers all waiting clients with [`Answer::Unknown`] if this server is no longer the leader.
     /// It cannot find out whether their changes will be committed.
     pub(crate) fn retry_changes(&mut self) {
-        if !self.decided.is_empty() && !self.leads_in(self.decided.term) {
-            let pending = std::mem::take(&mut self.decided.pending);
+        if !self.changes.is_empty() && !self.leads_in(self.changes.term) {
+            let pending = std::mem::take(&mut self.changes.pending);
             let answers = &mut self.actions.answers;
             answers.extend(
                 pending

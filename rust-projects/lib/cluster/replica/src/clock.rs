@@ -11,21 +11,17 @@
 //! - If the wall clocks of a majority have jumped together, the leader proposes a new offset for
 //!   the Unix time.
 //! - If only the leader's wall clock is wrong, the leader transfers its leadership.
-//!
-//! At cluster version 0.1, servers exchange no clocks, and log entries contain the wall clock of
-//! the leader.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use commands::Version;
 use commands::clock::{JUMP_DELAY, JumpDetector, MAX_SKEW_MS, SteadyClock, StoreTime};
 use raft::{Input, NodeId, Time};
 
 use crate::event::PeerMessage;
-use crate::machine::MachineError;
 use crate::record::Body;
 use crate::replica::Replica;
+use crate::state_machine::StateMachineError;
 
 /// Time between two requests for the clocks of the voters.
 const INTERVAL: Duration = Duration::from_secs(1);
@@ -102,9 +98,7 @@ impl Replica {
     #[must_use]
     pub fn time(&self) -> Option<StoreTime> {
         let applied = self.machine.time();
-        let Some(clock) = self.clocks.steady else {
-            return self.uses_wall_clock().then_some(applied);
-        };
+        let clock = self.clocks.steady?;
         let steady_ms = clock.read(self.now.time).max(applied.steady_ms);
         Some(StoreTime {
             steady_ms,
@@ -112,7 +106,7 @@ impl Replica {
         })
     }
 
-    /// Returns this server's steady clock; `None` at cluster version 0.1, and for a short time
+    /// Returns this server's steady clock; `None` for a short time
     /// after a start.
     #[must_use]
     pub fn steady_clock(&self) -> Option<SteadyClock> {
@@ -123,7 +117,7 @@ impl Replica {
     /// time; `None` without a steady clock.
     #[must_use]
     pub fn clock_skew_ms(&self) -> Option<i64> {
-        let time = self.clocks.steady.and(self.time())?;
+        let time = self.time()?;
         Some(time.skew_ms(self.now.wall_ms))
     }
 
@@ -138,23 +132,6 @@ impl Replica {
         })
     }
 
-    /// Returns the time for a new log entry.
-    pub(crate) fn entry_time(&self) -> Option<StoreTime> {
-        match self.uses_wall_clock() {
-            true => Some(StoreTime::at(self.now.wall_ms)),
-            false => self.time(),
-        }
-    }
-
-    /// Returns true if the cluster version is 0.1 and no unapplied log entry can raise it.
-    fn uses_wall_clock(&self) -> bool {
-        self.machine.version() == Version::V0_1
-            && self.proposed_version.0 != self.core.hard_state().term
-            && (self.has_applied_current_term()
-                || self.leads_on_full_disk()
-                    && self.machine.time_after(self.core.entries()).0 == Version::V0_1)
-    }
-
     /// Returns true if this leader has no space to apply its log. It needs the time nevertheless,
     /// to propose deletions.
     fn leads_on_full_disk(&self) -> bool {
@@ -167,8 +144,7 @@ impl Replica {
 
     pub(crate) fn clock_deadline(&self) -> Option<Time> {
         // Without a leader, the cluster serves no requests, so a server needs no time.
-        let is_needed = self.machine.version() >= Version::V0_2 && self.core.leader().is_some();
-        is_needed.then_some(self.clocks.next_request)
+        self.core.leader().map(|_| self.clocks.next_request)
     }
 
     pub(crate) fn receive_clock_message(&mut self, from: NodeId, message: ClockMessage) {
@@ -213,7 +189,7 @@ impl Replica {
                     self.follow_steady_clocks(self.clocks.steady.unwrap_or(lower));
                 }
             }
-            ClockMessage::Expire => self.upkeep.expire_at(now),
+            ClockMessage::Expire => self.maintenance.expire_at(now),
         }
     }
 
@@ -249,7 +225,7 @@ impl Replica {
     /// Asks the leader to remove expired keys without waiting for its next regular search.
     pub(crate) fn request_expiry(&mut self) {
         if self.is_leader() {
-            self.upkeep.expire_at(self.now.time);
+            self.maintenance.expire_at(self.now.time);
         } else if let Some(leader) = self.core.leader() {
             let message = PeerMessage::Clock(ClockMessage::Expire);
             self.actions.messages.push((leader, message));
@@ -257,7 +233,7 @@ impl Replica {
     }
 
     /// Updates the steady clock, and compares the wall clocks if that is due.
-    pub(crate) fn keep_time(&mut self) -> Result<(), MachineError> {
+    pub(crate) fn keep_time(&mut self) -> Result<(), StateMachineError> {
         let now = self.now.time;
         let applied_ms = self.machine.time().steady_ms;
         match self.clocks.steady {
@@ -302,10 +278,9 @@ impl Replica {
 
     /// Starts the steady clock if this server is the leader, and a majority has replied that it
     /// does not know the steady time either.
-    fn start_steady_clock(&mut self) -> Result<(), MachineError> {
-        let may_start = self.is_leader()
-            && self.machine.version() >= Version::V0_2
-            && (self.has_applied_current_term() || self.leads_on_full_disk());
+    fn start_steady_clock(&mut self) -> Result<(), StateMachineError> {
+        let may_start =
+            self.is_leader() && (self.has_applied_current_term() || self.leads_on_full_disk());
         let Some(wall_ms) = may_start.then(|| self.median_wall_ms()).flatten() else {
             return Ok(());
         };
@@ -314,7 +289,7 @@ impl Replica {
         if !is_agreed && now < *self.clocks.waiting_since.get_or_insert(now) + INTERVAL {
             return Ok(());
         }
-        let (_, stopped) = self.machine.time_after(self.core.entries());
+        let stopped = self.machine.time_after(self.core.entries());
         let resumed = stopped.resume(wall_ms);
         self.clocks.steady = Some(SteadyClock::new(now, resumed.steady_ms));
         if is_agreed && resumed.offset_ms != stopped.offset_ms {
@@ -325,7 +300,7 @@ impl Replica {
 
     /// On the leader, handles wall clocks that have differed from the cluster's Unix time for
     /// [`JUMP_DELAY`]: the clocks of a majority, or the leader's own clock.
-    fn compare_wall_clocks(&mut self) -> Result<(), MachineError> {
+    fn compare_wall_clocks(&mut self) -> Result<(), StateMachineError> {
         let agreed = self.median_wall_ms().filter(|&ms| self.majority_shows(ms));
         let (Some(wall_ms), Some(time), true) = (agreed, self.time(), self.is_leader()) else {
             self.clocks.majority_jump = JumpDetector::default();
@@ -352,7 +327,7 @@ impl Replica {
         Ok(())
     }
 
-    fn propose_offset(&mut self, time: StoreTime) -> Result<(), MachineError> {
+    fn propose_offset(&mut self, time: StoreTime) -> Result<(), StateMachineError> {
         // If the time goes back, expired keys that are still stored would exist again. So `Advance`
         // must remove all of them first. On a full disk, the applied state does not show
         // which keys these are.

@@ -10,9 +10,9 @@ use raft::{
 };
 use resp::Reply;
 
+use crate::admin::{AdminCommand, MembershipError};
 use crate::changes::{Changes, Lead};
 use crate::clock::ClockMessage;
-use crate::orders::{MembershipError, Order};
 use crate::record::{Request, RequestId};
 use crate::registry::{Member, Registry};
 use crate::space::Space;
@@ -50,7 +50,7 @@ pub enum Event {
     /// only if the leader's term and the region's epoch have not changed. The answer is
     /// [`Answer::Done`], [`Answer::Stale`], [`Answer::Refused`] or, if leadership has ended,
     /// [`Answer::Unknown`].
-    Decided(Vec<(Client, Changes)>),
+    Changes(Vec<(Client, Changes)>),
     /// The result of a job from [`crate::Replica::take_job`].
     Executed(crate::JobResult),
     /// Asks whether this server is the leader. The answer is [`Answer::Leads`] once the server has
@@ -94,7 +94,7 @@ pub enum Event {
         to: NodeId,
     },
     /// A command of an operator, with an id for the answer.
-    Order(Client, Order),
+    AdminCommand(Client, AdminCommand),
     /// A request to stop this server. The server first transfers its leadership and finishes the
     /// clients' requests. [`Actions::stop`] then tells the caller to end the process.
     Stop,
@@ -138,8 +138,8 @@ pub enum PeerMessage {
     },
     /// The number of bytes that the sender can still accept for its disk. Only servers with little
     /// space send this message.
-    Room(u64),
-    /// A message about the time. Needs cluster version 0.2.
+    Headroom(u64),
+    /// A message about the time.
     Clock(ClockMessage),
     /// The sender's address and version.
     Announce(Member),
@@ -215,7 +215,7 @@ pub struct Settings {
     /// the leader.
     pub retry: Duration,
     /// Time after which a request without an answer fails.
-    pub give_up: Duration,
+    pub request_timeout: Duration,
     /// Maximum size of the reply to a read that is not in the log, in bytes. A fixed limit applies
     /// too. Servers may use different values.
     pub read_reply_bytes: usize,
@@ -256,7 +256,7 @@ impl Settings {
             raft: raft::Config::new(id),
             member: None,
             retry: Duration::from_millis(500),
-            give_up: Duration::from_secs(5),
+            request_timeout: Duration::from_secs(5),
             read_reply_bytes: usize::MAX,
             apply_bytes: 64 << 20,
             flush_bytes: 32 << 20,

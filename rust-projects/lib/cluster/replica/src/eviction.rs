@@ -3,14 +3,13 @@
 //! Followers tell the leader which keys their clients read.
 
 use bytes::Bytes;
-use commands::Version;
 use commands::eviction::Eviction;
 use storage::{Batch, Reader};
 
 use crate::event::PeerMessage;
-use crate::machine::{Machine, MachineError};
 use crate::record::Body;
 use crate::replica::Replica;
+use crate::state_machine::{StateMachine, StateMachineError};
 
 impl Replica {
     /// Passes the memory limit to the state machine, which loses it with each snapshot. On a
@@ -21,12 +20,11 @@ impl Replica {
         };
         self.machine.local.limit_memory(limit);
         if let Some(leader) = self.core.leader().filter(|_| !self.is_leader())
-            && self.machine.version() > Version::V0_1
-            && self.upkeep.next_read_report <= self.now.time
+            && self.maintenance.next_read_report <= self.now.time
         {
             let keys = self.machine.local.take_reads();
             if !keys.is_empty() {
-                self.upkeep.next_read_report = self.now.time + self.settings.expiry_interval;
+                self.maintenance.next_read_report = self.now.time + self.settings.expiry_interval;
                 self.actions
                     .messages
                     .push((leader, PeerMessage::UsedKeys(keys)));
@@ -35,7 +33,7 @@ impl Replica {
     }
 
     /// Handles a follower's report of the keys that its clients have read.
-    pub(crate) fn keys_were_used(&self, keys: &[Bytes]) -> Result<(), MachineError> {
+    pub(crate) fn keys_were_used(&self, keys: &[Bytes]) -> Result<(), StateMachineError> {
         Ok(self
             .machine
             .local
@@ -43,7 +41,7 @@ impl Replica {
     }
 }
 
-impl Machine {
+impl StateMachine {
     /// Returns the number of keys that this server has evicted since its start.
     #[must_use]
     pub fn evicted_keys(&self) -> u64 {
@@ -52,14 +50,12 @@ impl Machine {
 
     /// Returns the log entry that the leader must propose because of its memory limit, if there is
     /// one.
-    pub(crate) fn next_eviction(&self) -> Result<Option<Body>, MachineError> {
-        if self.version() == Version::V0_1 {
-            return Ok(None);
-        }
+    pub(crate) fn next_eviction(&self) -> Result<Option<Body>, StateMachineError> {
         let eviction = self
             .local
             .plan_eviction(self.engine.latest(), self.time())?;
-        let has_effect = !eviction.victims.is_empty() || eviction.is_full != self.own.is_full;
+        let has_effect =
+            !eviction.victims.is_empty() || eviction.is_full != self.apply_state.is_full;
         Ok(has_effect.then_some(Body::Evict(eviction)))
     }
 
@@ -68,9 +64,9 @@ impl Machine {
         eviction: &Eviction,
         reader: &dyn Reader,
         batch: &mut Batch,
-    ) -> Result<(), MachineError> {
+    ) -> Result<(), StateMachineError> {
         self.evicted_keys += eviction.apply(reader, batch)?;
-        self.own.is_full = eviction.is_full;
+        self.apply_state.is_full = eviction.is_full;
         Ok(())
     }
 }

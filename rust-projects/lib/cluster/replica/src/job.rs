@@ -11,9 +11,9 @@ use raft::{Index, LogId};
 use resp::{Protocol, Reply};
 use storage::{Batch, Reader};
 
-use crate::decide::{self, Bounds, Moment, op_bytes};
-use crate::machine::{Machine, MachineError, MachineMetadata};
+use crate::executor::{self, Bounds, ExecutionContext, op_bytes};
 use crate::record::{Request, RequestId};
+use crate::state_machine::{ApplyState, StateMachine, StateMachineError};
 use crate::watches::{self, KnownWatches};
 
 /// Maximum size of the changes and replies of one request. They are one log entry, which must fit
@@ -42,7 +42,7 @@ pub(crate) struct Executed {
 /// Requests that the leader must execute, and the state that they need.
 pub struct Job {
     /// The state machine's own values at the time of the job.
-    own: MachineMetadata,
+    apply_state: ApplyState,
     view: Box<dyn Reader + Send + Sync>,
     local: Arc<LocalState>,
     watches: KnownWatches,
@@ -50,14 +50,14 @@ pub struct Job {
     read_replies: usize,
     /// `None` for a request that was sent again after it was executed.
     requests: Vec<Option<Request>>,
-    /// See [`Moment::demand`].
-    demand: Weak<()>,
+    /// See [`ExecutionContext::cancellation_token`].
+    cancellation_token: Weak<()>,
 }
 
 impl std::fmt::Debug for Job {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.debug_struct("Job")
-            .field("base", &self.own.applied)
+            .field("base", &self.apply_state.applied)
             .finish_non_exhaustive()
     }
 }
@@ -76,37 +76,39 @@ pub struct JobResult {
 
 impl Job {
     pub(crate) fn new<'a>(
-        machine: &Machine,
+        machine: &StateMachine,
         stamp_ms: u64,
         requests: impl Iterator<Item = (RequestId, &'a Request)>,
-        demand: Weak<()>,
-    ) -> Result<Self, MachineError> {
+        cancellation_token: Weak<()>,
+    ) -> Result<Self, StateMachineError> {
         // Skip exactly the requests that the state machine would skip, because later requests see
         // the changes of earlier ones.
-        let mut own = machine.own.clone();
+        let mut apply_state = machine.apply_state.clone();
         let requests: Vec<_> = requests
-            .map(|(origin, request)| own.sessions.admit(&origin).then(|| request.clone()))
+            .map(|(origin, request)| apply_state.sessions.admit(&origin).then(|| request.clone()))
             .collect();
-        own.pass(stamp_ms);
+        apply_state.pass(stamp_ms);
         let ids = requests.iter().flatten().filter_map(watches::ids).flatten();
         Ok(Self {
             view: machine.engine.snapshot()?,
             local: Arc::clone(&machine.local),
-            watches: machine.watches.copy(ids, own.moment(&machine.local).now),
+            watches: machine
+                .watches
+                .copy(ids, apply_state.execution_context(&machine.local).now),
             read_replies: machine.bounds.read_replies,
-            own,
+            apply_state,
             requests,
-            demand,
+            cancellation_token,
         })
     }
 
     /// Executes the requests in order. Changes nothing but the interpreter.
     #[must_use]
     pub fn run(mut self, scripts: &dyn Scripts) -> JobResult {
-        let moment = Moment {
+        let execution = ExecutionContext {
             scripts: Some(scripts),
-            demand: Some(&self.demand),
-            ..self.own.moment(&self.local)
+            cancellation_token: Some(&self.cancellation_token),
+            ..self.apply_state.execution_context(&self.local)
         };
         let mut overlay = Overlay::new(&*self.view);
         let (mut time, mut bytes, mut executed) = (Duration::ZERO, 0, Vec::new());
@@ -115,9 +117,9 @@ impl Job {
                 let watches = watches::ids(request).unwrap_or_default();
                 let result = match watches
                     .iter()
-                    .all(|&id| self.watches.unchanged(id, moment.now).is_some())
+                    .all(|&id| self.watches.unchanged(id, execution.now).is_some())
                 {
-                    true => execute(request, &overlay, moment, self.read_replies, &mut bytes),
+                    true => execute(request, &overlay, execution, self.read_replies, &mut bytes),
                     false => Err(Reply::Null),
                 };
                 let (batch, replies) =
@@ -136,8 +138,8 @@ impl Job {
             }
         }
         JobResult {
-            base: self.own.applied,
-            stamp_ms: moment.now.steady_ms,
+            base: self.apply_state.applied,
+            stamp_ms: execution.now.steady_ms,
             executed,
         }
     }
@@ -148,7 +150,7 @@ impl Job {
 fn execute(
     request: &Request,
     reader: &dyn Reader,
-    moment: Moment<'_>,
+    execution: ExecutionContext<'_>,
     read_replies: usize,
     work: &mut usize,
 ) -> Result<(Batch, Bytes), Reply> {
@@ -159,23 +161,23 @@ fn execute(
         read_replies,
         ..Bounds::default()
     };
-    let run = || decide::apply(request, reader, moment, bounds, true, &mut batch);
+    let run = || executor::apply(request, reader, execution, bounds, true, &mut batch);
     // The leader waits for the job's result, so even a panic in the interpreter must give one.
-    let mut decided = catch_unwind(AssertUnwindSafe(run))
+    let mut effects = catch_unwind(AssertUnwindSafe(run))
         .map_err(|_| {
             Reply::error("ERR internal error; nothing was done, see the leader's log output")
         })?
         .map_err(|error| Reply::error(format!("ERR {error}; nothing was done")))?;
-    if let (Some(_), Some(last)) = (watches::ids(request), decided.replies.last_mut()) {
+    if let (Some(_), Some(last)) = (watches::ids(request), effects.replies.last_mut()) {
         *last = Reply::OK;
     }
-    let replies = Reply::Array(decided.replies);
+    let replies = Reply::Array(effects.replies);
     let written: usize = batch
         .ops()
         .iter()
         .map(|op| OP_OVERHEAD_BYTES + op_bytes(op))
         .sum();
-    *work += decided.read_bytes + written;
+    *work += effects.read_bytes + written;
     let fits = |bytes: usize| written + bytes <= MAX_ENTRY_BYTES;
     match fits(replies.memory_bytes()).then(|| encode(&replies)) {
         Some(encoded) if fits(encoded.len()) => {

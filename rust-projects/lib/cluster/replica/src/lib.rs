@@ -38,7 +38,7 @@
 //!                          '<- when applied up to --' index
 //! ```
 //!
-//! - `machine` applies the log, and `decide` computes the effects of a request's commands.
+//! - `state_machine` applies the log, and `executor` computes the effects of a request's commands.
 //! - `requests` and `reads` are the two paths above; `sessions` recognises requests that were
 //!   already applied.
 //! - `changes` are computed by callers outside of this crate, and applied only if the same leader
@@ -46,28 +46,27 @@
 //! - `scripts` and `job` execute scripts and watched transactions on the leader; `watches` knows
 //!   which watched keys have changed.
 //! - `clock` keeps the time by which keys expire.
-//! - `upkeep` expires keys, flushes the engine, compacts the log and compares hashes. `space`
+//! - `maintenance` expires keys, flushes the engine, compacts the log and compares hashes. `space`
 //!   handles full disks.
 //! - `snapshot` is the whole state for another server or a backup, `stream` its encoding, and
 //!   `staging` receives it.
 //! - `registry` holds the members' addresses, and `announce` keeps them current. `upgrade` raises
 //!   the cluster version.
 //! - `attest` decides what the servers sign for light clients.
-//! - `orders` handles the commands of operators, and `stopping` a graceful stop.
+//! - `admin` handles the commands of operators, and `stopping` a graceful stop.
 
+mod admin;
 mod announce;
 mod attest;
 mod backlog;
-mod chain;
 mod changes;
 mod clock;
 mod codec;
-mod decide;
 mod event;
 mod eviction;
+mod executor;
 mod job;
-mod machine;
-mod orders;
+mod maintenance;
 mod reads;
 mod record;
 mod region;
@@ -79,20 +78,21 @@ mod sessions;
 mod snapshot;
 mod space;
 mod staging;
+mod state_hash;
+mod state_machine;
 mod stopping;
 mod stream;
 mod upgrade;
-mod upkeep;
+mod version;
 mod watches;
 
+pub use admin::{AdminCommand, MAX_PROMOTION_LAG, MembershipError};
 pub use attest::{ATTESTATION_IS_OFF, AttestRequest, Attestation, MAX_ATTESTED_BYTES};
 pub use changes::{Changes, Lead};
 pub use clock::{ClockMessage, ClockRequest};
 pub use codec::Malformed;
 pub use event::{Actions, Answer, Client, Event, Now, PeerMessage, Settings};
 pub use job::{Job, JobResult};
-pub use machine::{FORMAT, Machine, MachineError, StateEngine};
-pub use orders::{MAX_PROMOTION_LAG, MembershipError, Order};
 pub use record::{Request, RequestId, origin_of};
 pub use region::Epoch;
 pub use registry::{Member, Registry};
@@ -101,7 +101,8 @@ pub use sessions::WINDOW;
 pub use snapshot::{Restore, Snapshot};
 pub use space::{RAW_COLUMN, SAFE_POINTS_KEY, Space};
 pub use staging::{ReceivedSnapshot, SnapshotReceiver, Staging};
+pub use state_machine::{FORMAT, StateEngine, StateMachine, StateMachineError};
 pub use stopping::Stop;
 pub use stream::{CHUNK_BYTES, Encoder, SnapshotCheck, StreamError};
-pub use upgrade::version_byte;
+pub use version::Version;
 pub use watches::exec_command;

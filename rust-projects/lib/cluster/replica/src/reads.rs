@@ -31,9 +31,9 @@ use resp::Reply;
 use crate::backlog;
 use crate::changes::Lead;
 use crate::event::{Answer, Client};
-use crate::machine::MachineError;
 use crate::record::Request;
 use crate::replica::Replica;
+use crate::state_machine::StateMachineError;
 
 /// Duration of a step from which expensive reads pause.
 const SLOW_STEP: Duration = Duration::from_millis(50);
@@ -58,7 +58,7 @@ struct Waiting {
     /// Id of the first question to the leader after the read arrived. The answer to this or any
     /// later question serves the read.
     first_id: u64,
-    given_up: Time,
+    deadline: Time,
     /// The steady time at which the read was first executed. A retry uses the same time, so that
     /// it does not have to wait for the removal of keys that have expired since then.
     executed_ms: Option<u64>,
@@ -115,13 +115,13 @@ impl Reads {
     }
 
     pub(crate) fn deadline(&self) -> Option<Time> {
-        let given_up = self.all().map(|waiting| waiting.given_up).min();
+        let deadline = self.all().map(|waiting| waiting.deadline).min();
         let again = match &self.asked {
             Some(asked) => Some(asked.again),
             None if self.waiting.is_empty() => None,
             None => Some(self.not_before),
         };
-        let all = [given_up, again, self.full_step, self.paused_until];
+        let all = [deadline, again, self.full_step, self.paused_until];
         all.into_iter().flatten().min()
     }
 
@@ -179,7 +179,7 @@ impl Replica {
             is_expensive: matches!(question, Question::Stale(_)),
             question,
             first_id: self.reads.last_id + 1,
-            given_up: self.now.time + self.settings.give_up,
+            deadline: self.now.time + self.settings.request_timeout,
             executed_ms: None,
         }
     }
@@ -194,17 +194,17 @@ impl Replica {
     /// [`Self::queue_stale_read`] then.
     ///
     /// # Errors
-    /// After a [`MachineError`], this server must stop.
+    /// After a [`StateMachineError`], this server must stop.
     pub fn read_stale_if_cheap(
         &self,
         request: &Request,
-    ) -> Result<Option<Vec<Reply>>, MachineError> {
+    ) -> Result<Option<Vec<Reply>>, StateMachineError> {
         // Queued reads wait until the server knows the time.
         let Some(now) = self.time() else {
             return self.read_stale(request).map(Some);
         };
-        let decided = self.machine.read_if_cheap(request, now)?;
-        Ok(decided.map(|decided| decided.replies))
+        let effects = self.machine.read_if_cheap(request, now)?;
+        Ok(effects.map(|effects| effects.replies))
     }
 
     /// Queues an expensive stale read. A later step answers it as [`Self::read_stale`] does.
@@ -222,8 +222,8 @@ impl Replica {
     /// A large request gets only the replies to its first commands, as in [`Answer::Replies`].
     ///
     /// # Errors
-    /// After a [`MachineError`], this server must stop.
-    pub fn read_stale(&self, request: &Request) -> Result<Vec<Reply>, MachineError> {
+    /// After a [`StateMachineError`], this server must stop.
+    pub fn read_stale(&self, request: &Request) -> Result<Vec<Reply>, StateMachineError> {
         let now = self.time().unwrap_or(self.machine.time());
         Ok(self.machine.read(request, now)?.replies)
     }
@@ -244,7 +244,7 @@ impl Replica {
 
     /// Asks the leader for the commit index if new reads need it, answers the reads that are ready,
     /// and fails those that have waited too long.
-    pub(crate) fn retry_reads(&mut self) -> Result<(), MachineError> {
+    pub(crate) fn retry_reads(&mut self) -> Result<(), StateMachineError> {
         let now = self.now.time;
         self.refuse_to_lead();
         self.reads.update_pause(now);
@@ -258,7 +258,7 @@ impl Replica {
             self.drive(Input::Read { id })?;
         }
         self.answer_ready()?;
-        self.give_up_reads(now);
+        self.time_out_reads(now);
         Ok(())
     }
 
@@ -281,7 +281,7 @@ impl Replica {
         reads.ready.retain(|(_, waiting)| is_kept(waiting));
     }
 
-    fn answer_ready(&mut self) -> Result<(), MachineError> {
+    fn answer_ready(&mut self) -> Result<(), StateMachineError> {
         let Some(now) = self.time() else {
             return Ok(());
         };
@@ -301,28 +301,28 @@ impl Replica {
                 Question::Request(ref request) => {
                     let steady_ms = waiting.executed_ms.unwrap_or(now.steady_ms).max(applied_ms);
                     let now = StoreTime { steady_ms, ..now };
-                    let decided = match is_paused {
+                    let effects = match is_paused {
                         true => self.machine.read_if_cheap(request, now)?,
                         false => Some(self.machine.read(request, now)?),
                     };
-                    let Some(decided) = decided else {
+                    let Some(effects) = effects else {
                         read_bytes.update(|before| before + backlog::allowance(0));
                         waiting.is_expensive = true;
                         postponed.push((index, waiting));
                         continue;
                     };
-                    read_bytes.update(|before| before + decided.read_bytes);
-                    if decided.expired_from_ms > applied_ms {
+                    read_bytes.update(|before| before + effects.read_bytes);
+                    if effects.expired_from_ms > applied_ms {
                         waiting.executed_ms = Some(steady_ms);
                         self.reads.ready.push((applied + 1, waiting));
                         continue;
                     }
-                    Answer::Replies(decided.replies)
+                    Answer::Replies(effects.replies)
                 }
                 Question::Stale(ref request) => {
-                    let decided = self.machine.read(request, now)?;
-                    read_bytes.update(|before| before + decided.read_bytes);
-                    Answer::Replies(decided.replies)
+                    let effects = self.machine.read(request, now)?;
+                    read_bytes.update(|before| before + effects.read_bytes);
+                    Answer::Replies(effects.replies)
                 }
                 // The server is the leader in this `term`: `refuse_to_lead` has removed the
                 // questions about other terms.
@@ -345,10 +345,10 @@ impl Replica {
         Ok(())
     }
 
-    fn give_up_reads(&mut self, now: Time) {
+    fn time_out_reads(&mut self, now: Time) {
         let answers = &mut self.actions.answers;
-        let mut give_up = |waiting: &Waiting| {
-            let is_old = waiting.given_up <= now;
+        let mut request_timeout = |waiting: &Waiting| {
+            let is_old = waiting.deadline <= now;
             if is_old {
                 let answer = match waiting.question {
                     Question::Stale(_) => Answer::Refused(Refused::Busy),
@@ -359,7 +359,7 @@ impl Replica {
             !is_old
         };
         let reads = &mut self.reads;
-        reads.waiting.retain(&mut give_up);
-        reads.ready.retain(|(_, waiting)| give_up(waiting));
+        reads.waiting.retain(&mut request_timeout);
+        reads.ready.retain(|(_, waiting)| request_timeout(waiting));
     }
 }

@@ -3,7 +3,6 @@
 use std::ops::Bound;
 
 use bytes::{BufMut, Bytes};
-use commands::Version;
 use commands::eviction::Eviction;
 use raft::{Configuration, Index, NodeId};
 use storage::{Batch, KeyRange, Op};
@@ -15,7 +14,7 @@ use crate::codec::{
 use crate::job::Executed;
 use crate::region::Epoch;
 use crate::registry::Member;
-use crate::upgrade::{decode_version, version_byte};
+use crate::version::Version;
 
 /// The identity of a client's request. The log may contain the request several times, but it is
 /// applied only once.
@@ -41,7 +40,7 @@ pub type Request = Vec<Vec<Bytes>>;
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Record {
     /// The leader's steady time when it proposed this entry, in milliseconds; 0 if it did not know
-    /// the time. At cluster version 0.1, its wall clock.
+    /// the time.
     pub(crate) stamp_ms: u64,
     pub(crate) body: Body,
 }
@@ -65,7 +64,7 @@ pub(crate) enum Body {
     Announce(NodeId, Member),
     /// Applies changes that a client computed from the leader's state.
     Changes(Changes),
-    /// Removes the keys that the leader has chosen because of the memory limit. Since version 0.2.
+    /// Removes the keys that the leader has chosen because of the memory limit.
     Evict(Eviction),
     /// Sets the difference between the Unix time and the steady time of the cluster, in
     /// milliseconds.
@@ -74,7 +73,7 @@ pub(crate) enum Body {
     Executed(RequestId, Executed),
     /// Raises the cluster version.
     Upgrade(Version),
-    /// Turns attestation on for the keys with this prefix, or off. Since version 0.2. The entry
+    /// Turns attestation on for the keys with this prefix, or off. The entry
     /// also contains the cluster's id and the members: the committee depends on both, and a
     /// server that joins later finds neither in the log.
     Attest(Option<Bytes>, u128, Configuration),
@@ -136,7 +135,10 @@ impl Record {
                     put_bytes(&mut out, victim);
                 }
             }
-            Body::Upgrade(version) => out.extend([UPGRADE, version_byte(*version)]),
+            Body::Upgrade(version) => {
+                out.put_u8(UPGRADE);
+                version.encode(&mut out);
+            }
             Body::Attest(prefix, cluster, members) => {
                 out.put_u8(ATTEST);
                 put_optional_bytes(&mut out, prefix.as_deref());
@@ -165,7 +167,7 @@ impl Record {
                 is_full: decoder.u8()? != 0,
                 victims: decoder.many(Decoder::bytes)?,
             }),
-            UPGRADE => Body::Upgrade(decode_version(decoder.u8()?)?),
+            UPGRADE => Body::Upgrade(Version::decode(&mut decoder)?),
             ATTEST => Body::Attest(
                 decoder.optional_bytes()?,
                 decoder.u128()?,
@@ -363,7 +365,7 @@ mod tests {
             (command.clone(), any::<bool>())
                 .prop_map(|(victims, is_full)| Body::Evict(Eviction { victims, is_full })),
             any::<i64>().prop_map(Body::ClockOffset),
-            Just(Body::Upgrade(Version::LATEST)),
+            Just(Body::Upgrade(Version::default())),
             any::<[u64; 2]>().prop_map(|[at, noted]| Body::Check { at, noted }),
             (any::<u64>(), any::<u128>(), any::<u8>(), "[a-z]{0,9}").prop_map(
                 |(node, incarnation, format, text)| {

@@ -10,9 +10,9 @@ use bytes::{BufMut, Bytes};
 use raft::{Configuration, NodeId};
 use storage::{Batch, Direction, KeyRange, Reader};
 
+use crate::admin::MembershipError;
 use crate::codec::{Decoder, Malformed, put_bytes};
-use crate::machine::{FORMAT, MachineError, malformed};
-use crate::orders::MembershipError;
+use crate::state_machine::{FORMAT, StateMachineError, malformed};
 
 /// First byte of the engine keys under which the members' addresses are stored. No user's key
 /// begins with this byte.
@@ -65,7 +65,7 @@ pub struct Registry {
 
 impl Registry {
     /// Reads the addresses and versions of all members from the engine.
-    pub(crate) fn load(reader: &dyn Reader) -> Result<Self, MachineError> {
+    pub(crate) fn load(reader: &dyn Reader) -> Result<Self, StateMachineError> {
         let mut registry = Self::default();
         for pair in reader.scan(&KeyRange::prefix(&[COLUMN]), Direction::Forward) {
             let (key, value) = pair?;

@@ -2,18 +2,17 @@
 
 use std::sync::Arc;
 
-use commands::Version;
 use raft::{
     Configuration, Core, Entry, Envelope, HardState, Index, Input, LogId, Message, NodeId,
     Outgoing, Outputs, Refused, SnapshotMeta, Term, Time,
 };
 
+use crate::admin::Pending;
 use crate::announce::Announcement;
-use crate::changes::Decided;
+use crate::changes::PendingChanges;
 use crate::clock::Clocks;
 use crate::event::{Actions, Answer, Event, Now, PeerMessage, Settings};
-use crate::machine::{Machine, MachineError, StateEngine};
-use crate::orders::Pending;
+use crate::maintenance::Maintenance;
 use crate::reads::Reads;
 use crate::registry::Registry;
 use crate::requests::Requests;
@@ -21,9 +20,10 @@ use crate::scripts::ScriptQueue;
 use crate::snapshot::Snapshot;
 use crate::space::Disks;
 use crate::staging::ReceivedSnapshot;
+use crate::state_machine::{StateEngine, StateMachine, StateMachineError};
 use crate::stopping::Stopping;
 use crate::stream::StreamError;
-use crate::upkeep::Maintenance;
+use crate::version::Version;
 
 /// Upper limit (exclusive) for the number of times that a server can start.
 pub const MAX_BOOT: u64 = 1 << 24;
@@ -47,7 +47,7 @@ pub struct Recovered {
 pub enum OpenError {
     /// The state machine cannot be read.
     #[error(transparent)]
-    Machine(#[from] MachineError),
+    StateMachine(#[from] StateMachineError),
     /// The log lacks entries that the state machine has not applied.
     #[error(
         "the log begins after entry {log}, but the state machine has applied only the entries up to {applied}: the data directory contains files of different servers, or files that were copied at different times"
@@ -68,7 +68,7 @@ pub struct Replica {
     pub(crate) now: Now,
     pub(crate) clocks: Clocks,
     pub(crate) core: Core,
-    pub(crate) machine: Machine,
+    pub(crate) machine: StateMachine,
     /// Number of times that this server has started, including the current start.
     pub(crate) boot: u64,
     /// The server's term when it started. After a restart, the server does not know which requests
@@ -81,10 +81,10 @@ pub struct Replica {
     pub(crate) requests: Requests,
     pub(crate) reads: Reads,
     pub(crate) scripts: ScriptQueue,
-    pub(crate) decided: Decided,
+    pub(crate) changes: PendingChanges,
     pub(crate) disks: Disks,
-    pub(crate) upkeep: Maintenance,
-    pub(crate) orders: Vec<Pending>,
+    pub(crate) maintenance: Maintenance,
+    pub(crate) admin_commands: Vec<Pending>,
     pub(crate) announcement: Announcement,
     /// The term in which this server last proposed a cluster version, and that version.
     pub(crate) proposed_version: (Term, Version),
@@ -121,8 +121,12 @@ impl Replica {
         now: Now,
         seed: u64,
     ) -> Result<(Self, Option<SnapshotMeta>), OpenError> {
-        let mut machine = Machine::open(engine, &log.configuration)?;
+        let mut machine = StateMachine::open(engine, &log.configuration)?;
         machine.bounds.read_replies = settings.read_reply_bytes;
+        if let Some(member) = &settings.member {
+            machine.supported = Version::of_release(&member.version);
+        }
+        machine.check_version(machine.version())?;
         let applied = machine.applied();
         if applied.index < log.compacted.index {
             return Err(OpenError::Gap {
@@ -151,9 +155,9 @@ impl Replica {
             requests: Requests::default(),
             reads: Reads::new(boot),
             scripts: ScriptQueue::default(),
-            decided: Decided::default(),
+            changes: PendingChanges::default(),
             disks: Disks::default(),
-            upkeep: Maintenance::new(&core, machine.version(), now.time),
+            maintenance: Maintenance::new(&core, now.time),
             core,
             settings,
             now,
@@ -162,7 +166,7 @@ impl Replica {
             boot,
             held: Vec::new(),
             to_apply: Vec::new(),
-            orders: Vec::new(),
+            admin_commands: Vec::new(),
             announcement: Announcement::new(now.time),
             proposed_version: (0, Version::default()),
             stopping: None,
@@ -179,9 +183,9 @@ impl Replica {
     /// Processes an event and returns the work for the caller.
     ///
     /// # Errors
-    /// After a [`MachineError`], this server must stop. No action of this step was or will be
+    /// After a [`StateMachineError`], this server must stop. No action of this step was or will be
     /// carried out.
-    pub fn step(&mut self, now: Now, event: Event) -> Result<Actions, MachineError> {
+    pub fn step(&mut self, now: Now, event: Event) -> Result<Actions, StateMachineError> {
         self.now.time = self.now.time.max(now.time);
         self.now.wall_ms = now.wall_ms;
         if !self.to_apply.is_empty() {
@@ -196,7 +200,7 @@ impl Replica {
             }
             Event::Write(requests) => self.propose_requests(requests)?,
             Event::Read(requests) => self.queue_reads(requests),
-            Event::Decided(decided) => self.take_decided(decided)?,
+            Event::Changes(proposals) => self.take_changes(proposals)?,
             Event::Executed(result) => self.finish_scripts(result)?,
             Event::Lead(client) => self.confirm_leadership(client),
             Event::Persisted(number) => {
@@ -216,9 +220,11 @@ impl Replica {
                 client,
                 voters,
                 learners,
-            } => self.order(client, Input::Change { voters, learners })?,
-            Event::Transfer { client, to } => self.order(client, Input::Transfer(to))?,
-            Event::Order(client, order) => self.handle_admin_command(client, order)?,
+            } => self.admin_command(client, Input::Change { voters, learners })?,
+            Event::Transfer { client, to } => self.admin_command(client, Input::Transfer(to))?,
+            Event::AdminCommand(client, admin_command) => {
+                self.handle_admin_command(client, admin_command)?;
+            }
             Event::Stop => self.begin_stop()?,
             Event::Removed => self.was_removed(),
         }
@@ -233,7 +239,7 @@ impl Replica {
         self.core.observe(peer, at, hint);
     }
 
-    fn peer(&mut self, from: NodeId, message: PeerMessage) -> Result<(), MachineError> {
+    fn peer(&mut self, from: NodeId, message: PeerMessage) -> Result<(), StateMachineError> {
         match message {
             // Ignore this message, because the snapshot's data has not arrived. A complete snapshot
             // arrives as `Event::Snapshot`.
@@ -255,8 +261,8 @@ impl Replica {
                 attempt,
                 why,
             } => self.not_proposed(boot, sequence, attempt, why),
-            PeerMessage::Room(room) => {
-                self.disks.reports.insert(from, (room, self.now.time));
+            PeerMessage::Headroom(headroom) => {
+                self.disks.reports.insert(from, (headroom, self.now.time));
             }
             PeerMessage::Clock(message) => self.receive_clock_message(from, message),
             PeerMessage::Announce(member) => self.announced(from, member)?,
@@ -275,23 +281,23 @@ impl Replica {
         if can_apply || (self.reads.is_ready(applied) && self.time().is_some()) {
             return Some(self.now.time);
         }
-        let orders = self.orders.iter().map(Pending::deadline).min();
+        let admin_commands = self.admin_commands.iter().map(Pending::deadline).min();
         let all = [
             self.core.deadline(),
             self.disks.apply_again,
             self.clock_deadline(),
             self.requests.deadline(),
             self.reads.deadline(),
-            self.upkeep
+            self.maintenance
                 .deadline(self.is_leader() && !self.scripts.holds_log(), applied),
-            orders,
+            admin_commands,
             self.announce_deadline(),
             self.stopping.as_ref().map(Stopping::deadline),
         ];
         all.into_iter().flatten().min()
     }
 
-    fn keep_deadlines(&mut self) -> Result<(), MachineError> {
+    fn keep_deadlines(&mut self) -> Result<(), StateMachineError> {
         if self
             .core
             .deadline()
@@ -307,7 +313,7 @@ impl Replica {
             self.followed = leader;
             self.requests.try_again(self.now.time);
             self.reads.try_again(self.now.time);
-            self.upkeep.leader_changed();
+            self.maintenance.leader_changed();
             self.announcement.try_again(self.now.time);
         }
         self.raise_version()?;
@@ -341,21 +347,24 @@ impl Replica {
     }
 
     /// Passes an input to the consensus core, and carries out its outputs.
-    pub(crate) fn drive(&mut self, input: Input) -> Result<(), MachineError> {
+    pub(crate) fn drive(&mut self, input: Input) -> Result<(), StateMachineError> {
         let out = self.core.step(self.now.time, input);
-        self.carry_out(out)
+        self.handle_outputs(out)
     }
 
     /// Passes a proposal to the consensus core, and carries out its outputs. Returns the id of the
     /// new entry, or the reason for a refusal.
-    pub(crate) fn propose(&mut self, input: Input) -> Result<Result<LogId, Refused>, MachineError> {
+    pub(crate) fn propose(
+        &mut self,
+        input: Input,
+    ) -> Result<Result<LogId, Refused>, StateMachineError> {
         let mut out = self.core.step(self.now.time, input);
         let proposed = out.proposed.take();
-        self.carry_out(out)?;
+        self.handle_outputs(out)?;
         Ok(proposed.expect("the core answers every proposal in the same step"))
     }
 
-    fn carry_out(&mut self, out: Outputs) -> Result<(), MachineError> {
+    fn handle_outputs(&mut self, out: Outputs) -> Result<(), StateMachineError> {
         if let Some(meta) = out.install {
             self.install(&meta)?;
         }
@@ -387,30 +396,30 @@ impl Replica {
 
     /// Applies one batch of committed entries. The next step applies more of them, so that many
     /// entries do not delay heartbeats and votes.
-    fn apply_committed(&mut self) -> Result<(), MachineError> {
-        let Some((applied, effects)) = self.apply_if_space()? else {
+    fn apply_committed(&mut self) -> Result<(), StateMachineError> {
+        let Some((applied, results)) = self.apply_if_space()? else {
             return Ok(());
         };
-        self.upkeep.applied(&self.to_apply[..applied]);
+        self.maintenance.applied(&self.to_apply[..applied]);
         self.to_apply.drain(..applied);
-        if effects.unfinished_expiries > 0 {
-            self.upkeep.unfinished_expiries += effects.unfinished_expiries;
+        if results.unfinished_expiries > 0 {
+            self.maintenance.unfinished_expiries += results.unfinished_expiries;
             // Continue at once. Otherwise keys could expire faster than they are removed.
-            self.upkeep.expire_at(self.now.time);
+            self.maintenance.expire_at(self.now.time);
         }
-        for (id, were_applied) in effects.decided {
-            self.decided_applied(id, were_applied);
+        for (id, were_applied) in results.changes {
+            self.changes_applied(id, were_applied);
         }
-        for (sequence, replies) in effects.executed {
+        for (sequence, replies) in results.executed {
             self.answer_script(sequence, &replies);
         }
-        for sequence in effects.refused {
+        for sequence in results.refused {
             let answer = self
                 .requests
                 .answer(sequence, Answer::Refused(Refused::Busy));
             self.actions.answers.extend(answer);
         }
-        for done in effects.requests {
+        for done in results.requests {
             let answer = Answer::Replies(done.replies);
             self.actions
                 .answers
@@ -466,7 +475,7 @@ impl Replica {
         &mut self,
         envelope: Envelope,
         staged: ReceivedSnapshot,
-    ) -> Result<(), MachineError> {
+    ) -> Result<(), StateMachineError> {
         self.staged = Some(staged);
         let driven = self.drive(Input::Message(envelope));
         self.staged = None;
@@ -475,7 +484,7 @@ impl Replica {
 
     /// Replaces the state machine's state by a received snapshot. The new state is durable before
     /// the log is changed.
-    fn install(&mut self, meta: &SnapshotMeta) -> Result<(), MachineError> {
+    fn install(&mut self, meta: &SnapshotMeta) -> Result<(), StateMachineError> {
         let staged = self.staged.take();
         let staged = staged.filter(|staged| staged.last() == meta.last);
         self.machine.install(staged.ok_or(StreamError::Other)?)?;
@@ -483,7 +492,7 @@ impl Replica {
         self.snapshot = None;
         self.to_apply.clear();
         self.disks.apply_again = None;
-        self.upkeep.installed(meta.last.index);
+        self.maintenance.installed(meta.last.index);
         let (node, boot) = (self.core.id(), self.boot);
         let machine = &self.machine;
         let lost = self
@@ -495,7 +504,7 @@ impl Replica {
         Ok(())
     }
 
-    fn take_snapshot(&mut self) -> Result<(), MachineError> {
+    fn take_snapshot(&mut self) -> Result<(), StateMachineError> {
         self.snapshots_taken += 1;
         let snapshot = self.machine.snapshot(self.snapshots_taken)?;
         let meta = snapshot.meta.clone();
@@ -524,7 +533,7 @@ impl Replica {
 
     /// Returns the state machine, which knows the last applied entry and the data.
     #[must_use]
-    pub fn machine(&self) -> &Machine {
+    pub fn machine(&self) -> &StateMachine {
         &self.machine
     }
 

@@ -12,11 +12,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use raft::{Entry, Input, NodeId, Refused, Term, Time};
 
 use crate::event::{Answer, Client, PeerMessage};
-use crate::machine::MachineError;
 use crate::record::{Body, Record, Request, RequestId};
 use crate::replica::{MAX_BOOT, Replica};
 use crate::scripts::memory_bytes;
 use crate::sessions::WINDOW;
+use crate::state_machine::StateMachineError;
 
 /// Size of unanswered requests, in bytes, for which a server waits one more
 /// [`crate::Settings::retry`] before it repeats a request. On a slow network, copies would
@@ -35,7 +35,7 @@ struct Pending {
     /// attempt.
     given: Option<(Term, NodeId)>,
     next_try: Time,
-    given_up: Time,
+    deadline: Time,
 }
 
 /// One attempt to get a request into the log.
@@ -69,7 +69,7 @@ impl Requests {
         let times = self
             .pending
             .values()
-            .map(|pending| pending.next_try.min(pending.given_up));
+            .map(|pending| pending.next_try.min(pending.deadline));
         times.min()
     }
 
@@ -153,12 +153,12 @@ impl Replica {
     pub(crate) fn propose_requests(
         &mut self,
         requests: Vec<(Client, Request)>,
-    ) -> Result<(), MachineError> {
+    ) -> Result<(), StateMachineError> {
         let mut taken = Vec::new();
         let is_behind = self.is_behind();
         for (client, request) in requests {
             let next = self.requests.last_sequence + 1;
-            if (is_behind && !self.makes_room(&request))
+            if (is_behind && !self.frees_space(&request))
                 || next >= self.requests.oldest(next) + WINDOW
             {
                 self.actions
@@ -178,12 +178,12 @@ impl Replica {
                 open: BTreeSet::new(),
                 given: None,
                 next_try: self.now.time,
-                given_up: self.now.time + self.settings.give_up,
+                deadline: self.now.time + self.settings.request_timeout,
             };
             self.requests.pending.insert(next, pending);
             taken.push(next);
         }
-        self.give(&taken)
+        self.submit(&taken)
     }
 
     /// Returns whether too many committed entries wait to be applied on this server. It then
@@ -197,11 +197,11 @@ impl Replica {
 
     /// Proposes the requests with these sequence numbers if this server is the leader, or forwards
     /// them to the leader. Without a leader, the requests wait.
-    fn give(&mut self, sequences: &[u64]) -> Result<(), MachineError> {
+    fn submit(&mut self, sequences: &[u64]) -> Result<(), StateMachineError> {
         let Some(leader) = self.core.leader() else {
             for sequence in sequences {
                 if let Some(pending) = self.requests.pending.get_mut(sequence) {
-                    pending.next_try = pending.given_up;
+                    pending.next_try = pending.deadline;
                 }
             }
             return Ok(());
@@ -217,7 +217,7 @@ impl Replica {
             // Do not propose the request again: as long as this server is the leader, the entry
             // that it has appended for this request stays in its log.
             if self.core.id() == leader && pending.given == Some((term, leader)) {
-                pending.next_try = pending.given_up;
+                pending.next_try = pending.deadline;
                 continue;
             }
             pending.given = Some((term, leader));
@@ -260,7 +260,7 @@ impl Replica {
     pub(crate) fn propose_commands(
         &mut self,
         requests: Vec<(Attempt, Request)>,
-    ) -> Result<(), MachineError> {
+    ) -> Result<(), StateMachineError> {
         if requests.is_empty() {
             return Ok(());
         }
@@ -302,9 +302,9 @@ impl Replica {
     pub(crate) fn propose_records(
         &mut self,
         bodies: Vec<Body>,
-    ) -> Result<Result<raft::LogId, Refused>, MachineError> {
+    ) -> Result<Result<raft::LogId, Refused>, StateMachineError> {
         let needs_time = |body: &Body| !matches!(body, Body::Upgrade(_) | Body::Announce(..));
-        let stamp_ms = match self.entry_time() {
+        let stamp_ms = match self.time() {
             Some(time) => time.steady_ms,
             None if bodies.iter().any(needs_time) => return Ok(Err(Refused::NotLeader(None))),
             None => 0,
@@ -327,7 +327,7 @@ impl Replica {
         origin: RequestId,
         attempt: u64,
         request: Request,
-    ) -> Result<(), MachineError> {
+    ) -> Result<(), StateMachineError> {
         // Ignore invalid ids. Sessions would store them forever, and might then ignore valid
         // requests of the same server.
         if origin.node != from || origin.boot >= MAX_BOOT || origin.oldest > origin.sequence {
@@ -346,7 +346,7 @@ impl Replica {
         let why = if !self.is_leader() || term != self.core.hard_state().term {
             Refused::NotLeader(self.core.leader())
         } else if outside_window
-            || (self.is_behind() && !self.makes_room(&request))
+            || (self.is_behind() && !self.frees_space(&request))
             || !self.requests.accept_once(term, attempt)
         {
             // A repeated attempt is refused too, because copies would make a slow log even slower.
@@ -354,9 +354,7 @@ impl Replica {
             // open.
             Refused::Busy
         } else if let Err(why) = self.admit_request(&request) {
-            // Servers of version 0.1 do not know the reason `DiskFull`.
-            let is_known = self.machine.version() >= commands::Version::V0_2;
-            if is_known { why } else { Refused::Busy }
+            why
         } else {
             return self.accept(vec![(attempt, request)]);
         };
@@ -389,7 +387,7 @@ impl Replica {
     }
 
     /// Repeats requests that were not answered in time, and fails those that have waited too long.
-    pub(crate) fn retry_requests(&mut self) -> Result<(), MachineError> {
+    pub(crate) fn retry_requests(&mut self) -> Result<(), StateMachineError> {
         let now = self.now.time;
         if self
             .requests
@@ -401,7 +399,7 @@ impl Replica {
         let old = self
             .requests
             .pending
-            .extract_if(.., |_, pending| pending.given_up <= now);
+            .extract_if(.., |_, pending| pending.deadline <= now);
         self.actions.answers.extend(old.map(|(_, pending)| {
             let is_certain = pending.open.is_empty();
             (
@@ -419,10 +417,10 @@ impl Replica {
             .iter()
             .filter(|(_, pending)| pending.next_try <= now);
         let mut due: Vec<_> = due.map(|(&sequence, _)| sequence).collect();
-        if self.is_leader() && self.has_little_room() {
+        if self.is_leader() && self.has_little_headroom() {
             due.retain(|&sequence| self.admit_again(sequence));
         }
-        self.give(&due)
+        self.submit(&due)
     }
 
     /// Returns false, and postpones the request, if this leader would propose it although the disks

@@ -26,17 +26,17 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 
 use bytes::{Bytes, BytesMut};
-use commands::{Command, CommandKind, Version};
+use commands::{Command, CommandKind};
 use raft::{Input, LogId, Refused, Term, Time};
 use resp::{Reply, ReplyLimits, ReplyParser};
 
 use crate::changes::Changes;
 use crate::event::{Answer, Client};
 use crate::job::{Job, JobResult};
-use crate::machine::MachineError;
 use crate::record::{Body, Record, Request};
 use crate::replica::Replica;
 use crate::requests::Attempt;
+use crate::state_machine::StateMachineError;
 use crate::watches;
 
 /// Maximum number of scripts in one job.
@@ -69,7 +69,7 @@ pub(crate) struct ScriptQueue {
     pub(crate) changes: Vec<(Client, Changes)>,
     job: Option<Job>,
     /// Dropping this ends the running job before its next command.
-    demand: Option<Arc<()>>,
+    cancellation_token: Option<Arc<()>>,
 }
 
 impl ScriptQueue {
@@ -116,10 +116,11 @@ pub(crate) fn memory_bytes(request: &Request) -> usize {
 
 /// Returns whether the leader must execute the request. With little disk space this includes COPY,
 /// whose size depends on all earlier writes.
-fn needs_leader(request: &Request, has_little_room: bool) -> bool {
+fn needs_leader(request: &Request, has_little_headroom: bool) -> bool {
     let is_script = |args: &Vec<Bytes>| {
         Command::parse(args).is_ok_and(|command| {
-            command.flow() == CommandKind::Script || (has_little_room && command.name() == "COPY")
+            command.flow() == CommandKind::Script
+                || (has_little_headroom && command.name() == "COPY")
         })
     };
     request.iter().any(is_script) || watches::ids(request).is_some()
@@ -137,13 +138,14 @@ impl Replica {
     pub(crate) fn accept(
         &mut self,
         mut requests: Vec<(Attempt, Request)>,
-    ) -> Result<(), MachineError> {
+    ) -> Result<(), StateMachineError> {
         self.drop_former_term()?;
-        let (holds_log, has_little_room) = (self.scripts.holds_log(), self.has_little_room());
+        let (holds_log, has_little_headroom) =
+            (self.scripts.holds_log(), self.has_little_headroom());
         for (attempt, request) in requests.extract_if(.., |(_, request)| {
-            holds_log || needs_leader(request, has_little_room)
+            holds_log || needs_leader(request, has_little_headroom)
         }) {
-            let queue = match needs_leader(&request, has_little_room) {
+            let queue = match needs_leader(&request, has_little_headroom) {
                 true => &mut self.scripts.waiting,
                 false => &mut self.scripts.writes,
             };
@@ -159,7 +161,7 @@ impl Replica {
 
     /// Refuses all waiting requests if the leadership in which they were accepted has ended. Their
     /// servers then send them to the next leader.
-    fn drop_former_term(&mut self) -> Result<(), MachineError> {
+    fn drop_former_term(&mut self) -> Result<(), StateMachineError> {
         if self.leads_in(self.scripts.term) {
             return Ok(());
         }
@@ -168,19 +170,19 @@ impl Replica {
         for (_, attempt, _) in former.waiting.items.into_iter().chain(former.writes.items) {
             self.refuse_attempts([attempt], Refused::NotLeader(self.core.leader()));
         }
-        self.take_decided(former.changes)
+        self.take_changes(former.changes)
     }
 
     /// Creates a job for the waiting scripts once the whole log is applied. Must be the last part
     /// of a step, so that other entries can be proposed between two jobs.
-    pub(crate) fn start_scripts(&mut self) -> Result<(), MachineError> {
+    pub(crate) fn start_scripts(&mut self) -> Result<(), StateMachineError> {
         if self.scripts.waiting.items.is_empty() {
             return Ok(());
         }
         self.drop_former_term()?;
-        // A job gets only a part of the timeout `give_up`, so that there is still time to commit
-        // the waiting writes.
-        let max_job_time = self.settings.give_up * 3 / 5;
+        // A job gets only a part of the timeout `request_timeout`, so that there is still time to
+        // commit the waiting writes.
+        let max_job_time = self.settings.request_timeout * 3 / 5;
         match self.scripts.phase {
             _ if self.scripts.waiting.items.is_empty() => return Ok(()),
             Phase::Running(_, began) if self.now.time < began + max_job_time => return Ok(()),
@@ -188,7 +190,7 @@ impl Replica {
             Phase::Open | Phase::Draining => self.scripts.phase = Phase::Draining,
         }
         let is_applied = self.machine.applied() == self.core.last();
-        let Some(now) = self.entry_time().filter(|_| is_applied) else {
+        let Some(now) = self.time().filter(|_| is_applied) else {
             // On a full disk, the log may be applied only after one of the waiting writes has
             // deleted data.
             if self.refuse_old_scripts() {
@@ -196,31 +198,31 @@ impl Replica {
             }
             return Ok(());
         };
-        if self.machine.version() < Version::V0_2 {
-            // Every server replies to the scripts with an error. There are no watches yet.
-            let requests = self.scripts.waiting.take(usize::MAX);
-            self.propose_commands(requests)?;
-            return self.open_log();
-        }
         let waiting = self.scripts.waiting.items.iter().take(MAX_JOB_REQUESTS);
         let requests = waiting.map(|(_, attempt, request)| (attempt.origin, request));
-        let demand = Arc::downgrade(self.scripts.demand.insert(Arc::default()));
-        self.scripts.job = Some(Job::new(&self.machine, now.steady_ms, requests, demand)?);
+        let cancellation_token =
+            Arc::downgrade(self.scripts.cancellation_token.insert(Arc::default()));
+        self.scripts.job = Some(Job::new(
+            &self.machine,
+            now.steady_ms,
+            requests,
+            cancellation_token,
+        )?);
         self.scripts.phase = Phase::Running(self.core.last(), self.now.time);
         Ok(())
     }
 
     /// Refuses all waiting scripts, and proposes the writes that have waited.
-    fn abandon_job(&mut self, base: LogId) -> Result<(), MachineError> {
+    fn abandon_job(&mut self, base: LogId) -> Result<(), StateMachineError> {
         let waiting = self.scripts.waiting.take(usize::MAX).into_iter();
         self.refuse_attempts(waiting.map(|(attempt, _)| attempt), Refused::Busy);
         self.open_log()?;
-        (self.scripts.phase, self.scripts.demand) = (Phase::Abandoned(base), None);
+        (self.scripts.phase, self.scripts.cancellation_token) = (Phase::Abandoned(base), None);
         Ok(())
     }
 
     /// Proposes the results of a job if they are still valid, and then the writes that have waited.
-    pub(crate) fn finish_scripts(&mut self, result: JobResult) -> Result<(), MachineError> {
+    pub(crate) fn finish_scripts(&mut self, result: JobResult) -> Result<(), StateMachineError> {
         self.drop_former_term()?;
         match self.scripts.phase {
             Phase::Running(base, _) if base == result.base => {}
@@ -236,7 +238,10 @@ impl Replica {
 
     /// Refuses the scripts whose clients will soon give up. Returns true if there were any.
     fn refuse_old_scripts(&mut self) -> bool {
-        let too_old = self.now.time.saturating_sub(self.settings.give_up / 2);
+        let too_old = self
+            .now
+            .time
+            .saturating_sub(self.settings.request_timeout / 2);
         let waiting = &mut self.scripts.waiting;
         let count = waiting
             .items
@@ -246,7 +251,7 @@ impl Replica {
         count > 0
     }
 
-    fn propose_results(&mut self, result: JobResult) -> Result<(), MachineError> {
+    fn propose_results(&mut self, result: JobResult) -> Result<(), StateMachineError> {
         let (mut attempts, mut entries) = (Vec::new(), Vec::new());
         for executed in result.executed {
             let Some(((attempt, _), executed)) = self.scripts.waiting.take(1).pop().zip(executed)
@@ -268,12 +273,12 @@ impl Replica {
         Ok(())
     }
 
-    fn open_log(&mut self) -> Result<(), MachineError> {
+    fn open_log(&mut self) -> Result<(), StateMachineError> {
         self.scripts.phase = Phase::Open;
         let writes = self.scripts.writes.take(usize::MAX);
         self.propose_commands(writes)?;
         let changes = std::mem::take(&mut self.scripts.changes);
-        self.take_decided(changes)
+        self.take_changes(changes)
     }
 
     /// Answers this server's request number `sequence` with the replies from the leader: see

@@ -8,9 +8,11 @@ use raft::{Configuration, NodeId, SnapshotMeta};
 use storage::{Batch, Direction, KeyRange, Reader};
 
 use crate::attest;
-use crate::machine::{MachineError, MachineMetadata, OWN_KEY, StateEngine, malformed};
 use crate::registry::Registry;
 use crate::sessions::Sessions;
+use crate::state_machine::{
+    APPLY_STATE_KEY, ApplyState, StateEngine, StateMachineError, malformed,
+};
 use crate::stream::{Decoder, Encoder, StreamError};
 
 /// Key-value pairs of a snapshot are written to the engine in batches of this many bytes. A larger
@@ -57,7 +59,7 @@ pub(crate) struct SnapshotWriter {
     batch: Batch,
     batch_bytes: usize,
     unsynced_bytes: usize,
-    own: Option<Bytes>,
+    apply_state: Option<Bytes>,
 }
 
 impl SnapshotWriter {
@@ -68,17 +70,17 @@ impl SnapshotWriter {
         engine: &dyn StateEngine,
         bytes: &[u8],
         is_wanted: impl Fn(&[u8]) -> bool,
-    ) -> Result<(), MachineError> {
+    ) -> Result<(), StateMachineError> {
         let Self {
             decoder,
             batch,
             batch_bytes,
             unsynced_bytes,
-            own,
+            apply_state,
         } = self;
         decoder.feed(bytes, |key, value| {
-            if key == OWN_KEY {
-                *own = Some(value);
+            if key == APPLY_STATE_KEY {
+                *apply_state = Some(value);
                 return Ok(());
             }
             if !is_wanted(&key) {
@@ -106,16 +108,16 @@ impl SnapshotWriter {
     pub(crate) fn finish(
         mut self,
         engine: &dyn StateEngine,
-        change: impl FnOnce(&mut MachineMetadata),
-    ) -> Result<MachineMetadata, MachineError> {
+        change: impl FnOnce(&mut ApplyState),
+    ) -> Result<ApplyState, StateMachineError> {
         self.decoder.finish()?;
-        let own = self.own.ok_or(StreamError::Other)?;
-        let mut own = MachineMetadata::decode(own).map_err(malformed("snapshot"))?;
-        change(&mut own);
-        self.batch.put(OWN_KEY, own.encode());
+        let apply_state = self.apply_state.ok_or(StreamError::Other)?;
+        let mut apply_state = ApplyState::decode(apply_state).map_err(malformed("snapshot"))?;
+        change(&mut apply_state);
+        self.batch.put(APPLY_STATE_KEY, apply_state.encode());
         engine.submit(&self.batch)?;
         engine.sync()?;
-        Ok(own)
+        Ok(apply_state)
     }
 }
 
@@ -149,7 +151,7 @@ impl<'a> Restore<'a> {
     /// # Errors
     /// Errors of the engine, and bytes that are not a snapshot of this version. Delete the engine
     /// after an error, because it contains only a part of the snapshot.
-    pub fn take(&mut self, bytes: &[u8]) -> Result<(), MachineError> {
+    pub fn take(&mut self, bytes: &[u8]) -> Result<(), StateMachineError> {
         let is_data = |key: &[u8]| !Registry::holds_key(key) && key != attest::STATE_KEY;
         self.filling.take(self.engine, bytes, is_data)
     }
@@ -159,16 +161,16 @@ impl<'a> Restore<'a> {
     ///
     /// # Errors
     /// Errors of the engine, and an incomplete snapshot. Delete the engine after an error.
-    pub fn finish(self, founder: NodeId) -> Result<SnapshotMeta, MachineError> {
-        let own = self.filling.finish(self.engine, |own| {
-            own.configuration = Configuration::of_voters([founder]);
+    pub fn finish(self, founder: NodeId) -> Result<SnapshotMeta, StateMachineError> {
+        let apply_state = self.filling.finish(self.engine, |apply_state| {
+            apply_state.configuration = Configuration::of_voters([founder]);
             // Delete all sessions, because the new cluster's member counts its starts from 1 again.
-            own.sessions = Sessions::default();
+            apply_state.sessions = Sessions::default();
         })?;
         Ok(SnapshotMeta {
             id: 0,
-            last: own.applied,
-            configuration: own.configuration,
+            last: apply_state.applied,
+            configuration: apply_state.configuration,
         })
     }
 }

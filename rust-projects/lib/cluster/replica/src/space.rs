@@ -10,32 +10,32 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use bytes::Bytes;
-use commands::{Command, CommandKind, Version};
+use commands::{Command, CommandKind};
 use raft::{Entry, Index, Input, Message, NodeId, Payload, Refused, Term, Time};
 use storage::kvs::Purpose;
 use storage::{Batch, Error, Limits, Op};
 
 use crate::backlog;
-use crate::decide::op_bytes;
 use crate::event::PeerMessage;
+use crate::executor::op_bytes;
 use crate::job::Executed;
-use crate::machine::{Effects, MachineError};
 use crate::record::{Body, Record, Request};
 use crate::replica::Replica;
+use crate::state_machine::{ApplyResults, StateMachineError};
 
 /// The available space divided by this number is the *room*: the maximum total size of unfinished
 /// writes, in bytes. Each write is stored twice, in the log and in the engine, and several servers
 /// may share a disk.
-const ROOM_DIVISOR: u64 = 8;
+const HEADROOM_DIVISOR: u64 = 8;
 /// Room in bytes that is enough for every request.
-const AMPLE_ROOM: u64 = 1 << 30;
+const AMPLE_HEADROOM: u64 = 1 << 30;
 /// Approximate number of bytes that the log and the engine add to each argument or change.
 const OVERHEAD_BYTES: usize = 32;
 /// Maximum number of bytes that the engine alone adds to a change.
 const ENGINE_OVERHEAD_BYTES: u64 = 15;
 /// Room in bytes that is set aside for each command whose changes depend on the stored value. A dry
 /// run does not see the entries that are not applied yet, and after them the command may rewrite up
-/// to two chunks. That is [`ROOM_DIVISOR`] times this amount.
+/// to two chunks. That is [`HEADROOM_DIVISOR`] times this amount.
 const UNCERTAIN_BYTES: usize = 16 << 10;
 /// Time for which the room that another server has reported is valid.
 const REPORT_LIFETIME: Duration = Duration::from_secs(2);
@@ -130,12 +130,12 @@ struct Stall {
 }
 
 impl Disks {
-    fn room(&self) -> u64 {
+    fn headroom(&self) -> u64 {
         match self.apply_again {
             Some(_) => 0,
             None => self
                 .own
-                .map_or(u64::MAX, |own| own.available / ROOM_DIVISOR),
+                .map_or(u64::MAX, |own| own.available / HEADROOM_DIVISOR),
         }
     }
 
@@ -153,10 +153,10 @@ impl Disks {
         Ok(())
     }
 
-    fn room_of(&self, peer: NodeId) -> u64 {
+    fn headroom_of(&self, peer: NodeId) -> u64 {
         self.reports
             .get(&peer)
-            .map_or(AMPLE_ROOM, |(room, _)| *room)
+            .map_or(AMPLE_HEADROOM, |(headroom, _)| *headroom)
     }
 }
 
@@ -164,18 +164,18 @@ impl Replica {
     /// Returns the number of bytes that one write can add to this server's disk, as of the last
     /// [`crate::Event::Space`].
     #[must_use]
-    pub fn room(&self) -> u64 {
-        self.disks.room()
+    pub fn headroom(&self) -> u64 {
+        self.disks.headroom()
     }
 
     /// Returns true if so much was written that the caller should pass [`crate::Event::Space`]
     /// earlier than usual.
     #[must_use]
     pub fn needs_measurement(&self) -> bool {
-        self.disks.spent > self.cluster_room() / 2
+        self.disks.spent > self.cluster_headroom() / 2
     }
 
-    pub(crate) fn measured(&mut self, space: Space) -> Result<(), MachineError> {
+    pub(crate) fn measured(&mut self, space: Space) -> Result<(), StateMachineError> {
         let (now, applied) = (self.now.time, self.machine.applied().index);
         let unapplied = self
             .core
@@ -189,8 +189,8 @@ impl Replica {
         self.disks
             .reports
             .retain(|_, (_, at)| now < *at + REPORT_LIFETIME);
-        let room = self.room();
-        if room < AMPLE_ROOM && self.machine.version() >= Version::V0_2 {
+        let headroom = self.headroom();
+        if headroom < AMPLE_HEADROOM {
             let peers = self
                 .core
                 .configuration()
@@ -199,14 +199,14 @@ impl Replica {
                 .filter(|&peer| peer != self.core.id());
             self.actions
                 .messages
-                .extend(peers.map(|peer| (peer, PeerMessage::Room(room))));
+                .extend(peers.map(|peer| (peer, PeerMessage::Headroom(headroom))));
         }
         self.release_kept_entries();
         self.trim_log(space);
         // A leader that cannot apply its log answers no reads, so some clients never get as far as
         // a write.
         if (std::mem::take(&mut self.disks.has_refused) || self.disks.apply_again.is_some())
-            && let Some(to) = self.leader_with_more_room()
+            && let Some(to) = self.leader_with_more_headroom()
         {
             // If the transfer fails, a later measurement starts another one.
             let _ = self.propose(Input::Transfer(to))?;
@@ -222,7 +222,7 @@ impl Replica {
     fn is_stalled(&mut self) -> bool {
         let (earlier, core) = (self.disks.stall.take(), &self.core);
         let (term, committed) = (core.hard_state().term, core.committed());
-        if !self.is_leader() || committed == core.last().index || !self.has_little_room() {
+        if !self.is_leader() || committed == core.last().index || !self.has_little_headroom() {
             return false;
         }
         let members = core.configuration().1;
@@ -282,40 +282,47 @@ impl Replica {
     }
 
     /// Returns the room in bytes that a majority has. Only the leader knows it.
-    fn room_of_majority(&self) -> u64 {
+    fn headroom_of_majority(&self) -> u64 {
         let least = self
             .disks
             .reports
             .values()
-            .map(|(room, _)| *room)
-            .fold(self.room(), u64::min);
-        let room = |node| match self.core.progress().find(|peer| peer.node == node) {
-            _ if node == self.core.id() => self.room(),
-            Some(peer) if self.now.time < peer.heard + REPORT_LIFETIME => self.disks.room_of(node),
+            .map(|(headroom, _)| *headroom)
+            .fold(self.headroom(), u64::min);
+        let headroom = |node| match self.core.progress().find(|peer| peer.node == node) {
+            _ if node == self.core.id() => self.headroom(),
+            Some(peer) if self.now.time < peer.heard + REPORT_LIFETIME => {
+                self.disks.headroom_of(node)
+            }
             // A server that does not answer counts like the server with the least room.
             _ => least,
         };
-        self.core.configuration().1.quorum(room).unwrap_or(least)
+        self.core
+            .configuration()
+            .1
+            .quorum(headroom)
+            .unwrap_or(least)
     }
 
     /// Returns true if the largest possible request would not fit.
-    pub(crate) fn has_little_room(&self) -> bool {
-        self.cluster_room() < AMPLE_ROOM
+    pub(crate) fn has_little_headroom(&self) -> bool {
+        self.cluster_headroom() < AMPLE_HEADROOM
     }
 
-    fn cluster_room(&self) -> u64 {
+    fn cluster_headroom(&self) -> u64 {
         match self.disks.reports.is_empty() || !self.is_leader() {
-            true => self.room(),
-            false => self.room().min(self.room_of_majority()),
+            true => self.headroom(),
+            false => self.headroom().min(self.headroom_of_majority()),
         }
     }
 
     /// Returns an up-to-date voter that could accept much more data than this leader.
-    fn leader_with_more_room(&self) -> Option<NodeId> {
-        let wanted = 2 * self.room() + SMALL_BYTES;
-        let to = self.successor_among(|node| self.disks.room_of(node) >= wanted)?;
+    fn leader_with_more_headroom(&self) -> Option<NodeId> {
+        let wanted = 2 * self.headroom() + SMALL_BYTES;
+        let to = self.successor_among(|node| self.disks.headroom_of(node) >= wanted)?;
         let peer = self.core.progress().find(|peer| peer.node == to)?;
-        (peer.matched >= self.core.committed() && self.room_of_majority() >= wanted).then_some(to)
+        (peer.matched >= self.core.committed() && self.headroom_of_majority() >= wanted)
+            .then_some(to)
     }
 
     /// Counts a write of `bytes` bytes as accepted, or returns the reason why it must be refused.
@@ -327,8 +334,9 @@ impl Replica {
         let Some(own) = self.disks.own else {
             return Ok(());
         };
-        let (bytes, mut spent, mut room) = (bytes as u64, self.disks.spent, self.cluster_room());
-        if spent + bytes > room {
+        let (bytes, mut spent, mut headroom) =
+            (bytes as u64, self.disks.spent, self.cluster_headroom());
+        if spent + bytes > headroom {
             match purpose(self) {
                 Purpose::Growth => {}
                 Purpose::Essential if bytes <= MAX_ESSENTIAL_BYTES => {
@@ -339,19 +347,19 @@ impl Replica {
                 // Do not wait for earlier writes that cannot be applied: this deletion may make
                 // room for them.
                 _ if self.disks.apply_again.is_some() => {
-                    (spent, room) = (
+                    (spent, headroom) = (
                         self.disks.spent_while_blocked,
                         own.reserved_for_deletions / 2,
                     );
                 }
-                _ => room += own.reserved_for_deletions / 2,
+                _ => headroom += own.reserved_for_deletions / 2,
             }
         }
-        if bytes > room {
+        if bytes > headroom {
             self.disks.has_refused = true;
             return Err(Refused::DiskFull);
         }
-        if spent + bytes > room {
+        if spent + bytes > headroom {
             return Err(Refused::Busy);
         }
         self.disks.spent += bytes;
@@ -369,7 +377,7 @@ impl Replica {
             .map(|argument| argument.len() + OVERHEAD_BYTES)
             .sum();
         let (mut extra, mut uncertain) = (0, 0);
-        if self.is_leader() && self.has_little_room() {
+        if self.is_leader() && self.has_little_headroom() {
             uncertain = UNCERTAIN_BYTES * request.iter().filter(|it| may_write_much(it)).count();
         }
         if uncertain > 0 {
@@ -396,12 +404,12 @@ impl Replica {
 
     /// Returns true if the disks have room for the deletions of the leader's own entry `body`. A
     /// deletion needs space too, until compaction has run.
-    pub(crate) fn admit_upkeep(&mut self, body: &Body) -> Result<bool, MachineError> {
-        if !self.has_little_room() {
+    pub(crate) fn admit_maintenance(&mut self, body: &Body) -> Result<bool, StateMachineError> {
+        if !self.has_little_headroom() {
             return Ok(true);
         }
         // Without the time, the leader cannot propose the entry.
-        let Some(now) = self.entry_time() else {
+        let Some(now) = self.time() else {
             return Ok(false);
         };
         let (reader, mut batch) = (self.machine.engine().latest(), Batch::new());
@@ -429,7 +437,7 @@ impl Replica {
     /// Returns how many of `count` entries that remove expired keys fit into half of the unused
     /// room, and counts each as [`SMALL_BYTES`].
     pub(crate) fn admit_expiries(&mut self, count: usize) -> usize {
-        let unused = self.cluster_room().saturating_sub(self.disks.spent);
+        let unused = self.cluster_headroom().saturating_sub(self.disks.spent);
         let count = (unused / 2 / SMALL_BYTES).min(count as u64);
         self.disks.spent += count * SMALL_BYTES;
         count as usize
@@ -443,7 +451,7 @@ impl Replica {
         let bytes: u64 = sizes.map(|len| len as u64 + ENGINE_OVERHEAD_BYTES).sum();
         let reserved = self.disks.own.map_or(0, |own| own.reserved_for_deletions);
         let fits = self.disks.apply_again.is_none()
-            && 2 * self.disks.spent + bytes <= self.cluster_room().saturating_add(reserved);
+            && 2 * self.disks.spent + bytes <= self.cluster_headroom().saturating_add(reserved);
         if fits {
             self.disks.spent += bytes;
         }
@@ -452,7 +460,7 @@ impl Replica {
 
     /// Returns true if this server has no space to apply its log, and `request` deletes whole
     /// databases.
-    pub(crate) fn makes_room(&self, request: &Request) -> bool {
+    pub(crate) fn frees_space(&self, request: &Request) -> bool {
         self.disks.apply_again.is_some() && purpose_of(request) == Purpose::Essential
     }
 
@@ -552,7 +560,9 @@ impl Replica {
 
     /// Applies the next committed entries, and returns their number and results. Returns `None` if
     /// the engine has no space for them.
-    pub(crate) fn apply_if_space(&mut self) -> Result<Option<(usize, Effects)>, MachineError> {
+    pub(crate) fn apply_if_space(
+        &mut self,
+    ) -> Result<Option<(usize, ApplyResults)>, StateMachineError> {
         if self.disks.apply_again.is_some_and(|at| self.now.time < at) {
             return Ok(None);
         }
@@ -565,9 +575,9 @@ impl Replica {
                 .machine
                 .apply(&self.to_apply, self.core.id(), self.boot, max_bytes)
             {
-                Err(MachineError::Engine(Error::DiskFull { .. } | Error::BatchTooLarge { .. }))
-                    if self.disks.own.is_some() =>
-                {
+                Err(StateMachineError::Engine(
+                    Error::DiskFull { .. } | Error::BatchTooLarge { .. },
+                )) if self.disks.own.is_some() => {
                     self.machine.reload()?;
                 }
                 applied => return applied.map(Some),
@@ -591,7 +601,7 @@ impl Replica {
         // Entries that were applied since the last trim stay until the next trim: this server may
         // become the leader of a follower that lacks them.
         self.disks.next_trim = (now + self.settings.retry, self.machine.applied().index);
-        let is_scarce = self.cluster_room() < SMALL_BYTES.max(space.log_bytes / 2);
+        let is_scarce = self.cluster_headroom() < SMALL_BYTES.max(space.log_bytes / 2);
         let is_wasteful = now >= self.disks.busy.0 + IDLE_TIME
             && space.data_bytes < self.settings.keep_bytes as u64
             && (space.log_bytes > SMALL_BYTES || self.snapshot.is_some());
@@ -599,18 +609,18 @@ impl Replica {
             // Keep the entries that a follower lacks, unless a snapshot is smaller.
             let compacted = self.core.compacted().index;
             // A follower that does not answer must not fill the disk.
-            let has_room = self.room() >= SMALL_BYTES;
+            let has_headroom = self.headroom() >= SMALL_BYTES;
             let needed = self
                 .core
                 .progress()
-                .filter(|peer| has_room || now < peer.heard + REPORT_LIFETIME)
+                .filter(|peer| has_headroom || now < peer.heard + REPORT_LIFETIME)
                 .map(|peer| peer.matched)
                 .filter(|&matched| {
                     matched >= compacted
                         && self.bytes_behind(matched) as u64 <= space.data_bytes + IDLE_BYTES
                 });
             let last = needed.fold(last, Index::min);
-            self.upkeep.trim_to = (last > compacted).then_some(last);
+            self.maintenance.trim_to = (last > compacted).then_some(last);
         }
     }
 }

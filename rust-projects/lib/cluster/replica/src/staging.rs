@@ -18,10 +18,10 @@ use std::sync::Arc;
 use raft::{LogId, SnapshotMeta};
 
 use crate::attest::Attestation;
-use crate::machine::{Machine, MachineError, MachineMetadata, StateEngine};
-use crate::region::Region;
+use crate::region::Epoch;
 use crate::registry::Registry;
 use crate::snapshot::SnapshotWriter;
+use crate::state_machine::{ApplyState, StateEngine, StateMachine, StateMachineError};
 use crate::stream::StreamError;
 
 /// A new, empty engine for a snapshot. The current engine is still in use. If this value is dropped
@@ -82,7 +82,7 @@ impl SnapshotReceiver {
     /// # Errors
     /// Errors of the engine, and bytes that are damaged or not a snapshot of this version. Do not
     /// call this function again after an error.
-    pub fn take(&mut self, bytes: &[u8]) -> Result<(), MachineError> {
+    pub fn take(&mut self, bytes: &[u8]) -> Result<(), StateMachineError> {
         let engine = &**self.staging.engine();
         self.filling.take(engine, bytes, |_| true)
     }
@@ -93,18 +93,21 @@ impl SnapshotReceiver {
     /// # Errors
     /// Errors of the engine, and a snapshot that is incomplete or does not end with the announced
     /// entry.
-    pub fn finish(self) -> Result<ReceivedSnapshot, MachineError> {
+    pub fn finish(self) -> Result<ReceivedSnapshot, StateMachineError> {
         let Self {
             staging,
             filling,
             last,
         } = self;
-        let own = filling.finish(&**staging.engine(), |_| {})?;
-        if last.is_some_and(|last| last != own.applied) {
+        let apply_state = filling.finish(&**staging.engine(), |_| {})?;
+        if last.is_some_and(|last| last != apply_state.applied) {
             return Err(StreamError::Other.into());
         }
-        let own = Box::new(own);
-        Ok(ReceivedSnapshot { staging, own })
+        let apply_state = Box::new(apply_state);
+        Ok(ReceivedSnapshot {
+            staging,
+            apply_state,
+        })
     }
 }
 
@@ -112,13 +115,13 @@ impl SnapshotReceiver {
 /// is deleted.
 pub struct ReceivedSnapshot {
     staging: Box<dyn Staging>,
-    own: Box<MachineMetadata>,
+    apply_state: Box<ApplyState>,
 }
 
 impl fmt::Debug for ReceivedSnapshot {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Staged")
-            .field("last", &self.own.applied)
+            .field("last", &self.apply_state.applied)
             .finish_non_exhaustive()
     }
 }
@@ -127,7 +130,7 @@ impl ReceivedSnapshot {
     /// Returns the last entry that the snapshot includes.
     #[must_use]
     pub fn last(&self) -> LogId {
-        self.own.applied
+        self.apply_state.applied
     }
 
     /// Replaces the state of a replica that is not running. The snapshot must include all entries
@@ -140,25 +143,29 @@ impl ReceivedSnapshot {
     }
 }
 
-impl Machine {
+impl StateMachine {
     /// Replaces the complete state by a received snapshot. This is atomic, and durable when the
     /// function returns.
     ///
     /// # Errors
     /// Errors of the engine. The server must then stop. A restart finds either the old state or the
     /// new one.
-    pub(crate) fn install(&mut self, staged: ReceivedSnapshot) -> Result<(), MachineError> {
-        let ReceivedSnapshot { staging, own } = staged;
+    pub(crate) fn install(&mut self, staged: ReceivedSnapshot) -> Result<(), StateMachineError> {
+        let ReceivedSnapshot {
+            staging,
+            apply_state,
+        } = staged;
+        self.check_version(apply_state.version)?;
         let registry = Registry::load(staging.engine().latest())?;
-        let region = Region::load(staging.engine().latest())?;
+        let epoch = Epoch::load(staging.engine().latest())?;
         let attestation = Attestation::load(staging.engine().latest())?;
         self.local = Arc::new(commands::LocalState::load(staging.engine().latest())?);
         // The snapshot does not say which keys have changed.
         self.watches = crate::watches::KnownWatches::default();
         self.engine = staging.switch()?;
-        self.own = *own;
+        self.apply_state = *apply_state;
         self.registry = Arc::new(registry);
-        self.region = region;
+        self.epoch = epoch;
         self.attestation = Arc::new(attestation);
         self.claims.clear();
         Ok(())

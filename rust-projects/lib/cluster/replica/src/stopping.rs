@@ -4,8 +4,8 @@
 use raft::{Input, Time};
 
 use crate::event::{Answer, Client};
-use crate::machine::MachineError;
 use crate::replica::Replica;
+use crate::state_machine::StateMachineError;
 
 /// The reason why a server stops.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -29,7 +29,7 @@ impl Stopping {
 }
 
 impl Replica {
-    pub(crate) fn begin_stop(&mut self) -> Result<(), MachineError> {
+    pub(crate) fn begin_stop(&mut self) -> Result<(), StateMachineError> {
         if self.stopping.is_some() {
             return Ok(());
         }
@@ -73,7 +73,7 @@ impl Replica {
             && self.successor().filter(|_| self.is_leader()).is_none()
             && self.requests.is_empty()
             && self.reads.is_empty()
-            && self.decided.is_empty();
+            && self.changes.is_empty();
         if is_free || stopping.deadline <= self.now.time {
             self.actions.stop = Some(stopping.why);
         }

@@ -27,12 +27,12 @@ use bytes::{Buf, BufMut, Bytes, BytesMut};
 use storage::Entries;
 
 use crate::codec::put_bytes;
-use crate::machine::{FORMAT, MachineError};
+use crate::state_machine::{FORMAT, StateMachineError};
 
 const MAGIC: &[u8; 6] = b"KPSNAP";
 /// Version of this encoding. The state inside of a snapshot has the version [`FORMAT`].
 const VERSION: u8 = 1;
-const HEAD_BYTES: usize = 8;
+const HEADER_BYTES: usize = 8;
 const CHUNK_HEAD_BYTES: usize = 9;
 /// Maximum number of bytes of key-value pairs in a chunk.
 pub const CHUNK_BYTES: usize = 256 << 10;
@@ -105,7 +105,7 @@ fn check(number: u64, behind_check: &[u8]) -> u32 {
 }
 
 enum Stage {
-    Head,
+    Header,
     Data,
     Ended,
 }
@@ -140,11 +140,11 @@ impl<'a> Encoder<'a> {
             waiting: BytesMut::new(),
             next: 0,
             totals: Totals::default(),
-            stage: Stage::Head,
+            stage: Stage::Header,
         }
     }
 
-    fn head() -> Bytes {
+    fn header() -> Bytes {
         let mut out = MAGIC.to_vec();
         out.extend([VERSION, FORMAT]);
         out.into()
@@ -163,7 +163,7 @@ impl<'a> Encoder<'a> {
         out.into()
     }
 
-    fn next_chunk(&mut self) -> Result<Bytes, MachineError> {
+    fn next_chunk(&mut self) -> Result<Bytes, StateMachineError> {
         while self.waiting.len() < self.chunk_bytes
             && let Some(pair) = self.pairs.next()
         {
@@ -185,13 +185,13 @@ impl<'a> Encoder<'a> {
 }
 
 impl Iterator for Encoder<'_> {
-    type Item = Result<Bytes, MachineError>;
+    type Item = Result<Bytes, StateMachineError>;
 
     fn next(&mut self) -> Option<Self::Item> {
         match self.stage {
-            Stage::Head => {
+            Stage::Header => {
                 self.stage = Stage::Data;
-                Some(Ok(Self::head()))
+                Some(Ok(Self::header()))
             }
             Stage::Data => {
                 let chunk = self.next_chunk();
@@ -209,7 +209,7 @@ impl Iterator for Encoder<'_> {
 /// of any size.
 #[derive(Debug, Default)]
 pub(crate) struct Decoder {
-    has_head: bool,
+    has_header: bool,
     /// Received bytes of a header or chunk that is not complete yet.
     held: BytesMut,
     /// Received bytes of a key-value pair that is not complete yet.
@@ -231,12 +231,12 @@ impl Decoder {
         mut pair: impl FnMut(Bytes, Bytes) -> Result<(), E>,
     ) -> Result<(), E> {
         self.held.extend_from_slice(bytes);
-        if !self.has_head {
-            if self.held.len() < HEAD_BYTES {
+        if !self.has_header {
+            if self.held.len() < HEADER_BYTES {
                 return Ok(());
             }
-            read_head(&self.held.split_to(HEAD_BYTES))?;
-            self.has_head = true;
+            read_header(&self.held.split_to(HEADER_BYTES))?;
+            self.has_header = true;
         }
         while let Some((kind, payload)) = self.next_chunk()? {
             if kind == END {
@@ -261,8 +261,8 @@ impl Decoder {
         if self.held.len() < CHUNK_HEAD_BYTES {
             return Ok(None);
         }
-        let mut head = &self.held[..CHUNK_HEAD_BYTES];
-        let (found, len, kind) = (head.get_u32_le(), head.get_u32_le(), head.get_u8());
+        let mut header = &self.held[..CHUNK_HEAD_BYTES];
+        let (found, len, kind) = (header.get_u32_le(), header.get_u32_le(), header.get_u8());
         let len = usize::try_from(len).unwrap_or(usize::MAX);
         if len > MAX_CHUNK_BYTES || !matches!(kind, DATA | END) {
             return Err(damaged);
@@ -338,8 +338,8 @@ impl SnapshotCheck {
     }
 }
 
-fn read_head(head: &[u8]) -> Result<(), StreamError> {
-    match head {
+fn read_header(header: &[u8]) -> Result<(), StreamError> {
+    match header {
         [magic @ .., VERSION, FORMAT] if magic == MAGIC => Ok(()),
         [magic @ .., version, format] if magic == MAGIC => Err(StreamError::Foreign {
             version: *version,

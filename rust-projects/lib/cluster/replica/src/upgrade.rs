@@ -4,37 +4,17 @@
 //! a log entry that raises the cluster version. So all servers change their behaviour at the same
 //! entry. The cluster version never decreases.
 
-use commands::Version;
-use raft::Payload;
-
-use crate::codec::Malformed;
-use crate::machine::MachineError;
 use crate::record::Body;
 use crate::replica::Replica;
-
-/// Returns the byte that stands for `version` in the state and in the log. A program refuses a
-/// state whose byte it does not know.
-#[must_use]
-pub const fn version_byte(version: Version) -> u8 {
-    match version {
-        Version::V0_1 => 3,
-        Version::V0_2 => 4,
-    }
-}
-
-pub(crate) fn decode_version(byte: u8) -> Result<Version, Malformed> {
-    let mut known = [Version::V0_1, Version::V0_2].into_iter();
-    known
-        .find(|&version| version_byte(version) == byte)
-        .ok_or(Malformed)
-}
+use crate::state_machine::StateMachineError;
+use crate::version::Version;
 
 impl Replica {
     /// Proposes a higher cluster version if this server is the leader and all members support the
     /// version.
-    pub(crate) fn raise_version(&mut self) -> Result<(), MachineError> {
+    pub(crate) fn raise_version(&mut self) -> Result<(), StateMachineError> {
         let (current, term) = (self.machine.version(), self.core.hard_state().term);
-        if current == Version::LATEST || !self.is_leader() {
+        if current == self.machine.supported || !self.is_leader() {
             return Ok(());
         }
         let version = self.version_of_all_members();
@@ -54,14 +34,9 @@ impl Replica {
 
     /// Returns the newest version that all members are known to support.
     fn version_of_all_members(&self) -> Version {
-        let Some(own) = &self.settings.member else {
+        if self.settings.member.is_none() {
             // Servers that do not announce their release all run in the same program.
-            return Version::LATEST;
-        };
-        // The initial members have checked that they run the same version. So the first clients do
-        // not have to wait for the announcements.
-        if self.is_new_cluster() {
-            return Version::of_release(&own.version);
+            return self.machine.supported;
         }
         // A new leader may not have applied the latest announcements yet.
         if self.machine.applied().term < self.core.hard_state().term {
@@ -72,10 +47,5 @@ impl Replica {
             Version::of_release(member.map_or("", |member| &member.version))
         });
         versions.min().unwrap_or_default()
-    }
-
-    fn is_new_cluster(&self) -> bool {
-        let mut entries = self.core.entries();
-        self.core.compacted().index == 0 && entries.all(|entry| entry.payload == Payload::Noop)
     }
 }

@@ -1,14 +1,14 @@
 //! The table of commands, and the look-up of a command by name.
 
-use std::borrow::Cow;
-
 use bytes::Bytes;
 use resp::Reply;
 use storage::Batch;
 
-use crate::error::{Outcome, Stop, settle};
+use crate::arguments::{self, one_line, unknown_command, wrong_arity};
+use crate::error::{OUT_OF_MEMORY, Outcome, Stop, settle};
+use crate::syntax::Syntax;
 use crate::{
-    Context, Database, Result, Version, counters, expiry, generic, inspect, scan, strings,
+    Context, Database, Result, counters, expiry, generic, inspect, scan, strings, subcommand,
 };
 
 /// A function that executes one command and adds its changes to the batch. The arguments begin with
@@ -41,8 +41,6 @@ pub(crate) struct Spec {
     pub(crate) keys: (i8, i8, i8),
     /// True if the first argument is one of the subcommands in `syntax.txt`.
     pub(crate) has_subcommands: bool,
-    /// The first version that has this command.
-    since: Version,
     run: Run,
 }
 
@@ -52,10 +50,6 @@ impl Spec {
             has_subcommands: true,
             ..self
         }
-    }
-
-    const fn since(self, since: Version) -> Self {
-        Self { since, ..self }
     }
 }
 
@@ -72,7 +66,6 @@ const fn read(name: &'static str, arity: i8, keys: (i8, i8, i8), run: Run) -> Sp
         flow: CommandKind::Read,
         keys,
         has_subcommands: false,
-        since: Version::V0_1,
         run,
     }
 }
@@ -87,7 +80,7 @@ const fn write(name: &'static str, arity: i8, keys: (i8, i8, i8), run: Run) -> S
 const fn script(name: &'static str, arity: i8) -> Spec {
     Spec {
         flow: CommandKind::Script,
-        ..read(name, arity, NO_KEYS, crate::scripts::run).since(Version::V0_2)
+        ..read(name, arity, NO_KEYS, crate::scripts::run)
     }
 }
 
@@ -108,13 +101,13 @@ pub(crate) static COMMANDS: &[Spec] = &[
     connection("CLUSTER", -2, NO_KEYS).with_subcommands(),
     connection("COMMAND", -1, NO_KEYS).with_subcommands(),
     connection("CONFIG", -2, NO_KEYS).with_subcommands(),
-    write("COPY", -3, TWO_KEYS, generic::copy).since(Version::V0_2),
+    write("COPY", -3, TWO_KEYS, generic::copy),
     read("DBSIZE", 1, NO_KEYS, generic::dbsize),
     write("DECR", 2, ONE_KEY, counters::decr),
     write("DECRBY", 3, ONE_KEY, counters::decrby),
     write("DEL", -2, ALL_KEYS, generic::del),
-    write("DELEX", -2, ONE_KEY, strings::delex).since(Version::V0_2),
-    write("DELIFEQ", 3, ONE_KEY, strings::delifeq).since(Version::V0_2),
+    write("DELEX", -2, ONE_KEY, strings::delex),
+    write("DELIFEQ", 3, ONE_KEY, strings::delifeq),
     connection("DISCARD", 1, NO_KEYS),
     read("ECHO", 2, NO_KEYS, generic::echo),
     script("EVAL", -3),
@@ -129,7 +122,7 @@ pub(crate) static COMMANDS: &[Spec] = &[
     write("FLUSHALL", -1, NO_KEYS, generic::flushall),
     write("FLUSHDB", -1, NO_KEYS, generic::flushdb),
     read("GET", 2, ONE_KEY, strings::get),
-    read("GETBIT", 3, ONE_KEY, strings::getbit).since(Version::V0_2),
+    read("GETBIT", 3, ONE_KEY, strings::getbit),
     write("GETDEL", 2, ONE_KEY, strings::getdel),
     write("GETEX", -2, ONE_KEY, strings::getex),
     read("GETRANGE", 4, ONE_KEY, strings::getrange),
@@ -141,17 +134,13 @@ pub(crate) static COMMANDS: &[Spec] = &[
     connection("INFO", -1, NO_KEYS),
     read("KEYS", 2, NO_KEYS, scan::keys),
     connection("LASTSAVE", 1, NO_KEYS),
-    read("MEMORY", -2, NO_KEYS, inspect::memory)
-        .since(Version::V0_2)
-        .with_subcommands(),
+    read("MEMORY", -2, NO_KEYS, inspect::memory).with_subcommands(),
     read("MGET", -2, ALL_KEYS, strings::mget),
     connection("MONITOR", 1, NO_KEYS),
     write("MSET", -3, KEY_VALUE_PAIRS, strings::mset),
     write("MSETNX", -3, KEY_VALUE_PAIRS, strings::msetnx),
     connection("MULTI", 1, NO_KEYS),
-    read("OBJECT", -2, NO_KEYS, inspect::object)
-        .since(Version::V0_2)
-        .with_subcommands(),
+    read("OBJECT", -2, NO_KEYS, inspect::object).with_subcommands(),
     write("PERSIST", 2, ONE_KEY, expiry::persist),
     write("PEXPIRE", -3, ONE_KEY, expiry::pexpire),
     write("PEXPIREAT", -3, ONE_KEY, expiry::pexpireat),
@@ -162,11 +151,11 @@ pub(crate) static COMMANDS: &[Spec] = &[
     read("PTTL", 2, ONE_KEY, expiry::pttl),
     connection("PUNSUBSCRIBE", -1, NO_KEYS),
     connection("QUIT", -1, NO_KEYS),
-    read("RANDOMKEY", 1, NO_KEYS, inspect::randomkey).since(Version::V0_2),
+    read("RANDOMKEY", 1, NO_KEYS, inspect::randomkey),
     connection("READONLY", 1, NO_KEYS),
     connection("READWRITE", 1, NO_KEYS),
-    write("RENAME", 3, TWO_KEYS, generic::rename).since(Version::V0_2),
-    write("RENAMENX", 3, TWO_KEYS, generic::renamenx).since(Version::V0_2),
+    write("RENAME", 3, TWO_KEYS, generic::rename),
+    write("RENAMENX", 3, TWO_KEYS, generic::renamenx),
     connection("RESET", 1, NO_KEYS),
     connection("ROLE", 1, NO_KEYS),
     read("SCAN", -2, NO_KEYS, scan::scan),
@@ -177,21 +166,21 @@ pub(crate) static COMMANDS: &[Spec] = &[
     },
     connection("SENTINEL", -2, NO_KEYS).with_subcommands(),
     write("SET", -3, ONE_KEY, strings::set),
-    write("SETBIT", 4, ONE_KEY, strings::setbit).since(Version::V0_2),
+    write("SETBIT", 4, ONE_KEY, strings::setbit),
     write("SETEX", 4, ONE_KEY, strings::setex),
     write("SETNX", 3, ONE_KEY, strings::setnx),
     write("SETRANGE", 4, ONE_KEY, strings::setrange),
     connection("SLOWLOG", -2, NO_KEYS).with_subcommands(),
     read("STRLEN", 2, ONE_KEY, strings::strlen),
     connection("SUBSCRIBE", -2, NO_KEYS),
-    read("TIME", 1, NO_KEYS, inspect::time).since(Version::V0_2),
+    read("TIME", 1, NO_KEYS, inspect::time),
     read("TOUCH", -2, ALL_KEYS, generic::touch),
     read("TTL", 2, ONE_KEY, expiry::ttl),
     read("TYPE", 2, ONE_KEY, generic::type_of),
     write("UNLINK", -2, ALL_KEYS, generic::del),
     connection("UNSUBSCRIBE", -1, NO_KEYS),
     connection("UNWATCH", 1, NO_KEYS),
-    connection("WATCH", -2, ALL_KEYS).since(Version::V0_2),
+    connection("WATCH", -2, ALL_KEYS),
 ];
 
 /// The position of a command in the table of all commands. It may change between releases.
@@ -307,14 +296,22 @@ impl<'a> Command<'a> {
     /// Returns the database for the next command: the one that a valid SELECT names, otherwise that
     /// of `context`.
     pub fn database_after(&self, context: &Context<'_>) -> Database {
-        self.selected(context.version).unwrap_or(context.database)
+        self.selected().unwrap_or(context.database)
     }
 
-    /// Returns the database that this command selects, or `None` if it is not a valid SELECT at
-    /// `version`.
-    pub fn selected(&self, version: Version) -> Option<Database> {
+    /// Returns the database that this command selects, or `None` if it is not a valid SELECT.
+    pub fn selected(&self) -> Option<Database> {
         let index = self.args.get(1).filter(|_| self.name() == "SELECT")?;
-        generic::database(index, version).ok()
+        arguments::database(index).ok()
+    }
+
+    /// Returns the subcommand, if there is one. Fails like [`subcommand::check`].
+    #[inline]
+    pub(crate) fn subcommand(&self) -> std::result::Result<Option<&'static Syntax>, Reply> {
+        let has_one = self.spec.has_subcommands && self.args.len() > 1;
+        has_one
+            .then(|| subcommand::check(self.name(), self.args))
+            .transpose()
     }
 
     /// Returns the keys among the arguments. Commands over the whole keyspace, such as KEYS and
@@ -332,21 +329,23 @@ impl<'a> Command<'a> {
             .skip(first)
             .step_by(usize::from(step).max(1))
     }
+}
 
-    pub(crate) fn run(&self, context: &Context<'_>, batch: &mut Batch) -> Result<Reply> {
-        if context.version < self.spec.since {
-            return Ok(self.spec.since.needed_for(self.spec.name));
-        }
-        if context.is_full && self.adds_data() {
-            return Ok(Reply::error(crate::OUT_OF_MEMORY));
-        }
-        let before = batch.len();
-        let outcome = (self.spec.run)(self.args, context, batch);
-        if outcome.is_err() {
-            batch.truncate(before);
-        }
-        settle(outcome)
+/// Executes `command`: returns the reply, and appends the changes to `batch`. An error such as a
+/// wrong syntax or an overflow is also a reply.
+///
+/// # Errors
+/// Reading failed, or the stored data has an unknown format. The batch is then unchanged.
+pub fn execute(command: &Command<'_>, context: &Context<'_>, batch: &mut Batch) -> Result<Reply> {
+    if context.is_full && command.adds_data() {
+        return Ok(Reply::error(OUT_OF_MEMORY));
     }
+    let before = batch.len();
+    let outcome = (command.spec.run)(command.args, context, batch);
+    if outcome.is_err() {
+        batch.truncate(before);
+    }
+    settle(outcome)
 }
 
 /// Returns the command called `name`, ignoring case.
@@ -384,58 +383,6 @@ static LETTER_STARTS: [usize; 27] = {
     starts
 };
 
-/// Returns the error for a wrong number of arguments. `name` is in lower case; subcommands look
-/// like `client|setname`.
-pub(crate) fn wrong_arity(name: &str) -> Reply {
-    Reply::error(format!(
-        "ERR wrong number of arguments for '{name}' command"
-    ))
-}
-
-/// Maximum number of bytes of a request that an error message repeats.
-const MAX_QUOTED_BYTES: usize = 128;
-
-fn unknown_command(args: &[Bytes]) -> Reply {
-    let name = args.first().map_or(&b""[..], |name| &name[..]);
-    let mut message = b"ERR unknown command '".to_vec();
-    message.extend(quoted(name, MAX_QUOTED_BYTES));
-    message.extend(b"', with args beginning with: ");
-    let before = message.len();
-    for arg in args.iter().skip(1) {
-        let used = message.len() - before;
-        if used >= MAX_QUOTED_BYTES {
-            break;
-        }
-        message.push(b'\'');
-        message.extend(quoted(arg, MAX_QUOTED_BYTES - used));
-        message.extend(b"' ");
-    }
-    Reply::error(one_line(&message))
-}
-
-/// Returns the start of `bytes` up to the first zero byte, at most `max` bytes. Error messages of
-/// Redis also end there.
-pub(crate) fn quoted(bytes: &[u8], max: usize) -> &[u8] {
-    let end = bytes.len().min(max);
-    let end = bytes[..end]
-        .iter()
-        .position(|&byte| byte == 0)
-        .unwrap_or(end);
-    &bytes[..end]
-}
-
-/// Converts `bytes` to text for an error reply. Line breaks become spaces, because an error reply
-/// ends at the first line break.
-pub(crate) fn one_line(bytes: &[u8]) -> String {
-    short_text(bytes).replace(['\r', '\n'], " ")
-}
-
-/// Converts the first 512 bytes to text. Converting a whole argument could take several times as
-/// much memory as the argument.
-pub(crate) fn short_text(bytes: &[u8]) -> Cow<'_, str> {
-    String::from_utf8_lossy(&bytes[..bytes.len().min(4 * MAX_QUOTED_BYTES)])
-}
-
 /// Refuses a command about the connection, because [`crate::execute`] can't execute it: only
 /// [`crate::Session`] can.
 fn not_here(args: &[Bytes], _: &Context<'_>, _: &mut Batch) -> Outcome {
@@ -448,9 +395,33 @@ fn not_here(args: &[Bytes], _: &Context<'_>, _: &mut Batch) -> Outcome {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::syntax::SYNTAX;
 
     #[test]
     fn names_in_the_table_are_sorted_and_unique() {
         assert!(COMMANDS.is_sorted_by(|one, next| one.name < next.name));
+    }
+
+    #[test]
+    fn every_command_has_a_line_in_syntax_txt() {
+        let documented: Vec<_> = SYNTAX.iter().map(|command| command.name).collect();
+        let existing: Vec<_> = COMMANDS.iter().map(|spec| spec.name).collect();
+        assert_eq!(documented, existing);
+    }
+
+    #[test]
+    fn syntax_agrees_with_the_table_of_commands() {
+        for spec in COMMANDS {
+            let (name, syntax) = (spec.name, Syntax::of(spec.name).unwrap());
+            assert_eq!(
+                spec.has_subcommands,
+                !syntax.subcommands.is_empty(),
+                "{name}"
+            );
+            // QUIT ignores its arguments.
+            if !spec.has_subcommands && name != "QUIT" {
+                assert_eq!(syntax.arity(1), spec.arity, "{name}");
+            }
+        }
     }
 }

@@ -1,26 +1,28 @@
 //! The input for the execution of a command.
 
-use storage::{Limits, Reader};
+use std::time::Duration;
+
+use bytes::Bytes;
+use resp::Reply;
+use storage::{Batch, Limits, Reader};
 
 use crate::clock::{ABSOLUTE, StoreTime};
 use crate::error::{Outcome, STRING_TOO_LONG, Stop, refuse};
-use crate::keyspace::{self, Database};
-use crate::{LocalState, Version};
+use crate::keyspace::{self, Database, Metadata};
+use crate::{LocalState, Result, lookups};
 
 /// The input for the execution of a command: the data, the time, and the limits.
 #[derive(Clone, Copy)]
 pub struct Context<'a> {
     /// The stored data, including the effects of all earlier commands.
     pub reader: &'a dyn Reader,
-    /// The version whose commands and storage format may be used.
-    pub version: Version,
     /// The current time. Its steady time must not decrease from one command to the next.
     pub now: StoreTime,
     /// Limits of the engine to which the changes are written. A command with a longer key or value
     /// gets an error reply.
     pub limits: Limits,
     /// The interpreter for scripts. Without one, scripts get an error reply.
-    pub scripts: Option<&'a dyn crate::Scripts>,
+    pub scripts: Option<&'a dyn Scripts>,
     /// Maximum memory of a reply, in bytes. A command with a larger reply is refused and changes
     /// nothing, so all replicas of the data need the same value.
     pub max_reply_bytes: usize,
@@ -35,13 +37,42 @@ pub struct Context<'a> {
 }
 
 impl Context<'_> {
+    /// Returns the metadata of `key` if the key exists and has not expired.
+    #[inline]
+    pub(crate) fn get(&self, key: &[u8]) -> Result<Option<Metadata>> {
+        let metadata = Metadata::read(self.reader, self.database, key)?;
+        Ok(metadata.filter(|metadata| !metadata.is_expired(self.now)))
+    }
+
+    /// Returns the same as [`Context::get`], and marks the key as recently used.
+    #[inline]
+    pub(crate) fn use_key(&self, key: &[u8]) -> Result<Option<Metadata>> {
+        Ok(self
+            .look_up(key)?
+            .inspect(|_| self.local.note_read(self.database, key)))
+    }
+
+    /// Returns true if `key` exists and has not expired.
+    pub(crate) fn has(&self, key: &[u8]) -> Result<bool> {
+        Ok(self.get(key)?.is_some())
+    }
+
+    /// Works like [`Context::get`], and counts a hit or a miss. Writing commands must not use it,
+    /// because every node of a cluster executes them.
+    #[inline]
+    pub(crate) fn look_up(&self, key: &[u8]) -> Result<Option<Metadata>> {
+        let metadata = self.get(key)?;
+        lookups::count(metadata.is_some());
+        Ok(metadata)
+    }
+
     /// Returns the expiry time to store for `ms` milliseconds, counted from 1970 if `is_absolute`
     /// and from now otherwise. Returns `None` if the time does not fit into an `i64`.
     pub(crate) fn expiry(&self, ms: i64, is_absolute: bool) -> Option<u64> {
-        let (base_ms, flag) = match (is_absolute, self.version) {
-            (false, _) => (self.now.steady_ms, 0),
-            (true, Version::V0_1) => (0, 0),
-            (true, _) => (0, ABSOLUTE),
+        let (base_ms, flag) = if is_absolute {
+            (0, ABSOLUTE)
+        } else {
+            (self.now.steady_ms, 0)
         };
         let at = ms.checked_add_unsigned(base_ms)?;
         Some(at.max(0).cast_unsigned() | flag)
@@ -58,7 +89,7 @@ impl Context<'_> {
             .key_bytes
             .saturating_sub(keyspace::KEY_OVERHEAD_BYTES);
         if key.len() > max {
-            return Err(Stop::Refuse(resp::Reply::error(format!(
+            return Err(Stop::Refuse(Reply::error(format!(
                 "ERR the key is {} bytes long, the limit is {max}",
                 key.len()
             ))));
@@ -83,4 +114,19 @@ impl Context<'_> {
         self.check_key(key)?;
         self.check_len(value.len() as u64)
     }
+}
+
+/// An interpreter for the commands of kind [`crate::CommandKind::Script`]. Unlike all other
+/// commands, these may give different results on the same data.
+pub trait Scripts {
+    /// Executes one command like [`crate::execute`]. `args` begin with the command's name, and
+    /// their number is already checked.
+    ///
+    /// # Errors
+    /// Reading failed, or the stored data has an unknown format. The batch is then unchanged.
+    fn execute(&self, args: &[Bytes], context: &Context<'_>, batch: &mut Batch) -> Result<Reply>;
+
+    /// Returns the time that scripts have taken since the last call. Call it after each request:
+    /// all scripts between two calls share one time limit.
+    fn end_request(&self) -> Duration;
 }

@@ -5,10 +5,11 @@ use resp::Reply;
 use storage::Batch;
 
 use crate::Context;
+use crate::arguments::integer;
 use crate::error::{NOT_AN_INTEGER, Outcome, refuse};
-use crate::keyspace::{Head, Slot};
+use crate::key_entry::KeyEntry;
+use crate::keyspace::Metadata;
 use crate::number::{Decimal, NotDecimal, parse_i64};
-use crate::strings::integer;
 
 const OVERFLOW: &str = "ERR increment or decrement would overflow";
 const NOT_A_FLOAT: &str = "ERR value is not a valid float";
@@ -41,8 +42,8 @@ pub(crate) fn decrby(args: &[Bytes], context: &Context<'_>, batch: &mut Batch) -
 pub(crate) fn incrbyfloat(args: &[Bytes], context: &Context<'_>, batch: &mut Batch) -> Outcome {
     let key = &args[1];
     context.check_key(key)?;
-    let slot = Slot::read(context, key)?;
-    let number = match slot.head().map(Head::inline) {
+    let entry = KeyEntry::read(context, key)?;
+    let number = match entry.metadata().map(Metadata::inline) {
         Some(Some(text)) => decimal(text)?,
         Some(None) => return refuse(NOT_A_FLOAT),
         None => decimal(b"0")?,
@@ -51,14 +52,14 @@ pub(crate) fn incrbyfloat(args: &[Bytes], context: &Context<'_>, batch: &mut Bat
         return refuse(INFINITE);
     };
     let text = sum.to_string();
-    slot.set_inline(batch, text.as_bytes())?;
+    entry.set_inline(batch, text.as_bytes())?;
     Ok(Reply::bulk(text))
 }
 
 fn add(key: &[u8], increment: i64, context: &Context<'_>, batch: &mut Batch) -> Outcome {
     context.check_key(key)?;
-    let slot = Slot::read(context, key)?;
-    let number = match slot.head().map(Head::inline) {
+    let entry = KeyEntry::read(context, key)?;
+    let number = match entry.metadata().map(Metadata::inline) {
         Some(text) => text.and_then(|text| parse_i64(text)),
         None => Some(0),
     };
@@ -69,7 +70,7 @@ fn add(key: &[u8], increment: i64, context: &Context<'_>, batch: &mut Batch) -> 
         return refuse(OVERFLOW);
     };
     let text = sum.to_string();
-    slot.set_inline(batch, text.as_bytes())?;
+    entry.set_inline(batch, text.as_bytes())?;
     Ok(Reply::Integer(sum))
 }
 

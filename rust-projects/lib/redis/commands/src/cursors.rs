@@ -13,7 +13,7 @@ use bytes::Bytes;
 use storage::{Direction, KeyRange, Reader};
 
 use crate::Result;
-use crate::local::hash;
+use crate::hash::hash;
 
 /// Maximum memory for remembered cursors, in bytes. The oldest cursors are dropped first.
 const MAX_BYTES: usize = 8 << 20;

@@ -8,7 +8,7 @@ use bytes::Bytes;
 use storage::{Batch, Op, Reader, Usage};
 
 use crate::clock::StoreTime;
-use crate::keyspace::{self, ExpiryEntry, Head};
+use crate::keyspace::{self, ExpiryEntry, Metadata};
 use crate::recency::Recency;
 use crate::{Database, Result};
 
@@ -61,8 +61,8 @@ pub struct MemoryLimit {
 /// The keys to remove because of the memory limit.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Eviction {
-    /// For each key to remove, the engine key of its head or of its expiry entry. A key that is
-    /// given by its expiry entry stays if its expiry has changed meanwhile.
+    /// For each key to remove, the engine key of its metadata or of its expiry entry. A key that
+    /// is given by its expiry entry stays if its expiry has changed meanwhile.
     pub victims: Vec<Bytes>,
     /// True if the data remains too large, and the policy allows no further removal. Also true if
     /// the recent writes have added more than one eviction can remove. This is the new value
@@ -78,8 +78,8 @@ impl Eviction {
     pub fn apply(&self, reader: &dyn Reader, batch: &mut Batch) -> Result<u64> {
         let mut removed = 0;
         for victim in &self.victims {
-            if let Some((database, key, head)) = find(reader, victim)? {
-                head.remove(reader, database, &key, batch)?;
+            if let Some((database, key, metadata)) = find(reader, victim)? {
+                metadata.remove(reader, database, &key, batch)?;
                 removed += 1;
             } else if Database::split(victim).is_some() {
                 batch.delete(victim.clone());
@@ -89,18 +89,19 @@ impl Eviction {
     }
 }
 
-/// Returns the database, the key and the head that an element of [`Eviction::victims`] stands for.
-fn find(reader: &dyn Reader, victim: &Bytes) -> Result<Option<(Database, Bytes, Head)>> {
+/// Returns the database, the key and the metadata that an element of [`Eviction::victims`] stands
+/// for.
+fn find(reader: &dyn Reader, victim: &Bytes) -> Result<Option<(Database, Bytes, Metadata)>> {
     if let Some((database, key)) = Database::of_value_key(victim) {
-        let head = Head::read(reader, database, key)?;
-        return Ok(head.map(|head| (database, victim.slice_ref(key), head)));
+        let metadata = Metadata::read(reader, database, key)?;
+        return Ok(metadata.map(|metadata| (database, victim.slice_ref(key), metadata)));
     }
     let Some(entry) = ExpiryEntry::decode(victim.clone()) else {
         return Ok(None);
     };
     Ok(entry
-        .head(reader)?
-        .map(|head| (entry.database, entry.key, head)))
+        .metadata(reader)?
+        .map(|metadata| (entry.database, entry.key, metadata)))
 }
 
 /// The state of a server that has a memory limit.
@@ -189,7 +190,7 @@ fn choose(
     for victim in candidates {
         let victim = victim?;
         freed += match find(reader, &victim)? {
-            Some((_, key, head)) => head.counted_bytes(reader, &key)?,
+            Some((_, key, metadata)) => metadata.counted_bytes(reader, &key)?,
             None => keyspace::counted_bytes(Usage {
                 keys: 1,
                 bytes: victim.len() as u64,

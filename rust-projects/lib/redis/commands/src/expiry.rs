@@ -5,11 +5,11 @@ use resp::Reply;
 use storage::Batch;
 
 use crate::Context;
+use crate::arguments::integer;
 use crate::error::Outcome;
-use crate::keyspace::Slot;
+use crate::key_entry::KeyEntry;
 use crate::options::TimeUnit::{self, Milliseconds, Seconds};
 use crate::options::{ExpireOptions, invalid_expire_time};
-use crate::strings::integer;
 
 use Base::{Epoch, Now};
 
@@ -42,11 +42,11 @@ pub(crate) fn pexpireat(args: &[Bytes], context: &Context<'_>, batch: &mut Batch
 
 /// `PERSIST key`: removes the expiry. Returns 1 if the key had an expiry, otherwise 0.
 pub(crate) fn persist(args: &[Bytes], context: &Context<'_>, batch: &mut Batch) -> Outcome {
-    let slot = Slot::read(context, &args[1])?;
-    if slot.expires_at_ms().is_none() {
+    let entry = KeyEntry::read(context, &args[1])?;
+    if entry.expires_at_ms().is_none() {
         return Ok(Reply::Integer(0));
     }
-    slot.set_expiry(batch, None)?;
+    entry.set_expiry(batch, None)?;
     Ok(Reply::Integer(1))
 }
 
@@ -88,8 +88,8 @@ fn change(
     else {
         return invalid_expire_time(command);
     };
-    let slot = Slot::read(context, key)?;
-    let Some(old) = slot.head() else {
+    let entry = KeyEntry::read(context, key)?;
+    let Some(old) = entry.metadata() else {
         return Ok(Reply::Integer(0));
     };
     let remaining_ms = |at| context.now.remaining_ms(at);
@@ -97,9 +97,9 @@ fn change(
         return Ok(Reply::Integer(0));
     }
     if remaining_ms(at) > 0 {
-        slot.set_expiry(batch, Some(at))?;
+        entry.set_expiry(batch, Some(at))?;
     } else {
-        slot.remove(batch)?;
+        entry.remove(batch)?;
     }
     Ok(Reply::Integer(1))
 }

@@ -6,12 +6,12 @@ use bytes::Bytes;
 use resp::Reply;
 use storage::Batch;
 
-use crate::command::wrong_arity;
-use crate::error::{NOT_AN_INTEGER, Outcome, SYNTAX, Stop, refuse};
-use crate::keyspace::{self, Column, Head, Slot};
-use crate::number::parse_i64;
+use crate::arguments::{database, wrong_arity};
+use crate::error::{Outcome, SYNTAX, Stop, refuse};
+use crate::key_entry::KeyEntry;
+use crate::keyspace::{self, Column, Metadata};
 use crate::options::upper;
-use crate::{Context, Database, Version};
+use crate::{Context, Database};
 
 /// `PING [message]`: returns the message, or PONG.
 pub(crate) fn ping(args: &[Bytes], _: &Context<'_>, _: &mut Batch) -> Outcome {
@@ -31,7 +31,7 @@ pub(crate) fn echo(args: &[Bytes], _: &Context<'_>, _: &mut Batch) -> Outcome {
 pub(crate) fn del(args: &[Bytes], context: &Context<'_>, batch: &mut Batch) -> Outcome {
     let mut removed = 0;
     for key in args[1..].iter().collect::<BTreeSet<_>>() {
-        removed += i64::from(Slot::read(context, key)?.remove(batch)?);
+        removed += i64::from(KeyEntry::read(context, key)?.remove(batch)?);
     }
     Ok(Reply::Integer(removed))
 }
@@ -48,7 +48,7 @@ pub(crate) fn touch(args: &[Bytes], context: &Context<'_>, _: &mut Batch) -> Out
 
 /// Counts the keys that exist. Reads a repeated key only once, because a short request could
 /// otherwise read gigabytes.
-fn count_keys(keys: &[Bytes], read: impl Fn(&[u8]) -> crate::Result<Option<Head>>) -> Outcome {
+fn count_keys(keys: &[Bytes], read: impl Fn(&[u8]) -> crate::Result<Option<Metadata>>) -> Outcome {
     let (mut known, mut count) = (BTreeMap::new(), 0);
     for key in keys {
         let exists = match known.get(key) {
@@ -84,11 +84,7 @@ pub(crate) fn flushdb(args: &[Bytes], context: &Context<'_>, batch: &mut Batch) 
         [mode] if mode.eq_ignore_ascii_case(b"ASYNC") || mode.eq_ignore_ascii_case(b"SYNC") => {}
         _ => return refuse(SYNTAX),
     }
-    let columns: &[Column] = match context.version {
-        Version::V0_1 => &[Column::Heads, Column::Expiry],
-        _ => &Column::ALL,
-    };
-    for &column in columns {
+    for column in Column::ALL {
         batch.delete_range(context.database.range(column));
     }
     Ok(Reply::OK)
@@ -96,29 +92,15 @@ pub(crate) fn flushdb(args: &[Bytes], context: &Context<'_>, batch: &mut Batch) 
 
 /// `FLUSHALL [ASYNC | SYNC]`: removes all keys of all databases.
 pub(crate) fn flushall(args: &[Bytes], context: &Context<'_>, batch: &mut Batch) -> Outcome {
-    if context.version > Version::V0_1 {
-        keyspace::clear_new_columns(batch);
-    }
+    keyspace::clear_numbered_columns(batch);
     flushdb(args, &context.in_database(Database::default()), batch)
 }
 
 /// `SELECT index`: checks the index. The caller switches to the database, see
 /// [`crate::Command::database_after`].
-pub(crate) fn select(args: &[Bytes], context: &Context<'_>, _: &mut Batch) -> Outcome {
-    database(&args[1], context.version).map_err(Stop::Refuse)?;
+pub(crate) fn select(args: &[Bytes], _: &Context<'_>, _: &mut Batch) -> Outcome {
+    database(&args[1]).map_err(Stop::Refuse)?;
     Ok(Reply::OK)
-}
-
-/// Parses the number of a database. The error is the reply for the client.
-pub(crate) fn database(index: &[u8], version: Version) -> Result<Database, Reply> {
-    let number = parse_i64(index).ok_or_else(|| Reply::error(NOT_AN_INTEGER))?;
-    match u8::try_from(number).ok().and_then(Database::new) {
-        None => Err(Reply::error("ERR DB index is out of range")),
-        Some(_) if version == Version::V0_1 && number != 0 => Err(Reply::error(
-            "ERR DB index is out of range: upgrade all nodes to version 0.2 first",
-        )),
-        Some(database) => Ok(database),
-    }
 }
 
 /// `RENAME key newkey`: gives a key a new name. Replaces an existing key with this name.
@@ -140,13 +122,13 @@ fn rename_key(
     batch: &mut Batch,
     replaces: bool,
 ) -> Outcome<bool> {
-    let source = Slot::read(context, &args[1])?;
-    if source.head().is_none() {
+    let source = KeyEntry::read(context, &args[1])?;
+    if source.metadata().is_none() {
         return refuse("ERR no such key");
     }
     context.check_key(&args[2])?;
-    let target = Slot::read(context, &args[2])?;
-    let renames = args[1] != args[2] && (replaces || target.head().is_none());
+    let target = KeyEntry::read(context, &args[2])?;
+    let renames = args[1] != args[2] && (replaces || target.metadata().is_none());
     if renames {
         target.take_from(batch, &source)?;
     }
@@ -163,8 +145,7 @@ pub(crate) fn copy(args: &[Bytes], context: &Context<'_>, batch: &mut Batch) -> 
             b"REPLACE" => replaces = true,
             b"DB" => match options.next() {
                 Some(index) => {
-                    destination.database =
-                        database(index, context.version).map_err(Stop::Refuse)?;
+                    destination.database = database(index).map_err(Stop::Refuse)?;
                 }
                 None => return refuse(SYNTAX),
             },
@@ -175,9 +156,9 @@ pub(crate) fn copy(args: &[Bytes], context: &Context<'_>, batch: &mut Batch) -> 
         return refuse("ERR source and destination objects are the same");
     }
     context.check_key(&args[2])?;
-    let target = Slot::read(&destination, &args[2])?;
+    let target = KeyEntry::read(&destination, &args[2])?;
     match context.get(&args[1])? {
-        Some(source) if replaces || target.head().is_none() => {
+        Some(source) if replaces || target.metadata().is_none() => {
             target.copy_from(batch, &source)?;
             Ok(Reply::Integer(1))
         }

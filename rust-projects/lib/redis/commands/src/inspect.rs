@@ -6,14 +6,14 @@ use bytes::Bytes;
 use resp::Reply;
 use storage::{Batch, Direction, KeyRange};
 
+use crate::arguments::integer;
 use crate::cursors::starting_at;
 use crate::error::{Outcome, SYNTAX, Stop, refuse};
 use crate::keyspace::Column;
 use crate::number::parse_i64;
 use crate::options::upper;
-use crate::session::subcommand;
-use crate::strings::integer;
-use crate::{Command, Context, Result};
+use crate::subcommand;
+use crate::{Context, Result};
 
 /// Maximum length of a string that Redis reports as `embstr`, in bytes.
 const MAX_EMBSTR_BYTES: usize = 44;
@@ -31,7 +31,7 @@ pub(crate) fn time(_: &[Bytes], context: &Context<'_>, _: &mut Batch) -> Outcome
 
 /// `RANDOMKEY`: returns any key, or null if the database is empty. The keys are not equally likely.
 pub(crate) fn randomkey(_: &[Bytes], context: &Context<'_>, _: &mut Batch) -> Outcome {
-    let all = context.database.range(Column::Heads);
+    let all = context.database.range(Column::Metadata);
     let Some(start) = random_position(context, all.clone())? else {
         return Ok(Reply::Null);
     };
@@ -92,14 +92,14 @@ fn random_position(context: &Context<'_>, mut range: KeyRange) -> Result<Option<
 
 /// `OBJECT ENCODING | REFCOUNT | IDLETIME | FREQ key`: describes a value.
 pub(crate) fn object(args: &[Bytes], context: &Context<'_>, _: &mut Batch) -> Outcome {
-    let Some(key) = key_of_subcommand(args)? else {
+    let Some(key) = key_of_subcommand("OBJECT", args)? else {
         return Ok(subcommand::help("OBJECT"));
     };
-    let Some(head) = context.get(key)? else {
+    let Some(metadata) = context.get(key)? else {
         return Ok(Reply::Null);
     };
     match &upper(&args[1])[..] {
-        b"ENCODING" => Ok(Reply::bulk(match head.inline() {
+        b"ENCODING" => Ok(Reply::bulk(match metadata.inline() {
             Some(text) if parse_i64(text).is_some() => "int",
             Some(text) if text.len() <= MAX_EMBSTR_BYTES => "embstr",
             _ => "raw",
@@ -113,7 +113,7 @@ pub(crate) fn object(args: &[Bytes], context: &Context<'_>, _: &mut Batch) -> Ou
 /// `MEMORY USAGE key [SAMPLES count]`: returns the size of a key as the memory limit counts it, in
 /// bytes.
 pub(crate) fn memory(args: &[Bytes], context: &Context<'_>, _: &mut Batch) -> Outcome {
-    let Some(key) = key_of_subcommand(args)? else {
+    let Some(key) = key_of_subcommand("MEMORY", args)? else {
         return Ok(subcommand::help("MEMORY"));
     };
     for option in args[3..].chunks(2) {
@@ -123,15 +123,15 @@ pub(crate) fn memory(args: &[Bytes], context: &Context<'_>, _: &mut Batch) -> Ou
         }
     }
     match context.get(key)? {
-        Some(head) => Ok(Reply::Integer(
-            head.counted_bytes(context.reader, key)?.cast_signed(),
+        Some(metadata) => Ok(Reply::Integer(
+            metadata.counted_bytes(context.reader, key)?.cast_signed(),
         )),
         None => Ok(Reply::Null),
     }
 }
 
 /// Checks the subcommand and returns its key, or `None` for HELP.
-fn key_of_subcommand(args: &[Bytes]) -> Outcome<Option<&Bytes>> {
-    let checked = Command::parse(args).and_then(|command| subcommand::check(&command));
-    checked.map(|_| args.get(2)).map_err(Stop::Refuse)
+fn key_of_subcommand<'a>(command: &str, args: &'a [Bytes]) -> Outcome<Option<&'a Bytes>> {
+    subcommand::check(command, args).map_err(Stop::Refuse)?;
+    Ok(args.get(2))
 }

@@ -28,14 +28,14 @@ impl Items {
 
     pub(crate) fn push(&mut self, item: Reply) -> Outcome<()> {
         let bytes = item.memory_bytes();
-        self.check_room(bytes)?;
+        self.check_fits(bytes)?;
         self.bytes += bytes;
         self.items.push(item);
         Ok(())
     }
 
     /// Refuses the command if `bytes` more bytes do not fit.
-    pub(crate) fn check_room(&self, bytes: usize) -> Outcome<()> {
+    pub(crate) fn check_fits(&self, bytes: usize) -> Outcome<()> {
         if bytes > self.max_bytes - self.bytes {
             let ([subject, advice], max) = (self.words, self.max_bytes);
             return Err(Stop::Refuse(Reply::error(format!(

@@ -28,10 +28,21 @@
 //!             name, arity                                             `-----> batch: put r"key" -> envelope
 //!                                                                                    put e"time key" -> ""
 //! ```
+//! Each layer uses only the layers below it:
+//!
+//! ```text
+//!   session                                      connections and transactions
+//!   command                                      the table of all commands
+//!   strings counters expiry generic scan ...     one function for each command
+//!   options subcommand arguments key_entry       parsing of arguments, changes of one key
+//!   context local eviction                       the input of a command
+//!   keyspace clock error                         the storage format
+//! ```
 //!
 //! [`keyspace`] describes the storage format, [`pairs`] the exchange format. `docs/commands.md`
 //! lists the commands and the differences from Redis.
 
+mod arguments;
 pub mod clock;
 mod command;
 mod context;
@@ -42,8 +53,10 @@ pub mod eviction;
 mod expiry;
 mod generic;
 mod glob;
+mod hash;
 mod inspect;
 mod items;
+mod key_entry;
 pub mod keyspace;
 mod local;
 pub mod lookups;
@@ -57,35 +70,22 @@ mod scan;
 mod scripts;
 mod session;
 mod strings;
+mod subcommand;
 mod syntax;
-mod version;
 mod watch;
 
-pub use command::{Command, CommandId, CommandKind};
-pub use context::Context;
-pub use error::{Error, Result};
+pub use command::{Command, CommandId, CommandKind, execute};
+pub use context::{Context, Scripts};
+pub use error::{Error, OUT_OF_MEMORY, Result};
 pub use keyspace::Database;
 pub use local::LocalState;
 pub use overlay::Overlay;
-pub use scripts::Scripts;
 pub use session::{
     Admitted, Connections, Decision, Endpoint, ExecSize, ServerInfo, Session, SessionContext,
     SessionSummary, Topology, can_be_slow, check_exec_time, overload_refusal,
 };
-pub use version::{REDIS_VERSION, Version};
 pub use watch::{WatchTable, Watches};
 
-use resp::Reply;
-use storage::Batch;
-
-/// Executes `command`: returns the reply, and appends the changes to `batch`. An error such as a
-/// wrong syntax or an overflow is also a reply.
-///
-/// # Errors
-/// Reading failed, or the stored data has an unknown format. The batch is then unchanged.
-pub fn execute(command: &Command<'_>, context: &Context<'_>, batch: &mut Batch) -> Result<Reply> {
-    command.run(context, batch)
-}
-
-/// The error for a request that would add data above the memory limit.
-pub const OUT_OF_MEMORY: &str = "OOM command not allowed when used memory > 'maxmemory'.";
+/// The Redis version that clients and scripts see. Some clients choose their commands according to
+/// this version.
+pub const REDIS_VERSION: &str = "7.0.0";

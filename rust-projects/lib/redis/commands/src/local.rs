@@ -9,6 +9,7 @@ use storage::{Direction, Op, Reader};
 use crate::clock::StoreTime;
 use crate::cursors::Cursors;
 use crate::eviction::{Eviction, Evictor, MemoryLimit};
+use crate::hash::hash;
 use crate::keyspace::{Column, KEY_OVERHEAD_BYTES};
 use crate::recency::Recency;
 use crate::{Database, Result};
@@ -27,7 +28,7 @@ pub struct LocalState {
     pub(crate) cursors: Mutex<Cursors>,
     /// A Bloom filter with one hash function. It contains all keys that have an expiry entry or
     /// chunks, and is allocated for the first such key. Deleted keys stay in it until the next
-    /// [`LocalState::load`]. A false positive only makes SET read the old head.
+    /// [`LocalState::load`]. A false positive only makes SET read the old metadata.
     filter: OnceLock<Mutex<Vec<u8>>>,
     /// True if the filter was built from the stored data.
     is_loaded: bool,
@@ -88,8 +89,8 @@ impl LocalState {
         }
     }
 
-    /// Returns the engine keys of the heads that commands have read since the last call, if the
-    /// eviction policy needs them. At most 1 MiB.
+    /// Returns the engine keys of the metadata records that commands have read since the last call,
+    /// if the eviction policy needs them. At most 1 MiB.
     pub fn take_reads(&self) -> Vec<Bytes> {
         self.with_recency(Recency::take_reads).unwrap_or_default()
     }
@@ -157,22 +158,6 @@ impl LocalState {
 fn filter_bit(key: &[u8]) -> (usize, u8) {
     let hash = hash(key) as usize;
     (hash / 8 % FILTER_BYTES, 1 << (hash % 8))
-}
-
-/// Returns a hash that is the same on all machines. It mixes each 8 bytes with the finalizer of
-/// SplitMix64 (Steele, Lea and Flood, OOPSLA 2014).
-pub(crate) fn hash(bytes: &[u8]) -> u64 {
-    let mix = |mut state: u64| {
-        state = (state ^ state >> 30).wrapping_mul(0xbf58_476d_1ce4_e5b9);
-        state = (state ^ state >> 27).wrapping_mul(0x94d0_49bb_1331_11eb);
-        state ^ state >> 31
-    };
-    let (words, rest) = bytes.as_chunks();
-    let rest = rest
-        .iter()
-        .fold(0, |word, &byte| word << 8 | u64::from(byte));
-    let words = words.iter().copied().map(u64::from_le_bytes).chain([rest]);
-    words.fold(mix(bytes.len() as u64), |state, word| mix(state ^ word))
 }
 
 /// Locks a mutex. Ignores poisoning, because the data is valid after each step.

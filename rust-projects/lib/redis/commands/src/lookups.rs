@@ -3,9 +3,6 @@
 
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use crate::keyspace::Head;
-use crate::{Context, Result};
-
 static HITS: AtomicU64 = AtomicU64::new(0);
 static MISSES: AtomicU64 = AtomicU64::new(0);
 
@@ -19,14 +16,9 @@ pub fn misses() -> u64 {
     MISSES.load(Ordering::Relaxed)
 }
 
-impl Context<'_> {
-    /// Works like [`Context::get`], and counts a hit or a miss. Writing commands must not use it,
-    /// because every node of a cluster executes them.
-    #[inline]
-    pub(crate) fn look_up(&self, key: &[u8]) -> Result<Option<Head>> {
-        let head = self.get(key)?;
-        let counter = if head.is_some() { &HITS } else { &MISSES };
-        counter.fetch_add(1, Ordering::Relaxed);
-        Ok(head)
-    }
+/// Counts a hit or a miss.
+#[inline]
+pub(crate) fn count(is_hit: bool) {
+    let counter = if is_hit { &HITS } else { &MISSES };
+    counter.fetch_add(1, Ordering::Relaxed);
 }

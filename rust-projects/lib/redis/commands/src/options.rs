@@ -5,9 +5,8 @@ use bytes::Bytes;
 use resp::Reply;
 
 use crate::Context;
-use crate::command::one_line;
+use crate::arguments::{integer, one_line};
 use crate::error::{Outcome, SYNTAX, Stop, refuse};
-use crate::strings::integer;
 
 /// The unit of a time.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -1,7 +1,7 @@
 //! The order in which keys were used, for the eviction policy `allkeys-lru`.
 //!
 //! The order exists only in memory. Keys that were not used since the server started count as the
-//! oldest ones. All keys in this module are the engine keys of heads.
+//! oldest ones. All keys in this module are the engine keys of metadata records.
 
 use std::collections::BTreeMap;
 
@@ -125,7 +125,7 @@ impl Recency {
         reader: &'a dyn Reader,
     ) -> impl Iterator<Item = Result<Bytes>> {
         let mut stored = stored_from(reader, self.first_unused.clone());
-        // This key sorts after the keys of all heads.
+        // This key sorts after the keys of all metadata records.
         let end = Bytes::from_static(&[u8::MAX]);
         let mut next_start = Some(&mut self.first_unused);
         let last_use = &self.last_use;
@@ -157,10 +157,10 @@ impl Recency {
 fn stored_from(reader: &dyn Reader, start: Bytes) -> impl Iterator<Item = storage::Result<Bytes>> {
     let first_column = start.first().copied().unwrap_or(0);
     Database::all()
-        .filter(move |database| database.column(Column::Heads) >= first_column)
+        .filter(move |database| database.column(Column::Metadata) >= first_column)
         .flat_map(move |database| {
             reader.scan_keys(
-                &starting_at(&database.range(Column::Heads), &start),
+                &starting_at(&database.range(Column::Metadata), &start),
                 Direction::Forward,
             )
         })

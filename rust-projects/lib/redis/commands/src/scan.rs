@@ -4,12 +4,12 @@ use bytes::Bytes;
 use resp::Reply;
 use storage::{Batch, Direction, KeyRange};
 
+use crate::arguments::integer;
 use crate::error::{Outcome, SYNTAX, refuse};
 use crate::glob::{self, Case, Pattern};
 use crate::items::Items;
 use crate::local::lock;
 use crate::options::upper;
-use crate::strings::integer;
 use crate::{Context, Result, keyspace};
 
 /// Default number of keys that a SCAN call examines.
@@ -101,7 +101,7 @@ impl<'a> ScanOptions<'a> {
 }
 
 /// Examines up to `count` keys of `range`. Returns the next cursor and the matching keys. Reads
-/// only the heads of matching keys, to check their expiry.
+/// only the metadata of matching keys, to check their expiry.
 fn read_page(
     context: &Context<'_>,
     options: &ScanOptions<'_>,
@@ -128,9 +128,9 @@ fn read_page(
         });
         if is_match
             && options.wants_strings
-            && let Some(head) = context.get(&key)?
+            && let Some(metadata) = context.get(&key)?
         {
-            bytes += head.inline().map_or(0, Bytes::len);
+            bytes += metadata.inline().map_or(0, Bytes::len);
             keys.push(Reply::Bulk(key));
         }
     }
@@ -170,7 +170,6 @@ mod tests {
         let execute = |words: Vec<Bytes>| {
             let context = Context {
                 reader: &engine,
-                version: crate::Version::LATEST,
                 now: Default::default(),
                 limits: engine.limits(),
                 scripts: None,

@@ -7,13 +7,14 @@ use bytes::Bytes;
 use resp::Reply;
 use storage::Batch;
 
-use crate::command::wrong_arity;
-use crate::error::{NOT_AN_INTEGER, Outcome, Stop, refuse};
+use crate::arguments::{integer, wrong_arity};
+use crate::error::{Outcome, Stop, refuse};
 use crate::items::Items;
-use crate::keyspace::{CHUNK_BYTES, Head, Slot};
+use crate::key_entry::KeyEntry;
+use crate::keyspace::{CHUNK_BYTES, Metadata};
 use crate::number::parse_i64;
 use crate::options::{Condition, Expiry, GetexOptions, SetOptions, TimeUnit};
-use crate::{Context, Overlay, Result, Version};
+use crate::{Context, Overlay, Result};
 
 /// `GET key`: returns the value.
 pub(crate) fn get(args: &[Bytes], context: &Context<'_>, _: &mut Batch) -> Outcome {
@@ -24,14 +25,6 @@ pub(crate) fn get(args: &[Bytes], context: &Context<'_>, _: &mut Batch) -> Outco
 /// KEEPTTL]`: sets the value and the expiry.
 pub(crate) fn set(args: &[Bytes], context: &Context<'_>, batch: &mut Batch) -> Outcome {
     let options = SetOptions::parse(&args[3..])?;
-    if context.version < Version::V0_2
-        && matches!(
-            options.condition,
-            Some(Condition::Equal(_) | Condition::Different(_))
-        )
-    {
-        return Ok(Version::V0_2.needed_for("SET with IFEQ or IFNE"));
-    }
     store(context, batch, &args[1], &args[2], &options, "set")
 }
 
@@ -70,8 +63,8 @@ pub(crate) fn getset(args: &[Bytes], context: &Context<'_>, batch: &mut Batch) -
 pub(crate) fn getex(args: &[Bytes], context: &Context<'_>, batch: &mut Batch) -> Outcome {
     let key = &args[1];
     let options = GetexOptions::parse(&args[2..])?;
-    let slot = Slot::read(context, key)?;
-    let Some(old) = slot.head() else {
+    let entry = KeyEntry::read(context, key)?;
+    let Some(old) = entry.metadata() else {
         return Ok(Reply::Null);
     };
     context.local.note_read(context.database, key);
@@ -80,13 +73,13 @@ pub(crate) fn getex(args: &[Bytes], context: &Context<'_>, batch: &mut Batch) ->
         // The key has no expiry. Write nothing, because EXEC would treat a write as a change of the
         // key.
         GetexOptions::Persist if old.expires_at_ms.is_none() => {}
-        GetexOptions::Persist => slot.set_expiry(batch, None)?,
+        GetexOptions::Persist => entry.set_expiry(batch, None)?,
         GetexOptions::Expire(expiry) => {
             let at = expiry.deadline_ms(context, "getex")?;
             if expiry.is_absolute() && context.now.remaining_ms(at) <= 0 {
-                slot.remove(batch)?;
+                entry.remove(batch)?;
             } else {
-                slot.set_expiry(batch, Some(at))?;
+                entry.set_expiry(batch, Some(at))?;
             }
         }
     }
@@ -95,9 +88,9 @@ pub(crate) fn getex(args: &[Bytes], context: &Context<'_>, batch: &mut Batch) ->
 
 /// `GETDEL key`: returns the value and removes the key.
 pub(crate) fn getdel(args: &[Bytes], context: &Context<'_>, batch: &mut Batch) -> Outcome {
-    let slot = Slot::read(context, &args[1])?;
-    slot.remove(batch)?;
-    value_reply(context, &args[1], slot.head().cloned())
+    let entry = KeyEntry::read(context, &args[1])?;
+    entry.remove(batch)?;
+    value_reply(context, &args[1], entry.metadata().cloned())
 }
 
 /// `DELEX key [IFEQ value | IFNE value]` of Redis 8.4: removes the key if the condition holds.
@@ -125,10 +118,10 @@ fn remove_if(
     key: &[u8],
     batch: &mut Batch,
 ) -> Outcome {
-    let slot = Slot::read(context, key)?;
-    let removes = slot.head().is_some() && holds(condition, context, key, slot.head())?;
+    let entry = KeyEntry::read(context, key)?;
+    let removes = entry.metadata().is_some() && holds(condition, context, key, entry.metadata())?;
     if removes {
-        slot.remove(batch)?;
+        entry.remove(batch)?;
     }
     Ok(Reply::Integer(removes.into()))
 }
@@ -139,15 +132,15 @@ pub(crate) fn mget(args: &[Bytes], context: &Context<'_>, _: &mut Batch) -> Outc
     // An expired value does not count towards the limit on the reply, so read it only once.
     let mut missing = BTreeSet::new();
     for key in &args[1..] {
-        let head = match missing.contains(key) {
+        let metadata = match missing.contains(key) {
             true => None,
             false => context.use_key(key)?,
         };
-        match &head {
-            Some(head) => items.check_room(head.len())?,
+        match &metadata {
+            Some(metadata) => items.check_fits(metadata.len())?,
             None => drop(missing.insert(key)),
         }
-        items.push(value_reply(context, key, head)?)?;
+        items.push(value_reply(context, key, metadata)?)?;
     }
     Ok(items.into_reply())
 }
@@ -169,7 +162,7 @@ pub(crate) fn msetnx(args: &[Bytes], context: &Context<'_>, batch: &mut Batch) -
     }
     // The reads of this command count towards the limits of a replica, so they must not depend on
     // the Bloom filter in `LocalState`, which differs between servers.
-    set_all(pairs, context, batch, context.version > Version::V0_1)?;
+    set_all(pairs, context, batch, true)?;
     Ok(Reply::Integer(1))
 }
 
@@ -183,20 +176,24 @@ pub(crate) fn strlen(args: &[Bytes], context: &Context<'_>, _: &mut Batch) -> Ou
 pub(crate) fn append(args: &[Bytes], context: &Context<'_>, batch: &mut Batch) -> Outcome {
     let (key, suffix) = (&args[1], &args[2]);
     context.check_key(key)?;
-    let slot = Slot::read(context, key)?;
-    context.check_len((slot.len() + suffix.len()) as u64)?;
-    Ok(length(slot.write_at(batch, slot.len(), suffix)?))
+    let entry = KeyEntry::read(context, key)?;
+    context.check_len((entry.len() + suffix.len()) as u64)?;
+    Ok(length(entry.write_at(batch, entry.len(), suffix)?))
 }
 
 /// `GETRANGE key start end`: returns a part of the value. Both ends are inclusive, and negative
 /// ones count from the end.
 pub(crate) fn getrange(args: &[Bytes], context: &Context<'_>, _: &mut Batch) -> Outcome {
     let (start, end) = (integer(&args[2])?, integer(&args[3])?);
-    if let Some(head) = context.use_key(&args[1])?
-        && let Some(range) = range_within(head.len(), start, end)
+    if let Some(metadata) = context.use_key(&args[1])?
+        && let Some(range) = range_within(metadata.len(), start, end)
     {
-        check_reply(context, &head, range.len())?;
-        return Ok(Reply::Bulk(head.part(context.reader, &args[1], range)?));
+        check_reply(context, &metadata, range.len())?;
+        return Ok(Reply::Bulk(metadata.part(
+            context.reader,
+            &args[1],
+            range,
+        )?));
     }
     Ok(Reply::Bulk(Bytes::new()))
 }
@@ -221,13 +218,13 @@ pub(crate) fn setrange(args: &[Bytes], context: &Context<'_>, batch: &mut Batch)
         return refuse("ERR offset is out of range");
     };
     context.check_key(key)?;
-    let slot = Slot::read(context, key)?;
+    let entry = KeyEntry::read(context, key)?;
     if patch.is_empty() {
-        return Ok(length(slot.len()));
+        return Ok(length(entry.len()));
     }
     context.check_len(offset.saturating_add(patch.len() as u64))?;
     // The offset is below the limit on the length of values, which is a usize.
-    Ok(length(slot.write_at(batch, offset as usize, patch)?))
+    Ok(length(entry.write_at(batch, offset as usize, patch)?))
 }
 
 /// `GETBIT key offset`: returns one bit of the value. Bits after the end of the value are 0.
@@ -253,10 +250,10 @@ pub(crate) fn setbit(args: &[Bytes], context: &Context<'_>, batch: &mut Batch) -
     };
     context.check_key(key)?;
     context.check_len(index as u64 + 1)?;
-    let slot = Slot::read(context, key)?;
-    let old = byte_at(context, key, slot.head(), index)?;
-    if old & mask != bit || index >= slot.len() {
-        slot.write_at(batch, index, &[old & !mask | bit])?;
+    let entry = KeyEntry::read(context, key)?;
+    let old = byte_at(context, key, entry.metadata(), index)?;
+    if old & mask != bit || index >= entry.len() {
+        entry.write_at(batch, index, &[old & !mask | bit])?;
     }
     Ok(Reply::Integer(i64::from(old & mask != 0)))
 }
@@ -270,9 +267,14 @@ fn bit_position(offset: &[u8]) -> Outcome<(usize, u8)> {
     }
 }
 
-fn byte_at(context: &Context<'_>, key: &[u8], head: Option<&Head>, index: usize) -> Result<u8> {
-    match head.filter(|head| index < head.len()) {
-        Some(head) => Ok(head.part(context.reader, key, index..index + 1)?[0]),
+fn byte_at(
+    context: &Context<'_>,
+    key: &[u8],
+    metadata: Option<&Metadata>,
+    index: usize,
+) -> Result<u8> {
+    match metadata.filter(|metadata| index < metadata.len()) {
+        Some(metadata) => Ok(metadata.part(context.reader, key, index..index + 1)?[0]),
         None => Ok(0),
     }
 }
@@ -291,15 +293,15 @@ fn store(
         None => None,
     };
     context.check(key, payload)?;
-    let slot = match options.needs_old() {
-        true => Slot::read(context, key)?,
-        false => Slot::blind(context, key)?,
+    let entry = match options.needs_old() {
+        true => KeyEntry::read(context, key)?,
+        false => KeyEntry::blind(context, key)?,
     };
-    let old = slot.head();
+    let old = entry.metadata();
     let holds = holds(options.condition, context, key, old)?;
     if holds {
-        let kept = slot.expires_at_ms().filter(|_| options.keeps_expiry);
-        slot.set(batch, payload, deadline_ms.or(kept))?;
+        let kept = entry.expires_at_ms().filter(|_| options.keeps_expiry);
+        entry.set(batch, payload, deadline_ms.or(kept))?;
     }
     Ok(if options.returns_old {
         value_reply(context, key, old.cloned())?
@@ -315,10 +317,10 @@ fn holds(
     condition: Option<Condition<'_>>,
     context: &Context<'_>,
     key: &[u8],
-    old: Option<&Head>,
+    old: Option<&Metadata>,
 ) -> Outcome<bool> {
     let equals = |value: &[u8]| match old {
-        Some(head) if head.len() == value.len() => head
+        Some(metadata) if metadata.len() == value.len() => metadata
             .clone()
             .into_payload(context.reader, key)
             .map(|payload| payload == value),
@@ -380,36 +382,36 @@ fn set_all(
             reader: &overlay,
             ..*context
         };
-        let slot = match always_reads {
-            true => Slot::read(&context, key)?,
-            false => Slot::blind(&context, key)?,
+        let entry = match always_reads {
+            true => KeyEntry::read(&context, key)?,
+            false => KeyEntry::blind(&context, key)?,
         };
-        slot.set(batch, payload, None)?;
+        entry.set(batch, payload, None)?;
         // Later pairs must see the new chunks, and a repeated key must not read the old value
         // again.
-        if payload.len() > CHUNK_BYTES || slot.was_found() {
+        if payload.len() > CHUNK_BYTES || entry.was_found() {
             overlay.apply(&batch.ops()[before..]);
         }
     }
     Ok(())
 }
 
-/// Returns the value of `key` as a reply, or null if `head` is `None`.
+/// Returns the value of `key` as a reply, or null if `metadata` is `None`.
 #[inline]
-fn value_reply(context: &Context<'_>, key: &[u8], head: Option<Head>) -> Outcome {
-    let Some(head) = head else {
+fn value_reply(context: &Context<'_>, key: &[u8], metadata: Option<Metadata>) -> Outcome {
+    let Some(metadata) = metadata else {
         return Ok(Reply::Null);
     };
-    check_reply(context, &head, head.len())?;
-    Ok(Reply::Bulk(head.into_payload(context.reader, key)?))
+    check_reply(context, &metadata, metadata.len())?;
+    Ok(Reply::Bulk(metadata.into_payload(context.reader, key)?))
 }
 
 /// Refuses the command if `len` bytes of a value are too many for a reply. A value without chunks
 /// is in memory already, so it has no limit.
 #[inline]
-fn check_reply(context: &Context<'_>, head: &Head, len: usize) -> Outcome<()> {
+fn check_reply(context: &Context<'_>, metadata: &Metadata, len: usize) -> Outcome<()> {
     let max = context.max_reply_bytes;
-    if len > max && head.inline().is_none() {
+    if len > max && metadata.inline().is_none() {
         return Err(Stop::Refuse(Reply::error(format!(
             "ERR the reply would take more than {max} bytes: read the value in parts with GETRANGE"
         ))));
@@ -419,30 +421,4 @@ fn check_reply(context: &Context<'_>, head: &Head, len: usize) -> Outcome<()> {
 
 fn length(len: usize) -> Reply {
     Reply::Integer(i64::try_from(len).unwrap_or(i64::MAX))
-}
-
-pub(crate) fn integer(text: &[u8]) -> Outcome<i64> {
-    parse_i64(text).map_or_else(|| refuse(NOT_AN_INTEGER), Ok)
-}
-
-impl Context<'_> {
-    /// Returns the head of `key` if the key exists and has not expired.
-    #[inline]
-    pub(crate) fn get(&self, key: &[u8]) -> Result<Option<Head>> {
-        let head = Head::read(self.reader, self.database, key)?;
-        Ok(head.filter(|head| !head.is_expired(self.now)))
-    }
-
-    /// Returns the same as [`Context::get`], and marks the key as recently used.
-    #[inline]
-    pub(crate) fn use_key(&self, key: &[u8]) -> Result<Option<Head>> {
-        Ok(self
-            .look_up(key)?
-            .inspect(|_| self.local.note_read(self.database, key)))
-    }
-
-    /// Returns true if `key` exists and has not expired.
-    pub(crate) fn has(&self, key: &[u8]) -> Result<bool> {
-        Ok(self.get(key)?.is_some())
-    }
 }

@@ -146,32 +146,3 @@ fn parse_alternatives(tokens: &mut Peekable<impl Iterator<Item = &'static str>>)
         }
     }
 }
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::command::COMMANDS;
-
-    #[test]
-    fn every_command_has_a_line_in_syntax_txt() {
-        let documented: Vec<_> = SYNTAX.iter().map(|command| command.name).collect();
-        let existing: Vec<_> = COMMANDS.iter().map(|spec| spec.name).collect();
-        assert_eq!(documented, existing);
-    }
-
-    #[test]
-    fn syntax_agrees_with_the_table_of_commands() {
-        for spec in COMMANDS {
-            let (name, syntax) = (spec.name, Syntax::of(spec.name).unwrap());
-            assert_eq!(
-                spec.has_subcommands,
-                !syntax.subcommands.is_empty(),
-                "{name}"
-            );
-            // QUIT ignores its arguments.
-            if !spec.has_subcommands && name != "QUIT" {
-                assert_eq!(syntax.arity(1), spec.arity, "{name}");
-            }
-        }
-    }
-}

@@ -11,21 +11,19 @@ use tokio::runtime::{Builder, Handle};
 use tokio::sync::oneshot;
 use tokio::time::Instant;
 
-use crate::cluster::{Cluster, backend, within};
+use crate::cluster::{Cluster, within};
 use crate::session::Session;
 use crate::{Address, Options};
 
 /// The beginning of all transactional keys in the default keyspace of API version 2.
 const KEYSPACE: &[u8] = b"x\0\0\0";
-/// The text with which `kvs-node` 0.1 refuses API version 2.
-const OLD_NODE_REFUSAL: &str = "the cluster has API version 1";
 
 /// A connected client. Its thread ends when the client is dropped.
 pub(crate) struct Client {
     pub(crate) cluster: Arc<Cluster>,
     version: ApiVersion,
     pub(crate) space: Space,
-    pub(crate) patience: Duration,
+    pub(crate) timeout: Duration,
     worker: Worker,
 }
 
@@ -39,7 +37,7 @@ impl Client {
         let mut session = Session {
             cluster: Arc::clone(&cluster),
             version: ApiVersion::V2,
-            until: Instant::now() + options.connect_patience,
+            until: Instant::now() + options.connect_timeout,
         };
         let namespace = address.namespace().to_owned();
         let (version, space) = worker.run(async move {
@@ -49,13 +47,6 @@ impl Client {
             let now = cluster.timestamp(session.until).await?;
             let mut space = Space::new(KEYSPACE, &namespace);
             match session.get(&[space.key(b"")], now, None).await {
-                // After its upgrade, such a cluster accepts both versions, so the next client would
-                // look for the keys in another place.
-                Err(error) if error.to_string().contains(OLD_NODE_REFUSAL) => {
-                    return Err(backend(
-                        &"the cluster runs kvs-node 0.1 with API version 1: upgrade it first",
-                    ));
-                }
                 Err(error) if names_api_version(&error) => {
                     (session.version, space) = (ApiVersion::V1, Space::new(b"", &namespace));
                     session.get(&[space.key(b"")], now, None).await?
@@ -68,7 +59,7 @@ impl Client {
             cluster,
             version,
             space,
-            patience: options.patience,
+            timeout: options.timeout,
             worker,
         })
     }
@@ -78,7 +69,7 @@ impl Client {
         Session {
             cluster: Arc::clone(&self.cluster),
             version: self.version,
-            until: Instant::now() + self.patience,
+            until: Instant::now() + self.timeout,
         }
     }
 

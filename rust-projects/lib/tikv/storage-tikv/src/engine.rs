@@ -110,17 +110,17 @@ impl Changes {
 pub struct Options {
     /// Time after which [`TikvEngine::connect`] gives up if the cluster does not answer. If it
     /// refuses connections, `connect` fails at once.
-    pub connect_patience: Duration,
+    pub connect_timeout: Duration,
     /// Time after which a read or write gives up, for example during leader elections or while
     /// other clients hold locks. The locks of a dead client usually last 3 s.
-    pub patience: Duration,
+    pub timeout: Duration,
 }
 
 impl Default for Options {
     fn default() -> Self {
         Self {
-            connect_patience: Duration::from_secs(5),
-            patience: Duration::from_secs(30),
+            connect_timeout: Duration::from_secs(5),
+            timeout: Duration::from_secs(30),
         }
     }
 }

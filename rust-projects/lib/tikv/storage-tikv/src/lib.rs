@@ -25,7 +25,7 @@
 //! # Limits
 //!
 //! - [`Error::Undetermined`](storage::Error::Undetermined): if the cluster fails during a commit
-//!   and stays unreachable for `Options::patience`, it is unknown whether the batch was written.
+//!   and stays unreachable for `Options::timeout`, it is unknown whether the batch was written.
 //! - Keys have up to 4 KiB, and values up to 3 MiB. Batches have up to 8 MiB and 16,384 keys,
 //!   including those that range deletions find.
 //! - A range deletion reads the range and deletes the keys that exist at the start of its

@@ -163,7 +163,7 @@ impl Session {
                 let conflict = error.conflict.unwrap_or_default();
                 return Ok(Some(Timestamp(conflict.conflict_commit_ts)));
             }
-            // `kvs-node` 0.1 and TiKV before 6.0 ignore the isolation level, and just return the
+            // TiKV before 6.0 ignores the isolation level, and just returns the
             // earlier values.
             let pairs = reply.pairs.iter().map(|pair| (&pair.key, &pair.value));
             let earlier: HashMap<_, _> = pairs.collect();

@@ -72,7 +72,7 @@ impl Committed {
 /// Returns true if `ts` is more than one above the newest timestamp of the oracle.
 pub(crate) fn is_in_future(oracle: &Oracle, ts: Timestamp) -> bool {
     ts.previous()
-        .is_some_and(|before| !oracle.has_given(before))
+        .is_some_and(|before| !oracle.has_issued(before))
 }
 
 /// Checks the locks and records that `changes` have just written to `reader`: none is in the

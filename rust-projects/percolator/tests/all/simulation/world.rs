@@ -62,7 +62,7 @@ impl Counters {
 
 /// A function that executes a request and keeps the reply for the sender. Returns the changes to
 /// apply, or `None` if the request was refused.
-type Decide =
+type Execute =
     Arc<dyn Fn(Ticket, &MemoryEngine, &mut ConcurrencyManager) -> Option<Batch> + Send + Sync>;
 
 enum Stage {
@@ -74,15 +74,15 @@ enum Stage {
     Granted,
     /// The changes of the message, and the leader's term in which they were computed. The message
     /// holds its latches until the changes are applied.
-    Decided(Batch, u64),
+    Effects(Batch, u64),
     /// The changes of a message that deletes a range. It has no latches, and waits until no other
-    /// message is [`Stage::Decided`].
+    /// message is [`Stage::Effects`].
     Deletion(Batch),
 }
 
 struct Message {
     keys_to_latch: BTreeSet<Bytes>,
-    decide: Decide,
+    execute: Execute,
     stage: Stage,
     arrives_ms: u64,
 }
@@ -270,7 +270,7 @@ impl State {
     }
 
     fn movable(&self) -> Vec<u64> {
-        let is_decided = |message: &Message| matches!(message.stage, Stage::Decided(..));
+        let is_decided = |message: &Message| matches!(message.stage, Stage::Effects(..));
         let must_wait =
             !self.faults.deletes_without_waiting && self.messages.values().any(is_decided);
         let messages = self.messages.iter();
@@ -337,11 +337,11 @@ impl State {
                 self.counters.count("ranges deleted");
                 self.finish(id);
             }
-            Stage::Granted => match (message.decide)(id, &self.engine, &mut self.in_flight) {
-                Some(changes) => message.stage = Stage::Decided(changes, self.term),
+            Stage::Granted => match (message.execute)(id, &self.engine, &mut self.in_flight) {
+                Some(changes) => message.stage = Stage::Effects(changes, self.term),
                 None => self.finish(id),
             },
-            Stage::Decided(changes, term) => {
+            Stage::Effects(changes, term) => {
                 if term == self.term {
                     self.engine.write(&changes).unwrap();
                     let found = check_records(&changes, &self.engine, &self.oracle);
@@ -367,7 +367,7 @@ impl State {
         }
     }
 
-    fn send(&mut self, keys_to_latch: BTreeSet<Bytes>, decide: Decide) -> u64 {
+    fn send(&mut self, keys_to_latch: BTreeSet<Bytes>, execute: Execute) -> u64 {
         let id = self.next_message;
         self.next_message += 1;
         let delay = self.faults.delay;
@@ -377,7 +377,7 @@ impl State {
         };
         let message = Message {
             keys_to_latch,
-            decide,
+            execute,
             stage: Stage::Sent,
             arrives_ms: self.now_ms + delay_ms,
         };
@@ -458,7 +458,7 @@ impl<'a> Link<'a> {
     pub(crate) fn send_late<R: Request>(&self, request: &R) {
         if !self.crashed.get() {
             let mut state = self.world.state();
-            let id = state.send(request.keys_to_latch(), decide(request, Arc::default()));
+            let id = state.send(request.keys_to_latch(), execute(request, Arc::default()));
             state.delay(id);
         }
     }
@@ -479,7 +479,7 @@ impl<'a> Link<'a> {
         Ok(())
     }
 
-    fn send(&self, keys_to_latch: BTreeSet<Bytes>, decide: Decide) -> Sending {
+    fn send(&self, keys_to_latch: BTreeSet<Bytes>, execute: Execute) -> Sending {
         let mut state = self.world.state();
         let faults = state.faults;
         if state.chance(faults.cut_off) {
@@ -491,10 +491,10 @@ impl<'a> Link<'a> {
             state.counters.count("requests lost");
             return Sending::Lost;
         }
-        let id = state.send(keys_to_latch.clone(), Arc::clone(&decide));
+        let id = state.send(keys_to_latch.clone(), Arc::clone(&execute));
         if state.chance(faults.duplicate) {
             state.counters.count("requests duplicated");
-            state.send(keys_to_latch, decide);
+            state.send(keys_to_latch, execute);
         }
         let is_cut_off = self.cut_off_until_ms.get() > state.now_ms;
         if is_cut_off || state.chance(faults.reply_lost) {
@@ -508,14 +508,14 @@ impl<'a> Link<'a> {
 /// The place for the reply to a request.
 type Slot<T> = Arc<Mutex<Option<Result<T, AskError>>>>;
 
-fn decide<R: Request>(request: &R, slot: Slot<R::Reply>) -> Decide {
+fn execute<R: Request>(request: &R, slot: Slot<R::Reply>) -> Execute {
     let request = request.clone();
     Arc::new(move |ticket, engine, in_flight| {
         let mut request = request.clone();
         let announced = request.announce(ticket, in_flight).map_err(Error::from);
-        let decided = announced.and_then(|()| request.decide(MvccReader::new(engine)));
-        let (reply, changes) = match decided {
-            Ok(decided) => (Ok(decided.reply), Some(decided.changes)),
+        let effects = announced.and_then(|()| request.execute(MvccReader::new(engine)));
+        let (reply, changes) = match effects {
+            Ok(effects) => (Ok(effects.reply), Some(effects.changes)),
             Err(error) => (Err(AskError::Decision(error)), None),
         };
         *slot.lock().unwrap() = Some(reply);
@@ -534,7 +534,7 @@ impl Store for Link<'_> {
             return Err(AskError::Lost);
         }
         let slot = Arc::default();
-        match self.send(request.keys_to_latch(), decide(request, Arc::clone(&slot))) {
+        match self.send(request.keys_to_latch(), execute(request, Arc::clone(&slot))) {
             Sending::Lost | Sending::Unheard => Err(AskError::Lost),
             Sending::Heard(id) => {
                 self.step(Waits::Message(id))?;

@@ -127,7 +127,7 @@ fn read(columns: MvccReader<'_>, name: &str, mut words: Words<'_>) -> String {
                 key: key(plain[0]),
                 at: words.at(plain[1]),
             };
-            match get.decide(columns).map(|decided| decided.reply) {
+            match get.execute(columns).map(|effects| effects.reply) {
                 Ok(Some(value)) => format!("  {}\n", draw::text(&value)),
                 Ok(None) => "  (none)\n".to_owned(),
                 Err(error) => refused(&error),
@@ -138,7 +138,7 @@ fn read(columns: MvccReader<'_>, name: &str, mut words: Words<'_>) -> String {
                 keys: keys(&plain[1..]),
                 at: words.at(plain[0]),
             };
-            pairs(&batch_get.decide(columns).unwrap().reply)
+            pairs(&batch_get.execute(columns).unwrap().reply)
         }
         "garbage" => {
             let range = range(plain[0], plain[1]);
@@ -156,7 +156,7 @@ fn read(columns: MvccReader<'_>, name: &str, mut words: Words<'_>) -> String {
                 max_key_bytes: usize::MAX,
                 at: words.at(plain[2]),
             };
-            pairs(&scan.decide(columns).unwrap().reply)
+            pairs(&scan.execute(columns).unwrap().reply)
         }
         _ => {
             let range = range(plain[0], plain[1]);
@@ -336,10 +336,10 @@ fn apply<R: Request>(
     request: &R,
     tell: impl FnOnce(&R::Reply) -> String,
 ) -> String {
-    match request.decide(MvccReader::new(engine)) {
-        Ok(decided) => {
-            engine.write(&decided.changes).unwrap();
-            let (reply, changes) = (tell(&decided.reply), draw::changes(&decided.changes));
+    match request.execute(MvccReader::new(engine)) {
+        Ok(effects) => {
+            engine.write(&effects.changes).unwrap();
+            let (reply, changes) = (tell(&effects.reply), draw::changes(&effects.changes));
             format!("  {reply}\n{changes}")
         }
         Err(error) => refused(&error),

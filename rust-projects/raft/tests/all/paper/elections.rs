@@ -175,7 +175,7 @@ fn servers_with_very_different_terms_elect_a_leader() {
     assert_eq!(cluster.term(1), cluster.term(3));
 }
 
-/// A server starts with the highest possible term on its disk, which earlier versions could store.
+/// A server starts with the highest possible term on its disk.
 #[test]
 fn server_in_the_largest_possible_term_starts_no_election() {
     let mut cluster = Cluster::new([1, 2, 3]);

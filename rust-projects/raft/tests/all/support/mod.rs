@@ -169,10 +169,10 @@ impl Cluster {
         let after = (server.core.role(), server.core.hard_state().term);
         let role = (before != after).then_some(after);
         self.trace.extend(describe::outputs(id, role, &out));
-        self.carry_out(id, out)
+        self.handle_outputs(id, out)
     }
 
-    fn carry_out(&mut self, id: NodeId, out: Outputs) -> Option<Result<LogId, Refused>> {
+    fn handle_outputs(&mut self, id: NodeId, out: Outputs) -> Option<Result<LogId, Refused>> {
         let server = self.server(id);
         server.installed.extend(out.install);
         server.applied.extend(out.apply);

@@ -99,7 +99,7 @@ fn says_no(error: &Error) -> bool {
 }
 
 /// Rolls back a failed transaction to release its locks. Ignores errors.
-async fn give_up(mut transaction: Transaction) {
+async fn abort(mut transaction: Transaction) {
     let _ = transaction.rollback().await;
 }
 
@@ -170,7 +170,7 @@ impl Bank {
             .write(&mut transaction, writer, [from, to], lock, &mut seen)
             .await;
         if written.is_err() {
-            give_up(transaction).await;
+            abort(transaction).await;
             // Ignore what a pessimistic transaction has read: it may have lost its locks, and then
             // the reads do not belong to one snapshot.
             let reads = if lock { Vec::new() } else { seen };
@@ -188,7 +188,7 @@ impl Bank {
             match &ended {
                 // Roll back only if the commit was certainly refused. If the primary key may be
                 // committed, a rollback could delete the write to the other key.
-                Err(error) if two_phases && says_no(error) => give_up(transaction).await,
+                Err(error) if two_phases && says_no(error) => abort(transaction).await,
                 _ => {}
             }
             ended
@@ -342,7 +342,7 @@ impl Bank {
             false => transaction.scan(range, limit).await?.collect(),
             true => transaction.scan_reverse(range, limit).await?.collect(),
         };
-        give_up(transaction).await;
+        abort(transaction).await;
         let values = pairs.into_iter().map(tikv_client::KvPair::into_value);
         let mut values: Vec<_> = values.collect();
         if backwards {

@@ -17,7 +17,7 @@ use test_support::{Error, Result, doing};
 
 /// Maximum time for the program's last read and its check of the history, after all faults have
 /// ended.
-const PATIENCE: Duration = Duration::from_secs(300);
+const TIMEOUT: Duration = Duration::from_secs(300);
 
 /// The results of the program `bank`. Until the end of the run, they contain only the number of
 /// transactions by outcome.
@@ -114,7 +114,7 @@ impl Bank {
             reading,
         } = self;
         drop(input);
-        let status = tokio::time::timeout(PATIENCE, child.wait()).await;
+        let status = tokio::time::timeout(TIMEOUT, child.wait()).await;
         let status = status.map_err(|_| failed("the check of the history takes too long"))?;
         let status = status.map_err(doing("wait for the bank program"))?;
         if !status.success() && shared.violations().is_empty() {

@@ -20,7 +20,7 @@ use test_support::{Info, Process, Result, doing};
 
 /// Maximum time until a started node serves requests, and until all nodes agree after the last
 /// fault.
-pub(crate) const PATIENCE: Duration = Duration::from_secs(60);
+pub(crate) const TIMEOUT: Duration = Duration::from_secs(60);
 /// Time between two checks whether a node has exited.
 const WATCH: Duration = Duration::from_millis(200);
 
@@ -92,7 +92,7 @@ impl Director {
     }
 
     /// Carries out the steps of a plan at their times. Returns early if the run is stopped.
-    pub(crate) async fn carry_out(
+    pub(crate) async fn inject(
         &mut self,
         steps: Vec<Step>,
         progress: impl Fn(usize),
@@ -141,7 +141,7 @@ impl Director {
             if infos.iter().all(|info| info.is_some() && *info == infos[0]) {
                 return Ok(None);
             }
-            if began.elapsed() > PATIENCE {
+            if began.elapsed() > TIMEOUT {
                 return Ok(Some(format!(
                     "the nodes have different states after all faults have ended: {infos:?}"
                 )));
@@ -212,7 +212,7 @@ impl Director {
             let addr = self.shared.addrs[place - 1];
             while !self.shared.is_stopped() && send(addr, &["SET recovered x"]).await.is_none() {
                 self.watch()?;
-                if began.elapsed() > PATIENCE {
+                if began.elapsed() > TIMEOUT {
                     self.shared.violated(format!(
                         "node {place} refuses writes although all disks have space again"
                     ));
@@ -250,7 +250,7 @@ impl Director {
         process.kill();
         self.members.forget_data(place)?;
         let old = self.members.id(place).to_string();
-        if !self.order(place, &["remove", &old]).await? {
+        if !self.admin_command(place, &["remove", &old]).await? {
             return Ok(false);
         }
         let new = self.members.renew(place).to_string();
@@ -258,7 +258,7 @@ impl Director {
             process.set_command(self.members.joining_command(place)?);
             process.restart()?;
         }
-        if !self.order(place, &["promote", &new]).await? {
+        if !self.admin_command(place, &["promote", &new]).await? {
             return Ok(false);
         }
         // The new node and the other nodes know each other's real addresses. Restart them, so that
@@ -271,11 +271,14 @@ impl Director {
 
     /// Repeats a command of `kvs-admin cluster` until it succeeds. Sends the command to any node
     /// except `except`. Returns false if this takes too long, or if the run is stopped.
-    async fn order(&mut self, except: Node, order: &[&str]) -> Result<bool> {
+    async fn admin_command(&mut self, except: Node, admin_command: &[&str]) -> Result<bool> {
         let began = Instant::now();
         loop {
             let other = self.members.places().find(|&other| other != except);
-            let outcome = self.members.order(other.unwrap_or(except), order).await?;
+            let outcome = self
+                .members
+                .admin_command(other.unwrap_or(except), admin_command)
+                .await?;
             let Err(refusal) = outcome else {
                 return Ok(true);
             };
@@ -283,10 +286,10 @@ impl Director {
             if self.shared.is_stopped() {
                 return Ok(false);
             }
-            if began.elapsed() > PATIENCE {
-                let order = order.join(" ");
+            if began.elapsed() > TIMEOUT {
+                let admin_command = admin_command.join(" ");
                 self.shared
-                    .violated(format!("`{order}` was refused: {refusal}"));
+                    .violated(format!("`{admin_command}` was refused: {refusal}"));
                 return Ok(false);
             }
             tokio::time::sleep(WATCH).await;
@@ -313,7 +316,7 @@ impl Director {
                 if self.shared.is_stopped() {
                     return Ok(false);
                 }
-                if began.elapsed() > PATIENCE {
+                if began.elapsed() > TIMEOUT {
                     self.shared
                         .violated(format!("node {id} does not respond after a restart"));
                     return Ok(false);

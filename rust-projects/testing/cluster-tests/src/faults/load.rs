@@ -19,7 +19,7 @@ use test_support::Resp;
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
 /// Time after which a client gives up a request. Half of the clients use the first value, which is
 /// shorter than a node's own time limit.
-const PATIENCE: [Duration; 2] = [Duration::from_millis(1500), Duration::from_secs(8)];
+const TIME_LIMITS: [Duration; 2] = [Duration::from_millis(1500), Duration::from_secs(8)];
 /// Pause of a client after a request that failed or was refused.
 const PAUSE: Duration = Duration::from_millis(50);
 /// Maximum number of states that the check of one history stores. They take about 50 MB.
@@ -87,7 +87,7 @@ pub(crate) async fn run(shared: Arc<Shared>, clients: usize, per_s: u32, seed: u
     let mut tasks = JoinSet::new();
     for client in 0..clients {
         let rng = SmallRng::seed_from_u64(seed ^ (client as u64 + 1) << 32);
-        tasks.spawn(one(Arc::clone(&shared), rng, pace, PATIENCE[client % 2]));
+        tasks.spawn(one(Arc::clone(&shared), rng, pace, TIME_LIMITS[client % 2]));
     }
     while let Some(ended) = tasks.join_next().await {
         if let Err(error) = ended {
@@ -96,7 +96,7 @@ pub(crate) async fn run(shared: Arc<Shared>, clients: usize, per_s: u32, seed: u
     }
 }
 
-async fn one(shared: Arc<Shared>, mut rng: SmallRng, pace: Duration, patience: Duration) {
+async fn one(shared: Arc<Shared>, mut rng: SmallRng, pace: Duration, time_limit: Duration) {
     let mut connection = None;
     let mut ticks = interval(pace);
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
@@ -120,7 +120,7 @@ async fn one(shared: Arc<Shared>, mut rng: SmallRng, pace: Duration, patience: D
             }
         };
         let ticket = shared.recorder.begin(&mut rng);
-        let (outcome, node) = ask(&shared, node, &ticket, patience).await;
+        let (outcome, node) = ask(&shared, node, &ticket, time_limit).await;
         connection = node;
         let is_good = matches!(outcome, Outcome::Told(_));
         if let Some((key, calls)) = shared.recorder.end(&ticket, outcome) {
@@ -139,10 +139,10 @@ async fn ask(
     shared: &Shared,
     mut node: Resp,
     ticket: &Ticket,
-    patience: Duration,
+    time_limit: Duration,
 ) -> (Outcome, Option<Resp>) {
     let words: Vec<_> = ticket.words.iter().map(Vec::as_slice).collect();
-    let Ok(Ok(reply)) = timeout(patience, node.call(&words)).await else {
+    let Ok(Ok(reply)) = timeout(time_limit, node.call(&words)).await else {
         return (Outcome::Unknown, None);
     };
     if matches!(&reply, resp::Reply::Error(error) if error.contains("disk full")) {
@@ -161,11 +161,11 @@ async fn ask(
 }
 
 /// Reads each key once more at the end of a run, and checks all histories again. Records a
-/// violation if a key cannot be read within `patience`. All nodes must serve requests, and no other
-/// client may be active.
-pub(crate) async fn read_all(shared: &Arc<Shared>, patience: Duration) {
+/// violation if a key cannot be read within `time_limit`. All nodes must serve requests, and no
+/// other client may be active.
+pub(crate) async fn read_all(shared: &Arc<Shared>, time_limit: Duration) {
     judge_all(shared, "during the run").await;
-    let deadline = Instant::now() + patience;
+    let deadline = Instant::now() + time_limit;
     for key in 0..shared.recorder.keys() {
         if shared.recorder.history(key).is_empty() {
             continue;
@@ -190,7 +190,7 @@ async fn read_once(shared: &Shared, addr: SocketAddr, key: usize) -> bool {
         return false;
     };
     let ticket = shared.recorder.begin_last_read(key);
-    let (outcome, _) = ask(shared, node, &ticket, PATIENCE[1]).await;
+    let (outcome, _) = ask(shared, node, &ticket, TIME_LIMITS[1]).await;
     shared.recorder.end(&ticket, outcome);
     matches!(outcome, Outcome::Told(_))
 }

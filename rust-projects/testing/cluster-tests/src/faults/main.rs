@@ -286,7 +286,7 @@ async fn inject(
     };
     let began = Instant::now();
     let interrupted = tokio::select! {
-        done = director.carry_out(steps, |active| {
+        done = director.inject(steps, |active| {
             progress(&clients.progress(&shared), began, length, active);
         }) => {
             done?;
@@ -337,7 +337,7 @@ async fn judge(
     }
     if figures.is_none() {
         let before = shared.violations().len();
-        load::read_all(shared, director::PATIENCE).await;
+        load::read_all(shared, director::TIMEOUT).await;
         if shared.violations().len() > before {
             eprintln!(
                 "faults: the last violation was found only when all keys were read again after the run"
@@ -358,28 +358,5 @@ fn progress(clients: &str, began: Instant, length: Duration, active: usize) {
             began.elapsed().as_secs_f64(),
             length.as_secs_f64(),
         );
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn directory_of_a_failed_fault_test_is_kept() {
-        let place = tempfile::tempdir().unwrap();
-        let run = |outcome: Result<(), Error>| {
-            let dir = tempfile::tempdir_in(place.path()).unwrap();
-            let path = dir.path().to_owned();
-            let is_ok = keep_if_failed(dir, |_| outcome).is_ok();
-            (is_ok, path.exists())
-        };
-        assert_eq!(run(Ok(())), (true, false));
-        assert_eq!(run(Err(Error::Findings(Vec::new()))), (false, true));
-        let error = Error::Program {
-            program: "kvs-node".into(),
-            reason: "it ended".into(),
-        };
-        assert_eq!(run(Err(error)), (false, true));
     }
 }

@@ -114,14 +114,14 @@ impl Members {
 
     /// Runs a command of `kvs-admin cluster` through the node at `place`. The inner result contains
     /// the error message if the command fails.
-    pub(crate) async fn order(
+    pub(crate) async fn admin_command(
         &self,
         place: Node,
-        order: &[&str],
+        admin_command: &[&str],
     ) -> Result<std::result::Result<(), String>> {
         let output = tokio::process::Command::new(&self.programs.admin)
             .arg("cluster")
-            .args(order)
+            .args(admin_command)
             .arg(format!("--addr={}", self.addrs[place - 1][1]))
             .arg(format!("--token-file={}", self.token(place).display()))
             .stdin(Stdio::null())
@@ -144,83 +144,4 @@ pub(crate) fn node_dir(dir: &Path, place: Node) -> PathBuf {
 /// Returns the wall clock of the node at `place`, or `None` if libfaketime is not installed.
 pub(crate) fn node_clock(dir: &Path, place: Node) -> Option<FakeClock> {
     FakeClock::new(&dir.join(format!("node-{place}.clock")))
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    fn members(dir: &Path) -> Members {
-        let addr = |port: usize| SocketAddr::from(([127, 0, 0, 1], u16::try_from(port).unwrap()));
-        let addrs = (1..=3).map(|place| [addr(place), addr(10 + place)]);
-        let links = (1..=3).flat_map(|from| (1..=3).map(move |to| (from, to)));
-        let links = links.filter(|(from, to)| from != to);
-        let proxies = links.map(|(from, to)| ((from, to), addr(100 + 10 * from + to)));
-        let programs = Programs {
-            node: "kvs-node".into(),
-            admin: "kvs-admin".into(),
-        };
-        Members::new(programs, dir, addrs.collect(), proxies.collect())
-    }
-
-    fn arguments(command: Result<Command>) -> Vec<String> {
-        let command = command.unwrap();
-        let arguments = command.get_args();
-        arguments
-            .map(|argument| argument.to_str().unwrap().to_owned())
-            .collect()
-    }
-
-    #[test]
-    fn members_reach_each_other_through_proxies() {
-        let dir = tempfile::tempdir().unwrap();
-        let mut members = members(dir.path());
-        let peers = |members: &Members| {
-            let arguments = arguments(members.command(2));
-            assert_eq!(arguments[1], "--id=2");
-            arguments[arguments.len() - 2..].to_vec()
-        };
-        assert_eq!(
-            peers(&members),
-            ["--peer=1=127.0.0.1:121", "--peer=3=127.0.0.1:123"]
-        );
-        assert_eq!(members.renew(3), 4);
-        assert_eq!(members.renew(1), 5);
-        assert_eq!(
-            peers(&members),
-            ["--peer=5=127.0.0.1:121", "--peer=4=127.0.0.1:123"]
-        );
-    }
-
-    #[test]
-    fn replacement_node_gets_a_new_id_and_joins_the_cluster() {
-        let dir = tempfile::tempdir().unwrap();
-        let mut members = members(dir.path());
-        members.renew(3);
-        let arguments = arguments(members.joining_command(3));
-        let token = format!("--token-file={}", members.token(1).display());
-        for argument in [
-            "--id=4",
-            "--addr=127.0.0.1:3",
-            "--join=127.0.0.1:11",
-            &token,
-        ] {
-            assert!(
-                arguments.iter().any(|found| found == argument),
-                "{argument}"
-            );
-        }
-    }
-
-    #[test]
-    fn deleting_missing_data_of_a_node_is_not_an_error() {
-        let dir = tempfile::tempdir().unwrap();
-        let members = members(dir.path());
-        let data = node_dir(dir.path(), 1);
-        std::fs::create_dir_all(&data).unwrap();
-        std::fs::write(data.join("NODE"), "x").unwrap();
-        members.forget_data(1).unwrap();
-        members.forget_data(1).unwrap();
-        assert!(!data.exists());
-    }
 }

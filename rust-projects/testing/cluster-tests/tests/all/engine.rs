@@ -7,7 +7,7 @@ use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
 use std::sync::{Arc, Mutex, PoisonError, Weak};
 use std::time::{Duration, Instant};
 
-use kvstore_raft::messages::order_request::Order;
+use kvstore_raft::messages::command_request::AdminCommand;
 use storage::{
     Batch, Direction, Engine, EngineKind, Error, KeyRange, Op, Reader, Result, Snapshots,
     SyncPolicy,
@@ -216,7 +216,7 @@ fn concurrent_writers_of_one_key_all_succeed() {
 fn write_to_a_key_that_stays_locked_fails_with_contended() {
     let cluster = shared_cluster();
     let options = Options {
-        patience: Duration::from_secs(6),
+        timeout: Duration::from_secs(6),
         ..Options::default()
     };
     let engine = cluster.patient_engine("held", &options);
@@ -300,7 +300,7 @@ fn unreachable_address_is_reported_quickly() {
     let silent = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
     let silent_port = silent.local_addr().unwrap().port();
     let options = Options {
-        connect_patience: Duration::from_millis(300),
+        connect_timeout: Duration::from_millis(300),
         ..Options::default()
     };
     for port in [port, silent_port] {
@@ -325,7 +325,7 @@ fn redis_port_is_refused_with_the_option_to_use() {
     test_support::ask(port, &["PING"]);
     let address = format!("tikv://127.0.0.1:{port}/shop").parse().unwrap();
     let options = Options {
-        connect_patience: DEADLINE,
+        connect_timeout: DEADLINE,
         ..Options::default()
     };
     let error = TikvEngine::connect_with(&address, &options).unwrap_err();
@@ -351,7 +351,7 @@ fn addresses_of_different_clusters_are_refused() {
 fn other_cluster_at_a_known_address_is_not_used() {
     let mut cluster = Cluster::start(1);
     let options = Options {
-        patience: Duration::from_secs(1),
+        timeout: Duration::from_secs(1),
         ..Options::default()
     };
     let engine = cluster.patient_engine("shop", &options);
@@ -384,7 +384,13 @@ async fn engine_learns_members_that_join_later() {
     let engine = until("the engine connects", || TikvEngine::connect(&first).ok());
     let _others = [2, 3].map(|id| place.join(id, 1, &place.token_file(1), &[]));
     for id in [2, 3] {
-        let promote = async || cluster.operator().order(Order::Promote(id)).await.ok();
+        let promote = async || {
+            cluster
+                .operator()
+                .execute(AdminCommand::Promote(id))
+                .await
+                .ok()
+        };
         crate::support::until("the node gets a vote", promote).await;
     }
     // The engine asks for the members with its first request after one second.
@@ -497,7 +503,7 @@ fn acknowledged_batches_survive_killed_nodes() {
 fn batch_interrupted_by_a_crash_is_written_whole_or_not_at_all() {
     let mut cluster = Cluster::start(1);
     let options = Options {
-        patience: Duration::from_millis(700),
+        timeout: Duration::from_millis(700),
         ..Options::default()
     };
     let began = Instant::now();
@@ -554,7 +560,7 @@ fn batch_interrupted_by_a_crash_is_written_whole_or_not_at_all() {
 fn batch_with_a_long_primary_key_is_written() {
     let cluster = Cluster::start(1);
     let options = Options {
-        patience: DEADLINE,
+        timeout: DEADLINE,
         ..Options::default()
     };
     let (engine, mut batch) = (cluster.patient_engine("long", &options), Batch::new());

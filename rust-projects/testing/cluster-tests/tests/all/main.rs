@@ -16,14 +16,14 @@ mod shared_store;
 mod support;
 
 // The general tests for all storage engines. They look for these names in the root of the crate.
-#[path = "../../../../storage/tests/contract/core.rs"]
+#[path = "../../../../storage/tests/all/contract/core.rs"]
 mod core;
-#[path = "../../../../storage/tests/contract/snapshots.rs"]
+#[path = "../../../../storage/tests/all/contract/snapshots.rs"]
 mod snapshots;
-#[path = "../../../../storage/tests/contract/subject.rs"]
+#[path = "../../../../storage/tests/all/contract/subject.rs"]
 #[allow(dead_code, reason = "this engine has no directory to open anew")]
 mod subject;
-#[path = "../../../../storage/tests/contract/suite.rs"]
+#[path = "../../../../storage/tests/all/contract/suite.rs"]
 #[allow(dead_code, reason = "this engine has no directory to open anew")]
 mod suite;
 

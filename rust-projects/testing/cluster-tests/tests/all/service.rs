@@ -5,7 +5,7 @@ use std::io::{Read, Write};
 use std::net::{Shutdown, TcpStream};
 use std::time::Duration;
 
-use kvstore_raft::messages::order_request::Order;
+use kvstore_raft::messages::command_request::AdminCommand;
 use proto::tikv::kvrpcpb::{self, Mutation, Op, PrewriteRequest};
 use proto::tikv::pdpb::TsoRequest;
 use proto::tikv::tikvpb::tikv_client::TikvClient;
@@ -43,7 +43,7 @@ async fn timestamp_stream_ends_when_another_node_becomes_leader() {
     let last = client.current_timestamp().await.unwrap().version();
 
     let mut operator = cluster.operator();
-    operator.order(Order::Transfer(0)).await.unwrap();
+    operator.execute(AdminCommand::Transfer(0)).await.unwrap();
     let ended = stream.message().await.unwrap_err();
     assert_eq!(ended.code(), Code::Unavailable, "{ended:?}");
     let given = until("the next leader gives timestamps", async || {
@@ -183,8 +183,8 @@ async fn cancelled_prewrite_releases_its_latches() {
             ..PrewriteRequest::default()
         };
         let mut store = store.clone();
-        let patience = Duration::from_micros(100 * round);
-        let _ = tokio::time::timeout(patience, store.kv_prewrite(prewrite)).await;
+        let timeout = Duration::from_micros(100 * round);
+        let _ = tokio::time::timeout(timeout, store.kv_prewrite(prewrite)).await;
     }
     let others = async {
         let mut writer = client.begin_optimistic().await.unwrap();

@@ -5,7 +5,7 @@
 use std::collections::BTreeMap;
 
 use raft::{Index, NodeId};
-use replica::Machine;
+use replica::StateMachine;
 
 use super::{Checked, broken};
 
@@ -17,7 +17,7 @@ pub(super) struct EqualReplicas {
 }
 
 impl EqualReplicas {
-    pub(super) fn check(&mut self, node: NodeId, machine: &Machine) -> Checked {
+    pub(super) fn check(&mut self, node: NodeId, machine: &StateMachine) -> Checked {
         let index = machine.applied().index;
         let (hash, time_ms) = (machine.hash(), machine.time().unix_ms());
         let first = *self.states.entry(index).or_insert((hash, time_ms, node));

@@ -123,7 +123,7 @@ pub struct Service {
 pub fn impatient() -> Settings {
     let mut settings = settings();
     settings.retry = Duration::from_millis(200);
-    settings.give_up = Duration::from_secs(1);
+    settings.request_timeout = Duration::from_secs(1);
     settings
 }
 

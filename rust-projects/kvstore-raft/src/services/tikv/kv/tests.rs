@@ -306,7 +306,7 @@ async fn busy_errors_and_unknown_outcomes_are_counted() {
     };
     assert_eq!(put().await, None);
     assert_eq!(counts(), [1, 0, 0]);
-    let all = (world.inbox.room(0).await, world.inbox.room(0).await);
+    let all = (world.inbox.permits(0).await, world.inbox.permits(0).await);
     assert!(put().await.unwrap().server_is_busy.is_some());
     assert_eq!(counts(), [1, 1, 0]);
     drop(all);
@@ -323,14 +323,13 @@ async fn raw_ttls_and_timestamps_use_the_steady_clock() {
     let store = &world.store;
     world.set_region(region('r', 1));
     let set_clock = |ms| {
-        let mut standing = store.standing();
-        standing.clock = Some(TikvClock {
+        let mut leadership = store.leadership();
+        leadership.clock = Some(TikvClock {
             steady: SteadyClock::new(Duration::ZERO, ms),
             started: Instant::now(),
-            ahead_at_upgrade_ms: 0,
             offset_ms: 0,
         });
-        store.shared().stand(standing);
+        store.shared().set_leadership(leadership);
     };
     set_clock(0);
     let put = pb::RawPutRequest {

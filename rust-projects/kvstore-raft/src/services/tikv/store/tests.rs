@@ -111,16 +111,16 @@ async fn write_fails_as_busy_if_the_request_queue_stays_full() {
     let world = World::new();
     let start = world.timestamp().await;
     world.prewrite(start).await.unwrap();
-    let places = (world.inbox.room(1).await, world.inbox.room(1).await);
+    let permits = (world.inbox.permits(1).await, world.inbox.permits(1).await);
     let began = Instant::now();
     let (crowded, waited) = tokio::join!(
         world.commit(start, Timestamp(start.0 + 1)),
-        // `places` uses up the quota, so no other request gets a part of it.
-        async { tokio::time::timeout(PATIENCE / 2, world.inbox.room(1)).await }
+        // `permits` uses up the quota, so no other request gets a part of it.
+        async { tokio::time::timeout(REQUEST_TIMEOUT / 2, world.inbox.permits(1)).await }
     );
     assert!(matches!(crowded, Err(Failure::Busy)), "{crowded:?}");
-    assert!(began.elapsed() >= PATIENCE && waited.is_err());
-    drop(places);
+    assert!(began.elapsed() >= REQUEST_TIMEOUT && waited.is_err());
+    drop(permits);
     world.commit(start, Timestamp(start.0 + 1)).await.unwrap();
 }
 
@@ -137,10 +137,10 @@ async fn read_waits_for_a_commit_in_progress() {
     let mut read = std::pin::pin!(world.get(later));
     let is_pending = poll_fn(|context| Poll::Ready(read.as_mut().poll(context).is_pending()));
     assert!(is_pending.await);
-    let decided = request
-        .decide(MvccReader::new(&*world.node.engine))
+    let effects = request
+        .execute(MvccReader::new(&*world.node.engine))
         .unwrap();
-    world.node.engine.write(&decided.changes).unwrap();
+    world.node.engine.write(&effects.changes).unwrap();
     drop(held);
     assert_eq!(read.await.unwrap().unwrap(), "v");
 }
@@ -254,9 +254,9 @@ async fn unapplied_changes_count_towards_the_memory_limit() {
         world.timestamp().await,
     );
     let put = fake::prewrite(key(), value, start, Mode::TwoPhases);
-    let decided = store.decide(put.clone(), epoch, Reads::Limited).await;
+    let effects = store.execute(put.clone(), epoch, Reads::Limited).await;
     assert!(store.used_bytes.load(Ordering::Relaxed) > 2 << 20);
-    drop(decided);
+    drop(effects);
     assert_eq!(store.used_bytes.swap(256 << 20, Ordering::Relaxed), 0);
     assert!(matches!(store.change(put, epoch).await, Err(Failure::Busy)));
 }
@@ -267,9 +267,12 @@ async fn reply_counts_as_memory_until_the_leadership_is_confirmed() {
     let (store, epoch, start) = (&world.store, world.epoch(), world.timestamp().await);
     world.prewrite(start).await.unwrap();
     let repeated = prewrite(start, Mode::TwoPhases);
-    let (held, term, decided) = store.decide(repeated, epoch, Reads::Limited).await.unwrap();
+    let (held, term, effects) = store
+        .execute(repeated, epoch, Reads::Limited)
+        .await
+        .unwrap();
     let pause = world.node.pause.lock().await;
-    let mut reply = std::pin::pin!(store.finish(held, term, epoch, decided));
+    let mut reply = std::pin::pin!(store.finish(held, term, epoch, effects));
     assert!(poll_fn(|context| Poll::Ready(reply.as_mut().poll(context).is_pending())).await);
     assert!(store.state().latches.is_idle());
     assert_ne!(store.used_bytes.load(Ordering::Relaxed), 0);
@@ -297,13 +300,13 @@ async fn deletion_of_a_range_waits_for_changes_in_progress() {
     let world = World::new();
     let (store, epoch) = (&world.store, world.epoch());
     let request = prewrite(world.timestamp().await, Mode::TwoPhases);
-    let (held, term, decided) = store.decide(request, epoch, Reads::Limited).await.unwrap();
+    let (held, term, effects) = store.execute(request, epoch, Reads::Limited).await.unwrap();
     let mut delete = Box::pin(store.delete_ranges(None, percolator::destroy(&KeyRange::all())));
     while store.deleting.try_read().is_ok() {
         assert!(poll_fn(|context| Poll::Ready(delete.as_mut().poll(context).is_pending())).await);
         tokio::task::yield_now().await;
     }
-    store.finish(held, term, epoch, decided).await.unwrap();
+    store.finish(held, term, epoch, effects).await.unwrap();
     delete.await.unwrap();
     assert_eq!(
         MvccReader::new(&*world.node.engine).lock(&key()).unwrap(),
@@ -383,8 +386,8 @@ async fn refusal_counts_towards_the_memory_limit() {
     let (store, epoch) = (&world.store, world.epoch());
     world.prewrite(world.timestamp().await).await.unwrap();
     let second = prewrite(world.timestamp().await, Mode::TwoPhases);
-    let (_held, _, decided) = store.decide(second, epoch, Reads::Limited).await.unwrap();
-    assert!(matches!(decided, Err(Failure::Refused(Refusal::Locked(_)))));
+    let (_held, _, effects) = store.execute(second, epoch, Reads::Limited).await.unwrap();
+    assert!(matches!(effects, Err(Failure::Refused(Refusal::Locked(_)))));
     assert_ne!(store.used_bytes.load(Ordering::Relaxed), 0);
 }
 
@@ -406,10 +409,10 @@ async fn read_does_not_miss_a_commit_whose_outcome_is_unknown() {
     let max_read_ts = Timestamp::ZERO;
     let request = prewrite(start, Mode::OnePhase { max_read_ts });
     let (store, epoch) = (&world.store, world.epoch());
-    let (held, term, decided) = store.decide(request, epoch, Reads::Limited).await.unwrap();
+    let (held, term, effects) = store.execute(request, epoch, Reads::Limited).await.unwrap();
     let later = world.timestamp().await;
     world.node.leads.store(false, Ordering::Relaxed);
-    let commit = store.finish(held, term, epoch, decided);
+    let commit = store.finish(held, term, epoch, effects);
     let (read, committed) = tokio::join!(biased; world.get(later), commit);
     assert!(matches!(committed, Err(Failure::Unknown)));
     assert!(read.is_err(), "{read:?}");
@@ -432,13 +435,13 @@ async fn garbage_collection_finds_a_lock_that_is_not_applied_yet() {
     let world = World::new();
     let (store, epoch, start) = (&world.store, world.epoch(), world.timestamp().await);
     let request = prewrite(start, Mode::TwoPhases);
-    let (held, term, decided) = store.decide(request, epoch, Reads::Limited).await.unwrap();
+    let (held, term, effects) = store.execute(request, epoch, Reads::Limited).await.unwrap();
     let gc = crate::services::tikv::resolving::finish_below(store, start);
     let (finished, applied) = tokio::join!(biased; gc, async {
         // Without the wait, garbage collection would take its snapshot during these round trips.
         world.timestamp().await;
         world.timestamp().await;
-        store.finish(held, term, epoch, decided).await
+        store.finish(held, term, epoch, effects).await
     });
     assert!(finished.is_ok() && applied.is_ok());
     let lock = MvccReader::new(&*world.node.engine).lock(&key());
@@ -454,6 +457,6 @@ async fn latches_count_towards_the_memory_limit() {
         start_ts,
         for_update_ts: start_ts,
     };
-    let _decided = store.decide(release, world.epoch(), Reads::Limited).await;
+    let _decided = store.execute(release, world.epoch(), Reads::Limited).await;
     assert!(store.used_bytes.load(Ordering::Relaxed) > 800_000);
 }

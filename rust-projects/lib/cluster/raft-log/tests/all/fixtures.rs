@@ -1,14 +1,12 @@
-//! Tests with directories written by earlier versions, and of the bytes that
-//! `docs/format-raft-log.md` shows.
-//!
-//! The fixtures are never changed: those of format 1 have records that the log still reads but does
-//! not write any more.
+//! Tests that the format does not change by accident: with a stored directory, and with the bytes
+//! that `docs/format-raft-log.md` shows. With `BLESS=1`, the test writes the directory for a new
+//! format.
 
 use std::path::Path;
 use std::sync::Arc;
 
 use raft::{Configuration, SnapshotMeta, Write};
-use raft_log::{FORMAT, Health, Options, RaftLog, Recovered};
+use raft_log::{FORMAT, Options, RaftLog};
 use storage::file::fault::FaultFs;
 use storage::file::{FileSystem, RealFs};
 
@@ -21,9 +19,8 @@ fn options() -> Options {
     }
 }
 
-/// Returns the content of the fixtures. One of their records removes group 4, another one removes
-/// the earlier data of group 2.
-fn expected() -> Model {
+/// Returns the operations that wrote the stored directory.
+fn operations() -> [Op; 2] {
     let snapshot = |last| Write {
         snapshot: Some(SnapshotMeta {
             id: 77,
@@ -37,7 +34,6 @@ fn expected() -> Model {
         }),
         ..Write::default()
     };
-    let mut model = Model::new();
     let writes = Op::Append(vec![
         (1, vote(2, 3)),
         (1, entries(2, 1..=57)),
@@ -49,55 +45,32 @@ fn expected() -> Model {
         (5, snapshot(id(7, 7))),
         (300, vote(1, 300)),
     ]);
-    writes.apply(&mut model);
-    Op::Purge(vec![(1, id(2, 49), members([1, 2, 4]))]).apply(&mut model);
-    model
+    [writes, Op::Purge(vec![(1, id(2, 49), members([1, 2, 4]))])]
 }
 
-/// Opens a copy of a fixture, because opening changes the directory.
-fn recovered(format: u32, name: &str) -> Recovered {
+#[test]
+fn stored_log_can_be_read() {
+    // Open a copy, because opening changes the directory.
     let copy = tempfile::tempdir().unwrap();
     let fixtures = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/fixtures");
-    let from = fixtures.join(format!("format-{format}/{name}"));
+    let from = fixtures.join(format!("format-{FORMAT}"));
+    if std::env::var_os("BLESS").is_some() && !from.exists() {
+        let (mut log, _) = RaftLog::open(Arc::new(RealFs), &from, options()).unwrap();
+        for operation in operations() {
+            operation.run(&mut log).unwrap();
+        }
+        log.close().unwrap();
+    }
     for entry in std::fs::read_dir(from).unwrap() {
         let path = entry.unwrap().path();
         std::fs::copy(&path, copy.path().join(path.file_name().unwrap())).unwrap();
     }
     let opened = RaftLog::open(Arc::new(RealFs), copy.path(), options());
-    opened.unwrap().1
-}
-
-#[test]
-fn closed_logs_of_all_format_versions_can_be_read() {
-    for format in 1..=FORMAT {
-        let recovered = recovered(format, "closed");
-        assert_eq!(recovered.tail, None, "format {format}");
-        assert_eq!(content(&recovered), expected(), "format {format}");
+    let mut expected = Model::new();
+    for operation in operations() {
+        operation.apply(&mut expected);
     }
-}
-
-#[test]
-fn torn_tail_is_cut_off_in_logs_of_every_format_version() {
-    let mut expected = expected();
-    Op::Append(vec![(1, entries(4, 59..=59))]).apply(&mut expected);
-    for format in 1..=FORMAT {
-        let recovered = recovered(format, "torn");
-        assert!(recovered.tail.is_some(), "format {format}");
-        assert_eq!(content(&recovered), expected, "format {format}");
-    }
-}
-
-#[test]
-fn damage_is_detected_in_logs_of_every_format_version() {
-    for format in 1..=FORMAT {
-        let recovered = recovered(format, "damaged");
-        let damaged = recovered.groups.iter();
-        let damaged = damaged.filter(|(_, group)| group.health != Health::Intact);
-        let damaged: Vec<_> = damaged.map(|(group, _)| *group).collect();
-        // A later record of group 2 shows that this group lost no record.
-        assert_eq!(damaged, [1, 3, 5, 300], "format {format}");
-        assert_eq!(recovered.damage.len(), 1);
-    }
+    assert_eq!(content(&opened.unwrap().1), expected);
 }
 
 /// Formats sixteen bytes per line: offset, hex, text.

@@ -37,7 +37,7 @@ fn changes_computed_on_the_leader_are_applied_on_all_servers() {
     let mut cluster = Cluster::new(|_| {});
     let lead = lead(&mut cluster);
     let changes = changes(&cluster, &lead, "wa");
-    let answer = cluster.ask(|client| Event::Decided(vec![(client, changes)]));
+    let answer = cluster.ask(|client| Event::Changes(vec![(client, changes)]));
     assert!(matches!(answer, Answer::Done(_)), "{answer:?}");
     for node in 1..=3 {
         assert!(holds(&cluster, node, "wa"), "on {node}");
@@ -49,15 +49,15 @@ fn changes_computed_on_the_leader_are_applied_on_all_servers() {
 fn changes_computed_in_an_earlier_term_are_refused() {
     let mut cluster = Cluster::new(|_| {});
     let old = cluster.leader();
-    let decided = lead(&mut cluster);
-    let changes = changes(&cluster, &decided, "wa");
+    let effects = lead(&mut cluster);
+    let changes = changes(&cluster, &effects, "wa");
     cluster.cut_off.insert(old);
     cluster.pass(3000);
     let new = cluster.leader();
     cluster.cut_off.clear();
     cluster.pass(3000);
     for node in [new, old] {
-        cluster.step(node, Event::Decided(vec![(FIRST, changes.clone())]));
+        cluster.step(node, Event::Changes(vec![(FIRST, changes.clone())]));
         let answer = cluster
             .answer(FIRST)
             .expect("the server refuses the changes at once");
@@ -70,7 +70,7 @@ fn changes_computed_in_an_earlier_term_are_refused() {
     cluster.cut_off.insert(new);
     cluster.pass(3000);
     let third = cluster.leader();
-    cluster.step(third, Event::Decided(vec![(FIRST, changes)]));
+    cluster.step(third, Event::Changes(vec![(FIRST, changes)]));
     assert!(matches!(cluster.answer(FIRST), Some(Answer::Refused(_))));
     cluster.pass(1000);
     assert!((1..=3).all(|node| !holds(&cluster, node, "wa")));
@@ -83,7 +83,7 @@ fn leader_change_makes_the_outcome_of_pending_changes_unknown() {
     let lead = lead(&mut cluster);
     let changes = changes(&cluster, &lead, "wa");
     cluster.cut_off.insert(old);
-    cluster.step(old, Event::Decided(vec![(FIRST, changes)]));
+    cluster.step(old, Event::Changes(vec![(FIRST, changes)]));
     assert_eq!(cluster.answer(FIRST), None);
     cluster.pass(3000);
     assert_eq!(cluster.answer(FIRST), Some(Answer::Unknown));
@@ -100,7 +100,7 @@ fn changes_for_an_outdated_region_epoch_are_not_applied() {
     let current = changes(&cluster, &lead, "wa");
     let mut late = changes(&cluster, &lead, "wb");
     late.epoch.configuration -= 1;
-    cluster.step(node, Event::Decided(vec![(FIRST, current), (SECOND, late)]));
+    cluster.step(node, Event::Changes(vec![(FIRST, current), (SECOND, late)]));
     cluster.pass(100);
     assert!(matches!(cluster.answer(FIRST), Some(Answer::Done(_))));
     assert_eq!(cluster.answer(SECOND), Some(Answer::Stale));
@@ -133,13 +133,13 @@ fn leader_is_confirmed_only_if_it_reaches_a_majority() {
 fn new_leader_has_all_acknowledged_changes() {
     let mut cluster = Cluster::new(|_| {});
     let old = cluster.leader();
-    let decided = lead(&mut cluster);
-    let changes = changes(&cluster, &decided, "wa");
-    let answer = cluster.ask(|client| Event::Decided(vec![(client, changes)]));
+    let effects = lead(&mut cluster);
+    let changes = changes(&cluster, &effects, "wa");
+    let answer = cluster.ask(|client| Event::Changes(vec![(client, changes)]));
     assert!(matches!(answer, Answer::Done(_)));
     cluster.cut_off.insert(old);
     cluster.pass(3000);
     let lead = lead(&mut cluster);
-    assert!(lead.term > decided.term);
+    assert!(lead.term > effects.term);
     assert!(lead.engine.latest().get(b"wa").unwrap().is_some());
 }

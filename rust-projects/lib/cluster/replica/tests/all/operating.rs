@@ -7,12 +7,11 @@ mod clocks;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use commands::Version;
 use commands::eviction::{MemoryLimit, Policy};
 use raft::{Configuration, NodeId};
 use replica::{
-    Answer, Event, FORMAT, Member, MembershipError, Order, Recovered, Replica, Restore, Settings,
-    Space, Stop,
+    AdminCommand, Answer, Event, FORMAT, Member, MembershipError, Recovered, Replica, Restore,
+    Settings, Space, Stop, Version,
 };
 use storage::{MemoryEngine, Reader};
 
@@ -25,7 +24,7 @@ fn member(node: NodeId) -> Member {
     Member {
         peer_addr: format!("127.0.0.1:{}", 2000 + node),
         client_addr: format!("127.0.0.1:{}", 4000 + node),
-        version: Version::LATEST.to_string(),
+        version: "0.10.1".to_owned(),
         format: FORMAT,
         incarnation: node.into(),
     }
@@ -48,8 +47,8 @@ fn start(cluster: &mut Cluster, node: NodeId) {
 }
 
 impl Cluster {
-    fn order(&mut self, order: Order) -> Answer {
-        self.ask(|client| Event::Order(client, order))
+    fn admin_command(&mut self, admin_command: AdminCommand) -> Answer {
+        self.ask(|client| Event::AdminCommand(client, admin_command))
     }
 
     fn set(&mut self, key: &str) {
@@ -85,19 +84,19 @@ fn all_servers_learn_the_addresses_of_all_members() {
 fn added_server_catches_up_and_votes_after_promotion() {
     let mut cluster = founded_by(3);
     cluster.set("before");
-    let behind = cluster.order(Order::Add(4, member(4)));
+    let behind = cluster.admin_command(AdminCommand::Add(4, member(4)));
     assert!(matches!(behind, Answer::Done(_)), "{behind:?}");
-    let declined = cluster.order(Order::Promote(4));
+    let declined = cluster.admin_command(AdminCommand::Promote(4));
     let Answer::MembershipError(MembershipError::Behind { node: 4, behind }) = declined else {
         panic!("a server that has not started must not become a voter: {declined:?}");
     };
     assert!(behind > 0);
     start(&mut cluster, 4);
     cluster.pass(1000);
-    let promoted = cluster.order(Order::Promote(4));
+    let promoted = cluster.admin_command(AdminCommand::Promote(4));
     assert!(matches!(promoted, Answer::Done(_)), "{promoted:?}");
     assert_eq!(
-        cluster.order(Order::Promote(4)),
+        cluster.admin_command(AdminCommand::Promote(4)),
         Answer::MembershipError(MembershipError::Votes(4))
     );
     let (_, configuration) = cluster.servers[&4].core().configuration();
@@ -110,10 +109,10 @@ fn added_server_catches_up_and_votes_after_promotion() {
 fn server_removed_before_it_registers_cannot_be_added_again() {
     let mut cluster = Cluster::of(3, 1..=2, settings);
     assert_eq!(cluster.servers[&1].machine().registry().get(3), None);
-    let removed = cluster.order(Order::Remove(3));
+    let removed = cluster.admin_command(AdminCommand::Remove(3));
     assert!(matches!(removed, Answer::Done(_)), "{removed:?}");
     assert_eq!(
-        cluster.order(Order::Add(3, member(3))),
+        cluster.admin_command(AdminCommand::Add(3, member(3))),
         Answer::MembershipError(MembershipError::WasRemoved(3))
     );
 }
@@ -121,7 +120,7 @@ fn server_removed_before_it_registers_cannot_be_added_again() {
 #[test]
 fn only_voter_cannot_be_removed() {
     assert_eq!(
-        founded_by(1).order(Order::Remove(1)),
+        founded_by(1).admin_command(AdminCommand::Remove(1)),
         Answer::MembershipError(MembershipError::OnlyVoter(1))
     );
 }
@@ -133,12 +132,12 @@ fn membership_change_needs_a_responding_majority() {
         responding: 1,
     });
     let mut cluster = founded_by(1);
-    cluster.order(Order::Add(2, member(2)));
+    cluster.admin_command(AdminCommand::Add(2, member(2)));
     start(&mut cluster, 2);
     cluster.pass(1000);
     cluster.cut_off.insert(2);
     cluster.pass(1000);
-    assert_eq!(cluster.order(Order::Promote(2)), no_majority);
+    assert_eq!(cluster.admin_command(AdminCommand::Promote(2)), no_majority);
 
     let mut cluster = founded_by(3);
     let leader = cluster.leader();
@@ -146,9 +145,15 @@ fn membership_change_needs_a_responding_majority() {
     let (dead, alive) = (followers.next().unwrap(), followers.next().unwrap());
     cluster.cut_off.insert(dead);
     cluster.pass(1000);
-    assert_eq!(cluster.order(Order::Remove(alive)), no_majority);
-    assert_eq!(cluster.order(Order::Remove(leader)), no_majority);
-    let removed = cluster.order(Order::Remove(dead));
+    assert_eq!(
+        cluster.admin_command(AdminCommand::Remove(alive)),
+        no_majority
+    );
+    assert_eq!(
+        cluster.admin_command(AdminCommand::Remove(leader)),
+        no_majority
+    );
+    let removed = cluster.admin_command(AdminCommand::Remove(dead));
     assert!(matches!(removed, Answer::Done(_)), "{removed:?}");
 }
 
@@ -157,7 +162,7 @@ fn majority_check_excludes_a_server_that_has_just_died() {
     let mut cluster = founded_by(3);
     let dead = cluster.follower();
     cluster.cut_off.insert(dead);
-    let refused = cluster.order(Order::Remove(dead % 3 + 1));
+    let refused = cluster.admin_command(AdminCommand::Remove(dead % 3 + 1));
     let why = MembershipError::NoMajority {
         voters: 2,
         responding: 1,
@@ -169,13 +174,13 @@ fn majority_check_excludes_a_server_that_has_just_died() {
 #[test]
 fn server_joining_by_snapshot_receives_the_member_registry() {
     let mut cluster = founded_by(3);
-    let removed = cluster.order(Order::Remove(3));
+    let removed = cluster.admin_command(AdminCommand::Remove(3));
     assert!(matches!(removed, Answer::Done(_)), "{removed:?}");
     cluster.servers.remove(&3);
     for _ in 0..20 {
         cluster.set("again");
     }
-    cluster.order(Order::Add(4, member(4)));
+    cluster.admin_command(AdminCommand::Add(4, member(4)));
     start(&mut cluster, 4);
     cluster.pass(2000);
     assert!(
@@ -192,7 +197,7 @@ fn server_joining_by_snapshot_receives_the_member_registry() {
 /// on its way.
 fn third_needs_a_snapshot() -> Cluster {
     let mut cluster = founded_by(3);
-    let done = cluster.order(Order::Transfer(Some(1)));
+    let done = cluster.admin_command(AdminCommand::Transfer(Some(1)));
     assert!(matches!(done, Answer::Done(_)), "{done:?}");
     cluster.cut_off.insert(3);
     for _ in 0..20 {
@@ -209,7 +214,7 @@ fn third_needs_a_snapshot() -> Cluster {
 fn majority_check_excludes_servers_that_wait_for_a_snapshot() {
     let mut cluster = third_needs_a_snapshot();
     assert_eq!(
-        cluster.order(Order::Remove(2)),
+        cluster.admin_command(AdminCommand::Remove(2)),
         Answer::MembershipError(MembershipError::NoMajority {
             voters: 2,
             responding: 1
@@ -274,7 +279,7 @@ fn distant_follower_catches_up_after_lost_messages() {
 #[test]
 fn learner_that_lacks_compacted_entries_is_not_promoted() {
     let mut cluster = founded_by(3);
-    cluster.order(Order::Add(4, member(4)));
+    cluster.admin_command(AdminCommand::Add(4, member(4)));
     start(&mut cluster, 4);
     cluster.pass(1000);
     cluster.cut_off.insert(4);
@@ -283,7 +288,7 @@ fn learner_that_lacks_compacted_entries_is_not_promoted() {
     }
     cluster.slow = Some(Vec::new());
     cluster.cut_off.clear();
-    let answer = cluster.order(Order::Promote(4));
+    let answer = cluster.admin_command(AdminCommand::Promote(4));
     assert!(
         matches!(
             answer,
@@ -366,23 +371,26 @@ fn adding_a_known_node_id_with_another_directory_is_refused() {
         ..member(2)
     };
     let declined = Answer::MembershipError(MembershipError::OtherData(2));
-    assert_eq!(cluster.order(Order::Add(2, other)), declined);
+    assert_eq!(cluster.admin_command(AdminCommand::Add(2, other)), declined);
     let mut cluster = Cluster::of(3, [1, 2].into_iter(), settings);
     let declined = Answer::MembershipError(MembershipError::OtherData(3));
-    assert_eq!(cluster.order(Order::Add(3, member(3))), declined);
+    assert_eq!(
+        cluster.admin_command(AdminCommand::Add(3, member(3))),
+        declined
+    );
 }
 
 #[test]
 fn removed_server_stops_and_cannot_be_added_again() {
     let mut cluster = founded_by(3);
     let leader = cluster.leader();
-    let removed = cluster.order(Order::Remove(leader));
+    let removed = cluster.admin_command(AdminCommand::Remove(leader));
     assert!(matches!(removed, Answer::Done(_)), "{removed:?}");
     assert_eq!(cluster.stopped.get(&leader), Some(&Stop::Removed));
     cluster.servers.remove(&leader);
     cluster.pass(1000);
     cluster.set("after");
-    let again = cluster.order(Order::Add(leader, member(leader)));
+    let again = cluster.admin_command(AdminCommand::Add(leader, member(leader)));
     assert_eq!(
         again,
         Answer::MembershipError(MembershipError::WasRemoved(leader))
@@ -392,10 +400,10 @@ fn removed_server_stops_and_cannot_be_added_again() {
 #[test]
 fn removed_learner_is_notified_and_stops() {
     let mut cluster = founded_by(1);
-    cluster.order(Order::Add(2, member(2)));
+    cluster.admin_command(AdminCommand::Add(2, member(2)));
     start(&mut cluster, 2);
     cluster.pass(1000);
-    let removed = cluster.order(Order::Remove(2));
+    let removed = cluster.admin_command(AdminCommand::Remove(2));
     assert!(matches!(removed, Answer::Done(_)), "{removed:?}");
     assert_eq!(cluster.stopped.get(&2), Some(&Stop::Removed));
 }
@@ -406,16 +414,19 @@ fn leadership_is_transferred_to_the_chosen_or_best_voter() {
     let first = cluster.leader();
     let to = first % 3 + 1;
     let other = to % 3 + 1;
-    let done = cluster.order(Order::Transfer(Some(to)));
+    let done = cluster.admin_command(AdminCommand::Transfer(Some(to)));
     assert!(matches!(done, Answer::Done(_)), "{done:?}");
     assert_eq!(cluster.leader(), to);
     cluster.cut_off.insert(first);
     cluster.pass(500);
-    let done = cluster.order(Order::Transfer(None));
+    let done = cluster.admin_command(AdminCommand::Transfer(None));
     assert!(matches!(done, Answer::Done(_)), "{done:?}");
     assert_eq!(cluster.leader(), other);
     let not_taken = Answer::MembershipError(MembershipError::NotTaken(first));
-    assert_eq!(cluster.order(Order::Transfer(Some(first))), not_taken);
+    assert_eq!(
+        cluster.admin_command(AdminCommand::Transfer(Some(first))),
+        not_taken
+    );
 }
 
 #[test]
@@ -435,7 +446,7 @@ fn backup_restores_into_a_new_single_node_cluster() {
     let mut cluster = founded_by(3);
     // Make server 1 the leader. The backup then contains a session of server 1, whose numbers
     // server 1 uses again after the restore.
-    let done = cluster.order(Order::Transfer(Some(1)));
+    let done = cluster.admin_command(AdminCommand::Transfer(Some(1)));
     assert!(matches!(done, Answer::Done(_)), "{done:?}");
     cluster.set("kept");
     let backup = cluster.servers[&1].machine().export().unwrap();
@@ -474,7 +485,7 @@ fn backup_restores_into_a_new_single_node_cluster() {
 
 fn old_member(node: NodeId) -> Member {
     Member {
-        version: "0.1.0".to_owned(),
+        version: "0.9.0".to_owned(),
         ..member(node)
     }
 }
@@ -485,43 +496,20 @@ fn versions(cluster: &Cluster) -> Vec<Version> {
 }
 
 #[test]
-fn new_cluster_has_the_latest_version() {
-    // Server 3 never announces its release.
-    let cluster = Cluster::of(3, 1..=2, settings);
-    assert_eq!(versions(&cluster), [Version::LATEST; 2]);
-}
-
-#[test]
 fn cluster_version_rises_when_the_last_server_is_upgraded() {
     let mut cluster = Cluster::new(|old| old.member = Some(old_member(old.raft.id)));
     for node in 1..=3 {
-        assert_eq!(versions(&cluster), [Version::V0_1; 3]);
+        assert_eq!(versions(&cluster), [Version::of_release("0.9"); 3]);
         cluster.restart(node, settings);
         cluster.pass(2000);
     }
-    assert_eq!(versions(&cluster), [Version::V0_2; 3]);
-}
-
-#[test]
-fn server_that_joins_after_an_upgrade_does_not_apply_the_entries_of_release_0_1() {
-    let mut cluster = Cluster::new(|old| old.member = Some(old_member(old.raft.id)));
-    let upgraded = |new: &mut Settings| new.member = Some(member(new.raft.id));
-    cluster.set("old");
-    let written = cluster.servers[&cluster.leader()].machine().applied().index;
-    for node in 1..=3 {
-        cluster.restart(node, upgraded);
-        cluster.pass(2000);
-    }
-    cluster.order(Order::Add(4, member(4)));
-    cluster.start(4, &Configuration::default(), upgraded);
-    cluster.pass(1000);
-    assert!(cluster.servers[&4].core().compacted().index >= written);
+    assert_eq!(versions(&cluster), [Version::of_release("0.10"); 3]);
 }
 
 #[test]
 fn server_older_than_the_cluster_version_cannot_join() {
-    let refused = founded_by(3).order(Order::Add(4, old_member(4)));
-    let too_old = MembershipError::TooOld(4, Version::LATEST);
+    let refused = founded_by(3).admin_command(AdminCommand::Add(4, old_member(4)));
+    let too_old = MembershipError::TooOld(4, Version::of_release("0.10"));
     assert_eq!(refused, Answer::MembershipError(too_old));
 }
 
@@ -569,14 +557,4 @@ fn all_servers_obey_the_memory_limit_of_the_leader() {
         write_and_wait(&mut cluster, "SET e 1"),
         support::one(resp::Reply::OK)
     );
-}
-
-#[test]
-fn cluster_of_version_0_1_does_not_evict() {
-    let mut cluster = Cluster::new(|its| {
-        limited(Policy::AllKeysLru)(its);
-        its.member.as_mut().unwrap().version = "0.1.0".to_owned();
-    });
-    write_and_wait(&mut cluster, "MSET a 1 b 1 c 1 d 1");
-    assert_eq!(cluster.read_stale(1, "DBSIZE"), resp::Reply::Integer(4));
 }

@@ -7,7 +7,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use commands::{Context, Scripts};
 use raft::{NodeId, Refused};
-use replica::{Answer, Client, Event, JobResult, Member, Space, exec_command};
+use replica::{Answer, Client, Event, JobResult, Space, exec_command};
 use resp::Reply;
 use scripting::Interpreter;
 use storage::Batch;
@@ -260,24 +260,6 @@ fn script_replies_of_all_types_count_towards_the_limit() {
         // This error means that the reply was dropped at once, and not kept until the end of the
         // request.
         expect_errors(cluster.answer(client), "would write more than 67108864");
-    }
-}
-
-#[test]
-fn scripts_and_watch_are_refused_before_the_upgrade() {
-    let mut cluster = Cluster::new(|settings| {
-        settings.member = Some(Member {
-            peer_addr: format!("127.0.0.1:{}", settings.raft.id),
-            client_addr: String::new(),
-            version: "0.1.0".to_owned(),
-            format: replica::FORMAT,
-            incarnation: 1,
-        });
-    });
-    for words in [INCREMENT, "WATCH n", "SET n 1 IFNE 0", "DELEX n"] {
-        let client = cluster.write(cluster.follower(), words);
-        cluster.pass(100);
-        expect_errors(cluster.answer(client), "needs cluster version 0.2");
     }
 }
 

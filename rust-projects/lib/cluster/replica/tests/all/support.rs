@@ -255,10 +255,10 @@ impl Cluster {
         let skew_ms = self.skews_ms.get(&node).copied().unwrap_or(0);
         let wall_ms = self.now.wall_ms.saturating_add_signed(skew_ms);
         let actions = server.step(Now { time, wall_ms }, event).unwrap();
-        self.carry_out(node, actions);
+        self.handle_actions(node, actions);
     }
 
-    fn carry_out(&mut self, node: NodeId, actions: Actions) {
+    fn handle_actions(&mut self, node: NodeId, actions: Actions) {
         let server = &self.servers[&node];
         for (to, message) in &actions.messages {
             if let PeerMessage::Raft(envelope) = message

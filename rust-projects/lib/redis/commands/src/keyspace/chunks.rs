@@ -16,9 +16,11 @@ use std::ops::Range;
 use bytes::{Buf, Bytes};
 use storage::{Batch, Direction, KeyRange, Reader, Usage};
 
-use super::{Column, Database, NEXT_ID_KEY};
+use super::{Column, Database};
 use crate::{Error, Result};
 
+/// The engine key of the next unused id for chunks.
+pub(super) const NEXT_ID_KEY: &[u8] = &[0xc0];
 /// Maximum length of a chunk, in bytes.
 pub(crate) const CHUNK_BYTES: usize = 64 << 10;
 /// The unit in which chunks are changed, in bytes.
@@ -38,7 +40,7 @@ pub(crate) struct Chunks {
 impl Chunks {
     /// Stores `payload` under a new id. Before the next call, `reader` must show the changes of
     /// this call.
-    pub(super) fn create(
+    pub(crate) fn create(
         reader: &dyn Reader,
         database: Database,
         payload: &Bytes,
@@ -93,7 +95,7 @@ impl Chunks {
     }
 
     /// Writes `patch` at `offset`, and extends the value if necessary.
-    pub(super) fn write(
+    pub(crate) fn write(
         &mut self,
         reader: &dyn Reader,
         offset: usize,
@@ -135,7 +137,7 @@ impl Chunks {
     }
 
     /// Stores a copy of the value in `database`.
-    pub(super) fn copy(
+    pub(crate) fn copy(
         &self,
         reader: &dyn Reader,
         database: Database,

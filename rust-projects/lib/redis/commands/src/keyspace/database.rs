@@ -12,14 +12,14 @@ pub struct Database(u8);
 /// The kinds of records in a database. The [parent module](super) describes them.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Column {
-    Heads = 0x80,
+    Metadata = 0x80,
     Expiry = 0x90,
     Chunks = 0xa0,
     Large = 0xb0,
 }
 
 impl Column {
-    pub(crate) const ALL: [Self; 4] = [Self::Heads, Self::Expiry, Self::Chunks, Self::Large];
+    pub(crate) const ALL: [Self; 4] = [Self::Metadata, Self::Expiry, Self::Chunks, Self::Large];
 }
 
 impl Database {
@@ -41,20 +41,20 @@ impl Database {
         self.0
     }
 
-    /// Returns the engine key of the head of `key`. Each change of `key` writes or deletes this
+    /// Returns the engine key of the metadata of `key`. Each change of `key` writes or deletes this
     /// engine key.
     pub fn value_key(self, key: &[u8]) -> Bytes {
-        self.engine_key(Column::Heads, &[], key)
+        self.engine_key(Column::Metadata, &[], key)
     }
 
     /// Returns the database and the user's key if `engine_key` is a result of
     /// [`Database::value_key`].
     pub fn of_value_key(engine_key: &[u8]) -> Option<(Self, &[u8])> {
         let (database, column, key) = Self::split(engine_key)?;
-        (column == Column::Heads).then_some((database, key))
+        (column == Column::Metadata).then_some((database, key))
     }
 
-    /// Returns the range of the heads of all keys that begin with `prefix`.
+    /// Returns the range of the metadata of all keys that begin with `prefix`.
     pub(crate) fn value_range(self, prefix: &[u8]) -> KeyRange {
         KeyRange::prefix(&self.value_key(prefix))
     }
@@ -63,7 +63,7 @@ impl Database {
         self.engine_key(Column::Expiry, &expires_at_ms.to_be_bytes(), key)
     }
 
-    pub(super) fn large_key(self, key: &[u8]) -> Bytes {
+    pub(crate) fn large_key(self, key: &[u8]) -> Bytes {
         self.engine_key(Column::Large, &[], key)
     }
 
@@ -78,7 +78,7 @@ impl Database {
     /// Returns the first byte of the engine keys in `column`.
     pub(crate) fn column(self, column: Column) -> u8 {
         match (self.0, column) {
-            (0, Column::Heads) => b'r',
+            (0, Column::Metadata) => b'r',
             (0, Column::Expiry) => b'e',
             (number, column) => column as u8 + number,
         }
@@ -88,7 +88,7 @@ impl Database {
     /// does not belong to a database.
     pub(crate) fn split(engine_key: &[u8]) -> Option<(Self, Column, &[u8])> {
         let (&first, rest) = engine_key.split_first()?;
-        let database = Self(first.saturating_sub(Column::Heads as u8) % Self::COUNT);
+        let database = Self(first.saturating_sub(Column::Metadata as u8) % Self::COUNT);
         let mut columns = Column::ALL.into_iter();
         let column = columns.find(|&column| database.column(column) == first)?;
         Some((database, column, rest))

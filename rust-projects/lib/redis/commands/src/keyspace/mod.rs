@@ -7,67 +7,57 @@
 //!
 //! ```text
 //!   column   database 0   database n   rest of the key          value
-//!   heads    r            0x80 + n     key                      flags [expires_at_ms: u64, if flags & 1] content
+//!   metadata r            0x80 + n     key                      flags [expires_at_ms: u64, if flags & 1] content
 //!   expiry   e            0x90 + n     expires_at_ms: u64, key  (empty)
 //!   chunks   0xa0         0xa0 + n     id: u64, offset: u64     a part of a large value
 //!   large    0xb0         0xb0 + n     key                      (empty)
 //! ```
 //!
-//! The content of a head is the value itself. For a large value (`flags & 2`), it is three `u64`:
-//! the id of the chunks, the length of the value, and the total length of the chunks. The column
-//! `large` lists the keys of these values. The engine key `0xc0` holds the next unused id.
+//! The content of a metadata record is the value itself. For a large value (`flags & 2`), it is
+//! three `u64`: the id of the chunks, the length of the value, and the total length of the chunks.
+//! The column `large` lists the keys of these values. The engine key `0xc0` holds the next unused
+//! id.
 //!
 //! If the highest bit of `expires_at_ms` is set, the other bits are a Unix time. Otherwise they are
 //! a [steady time](crate::clock).
 //!
 //! # What it guarantees
 //!
-//! Each change of a key writes or deletes its head. The *extra records* of a key, which are those
-//! in the other three columns, change in the same batch. Commands never see an expired value, so
-//! the time at which [`expire_due`] removes it does not matter. As in Redis, a value still exists
-//! during the millisecond of its expiry.
+//! Each change of a key writes or deletes its metadata. The *extra records* of a key, which are
+//! those in the other three columns, change in the same batch. Commands never see an expired value,
+//! so the time at which [`expire_due`] removes it does not matter. As in Redis, a value still
+//! exists during the millisecond of its expiry.
 //!
 //! # Limits
 //!
-//! Version 0.1 uses only the columns `r` and `e`, and a plain SET leaves the old expiry entry. Such
-//! an outdated entry stays until its time has come.
+//! [`set`], which the milestones use, leaves the old expiry entry of a key. Such an outdated entry
+//! stays until its time has come.
 
 mod chunks;
 mod database;
-mod head;
+mod metadata;
 mod repair;
-mod slot;
+mod sizes;
 mod sweep;
 
-use storage::{Batch, KeyRange, Op, Reader, Usage};
+use storage::{Batch, KeyRange, Reader};
 
-pub(crate) use chunks::CHUNK_BYTES;
+use chunks::NEXT_ID_KEY;
+pub(crate) use chunks::{CHUNK_BYTES, Chunks};
 pub(crate) use database::Column;
 pub use database::Database;
-pub(crate) use head::{Content, Head};
-pub use head::{PREFETCH_KEYS, Value, chunked_len_in, encode, expiry_in, prefetch};
+pub(crate) use metadata::{Content, Metadata};
+pub use metadata::{PREFETCH_KEYS, Value, chunked_len_in, encode, expiry_in, prefetch};
 pub use repair::{Repair, repair};
-pub(crate) use slot::Slot;
+use sizes::TIME_BYTES;
+pub(crate) use sizes::counted_bytes;
+pub use sizes::{KEY_OVERHEAD_BYTES, VALUE_OVERHEAD_BYTES, op_bytes};
 pub use sweep::{EXPIRY_STEP_BYTES, ExpiryList, Swept, expire_due, expire_entries, next_expiry};
 pub(crate) use sweep::{ExpiryEntry, expired_keys};
 
 use crate::Result;
 use crate::clock::StoreTime;
 
-/// Maximum difference in length between an engine key and the user's key, in bytes.
-pub const KEY_OVERHEAD_BYTES: usize = 1 + TIME_BYTES;
-/// Maximum difference in length between an engine value and the user's value, in bytes.
-pub const VALUE_OVERHEAD_BYTES: usize = 1 + TIME_BYTES;
-
-const TIME_BYTES: usize = 8;
-/// The engine key of the next unused id for chunks.
-const NEXT_ID_KEY: &[u8] = &[0xc0];
-/// Number of bytes added to the size of each record's key and value, to account for the memory that
-/// the server needs to find the record.
-const RECORD_OVERHEAD_BYTES: u64 = 64;
-/// Number of bytes that a range deletion counts as. Its bounds are short, but it takes as much time
-/// as a value of this size.
-const RANGE_DELETION_BYTES: usize = 1 << 10;
 /// Maximum number of expired keys to examine when keys are counted, so that counting is fast even
 /// if many keys expire at once.
 const MAX_EXPIRED_IN_COUNT: usize = 100;
@@ -82,13 +72,13 @@ pub fn get(
     key: &[u8],
     now: StoreTime,
 ) -> Result<Option<Value>> {
-    let head = Head::read(reader, database, key)?;
-    let Some(head) = head.filter(|head| !head.is_expired(now)) else {
+    let metadata = Metadata::read(reader, database, key)?;
+    let Some(metadata) = metadata.filter(|metadata| !metadata.is_expired(now)) else {
         return Ok(None);
     };
     Ok(Some(Value {
-        expires_at_ms: head.expires_at_ms.map(|at| now.expiry_unix_ms(at)),
-        payload: head.into_payload(reader, key)?,
+        expires_at_ms: metadata.expires_at_ms.map(|at| now.expiry_unix_ms(at)),
+        payload: metadata.into_payload(reader, key)?,
     }))
 }
 
@@ -113,28 +103,19 @@ pub fn owns(engine_key: &[u8]) -> bool {
         || engine_key == crate::clock::CLOCK_KEY
 }
 
-/// Returns the engine key of the head that belongs to a head or to an expiry entry.
-pub fn head_key_of(engine_key: &bytes::Bytes) -> Option<bytes::Bytes> {
+/// Returns the engine key of the metadata that belongs to a metadata record or to an expiry entry.
+pub fn metadata_key_of(engine_key: &bytes::Bytes) -> Option<bytes::Bytes> {
     match Database::split(engine_key)? {
-        (_, Column::Heads, _) => Some(engine_key.clone()),
+        (_, Column::Metadata, _) => Some(engine_key.clone()),
         (database, Column::Expiry, rest) => Some(database.value_key(rest.get(TIME_BYTES..)?)),
         _ => None,
     }
 }
 
 /// Removes the keys of the databases 1 to 15, and all chunks.
-pub(crate) fn clear_new_columns(batch: &mut Batch) {
+pub(crate) fn clear_numbered_columns(batch: &mut Batch) {
     let end = vec![NEXT_ID_KEY[0] + 1];
-    batch.delete_range(KeyRange::half_open(vec![Column::Heads as u8], end));
-}
-
-/// Returns the number of bytes by which a change counts towards the limits on a request.
-pub fn op_bytes(op: &Op) -> usize {
-    match op {
-        Op::Put { key, value } => key.len() + value.len(),
-        Op::Delete { key } => key.len(),
-        Op::DeleteRange { .. } => RANGE_DELETION_BYTES,
-    }
+    batch.delete_range(KeyRange::half_open(vec![Column::Metadata as u8], end));
 }
 
 /// Returns the size of all databases as the memory limit counts it: the keys and values of all
@@ -147,10 +128,6 @@ pub fn used_bytes(reader: &dyn Reader) -> Result<u64> {
         .flat_map(|database| Column::ALL.map(|column| database.column(column)))
         .map(|column| Ok(counted_bytes(reader.usage(column)?)))
         .sum()
-}
-
-pub(crate) fn counted_bytes(usage: Usage) -> u64 {
-    usage.bytes + usage.keys * RECORD_OVERHEAD_BYTES
 }
 
 /// The statistics of all databases, for INFO.
@@ -182,7 +159,7 @@ pub struct KeyCount {
     pub database: Database,
     /// Number of stored keys minus the expired ones. At most 100 expired keys are subtracted.
     pub keys: u64,
-    /// Number of keys with an expiry. Outdated expiry entries of version 0.1 are included.
+    /// Number of keys with an expiry. Outdated expiry entries are included.
     pub expiring: u64,
 }
 
@@ -198,11 +175,11 @@ pub fn counts(reader: &dyn Reader, now: StoreTime) -> Result<Vec<KeyCount>> {
 }
 
 pub(crate) fn count(reader: &dyn Reader, database: Database, now: StoreTime) -> Result<KeyCount> {
-    let mut keys = reader.usage(database.column(Column::Heads))?.keys;
+    let mut keys = reader.usage(database.column(Column::Metadata))?.keys;
     let mut entries = reader.usage(database.column(Column::Expiry))?.keys;
     for entry in ExpiryEntry::due(reader, database, now).take(MAX_EXPIRED_IN_COUNT) {
         // Other threads may write between these reads, so the differences can be negative.
-        keys = keys.saturating_sub(u64::from(entry?.head(reader)?.is_some()));
+        keys = keys.saturating_sub(u64::from(entry?.metadata(reader)?.is_some()));
         entries = entries.saturating_sub(1);
     }
     Ok(KeyCount {

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use bytes::Bytes;
 use storage::{Batch, Direction, Engine};
 
-use super::{Column, Content, Database, Head, NEXT_ID_KEY, chunks};
+use super::{Column, Content, Database, Metadata, NEXT_ID_KEY, chunks};
 use crate::Result;
 
 /// Number of changes after which a batch is written.
@@ -17,14 +17,15 @@ pub struct Repair {
     /// Number of lost records that were written again: entries of the columns `expiry` and
     /// `large`, and the next id for chunks.
     pub restored_records: u64,
-    /// The keys that were removed because their heads point to the same chunks. The records do not
-    /// show which key owns them. The third element is the new key that has the value now.
+    /// The keys that were removed because their metadata records point to the same chunks. The
+    /// records do not show which key owns them. The third element is the new key that has the
+    /// value now.
     pub removed_keys: Vec<(Database, Bytes, Bytes)>,
 }
 
 /// Ensures that a command on one key cannot read or change the value of another key, and that
-/// expired keys are removed. Reads all heads, and ignores those with an unknown format. Nothing
-/// else may write to `engine` meanwhile.
+/// expired keys are removed. Reads all metadata records, and ignores those with an unknown format.
+/// Nothing else may write to `engine` meanwhile.
 ///
 /// # Errors
 /// Reading or writing failed. The repair can then be repeated.
@@ -32,7 +33,7 @@ pub fn repair(engine: &dyn Engine) -> Result<Repair> {
     let mut repair = Repair::default();
     let mut next_id = 0;
     for database in Database::all() {
-        for (id, owners) in list_heads(engine, database, &mut repair)? {
+        for (id, owners) in list_metadata(engine, database, &mut repair)? {
             next_id = next_id.max(id.saturating_add(1));
             if owners.len() > 1 {
                 let saved_as = move_to_new_key(engine, database, id, &owners)?;
@@ -42,7 +43,7 @@ pub fn repair(engine: &dyn Engine) -> Result<Repair> {
                 repair.removed_keys.extend(removed);
             }
         }
-        // Chunks whose head is lost would show up in the gaps of a new value with the same id.
+        // Chunks whose metadata is lost would show up in the gaps of a new value with the same id.
         let last = chunks::last_id(engine, database)?;
         next_id = next_id.max(last.map_or(0, |id| id.saturating_add(1)));
     }
@@ -59,47 +60,52 @@ fn move_to_new_key(
     engine: &dyn Engine,
     database: Database,
     id: u64,
-    owners: &[(Bytes, Head)],
+    owners: &[(Bytes, Metadata)],
 ) -> Result<Bytes> {
     let mut new_key = format!("kvs-admin-recovered:{id}").into_bytes();
     while engine.contains(&database.value_key(&new_key))? {
         new_key.push(b'+');
     }
     let mut batch = Batch::new();
-    for (key, head) in owners {
+    for (key, metadata) in owners {
         batch.delete(database.value_key(key));
-        head.unlist(database, key, &mut batch);
+        metadata.unlist(database, key, &mut batch);
     }
     // The longest value includes the chunks of the others.
-    if let Some((_, longest)) = owners.iter().max_by_key(|(_, head)| head.len()) {
-        let head = Head {
+    if let Some((_, longest)) = owners.iter().max_by_key(|(_, metadata)| metadata.len()) {
+        let metadata = Metadata {
             expires_at_ms: None,
             ..longest.clone()
         };
-        batch.put(database.value_key(&new_key), head.encode());
+        batch.put(database.value_key(&new_key), metadata.encode());
         batch.put(database.large_key(&new_key), "");
     }
     engine.write(&batch)?;
     Ok(new_key.into())
 }
 
-/// Adds the missing entries to the columns `expiry` and `large`. Returns the keys and heads of the
-/// large values, by the id of their chunks.
-fn list_heads(
+/// Adds the missing entries to the columns `expiry` and `large`. Returns the keys and metadata of
+/// the large values, by the id of their chunks.
+fn list_metadata(
     engine: &dyn Engine,
     database: Database,
     repair: &mut Repair,
-) -> Result<BTreeMap<u64, Vec<(Bytes, Head)>>> {
+) -> Result<BTreeMap<u64, Vec<(Bytes, Metadata)>>> {
     let mut owners = BTreeMap::<_, Vec<_>>::new();
     let mut batch = Batch::new();
-    for record in engine.scan(&database.range(Column::Heads), Direction::Forward) {
+    for record in engine.scan(&database.range(Column::Metadata), Direction::Forward) {
         let (engine_key, envelope) = record?;
         let key = engine_key.slice(1..);
-        let Ok(head) = Head::decode(database, &key, envelope) else {
+        let Ok(metadata) = Metadata::decode(database, &key, envelope) else {
             continue;
         };
-        let expiry = head.expires_at_ms.map(|at| database.expiry_key(at, &key));
-        let large = head.inline().is_none().then(|| database.large_key(&key));
+        let expiry = metadata
+            .expires_at_ms
+            .map(|at| database.expiry_key(at, &key));
+        let large = metadata
+            .inline()
+            .is_none()
+            .then(|| database.large_key(&key));
         for entry in expiry.into_iter().chain(large) {
             if !engine.contains(&entry)? {
                 batch.put(entry, "");
@@ -109,8 +115,8 @@ fn list_heads(
         if batch.len() >= BATCH_CHANGES {
             engine.write(&std::mem::take(&mut batch))?;
         }
-        if let Content::Chunks(chunks) = head.content {
-            owners.entry(chunks.id).or_default().push((key, head));
+        if let Content::Chunks(chunks) = metadata.content {
+            owners.entry(chunks.id).or_default().push((key, metadata));
         }
     }
     if !batch.is_empty() {

@@ -6,7 +6,7 @@ use std::ops::Range;
 use bytes::{Buf, Bytes};
 use storage::{Batch, Direction, KeyRange, Reader};
 
-use super::{Column, Database, Head, op_bytes};
+use super::{Column, Database, Metadata, op_bytes};
 use crate::clock::{ABSOLUTE, StoreTime};
 use crate::{Error, Result};
 
@@ -108,8 +108,8 @@ fn remove(
             break;
         }
         let (entry, before) = (entry?, removals.len());
-        if let Some(head) = entry.head(reader)? {
-            head.remove(reader, entry.database, &entry.key, &mut removals)?;
+        if let Some(metadata) = entry.metadata(reader)? {
+            metadata.remove(reader, entry.database, &entry.key, &mut removals)?;
             swept.keys += 1;
         } else {
             removals.delete(entry.engine_key());
@@ -140,7 +140,7 @@ pub(crate) fn expired_keys(
     let mut keys = BTreeSet::new();
     for entry in ExpiryEntry::due(reader, database, now) {
         let entry = entry?;
-        if entry.head(reader)?.is_some() {
+        if entry.metadata(reader)?.is_some() {
             keys.insert(entry.key);
         }
     }
@@ -250,9 +250,9 @@ impl ExpiryEntry {
         })
     }
 
-    /// Returns the head of the key, or `None` if the entry is outdated.
-    pub(crate) fn head(&self, reader: &dyn Reader) -> Result<Option<Head>> {
-        let head = Head::read(reader, self.database, &self.key)?;
-        Ok(head.filter(|head| head.expires_at_ms == Some(self.at_ms)))
+    /// Returns the metadata of the key, or `None` if the entry is outdated.
+    pub(crate) fn metadata(&self, reader: &dyn Reader) -> Result<Option<Metadata>> {
+        let metadata = Metadata::read(reader, self.database, &self.key)?;
+        Ok(metadata.filter(|metadata| metadata.expires_at_ms == Some(self.at_ms)))
     }
 }

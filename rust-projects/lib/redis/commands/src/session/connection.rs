@@ -4,13 +4,15 @@
 use bytes::Bytes;
 use resp::{Protocol, Reply};
 
+use super::describe;
+use super::queue::Transaction;
+use super::replies::{map, text};
 use super::{Admitted, ReplyMode, ServerInfo, Session};
-use super::{describe, subcommand};
-use crate::command::{one_line, quoted, short_text};
+use crate::arguments::{self, capitals, one_line, quoted};
 use crate::error::SYNTAX;
 use crate::glob::{Case, Pattern};
 use crate::number::parse_i64;
-use crate::{Command, generic};
+use crate::{Command, subcommand};
 
 const WRONG_PASSWORD: &str = "WRONGPASS invalid username-password pair or user is disabled.";
 const NO_PASSWORD_CONFIGURED: &str = "ERR AUTH <password> called without any password configured for the default \
@@ -29,7 +31,7 @@ const MAX_CONFIG_PATTERN_BYTES: usize = 4096;
 
 impl Session {
     /// Executes a command about the connection that needs neither data nor watched keys.
-    pub(super) fn decide_connection(
+    pub(super) fn execute_connection_command(
         &mut self,
         command: &Command<'_>,
         host: &dyn ServerInfo,
@@ -74,7 +76,7 @@ impl Session {
                 self.reads_stale = name == "READONLY";
                 Reply::OK
             }
-            "SELECT" => match generic::database(&args[1], host.cluster_version()) {
+            "SELECT" => match arguments::database(&args[1]) {
                 Ok(database) => {
                     self.database = database;
                     Reply::OK
@@ -90,6 +92,14 @@ impl Session {
             // [`Session::admit`] handles all other commands, and never queues them.
             other => Reply::error(format!("ERR {other} is not allowed here")),
         }
+    }
+
+    fn multi(&mut self) -> Reply {
+        if self.transaction.is_some() {
+            return Reply::error("ERR MULTI calls can not be nested");
+        }
+        self.transaction = Some(Transaction::default());
+        Reply::OK
     }
 
     /// `AUTH [user] password`: authenticates the client.
@@ -298,14 +308,6 @@ fn info(args: &[Bytes], host: &dyn ServerInfo) -> Reply {
     text(host.info(&sections))
 }
 
-/// Returns `text` as a reply of the RESP3 type "verbatim string".
-pub(super) fn text(text: String) -> Reply {
-    Reply::Verbatim {
-        format: *b"txt",
-        text: text.into(),
-    }
-}
-
 /// `CONFIG GET pattern ...`: returns the settings whose names match a pattern.
 fn config(args: &[Bytes], host: &dyn ServerInfo) -> Reply {
     let bytes: usize = args[2..].iter().map(|pattern| pattern.len() + 1).sum();
@@ -329,18 +331,4 @@ fn config(args: &[Bytes], host: &dyn ServerInfo) -> Reply {
             .map(|((name, value), _)| (Reply::bulk(name), Reply::bulk(value)))
             .collect(),
     )
-}
-
-/// Returns named fields as a map.
-pub(super) fn map(fields: impl IntoIterator<Item = (&'static str, Reply)>) -> Reply {
-    let pairs = fields.into_iter();
-    Reply::Map(
-        pairs
-            .map(|(name, value)| (Reply::bulk(name), value))
-            .collect(),
-    )
-}
-
-pub(super) fn capitals(name: &[u8]) -> String {
-    short_text(name).to_ascii_uppercase()
 }

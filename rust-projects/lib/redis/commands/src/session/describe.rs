@@ -4,10 +4,11 @@
 use bytes::Bytes;
 use resp::Reply;
 
-use super::connection::{capitals, map};
-use super::subcommand;
+use super::replies::map;
+use crate::arguments::capitals;
 use crate::command::{COMMANDS, Spec, find};
 use crate::number::parse_i64;
+use crate::subcommand;
 use crate::syntax::{Argument, Kind, SYNTAX, Syntax};
 use crate::{Command, CommandKind};
 
@@ -92,7 +93,7 @@ fn keys(request: &[Bytes]) -> Option<Vec<Bytes>> {
         let count = usize::try_from(parse_i64(&request[2])?).ok()?;
         return Some(request[3..].get(..count)?.to_vec());
     }
-    Some(match subcommand::check(&command).ok()? {
+    Some(match command.subcommand().ok()? {
         Some(subcommand) if begins_with_key(subcommand) => vec![request[2].clone()],
         _ => command.keys().cloned().collect(),
     })

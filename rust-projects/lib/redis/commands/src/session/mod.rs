@@ -28,260 +28,30 @@
 mod connection;
 mod describe;
 mod overload;
-pub(crate) mod subcommand;
+mod queue;
+mod replies;
+mod server;
+mod state;
 mod subscriptions;
 mod summary;
 mod topology;
 mod transaction;
 
-use std::net::SocketAddr;
-
 use bytes::Bytes;
-use resp::{Protocol, Reply};
-use storage::Batch;
+use resp::Reply;
 
-use crate::watch::Watches;
-use crate::{Command, CommandId, CommandKind, Context, Database, Result, Version, WatchTable};
+use crate::{Command, CommandKind, Result, WatchTable};
 use overload::{Allowance, within};
-use subscriptions::Subscriptions;
-use transaction::Transaction;
+use state::ReplyMode;
 
 pub use overload::{can_be_slow, refusal as overload_refusal};
+pub use server::{Admitted, Connections, Decision, ServerInfo, SessionContext};
+pub use state::Session;
 pub use summary::SessionSummary;
 pub use topology::{Endpoint, Topology};
 pub use transaction::{ExecSize, check_exec_time};
 
-/// The server's next action after a command.
-#[derive(Debug, Clone, PartialEq)]
-pub enum Decision {
-    /// Send the reply.
-    Reply(Reply),
-    /// Send the reply, then close the connection.
-    Close(Reply),
-}
-
-impl Decision {
-    /// Returns the reply, without the action that follows it.
-    pub fn into_reply(self) -> Reply {
-        match self {
-            Self::Reply(reply) | Self::Close(reply) => reply,
-        }
-    }
-}
-
-/// The next action of the server for a request, as returned by [`Session::admit`].
-pub enum Admitted<'a> {
-    /// Send the reply.
-    Reply(Reply),
-    /// Remove the client's watched keys, then send the reply.
-    Unwatch(Reply),
-    /// Send the reply, then close the connection.
-    Close(Reply),
-    /// Execute this command: it reads or writes data, or is WATCH or ATTEST.
-    Execute(Command<'a>),
-    /// Execute the requests of a transaction, without other commands in between. Send their replies
-    /// as one array.
-    Exec(Vec<Vec<Bytes>>),
-}
-
-/// The part of a server that knows the password and all connections.
-pub trait Connections {
-    /// Returns true if clients must authenticate.
-    fn requires_password(&self) -> bool;
-
-    /// Returns true if `password` is the password of `user`, which is `default` unless the client
-    /// names another user. Must compare in constant time.
-    fn authenticate(&self, session: &Session, user: &[u8], password: &[u8]) -> bool;
-
-    /// Returns the address at which the client has reached this server; `None` if the connection
-    /// was closed.
-    fn local_addr(&self, session: &Session) -> Option<SocketAddr>;
-
-    /// Executes CLIENT INFO, CLIENT LIST, CLIENT KILL or SLOWLOG. `name` is the command and the
-    /// subcommand in capitals, and `args` follow them.
-    fn execute(&self, session: &Session, name: (&str, &str), args: &[Bytes]) -> Reply;
-}
-
-/// The properties of the server that a session needs: connections, settings and statistics.
-pub trait ServerInfo {
-    /// Returns the server's connections.
-    fn connections(&self) -> &dyn Connections;
-
-    /// Returns true if clients must authenticate.
-    fn requires_password(&self) -> bool {
-        self.connections().requires_password()
-    }
-
-    /// Returns the text of INFO for `sections`, in lower case; an empty list selects the default
-    /// sections.
-    fn info(&self, sections: &[String]) -> String;
-
-    /// Returns the servers for ROLE, SENTINEL and CLUSTER. By default, this server is the only one.
-    ///
-    /// # Errors
-    /// The reply for the client if the master is unknown.
-    fn topology(&self, session: &Session) -> std::result::Result<Topology, Reply> {
-        let addr = self.connections().local_addr(session);
-        addr.map(Topology::single)
-            .ok_or(Reply::error("ERR the connection was closed"))
-    }
-
-    /// Returns the parameters for CONFIG GET, with their values.
-    fn config(&self) -> Vec<(&'static str, String)>;
-
-    /// Returns the server's version, which HELLO reports.
-    fn version(&self) -> &'static str;
-
-    /// Starts a backup in the background, and returns the reply to BGSAVE.
-    fn start_backup(&self) -> Reply {
-        Reply::error("ERR this server does not support BGSAVE: use `kvs-admin cluster backup`")
-    }
-
-    /// Returns the time at which the last successful BGSAVE ended, in seconds since 1970; 0 if
-    /// there was none.
-    fn last_backup_s(&self) -> u64 {
-        0
-    }
-
-    /// Returns true if commands are executed through a replicated log. Such a server has READONLY,
-    /// and its transactions contain only commands over the data.
-    fn is_replicated(&self) -> bool {
-        false
-    }
-
-    /// Returns the reply to all commands that may write, if the server can no longer write.
-    fn write_refusal(&self) -> Option<Reply> {
-        None
-    }
-
-    /// Returns true if the session must refuse scripts and other expensive requests with BUSY.
-    fn is_overloaded(&self) -> bool {
-        false
-    }
-
-    /// Returns a version that the cluster has certainly reached. At version 0.1, a session refuses
-    /// to select another database.
-    fn cluster_version(&self) -> Version {
-        Version::LATEST
-    }
-}
-
-/// The data, time and server for one call of [`Session::handle`].
-pub struct SessionContext<'a> {
-    /// The data, the time and the limits for this call.
-    pub context: Context<'a>,
-    /// Receives the changes of the request. Changes that the batch already contains must be
-    /// visible through `context.reader`.
-    pub batch: &'a mut Batch,
-    /// The keys watched by all sessions over the same data.
-    pub watches: &'a mut WatchTable,
-    /// The server's passwords, settings and statistics.
-    pub host: &'a dyn ServerInfo,
-    /// Returns the time since a fixed moment. Only the time limit of EXEC uses it.
-    pub clock: fn() -> std::time::Duration,
-}
-
-/// The requests that get a reply, as chosen with CLIENT REPLY.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum ReplyMode {
-    On,
-    Off,
-    SkipNext,
-}
-
-/// The state of one connection.
-#[derive(Debug)]
-pub struct Session {
-    id: u64,
-    protocol: Protocol,
-    is_authenticated: bool,
-    name: Bytes,
-    library_name: Bytes,
-    library_version: Bytes,
-    last_command: Option<CommandId>,
-    reply_mode: ReplyMode,
-    /// True if the last request gets no reply.
-    is_silent: bool,
-    is_monitoring: bool,
-    subscriptions: Subscriptions,
-    transaction: Option<Transaction>,
-    watches: Watches,
-    reads_stale: bool,
-    database: Database,
-}
-
 impl Session {
-    /// Creates the state of a new connection; CLIENT ID returns `id`.
-    pub fn new(id: u64) -> Self {
-        Self {
-            id,
-            protocol: Protocol::Resp2,
-            is_authenticated: false,
-            name: Bytes::new(),
-            library_name: Bytes::new(),
-            library_version: Bytes::new(),
-            last_command: None,
-            reply_mode: ReplyMode::On,
-            is_silent: false,
-            is_monitoring: false,
-            subscriptions: Subscriptions::new(),
-            transaction: None,
-            watches: Watches::default(),
-            reads_stale: false,
-            database: Database::default(),
-        }
-    }
-
-    /// Returns the connection's id, which CLIENT ID reports.
-    pub fn id(&self) -> u64 {
-        self.id
-    }
-
-    /// Returns the protocol for the reply. Read it after [`Session::admit`] or [`Session::handle`],
-    /// which may change it.
-    pub fn protocol(&self) -> Protocol {
-        self.protocol
-    }
-
-    /// Returns the protocol for the reply to the last request; `None` if the client has turned this
-    /// reply off with CLIENT REPLY.
-    pub fn reply_protocol(&self) -> Option<Protocol> {
-        (!self.is_silent).then_some(self.protocol)
-    }
-
-    /// Returns the command of the last request; `None` if the command was unknown or not allowed.
-    pub fn last_command(&self) -> Option<CommandId> {
-        self.last_command
-    }
-
-    /// Returns true if the client gave a correct password.
-    pub fn is_authenticated(&self) -> bool {
-        self.is_authenticated
-    }
-
-    /// Returns true if the client accepts outdated data from a replica (READONLY). Read it after
-    /// [`Session::admit`], which may change it.
-    pub fn reads_stale(&self) -> bool {
-        self.reads_stale
-    }
-
-    /// Returns the approximate memory for the open transaction and the watched keys, in bytes.
-    pub fn memory_bytes(&self) -> usize {
-        let transaction = self.transaction.as_ref();
-        transaction.map_or(0, |open| open.queued_bytes) + self.watches.bytes()
-    }
-
-    /// Returns the selected database. Read it after [`Session::admit`], which may change it.
-    pub fn database(&self) -> Database {
-        self.database
-    }
-
-    /// Selects a database. A replicated store calls it after it has executed a transaction that
-    /// contains SELECT.
-    pub fn select(&mut self, database: Database) {
-        self.database = database;
-    }
-
     /// Checks one request, which begins with the command's name. Queues it after MULTI, or answers
     /// it if it needs no data. Refuses to queue more than `max_transaction_bytes`.
     #[inline]
@@ -325,7 +95,7 @@ impl Session {
                 Admitted::Reply(Reply::error("ERR WATCH inside MULTI is not allowed"))
             }
             "WATCH" => Admitted::Execute(command),
-            _ => Admitted::Reply(self.decide_connection(&command, host)),
+            _ => Admitted::Reply(self.execute_connection_command(&command, host)),
         }
     }
 
@@ -408,19 +178,14 @@ impl Session {
         host: &dyn ServerInfo,
     ) -> std::result::Result<Command<'a>, Reply> {
         let command = Command::parse(args)?;
-        subcommand::check(&command)?;
+        command.subcommand()?;
         let name = command.name();
         if !self.is_authenticated && host.requires_password() && !is_open(name) {
             return Err(Reply::error("NOAUTH Authentication required."));
         }
         let is_queued = self.transaction.is_some() && !transaction::is_immediate(name);
-        // A node of version 0.1 would ignore a SELECT in a log entry, and write to database 0.
-        // UNWATCH is not written to the log.
-        let is_supported = || {
-            command.flow() != CommandKind::Connection
-                || name == "UNWATCH"
-                || (name == "SELECT" && host.cluster_version() > Version::V0_1)
-        };
+        let is_supported =
+            || command.flow() != CommandKind::Connection || matches!(name, "SELECT" | "UNWATCH");
         if is_queued && host.is_replicated() && !is_supported() {
             return Err(Reply::error(format!(
                 "ERR {name} is not allowed in a transaction of a replicated store"

@@ -88,7 +88,7 @@ struct Limited<'a>(&'a dyn Reader, &'a Allowance);
 
 impl Reader for Limited<'_> {
     fn get(&self, key: &[u8]) -> Result<Option<Bytes>> {
-        // Release 0.1 stored even the largest value in one record, so refuse a record before
+        // The milestones store even the largest value in one record, so refuse a record before
         // reading it.
         if let Some(len) = self.0.known_len(key).filter(|&len| len > self.1.max_bytes) {
             self.1.take(len)?;

@@ -1,11 +1,10 @@
 //! SUBSCRIBE and PSUBSCRIBE for the channels on which Redis Sentinel announces a new master.
 //! Clients cannot publish messages.
 
-use std::collections::BTreeSet;
-
 use bytes::Bytes;
 use resp::{Protocol, Reply};
 
+use super::state::Subscription;
 use super::{Endpoint, Session};
 use crate::Command;
 use crate::glob::{Case, Pattern};
@@ -15,17 +14,6 @@ const NEW_REPLICA: &str = "+slave";
 /// Maximum number of channels and patterns of a connection, and in a request.
 const MAX_NAMES: usize = 32;
 const MAX_NAME_BYTES: usize = 128;
-
-/// A channel, or a pattern for channels.
-#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) struct Subscription {
-    is_pattern: bool,
-    name: Bytes,
-    /// The channels that `name` matches.
-    channels: Vec<&'static str>,
-}
-
-pub(super) type Subscriptions = BTreeSet<Subscription>;
 
 impl Subscription {
     fn new(name: &[u8], is_pattern: bool) -> Self {

@@ -4,7 +4,7 @@ use bytes::Bytes;
 use resp::Protocol;
 
 use super::Session;
-use super::transaction::Transaction;
+use super::queue::Transaction;
 use crate::{CommandId, Database};
 
 /// The state of a session for CLIENT LIST, MONITOR and SLOWLOG.

@@ -11,8 +11,9 @@ use std::net::SocketAddr;
 use bytes::Bytes;
 use resp::Reply;
 
-use super::connection::{capitals, map, text};
+use super::replies::{map, text};
 use crate::Command;
+use crate::arguments::capitals;
 
 /// Number of hash slots in Redis Cluster.
 const SLOTS: i64 = 16384;

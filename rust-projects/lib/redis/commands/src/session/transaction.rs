@@ -7,63 +7,14 @@ use resp::Reply;
 use storage::{Batch, Op};
 
 use super::overload::{Allowance, within};
+use super::queue::too_large;
 use super::{Admitted, Session, SessionContext};
 use crate::error::{Outcome, Stop, settle};
 use crate::{Command, CommandKind, Context, Overlay, Result, keyspace};
 
-/// Approximate memory that a queued argument takes in addition to its content, in bytes.
-const ARGUMENT_OVERHEAD_BYTES: usize = 64;
 /// Time after which EXEC starts no more commands, and discards the transaction. All other clients
 /// wait during this time.
 const MAX_TIME: Duration = Duration::from_secs(5);
-
-/// The requests that a client has queued since MULTI.
-#[derive(Debug, Default)]
-pub(super) struct Transaction {
-    requests: Vec<Vec<Bytes>>,
-    pub(super) queued_bytes: usize,
-    is_spoiled: bool,
-}
-
-impl Transaction {
-    /// Returns the number of queued requests.
-    pub(super) fn len(&self) -> usize {
-        self.requests.len()
-    }
-
-    /// Returns true if `matches` is true for one of the queued commands.
-    pub(super) fn contains(&self, matches: fn(&Command<'_>) -> bool) -> bool {
-        let mut commands = self.requests.iter().flat_map(|args| Command::parse(args));
-        commands.any(|command| matches(&command))
-    }
-
-    /// Queues a request for EXEC. Marks the transaction as failed if it would take more than
-    /// `max_bytes`.
-    pub(super) fn queue(&mut self, args: &[Bytes], max_bytes: usize) -> Reply {
-        let bytes: usize = args
-            .iter()
-            .map(|arg| arg.len() + ARGUMENT_OVERHEAD_BYTES)
-            .sum();
-        if self.queued_bytes + bytes > max_bytes {
-            self.spoil();
-            return too_large(max_bytes);
-        }
-        // EXEC never runs a failed transaction, so its requests need not be kept.
-        if !self.is_spoiled {
-            self.queued_bytes += bytes;
-            // Copy the arguments, because they may keep a large read buffer alive.
-            let copies = args.iter().map(|arg| Bytes::copy_from_slice(arg));
-            self.requests.push(copies.collect());
-        }
-        Reply::Simple("QUEUED".into())
-    }
-
-    /// Marks the transaction as failed, so that EXEC refuses it.
-    fn spoil(&mut self) {
-        self.is_spoiled = true;
-        self.requests = Vec::new();
-    }
-}
 
 /// Returns true if a command is executed at once, even after MULTI.
 pub(super) fn is_immediate(name: &str) -> bool {
@@ -74,14 +25,6 @@ pub(super) fn is_immediate(name: &str) -> bool {
 }
 
 impl Session {
-    pub(super) fn multi(&mut self) -> Reply {
-        if self.transaction.is_some() {
-            return Reply::error("ERR MULTI calls can not be nested");
-        }
-        self.transaction = Some(Transaction::default());
-        Reply::OK
-    }
-
     pub(super) fn discard(&mut self) -> Admitted<'static> {
         match self.transaction.take() {
             None => Admitted::Reply(Reply::error("ERR DISCARD without MULTI")),
@@ -172,7 +115,7 @@ impl Session {
             };
             let reply = match Command::parse(args) {
                 Ok(command) if command.flow() == CommandKind::Connection => {
-                    self.decide_connection(&command, env.host)
+                    self.execute_connection_command(&command, env.host)
                 }
                 Ok(command) => within(allowance, &context, |context| {
                     crate::execute(&command, context, batch)
@@ -244,10 +187,4 @@ impl ExecSize {
             Ok(())
         }
     }
-}
-
-fn too_large(max_bytes: usize) -> Reply {
-    Reply::error(format!(
-        "ERR the transaction takes more than {max_bytes} bytes"
-    ))
 }

@@ -95,12 +95,12 @@ fn randomkey_skips_each_deleted_key_at_most_once() {
     for key in (1..40).map(|len| "k".repeat(len)).chain(deleted.clone()) {
         store.run(&["SET", &key, "v"]);
     }
-    let (_, deletion) = store.decide(&store.data, &[vec!["DEL".into()], deleted].concat());
+    let (_, deletion) = store.effects(&store.data, &[vec!["DEL".into()], deleted].concat());
     for _ in 0..10 {
         let metered = Metered::new(&store.data);
         let mut overlay = Overlay::new(&metered);
         overlay.apply(deletion.ops());
-        store.decide(&overlay, &["RANDOMKEY"]);
+        store.effects(&overlay, &["RANDOMKEY"]);
         assert!(metered.read().keys < 1500);
     }
 }

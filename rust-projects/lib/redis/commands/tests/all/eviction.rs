@@ -130,7 +130,7 @@ fn lru_takes_bounded_memory_for_keys_that_were_never_stored() {
     for number in 0..100 {
         let key = format!("{number:10000}");
         unwritten.run(&["SET", &key, ""]);
-        store.decide(&unwritten.data, &["GET", &key]);
+        store.effects(&unwritten.data, &["GET", &key]);
     }
     assert!(store.local.take_reads().len() <= 70);
 }

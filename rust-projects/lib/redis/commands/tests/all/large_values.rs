@@ -1,6 +1,6 @@
 //! The cost of a command does not grow with the size of the value or the number of keys.
 
-use commands::{Version, keyspace};
+use commands::keyspace;
 use resp::Reply;
 use storage::{Batch, Engine};
 
@@ -9,18 +9,16 @@ use crate::support::{stored, words};
 
 const VALUE_BYTES: usize = 2_000_000;
 
-fn with_large_value(version: Version) -> Store {
+fn with_large_value() -> Store {
     let mut store = Store::new();
-    store.version = version;
     store.run(&["SET", "k", &"x".repeat(VALUE_BYTES), "EX", "100"]);
-    store.version = Version::LATEST;
     store
 }
 
 /// Returns the numbers of bytes that a command reads and writes.
 fn cost(store: &Store, line: &str) -> (u64, usize) {
     let reader = Metered::new(&store.data);
-    let (reply, changes) = store.decide(&reader, &words(line));
+    let (reply, changes) = store.effects(&reader, &words(line));
     assert!(!matches!(reply, Reply::Error(_)), "{line}: {reply:?}");
     (
         reader.read().bytes,
@@ -30,7 +28,7 @@ fn cost(store: &Store, line: &str) -> (u64, usize) {
 
 #[test]
 fn key_commands_do_not_read_or_copy_a_large_value() {
-    let store = with_large_value(Version::LATEST);
+    let store = with_large_value();
     for line in
         "EXPIRE k 5,PERSIST k,STRLEN k,EXISTS k,TTL k,DEL k,RENAME k j,SET k 1,SCAN 0".split(',')
     {
@@ -42,7 +40,7 @@ fn key_commands_do_not_read_or_copy_a_large_value() {
 
 #[test]
 fn commands_about_a_part_of_a_value_touch_only_one_chunk() {
-    let store = with_large_value(Version::LATEST);
+    let store = with_large_value();
     for line in
         "APPEND k y,SETRANGE k 99999 y,SETRANGE k 500000000 y,SETBIT k 0 1,GETRANGE k 99999 100000"
             .split(',')
@@ -56,9 +54,10 @@ fn commands_about_a_part_of_a_value_touch_only_one_chunk() {
 }
 
 #[test]
-fn old_large_value_is_split_into_chunks_when_it_changes() {
+fn value_of_a_milestone_is_split_into_chunks_when_it_changes() {
     for change in ["EXPIRE k 5", "SETRANGE k 7 x"] {
-        let mut store = with_large_value(Version::V0_1);
+        let mut store = Store::new();
+        set_like_a_milestone(&store, &"x".repeat(VALUE_BYTES));
         store.call(change);
         assert!(cost(&store, change).1 < 10_000, "{change}");
         assert!(store.call("GET k") == Reply::bulk("x".repeat(VALUE_BYTES)));
@@ -67,7 +66,7 @@ fn old_large_value_is_split_into_chunks_when_it_changes() {
 
 #[test]
 fn reading_a_value_with_a_missing_chunk_is_an_error() {
-    let mut store = with_large_value(Version::LATEST);
+    let mut store = with_large_value();
     let (chunk, _) = stored(&store.data)
         .into_iter()
         .find(|(_, value)| value.len() > 1000)
@@ -81,11 +80,11 @@ fn reading_a_value_with_a_missing_chunk_is_an_error() {
 
 #[test]
 fn plain_set_and_dbsize_read_no_records() {
-    let mut store = with_large_value(Version::LATEST);
+    let mut store = with_large_value();
     store.call("SET plain 1");
     for line in ["SET plain 2", "MSET plain 2 new 3", "DBSIZE"] {
         let reader = Metered::new(&store.data);
-        store.decide(&reader, &words(line));
+        store.effects(&reader, &words(line));
         assert_eq!(reader.read().keys, 0, "{line}");
     }
 }
@@ -106,7 +105,7 @@ fn repeated_expired_key_is_read_once() {
 
 #[test]
 fn repeated_key_in_one_command_is_read_once() {
-    let store = with_large_value(Version::LATEST);
+    let store = with_large_value();
     for name in ["EXISTS", "TOUCH"] {
         let [once, repeated] = ["k", "k k k"].map(|keys| cost(&store, &format!("{name} {keys}")));
         assert_eq!(once, repeated, "{name}");
@@ -124,7 +123,7 @@ fn only_the_last_chunk_can_be_shorter_than_a_page() {
     }
     let records = stored(&store.data);
     let short = records.iter().filter(|(_, value)| value.len() < 8192);
-    // The other three are the head, the entry in the list of large values, and the next id.
+    // The other three are the metadata, the entry in the list of large values, and the next id.
     assert_eq!(short.count(), 1 + 3);
     assert!(store.call("GET k") == Reply::bulk(expected));
 }
@@ -133,4 +132,21 @@ fn only_the_last_chunk_can_be_shorter_than_a_page() {
 fn error_reply_repeats_only_the_start_of_a_long_argument() {
     let reply = Store::new().run(&[&b"EXPIRE"[..], b"k", b"1", &[0xff; 100_000]]);
     assert!(matches!(reply.0, Reply::Error(text) if text.len() < 2000));
+}
+
+fn set_like_a_milestone(store: &Store, value: &str) {
+    let mut batch = Batch::new();
+    keyspace::set(&mut batch, b"k", value.as_bytes(), None);
+    store.data.write(&batch).unwrap();
+}
+
+#[test]
+fn outdated_expiry_entry_does_not_remove_the_new_value() {
+    let mut store = Store::new();
+    store.call("SET k old PX 5");
+    set_like_a_milestone(&store, "new");
+    store.now_ms += 10;
+    assert_eq!(store.call("DBSIZE"), Reply::Integer(1));
+    assert_eq!(store.sweep(usize::MAX).len(), 1);
+    assert_eq!(store.call("GET k"), Reply::bulk("new"));
 }

@@ -13,4 +13,3 @@ mod repair;
 mod scenarios;
 mod session;
 mod support;
-mod version_0_1;

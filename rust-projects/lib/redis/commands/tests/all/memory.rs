@@ -99,7 +99,6 @@ impl Client {
             clock: Default::default,
             context: Context {
                 reader: &self.reader,
-                version: commands::Version::LATEST,
                 now: Default::default(),
                 limits: Limits::default(),
                 scripts: None,

@@ -452,10 +452,10 @@ fn compare_with_model(steps: Vec<Step>) {
     store.now_ms += 1000;
     store.sweep(usize::MAX);
     model.run(&["DBSIZE".to_owned()], store.now_ms);
-    let heads = stored(&store.data)
+    let records = stored(&store.data)
         .into_iter()
         .filter(|(key, _)| Database::of_value_key(key).is_some());
-    assert_eq!(heads.count(), model.entries.len() + model.others[0].len());
+    assert_eq!(records.count(), model.entries.len() + model.others[0].len());
     assert_eq!(
         keyspace::next_expiry(&store.data, Default::default()).unwrap(),
         None
@@ -487,7 +487,7 @@ proptest! {
         let (below, mut all) = (store.data.snapshot().unwrap(), Batch::new());
         let mut overlay = Overlay::new(&*below);
         for words in &requests {
-            let over = store.decide(&overlay, &expand(words));
+            let over = store.effects(&overlay, &expand(words));
             prop_assert!(over == store.run(&expand(words)), "{:?}", words);
             overlay.apply(over.1.ops());
             prop_assert_eq!(overlay.usage(b'e').unwrap(), store.data.usage(b'e').unwrap());

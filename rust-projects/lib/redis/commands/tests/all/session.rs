@@ -52,7 +52,6 @@ fn handle(
         clock: fast_clock,
         context: Context {
             reader,
-            version: commands::Version::LATEST,
             now: Default::default(),
             limits: Limits::default(),
             scripts: None,
@@ -215,23 +214,6 @@ fn readonly_command_enables_stale_reads_for_the_session() {
             "{spoiled:?}"
         );
     }
-}
-
-#[test]
-fn cluster_of_version_0_1_refuses_to_select_another_database() {
-    let host = TestHost {
-        is_replicated: true,
-        version: Some(commands::Version::V0_1),
-        ..TestHost::default()
-    };
-    let mut session = Session::new(1);
-    let refused = ["SELECT 0", "SELECT 1", "MULTI", "SELECT 1", "EXEC"].map(|line| {
-        matches!(
-            session.admit(&words(line), &host, usize::MAX),
-            Admitted::Reply(Reply::Error(_)) | Admitted::Unwatch(Reply::Error(_))
-        )
-    });
-    assert_eq!(refused, [false, true, false, true, true]);
 }
 
 #[test]

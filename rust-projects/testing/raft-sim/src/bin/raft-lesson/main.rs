@@ -155,13 +155,13 @@ impl Server {
         let mut inputs = VecDeque::from([input]);
         while let Some(input) = inputs.pop_front() {
             let outputs = self.core.step(now, input);
-            inputs.extend(self.carry_out(outputs, event)?);
+            inputs.extend(self.handle_outputs(outputs, event)?);
         }
         Some(())
     }
 
     /// Adds the outputs to the answer, and returns the inputs that report their completion.
-    fn carry_out(&mut self, outputs: Outputs, event: &Value) -> Option<Vec<Input>> {
+    fn handle_outputs(&mut self, outputs: Outputs, event: &Value) -> Option<Vec<Input>> {
         let mut inputs = Vec::new();
         if let Some(snapshot) = outputs.install {
             self.install(snapshot.last, &event["message"]["state"])?;

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use commands::eviction::{MemoryLimit, Policy};
 use raft::{Configuration, NodeId, Refused};
-use replica::{Answer, Changes, Event, Order, Recovered, Replica, Settings, Space};
+use replica::{AdminCommand, Answer, Changes, Event, Recovered, Replica, Settings, Space};
 use resp::Reply;
 use storage::file::fault::FaultFs;
 use storage::kvs::{LogEngine, Options};
@@ -91,7 +91,7 @@ fn full_disks_accept_the_writes_that_garbage_collection_needs() {
             batch.delete("lock");
         }
         let changes = Changes { term, epoch, batch };
-        match cluster.ask(|client| Event::Decided(vec![(client, changes)])) {
+        match cluster.ask(|client| Event::Changes(vec![(client, changes)])) {
             Answer::Done(_) => assert!(is_accepted, "{what}"),
             answer => assert_eq!((Some(answer), is_accepted), (FULL, false), "{what}"),
         }
@@ -213,7 +213,7 @@ fn entry_that_does_not_fit_waits_for_space_or_a_deletion() {
 #[test]
 fn leader_that_cannot_apply_transfers_its_leadership_without_a_refused_write() {
     let (mut cluster, _disk) = with_small_first_disk(3, |_| {});
-    cluster.ask(|client| Event::Order(client, Order::Transfer(Some(1))));
+    cluster.ask(|client| Event::AdminCommand(client, AdminCommand::Transfer(Some(1))));
     cluster.pass(1000);
     assert_eq!(cluster.leader(), 1);
     write(&mut cluster, 1, &set(100_000));
@@ -413,7 +413,7 @@ fn raw_values_and_locks_cannot_grow_on_a_full_disk() {
         let mut batch = Batch::new();
         batch.put(key, value);
         let changes = Changes { term, epoch, batch };
-        cluster.ask(|client| Event::Decided(vec![(client, changes)]))
+        cluster.ask(|client| Event::Changes(vec![(client, changes)]))
     };
     // The first byte of a key selects the column.
     for key in ["key", "lock"] {

@@ -6,8 +6,8 @@ use std::sync::Arc;
 use attestation::{Claim, SigningKey};
 use raft::{Configuration, NodeId};
 use replica::{
-    ATTESTATION_IS_OFF, Answer, AttestRequest, Attestation, MAX_ATTESTED_BYTES, Machine,
-    MembershipError, Order, Restore,
+    ATTESTATION_IS_OFF, AdminCommand, Answer, AttestRequest, Attestation, MAX_ATTESTED_BYTES,
+    MembershipError, Restore, StateMachine,
 };
 use resp::Reply;
 use storage::MemoryEngine;
@@ -27,14 +27,14 @@ fn addresses(nodes: impl IntoIterator<Item = NodeId>) -> BTreeSet<attestation::A
 
 fn attesting(nodes: NodeId) -> Cluster {
     let mut cluster = founded_by(nodes);
-    cluster.obey(Order::Attest(Some("a/".into()), CLUSTER_ID));
+    cluster.obey(AdminCommand::Attest(Some("a/".into()), CLUSTER_ID));
     (1..=nodes).for_each(|node| cluster.register(node));
     cluster
 }
 
 impl Cluster {
-    fn obey(&mut self, order: Order) {
-        let answer = self.order(order);
+    fn obey(&mut self, admin_command: AdminCommand) {
+        let answer = self.admin_command(admin_command);
         assert!(matches!(answer, Answer::Done(_)), "{answer:?}");
         self.pass(1000);
     }
@@ -70,11 +70,11 @@ impl Cluster {
 
     fn add_voter(&mut self, node: NodeId) {
         start(self, node);
-        self.obey(Order::Add(node, member(node)));
+        self.obey(AdminCommand::Add(node, member(node)));
         let refused = Answer::MembershipError(MembershipError::CannotSign(node));
-        assert_eq!(self.order(Order::Promote(node)), refused);
+        assert_eq!(self.admin_command(AdminCommand::Promote(node)), refused);
         self.register(node);
-        self.obey(Order::Promote(node));
+        self.obey(AdminCommand::Promote(node));
     }
 
     fn claim(&mut self, key: &'static str) -> Result<Claim, Reply> {
@@ -112,7 +112,7 @@ fn only_short_values_under_the_prefix_are_attested() {
         cluster.pass(100);
         assert_eq!(cluster.claim("a/1").is_ok(), fits);
     }
-    cluster.obey(Order::Attest(None, CLUSTER_ID));
+    cluster.obey(AdminCommand::Attest(None, CLUSTER_ID));
     assert_eq!(cluster.claim("a/2"), Err(Reply::error(ATTESTATION_IS_OFF)));
 }
 
@@ -167,7 +167,7 @@ fn new_server_gets_the_same_committee_from_the_whole_log() {
     let keep_log =
         |settings: &mut replica::Settings| settings.member = Some(member(settings.raft.id));
     let mut cluster = Cluster::of(3, 1..=3, keep_log);
-    cluster.obey(Order::Attest(Some("a/".into()), CLUSTER_ID));
+    cluster.obey(AdminCommand::Attest(Some("a/".into()), CLUSTER_ID));
     (1..=3).for_each(|node| cluster.register(node));
     cluster.add_voter(4);
     assert_eq!(cluster.snapshots, 0);
@@ -182,11 +182,17 @@ fn voter_is_not_removed_while_the_committee_needs_it() {
     let mut cluster = attesting(3);
     let leaving = cluster.follower();
     let refused = Answer::MembershipError(MembershipError::NeededToSign(leaving));
-    assert_eq!(cluster.order(Order::Remove(leaving)), refused);
+    assert_eq!(
+        cluster.admin_command(AdminCommand::Remove(leaving)),
+        refused
+    );
     cluster.add_voter(4);
-    assert_eq!(cluster.order(Order::Remove(leaving)), refused);
+    assert_eq!(
+        cluster.admin_command(AdminCommand::Remove(leaving)),
+        refused
+    );
     cluster.approve(1, 1..=3);
-    cluster.obey(Order::Remove(leaving));
+    cluster.obey(AdminCommand::Remove(leaving));
 }
 
 #[test]
@@ -196,25 +202,31 @@ fn voters_that_cannot_sign_do_not_count_for_a_removal() {
     let (leaving, broken) = (others[0], others[1]);
     let refused = Answer::MembershipError(MembershipError::NeededToSign(leaving));
     cluster.attest(broken, &AttestRequest::KeyLost);
-    assert_eq!(cluster.order(Order::Remove(leaving)), refused);
+    assert_eq!(
+        cluster.admin_command(AdminCommand::Remove(leaving)),
+        refused
+    );
     cluster.register(broken);
     assert!(cluster.attestation().lost_keys.is_empty());
     cluster.cut_off.insert(broken);
-    assert_eq!(cluster.order(Order::Remove(leaving)), refused);
-    cluster.obey(Order::Remove(broken));
+    assert_eq!(
+        cluster.admin_command(AdminCommand::Remove(leaving)),
+        refused
+    );
+    cluster.obey(AdminCommand::Remove(broken));
 }
 
 #[test]
 fn committee_continues_after_a_pause_unless_it_has_lost_its_quorum() {
     let mut cluster = attesting(3);
     let before = cluster.attestation();
-    cluster.obey(Order::Attest(None, CLUSTER_ID));
-    cluster.obey(Order::Attest(Some("a/".into()), CLUSTER_ID));
+    cluster.obey(AdminCommand::Attest(None, CLUSTER_ID));
+    cluster.obey(AdminCommand::Attest(Some("a/".into()), CLUSTER_ID));
     assert_eq!(cluster.attestation(), before);
 
-    cluster.obey(Order::Attest(None, CLUSTER_ID));
-    cluster.obey(Order::Remove(cluster.follower()));
-    cluster.obey(Order::Attest(Some("a/".into()), CLUSTER_ID));
+    cluster.obey(AdminCommand::Attest(None, CLUSTER_ID));
+    cluster.obey(AdminCommand::Remove(cluster.follower()));
+    cluster.obey(AdminCommand::Attest(Some("a/".into()), CLUSTER_ID));
     let state = cluster.attestation();
     assert_eq!(
         (state.committee.epoch, state.committee.members.len()),
@@ -232,6 +244,6 @@ fn restored_backup_attests_nothing() {
         .chunks(1 << 20)
         .for_each(|chunk| restore.take(&chunk.unwrap()).unwrap());
     restore.finish(1).unwrap();
-    let machine = Machine::open(engine, &Configuration::default()).unwrap();
+    let machine = StateMachine::open(engine, &Configuration::default()).unwrap();
     assert_eq!(**machine.attestation(), Attestation::default());
 }

@@ -6,7 +6,7 @@ use raft::NodeId;
 use replica::Answer;
 use resp::Reply;
 
-use super::{old_member, settings};
+use super::settings;
 use crate::support::{Cluster, one};
 
 const HOUR_MS: i64 = 3_600_000;
@@ -100,23 +100,6 @@ fn restarted_cluster_ignores_one_wrong_clock() {
             assert_lock_has(&mut cluster, 36_000);
         }
     }
-}
-
-#[test]
-fn upgrade_corrects_a_cluster_time_that_is_in_the_future() {
-    let mut cluster = Cluster::new(|old| old.member = Some(old_member(old.raft.id)));
-    set_all_clocks(&mut cluster, HOUR_MS);
-    cluster.writes(cluster.leader(), &["SET other value"; 10]);
-    set_all_clocks(&mut cluster, 0);
-    (1..=3).for_each(|node| cluster.restart(node, settings));
-    cluster.pass(4000);
-    cluster.write(cluster.leader(), "SET lock me EX 60");
-    cluster.pass(1000);
-    assert_lock_has(&mut cluster, 59_000);
-    assert_eq!(skew_s(&cluster, 1), 0);
-    let server = &cluster.servers[&1];
-    let tikv_ms = server.time().unwrap().steady_ms - server.machine().ahead_at_upgrade_ms();
-    assert!(tikv_ms.abs_diff(cluster.now.wall_ms) <= 100);
 }
 
 #[test]

@@ -37,8 +37,6 @@ const START_MS: u64 = 1_700_000_000_000;
 pub(crate) struct TestHost {
     pub(crate) password: Option<Vec<u8>>,
     pub(crate) is_replicated: bool,
-    /// The cluster version; `None` for the latest.
-    pub(crate) version: Option<commands::Version>,
 }
 
 impl Connections for TestHost {
@@ -78,10 +76,6 @@ impl ServerInfo for TestHost {
 
     fn version(&self) -> &'static str {
         "7.0.15"
-    }
-
-    fn cluster_version(&self) -> commands::Version {
-        self.version.unwrap_or(commands::Version::LATEST)
     }
 
     fn is_replicated(&self) -> bool {
@@ -182,7 +176,6 @@ impl World {
             clock: Default::default,
             context: Context {
                 reader: &self.data,
-                version: commands::Version::LATEST,
                 now,
                 limits: self.limits,
                 scripts: None,

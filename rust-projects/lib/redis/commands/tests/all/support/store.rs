@@ -4,7 +4,7 @@ use std::sync::Mutex;
 
 use bytes::Bytes;
 use commands::clock::StoreTime;
-use commands::{Command, Context, Database, LocalState, Version, execute, keyspace};
+use commands::{Command, Context, Database, LocalState, execute, keyspace};
 use resp::Reply;
 use storage::{
     Batch, Direction, Engine, Entries, KeyRange, Keys, Limits, MemoryEngine, Reader, Usage,
@@ -13,7 +13,6 @@ use storage::{
 pub(crate) struct Store {
     pub(crate) data: MemoryEngine,
     pub(crate) now_ms: u64,
-    pub(crate) version: Version,
     pub(crate) local: LocalState,
     pub(crate) is_full: bool,
     database: Database,
@@ -33,7 +32,6 @@ impl Store {
             local: LocalState::load(&data).unwrap(),
             data,
             now_ms: 1_000_000,
-            version: Version::LATEST,
             is_full: false,
             database: Database::default(),
         }
@@ -45,10 +43,13 @@ impl Store {
     }
 
     /// Executes a command on `reader`. Returns the reply and the changes, but does not write them.
-    pub(crate) fn decide(&self, reader: &dyn Reader, words: &[impl AsRef<[u8]>]) -> (Reply, Batch) {
+    pub(crate) fn effects(
+        &self,
+        reader: &dyn Reader,
+        words: &[impl AsRef<[u8]>],
+    ) -> (Reply, Batch) {
         let context = Context {
             reader,
-            version: self.version,
             now: StoreTime::at(self.now_ms),
             scripts: None,
             limits: Limits::default(),
@@ -64,9 +65,9 @@ impl Store {
 
     /// Executes a command and writes its changes. Returns the reply and the changes.
     pub(crate) fn run(&mut self, words: &[impl AsRef<[u8]>]) -> (Reply, Batch) {
-        let (reply, batch) = self.decide(&self.data, words);
+        let (reply, batch) = self.effects(&self.data, words);
         self.data.write(&batch).unwrap();
-        let selected = Command::parse(&args(words)).unwrap().selected(self.version);
+        let selected = Command::parse(&args(words)).unwrap().selected();
         self.database = selected.unwrap_or(self.database);
         (reply, batch)
     }

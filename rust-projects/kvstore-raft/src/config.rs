@@ -1,0 +1,252 @@
+//! The configuration of a node.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::SocketAddr;
+use std::path::PathBuf;
+use std::time::Duration;
+
+use bytes::Bytes;
+use clap::builder::TypedValueParser;
+use command_line::address;
+use raft::NodeId;
+
+use crate::auth::access::Access;
+use crate::auth::tls::split_address;
+
+/// The configuration of a node.
+#[derive(Debug, Clone, clap::Args)]
+pub struct Config {
+    /// Number of this node. Never reuse the number of a removed node
+    #[arg(long, value_parser = clap::value_parser!(u64).range(1..))]
+    pub id: NodeId,
+    /// Name of the cluster; the node refuses to talk to other clusters [default: the name in the
+    /// data directory, else keyproof]
+    #[arg(long, value_name = "NAME", value_parser = cluster_name)]
+    pub cluster: Option<String>,
+    /// Data directory, created if missing
+    #[arg(long, value_name = "DIR")]
+    pub data_dir: PathBuf,
+    /// Address for Redis clients. An address that other machines can reach needs --password-file
+    /// or --client-tls-ca
+    #[arg(long, value_name = "HOST:PORT", default_value = "127.0.0.1:4000", value_parser = address)]
+    pub addr: SocketAddr,
+    /// Address of this node that Sentinel and Cluster clients get, for example behind NAT
+    /// [default: --addr, with the host of --peer-addr in place of 0.0.0.0]
+    #[arg(long, value_name = "HOST:PORT", value_parser = advertised)]
+    pub advertise_addr: Option<String>,
+    /// Address for other nodes and TiKV clients. An address that other machines can reach needs
+    /// --tls-cert, --tls-key and --tls-ca
+    #[arg(long, value_name = "HOST:PORT", default_value = "127.0.0.1:2379", value_parser = address)]
+    pub peer_addr: SocketAddr,
+    /// Another initial member; repeat for each one. This address takes precedence over the one
+    /// that the member announces
+    #[arg(long = "peer", value_name = "ID=HOST:PORT", value_delimiter = ',', value_parser = peer)]
+    pub peers: Vec<(NodeId, String)>,
+    /// Election timeout in milliseconds, randomised up to twice this value. Must be the same on
+    /// all nodes, and longer than a round trip plus a disk write
+    #[arg(long = "election-timeout-ms", value_name = "MS", default_value = "500",
+        value_parser = clap::value_parser!(u64).range(10..=60_000).map(Duration::from_millis))]
+    pub election_timeout: Duration,
+    /// Size of a file of the log or the store, in MiB. The log is compacted when it reaches this
+    /// size
+    // Compaction keeps a quarter of this size in the log, for peers that are slightly behind. While
+    // a peer receives a snapshot, compaction keeps up to four times this size.
+    #[arg(long = "segment-mib", value_name = "MIB", default_value = "64",
+        value_parser = clap::value_parser!(u64).range(1..=1024).map(|mib| mib << 20))]
+    pub segment_bytes: u64,
+    /// Limits for Redis clients.
+    #[command(flatten)]
+    pub clients: resp_server::ClientOptions,
+    /// Peer address of any node of the cluster to join
+    #[arg(
+        long,
+        value_name = "HOST:PORT",
+        conflicts_with = "peers",
+        requires = "token_file"
+    )]
+    pub join: Option<String>,
+    /// Address for metrics and health checks over HTTP: /metrics for Prometheus, /healthz, /livez
+    /// [default: no metrics]
+    #[arg(long, value_name = "HOST:PORT", value_parser = address)]
+    pub metrics_addr: Option<SocketAddr>,
+    /// Allow a --metrics-addr that other machines can reach; metrics have no password
+    #[arg(long, requires = "metrics_addr", alias = "metrics-for-anybody")]
+    pub metrics_public: bool,
+    /// File with the cluster's token in its first line: at least 32 random characters. Needed to
+    /// join a cluster, and to create one with certificates [default: TOKEN in the data
+    /// directory; for a new cluster, ~/.keyproof-token]
+    #[arg(long, value_name = "FILE")]
+    pub token_file: Option<PathBuf>,
+    /// Options for TiKV clients.
+    #[command(flatten)]
+    pub tikv: TikvOptions,
+    /// Password and certificate files.
+    #[command(flatten)]
+    pub access: Access,
+}
+
+impl Config {
+    /// Returns the other initial members and their peer addresses.
+    pub(crate) fn peers(&self) -> BTreeMap<NodeId, String> {
+        self.peers.iter().cloned().collect()
+    }
+}
+
+/// Checks an address without resolving its host, because only clients may know the name.
+fn advertised(text: &str) -> Result<String, String> {
+    let is_allowed = |c: char| c.is_ascii_alphanumeric() || "-._:[]".contains(c);
+    let is_valid = text.rsplit_once(':').is_some_and(|(host, port)| {
+        (1..=253).contains(&host.len())
+            && host.chars().all(is_allowed)
+            && port.parse().is_ok_and(|port: u16| port > 0)
+    });
+    is_valid
+        .then(|| text.to_owned())
+        .ok_or("expected HOST:PORT, as in kv1.example.com:4000".to_owned())
+}
+
+fn peer(text: &str) -> Result<(NodeId, String), String> {
+    let (id, address) = text
+        .split_once('=')
+        .ok_or("expected ID=HOST:PORT, as in 2=127.0.0.1:2380")?;
+    let id = id
+        .parse()
+        .ok()
+        .filter(|&id| id != 0)
+        .ok_or_else(|| format!("`{id}` is not a node id"))?;
+    split_address(address)
+        .map_err(|_| format!("`{address}` is not a host with a port: expected ID=HOST:PORT"))?;
+    Ok((id, address.to_owned()))
+}
+
+/// Checks the name of a cluster.
+///
+/// # Errors
+/// The name is empty, is too long, or contains a control character.
+pub fn cluster_name(name: &str) -> Result<String, String> {
+    match (1..=255).contains(&name.len()) && !name.contains(char::is_control) {
+        true => Ok(name.to_owned()),
+        false => Err("expected 1 to 255 bytes without control characters".to_owned()),
+    }
+}
+
+/// The options that must be the same on all nodes, as `NAME=VALUE` separated by spaces. Nodes send
+/// this text to each other.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct CommonSettings(pub(crate) String);
+
+impl CommonSettings {
+    pub(crate) fn of(config: &Config) -> Self {
+        let access = &config.access;
+        let is_set = |is_set| if is_set { "set" } else { "unset" };
+        let settings = [
+            format!(
+                "--election-timeout-ms={}",
+                config.election_timeout.as_millis()
+            ),
+            format!("--max-memory={}", config.clients.max_memory),
+            format!(
+                "--max-memory-policy={}",
+                config.clients.max_memory_policy.name()
+            ),
+            format!("--password-file={}", is_set(access.password_file.is_some())),
+            format!(
+                "--client-tls-cert={}",
+                is_set(access.client_tls.client_tls_cert.is_some())
+            ),
+            format!(
+                "--client-tls-ca={}",
+                is_set(access.client_tls.client_tls_ca.is_some())
+            ),
+            format!(
+                "--tikv-without-password={}",
+                is_set(access.tikv_without_password)
+            ),
+        ];
+        Self(settings.join(" "))
+    }
+
+    /// Returns the name, this node's value and the other node's value of each option that differs.
+    /// Ignores options that only one node knows.
+    pub(crate) fn differences<'a>(&'a self, other: &'a str) -> impl Iterator<Item = [&'a str; 3]> {
+        let options = |text: &'a str| text.split(' ').filter_map(|option| option.split_once('='));
+        options(&self.0).filter_map(move |(name, here)| {
+            let (_, there) = options(other).find(|&(other_name, _)| other_name == name)?;
+            (here != there).then_some([name, here, there])
+        })
+    }
+}
+
+/// The options of a node that concern only TiKV clients.
+#[derive(Clone, Debug, Default, clap::Args)]
+pub struct TikvOptions {
+    /// For tests of TiKV clients: a key at which the node shows a boundary between two regions;
+    /// repeat for more. Write a byte such as zero as %00
+    #[arg(long, value_name = "KEY", value_parser = |text: &str| unescape(text).map(|_| text.to_owned()))]
+    pub split_at: Vec<String>,
+    /// Time after which the regions of --split-at split or merge, in milliseconds [default: never]
+    #[arg(long, value_name = "MS", requires = "split_at", value_parser = clap::value_parser!(u64).range(10..))]
+    pub split_interval_ms: Option<u64>,
+}
+
+impl TikvOptions {
+    /// Returns the options as arguments for another node.
+    pub(crate) fn arguments(&self) -> impl Iterator<Item = String> {
+        let keys = self.split_at.iter().map(|key| format!("--split-at={key}"));
+        keys.chain(
+            self.split_interval_ms
+                .map(|ms| format!("--split-interval-ms={ms}")),
+        )
+    }
+
+    /// Returns the boundaries of `--split-at`, for clients without a keyspace and for both kinds of
+    /// keys in the keyspace.
+    pub(crate) fn splits(&self) -> Splits {
+        let keys = self.split_at.iter().flat_map(|text| unescape(text));
+        let in_keyspaces = keys.flat_map(|key| {
+            [&b""[..], b"r\0\0\0", b"x\0\0\0"].map(|prefix| [prefix, &key].concat())
+        });
+        Splits::new(in_keyspaces, self.split_interval_ms)
+    }
+}
+
+/// The keys at which a node shows boundaries between regions to TiKV clients.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Splits {
+    /// The keys in memory-comparable form, sorted.
+    pub(crate) keys: Vec<Bytes>,
+    /// Time after which the node chooses other boundaries among `keys`, in milliseconds. With
+    /// `None`, each key is always a boundary.
+    pub(crate) interval_ms: Option<u64>,
+}
+
+impl Splits {
+    pub(crate) fn new(keys: impl Iterator<Item = Vec<u8>>, interval_ms: Option<u64>) -> Self {
+        let keys: BTreeSet<_> = keys
+            .map(|key| percolator::memcomparable_key(&key))
+            .collect();
+        Self {
+            keys: keys.into_iter().map(Bytes::from).collect(),
+            interval_ms,
+        }
+    }
+}
+
+/// Replaces each `%` and the two hexadecimal digits after it by a byte.
+fn unescape(text: &str) -> Result<Vec<u8>, String> {
+    let mut parts = text.split('%');
+    let mut key = parts.next().unwrap_or_default().as_bytes().to_vec();
+    for part in parts {
+        let byte = part
+            .get(..2)
+            .and_then(|hex| u8::from_str_radix(hex, 16).ok());
+        key.push(byte.ok_or("expected two hexadecimal digits after %, as in %00")?);
+        key.extend(&part.as_bytes()[2..]);
+    }
+    match key.first() {
+        None | Some(0xff) => {
+            Err("expected a key that is not empty and does not begin with %ff".into())
+        }
+        Some(_) => Ok(key),
+    }
+}

@@ -1,0 +1,217 @@
+//! Counters, gauges and histograms of a running node.
+
+use std::sync::atomic::AtomicUsize;
+use std::sync::{Arc, OnceLock};
+use std::time::{Duration, Instant};
+
+use raft::Refused;
+use replica::Answer;
+use resp_server::prometheus::{Counter, Durations};
+
+/// The outcome of a client's request.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Outcome {
+    /// The request was executed. The reply may still be an error, such as WRONGTYPE.
+    Answered,
+    /// Not executed: a queue was full.
+    Busy,
+    /// Not executed: no leader was found in time.
+    NoLeader,
+    /// Not executed: refused for a reason other than a full queue or a missing leader.
+    Refused,
+    /// The request may have been executed, or may still be executed later.
+    Unknown,
+    /// The reply contains an error about a key, such as a lock or a write conflict.
+    KeyError,
+    /// Not executed: the client must ask another node, or look up the region again.
+    RegionError,
+    /// The call failed with a gRPC status.
+    Failed,
+    /// The client closed the request before the reply.
+    Cancelled,
+}
+
+/// The kind of a client's request: write, read, or read that may return old data.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Default)]
+pub(crate) enum Consistency {
+    /// A request that may write.
+    Write,
+    /// A request that only reads. It sees every write that was acknowledged before the request.
+    #[default]
+    Read,
+    /// A request that only reads. This node answers it from its own state, which may be outdated.
+    StaleRead,
+}
+
+/// Possible outcomes of Redis requests, and their names in the metrics.
+pub(crate) const OUTCOMES: [(Outcome, &str); 5] = [
+    (Outcome::Answered, "answered"),
+    (Outcome::Busy, "busy"),
+    (Outcome::NoLeader, "no_leader"),
+    (Outcome::Refused, "refused"),
+    (Outcome::Unknown, "unknown"),
+];
+
+/// Possible outcomes of TiKV requests, and their names in the metrics.
+pub(crate) const TIKV_OUTCOMES: [(Outcome, &str); 7] = [
+    (Outcome::Answered, "answered"),
+    (Outcome::Busy, "busy"),
+    (Outcome::Unknown, "unknown"),
+    (Outcome::KeyError, "key_error"),
+    (Outcome::RegionError, "region_error"),
+    (Outcome::Failed, "failed"),
+    (Outcome::Cancelled, "cancelled"),
+];
+
+/// Kinds of requests, and their names in the metrics.
+pub(crate) const KINDS: [(Consistency, &str); 3] = [
+    (Consistency::Write, "write"),
+    (Consistency::Read, "read"),
+    (Consistency::StaleRead, "stale_read"),
+];
+
+impl Outcome {
+    pub(crate) fn of(answer: &Answer) -> Self {
+        match answer {
+            Answer::Replies(_) | Answer::Done(_) | Answer::Leads(_) => Self::Answered,
+            Answer::Refused(Refused::Busy) => Self::Busy,
+            Answer::Refused(_) | Answer::MembershipError(_) | Answer::Stale => Self::Refused,
+            Answer::NoLeader => Self::NoLeader,
+            Answer::Unknown => Self::Unknown,
+        }
+    }
+}
+
+/// Number, outcomes and durations of the requests of one kind.
+#[derive(Debug, Default)]
+pub(crate) struct Requests {
+    outcomes: [Counter; Outcome::Cancelled as usize + 1],
+    pub(crate) seconds: Durations,
+}
+
+impl Requests {
+    pub(crate) fn of(&self, outcome: Outcome) -> &Counter {
+        &self.outcomes[outcome as usize]
+    }
+
+    /// Starts the timer of a request. The request is counted when the timer is dropped.
+    pub(crate) fn begin(&self) -> RequestTimer<'_> {
+        RequestTimer {
+            requests: self,
+            came: Instant::now(),
+            outcome: Outcome::Cancelled,
+        }
+    }
+}
+
+/// The timer of a request. When the timer is dropped, the request is counted.
+pub(crate) struct RequestTimer<'a> {
+    requests: &'a Requests,
+    came: Instant,
+    /// The outcome to count. It stays `Cancelled` if the client closes the request.
+    pub(crate) outcome: Outcome,
+}
+
+impl Drop for RequestTimer<'_> {
+    fn drop(&mut self) {
+        self.requests.of(self.outcome).inc();
+        self.requests.seconds.observe(self.came.elapsed());
+    }
+}
+
+/// All metrics of a node.
+#[derive(Debug, Default)]
+pub(crate) struct Metrics {
+    pub(crate) elections_started: Counter,
+    pub(crate) elections_won: Counter,
+    pub(crate) leader_changes: Counter,
+    pub(crate) log_appends: Counter,
+    pub(crate) log_entries: Counter,
+    pub(crate) log_sync: Durations,
+    /// Time from the moment when the node's thread takes a client's write until the write is
+    /// applied on this node.
+    pub(crate) commit: Durations,
+    requests: [Requests; KINDS.len()],
+    tikv_requests: OnceLock<Vec<(&'static str, Requests)>>,
+    /// Number of client requests that this node refused because too many client requests were
+    /// waiting. Requests that were accepted first and refused later are not included.
+    pub(crate) no_headroom: Counter,
+    pub(crate) snapshots_delivered: Counter,
+    pub(crate) snapshots_failed: Counter,
+    pub(crate) snapshots_installed: Counter,
+    /// Statistics about the connections of Redis clients.
+    pub(crate) clients: Arc<resp_server::Stats>,
+    /// Number of write conflicts that were reported to TiKV clients.
+    pub(crate) write_conflicts: Counter,
+    pub(crate) locks_met: Counter,
+    pub(crate) deadlocks: Counter,
+    /// Number of connections and requests that were refused because the token was wrong or
+    /// missing.
+    pub(crate) token_failures: Counter,
+    /// Number of requests that wait for a lock.
+    pub(crate) lock_waiters: Arc<AtomicUsize>,
+    /// Number of timestamps given to clients.
+    pub(crate) timestamps: Counter,
+    /// See [`Guard::certificate_expiries`](crate::auth::access::Guard::certificate_expiries).
+    pub(crate) certificate_expiries: OnceLock<Vec<(&'static str, u64)>>,
+}
+
+impl Metrics {
+    pub(crate) fn requests(&self, kind: Consistency) -> &Requests {
+        &self.requests[kind as usize]
+    }
+
+    /// Creates the metrics for each method of the TiKV service.
+    pub(crate) fn add_tikv(&self, methods: &[&'static str]) {
+        let new = || methods.iter().map(|name| (*name, Requests::default()));
+        self.tikv_requests.get_or_init(|| new().collect());
+    }
+
+    /// Returns the name and the metrics of each method of the TiKV service, in the order in which
+    /// [`Self::add_tikv`] received the names.
+    pub(crate) fn tikv(&self) -> &[(&'static str, Requests)] {
+        self.tikv_requests.get().map_or(&[], Vec::as_slice)
+    }
+
+    /// Counts a client's request that has ended.
+    pub(crate) fn answered(&self, kind: Consistency, answer: &Answer, took: Duration) {
+        let requests = self.requests(kind);
+        requests.of(Outcome::of(answer)).inc();
+        requests.seconds.observe(took);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn requests_are_counted_by_kind_and_outcome() {
+        for (index, (outcome, name)) in OUTCOMES.iter().enumerate() {
+            assert_eq!(*outcome as usize, index, "{name}");
+        }
+        for (index, (kind, name)) in KINDS.iter().enumerate() {
+            assert_eq!(*kind as usize, index, "{name}");
+        }
+        let metrics = Metrics::default();
+        let busy = Answer::Refused(Refused::Busy);
+        metrics.answered(Consistency::Read, &busy, Duration::ZERO);
+        let replies = Answer::Replies(Vec::new());
+        metrics.answered(Consistency::Write, &replies, Duration::ZERO);
+        let count = |kind, outcome| metrics.requests(kind).of(outcome).get();
+        assert_eq!(count(Consistency::Read, Outcome::Busy), 1);
+        assert_eq!(count(Consistency::Write, Outcome::Busy), 0);
+        assert_eq!(count(Consistency::Write, Outcome::Answered), 1);
+    }
+
+    #[test]
+    fn cancelled_request_is_counted() {
+        let metrics = Metrics::default();
+        metrics.add_tikv(&["raw_put"]);
+        let requests = &metrics.tikv()[0].1;
+        requests.begin().outcome = Outcome::Answered;
+        drop(requests.begin());
+        assert_eq!(requests.of(Outcome::Answered).get(), 1);
+        assert_eq!(requests.of(Outcome::Cancelled).get(), 1);
+    }
+}

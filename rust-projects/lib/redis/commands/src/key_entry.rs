@@ -1,0 +1,237 @@
+//! Changes of one key. They keep its metadata and its extra records consistent.
+
+use bytes::Bytes;
+use storage::Batch;
+
+use crate::keyspace::{CHUNK_BYTES, Chunks, Content, Metadata, encode};
+use crate::{Context, Overlay, Result};
+
+/// Maximum length, in bytes, of a value that is rewritten completely when a part of it or its
+/// expiry changes. A longer value is moved to chunks at the first such change.
+const MAX_REWRITTEN_BYTES: usize = 16 << 10;
+
+/// A key that a command is about to change, and the metadata that is stored for it.
+pub(crate) struct KeyEntry<'a> {
+    context: &'a Context<'a>,
+    key: &'a [u8],
+    /// The stored metadata, even if it has expired.
+    stored: Option<Metadata>,
+}
+
+impl<'a> KeyEntry<'a> {
+    /// Reads the metadata of `key`.
+    pub(crate) fn read(context: &'a Context<'a>, key: &'a [u8]) -> Result<Self> {
+        let stored = Metadata::read(context.reader, context.database, key)?;
+        Ok(Self {
+            context,
+            key,
+            stored,
+        })
+    }
+
+    /// Prepares to replace the value of `key`. Reads the metadata only if the key may have extra
+    /// records, so [`KeyEntry::metadata`] can return `None` although the key exists.
+    pub(crate) fn blind(context: &'a Context<'a>, key: &'a [u8]) -> Result<Self> {
+        if context.local.may_have_extra_records(key) {
+            return Self::read(context, key);
+        }
+        Ok(Self {
+            context,
+            key,
+            stored: None,
+        })
+    }
+
+    /// Returns the metadata if the key exists and has not expired.
+    pub(crate) fn metadata(&self) -> Option<&Metadata> {
+        self.stored
+            .as_ref()
+            .filter(|metadata| !metadata.is_expired(self.context.now))
+    }
+
+    /// Returns whether metadata was read, even if it has expired.
+    pub(crate) fn was_found(&self) -> bool {
+        self.stored.is_some()
+    }
+
+    /// Returns the length of the value in bytes; 0 if the key does not exist.
+    pub(crate) fn len(&self) -> usize {
+        self.metadata().map_or(0, Metadata::len)
+    }
+
+    pub(crate) fn expires_at_ms(&self) -> Option<u64> {
+        self.metadata()?.expires_at_ms
+    }
+
+    /// Replaces the value and the expiry. If the expiry time has passed, removes the key.
+    pub(crate) fn set(
+        &self,
+        batch: &mut Batch,
+        payload: &Bytes,
+        expires_at_ms: Option<u64>,
+    ) -> Result<()> {
+        self.remove_extra_records(batch)?;
+        if expires_at_ms.is_some_and(|at| self.context.now.has_passed(at)) {
+            batch.delete(self.value_key());
+        } else if payload.len() > CHUNK_BYTES {
+            let content = Content::Chunks(self.create_chunks(batch, payload)?);
+            self.insert(batch, content, expires_at_ms);
+        } else {
+            batch.put(self.value_key(), encode(payload, expires_at_ms));
+            self.list_expiry(batch, expires_at_ms);
+        }
+        Ok(())
+    }
+
+    /// Replaces a value that does not have chunks, and keeps the expiry.
+    pub(crate) fn set_inline(&self, batch: &mut Batch, payload: &[u8]) -> Result<()> {
+        self.update(batch, encode(payload, self.expires_at_ms()))
+    }
+
+    /// Writes `patch` at `offset` into the value, and keeps the expiry. A gap before `offset`
+    /// consists of zero bytes. Returns the new length.
+    pub(crate) fn write_at(&self, batch: &mut Batch, offset: usize, patch: &[u8]) -> Result<usize> {
+        let len = self.len().max(offset + patch.len());
+        let empty = Content::Inline(Bytes::new());
+        let mut reader = Overlay::new(self.context.reader);
+        let content = self.metadata().map_or(&empty, |metadata| &metadata.content);
+        let mut chunks = match content {
+            Content::Chunks(chunks) => *chunks,
+            Content::Inline(old) if len > MAX_REWRITTEN_BYTES => {
+                let before = batch.len();
+                let chunks = self.create_chunks(batch, old)?;
+                reader.apply(&batch.ops()[before..]);
+                chunks
+            }
+            Content::Inline(old) => {
+                let mut payload = vec![0; len];
+                payload[..old.len()].copy_from_slice(old);
+                payload[offset..][..patch.len()].copy_from_slice(patch);
+                self.set_inline(batch, &payload)?;
+                return Ok(len);
+            }
+        };
+        chunks.write(&reader, offset, patch, batch)?;
+        let metadata = Metadata {
+            expires_at_ms: self.expires_at_ms(),
+            content: Content::Chunks(chunks),
+        };
+        self.update(batch, metadata.encode())?;
+        if matches!(content, Content::Inline(_)) {
+            self.list_large(batch);
+        }
+        Ok(len)
+    }
+
+    /// Changes the expiry if the key exists. With `None`, the key no longer expires.
+    pub(crate) fn set_expiry(&self, batch: &mut Batch, expires_at_ms: Option<u64>) -> Result<()> {
+        let Some(metadata) = self.metadata() else {
+            return Ok(());
+        };
+        metadata.unlist(self.context.database, self.key, batch);
+        let content = self.reusable_content(batch, metadata)?;
+        self.insert(batch, content, expires_at_ms);
+        Ok(())
+    }
+
+    /// Removes the key. Returns whether it existed.
+    pub(crate) fn remove(&self, batch: &mut Batch) -> Result<bool> {
+        // Also remove an expired key, because it would exist again if the clock is set back.
+        if let Some(metadata) = &self.stored {
+            metadata.remove(self.context.reader, self.context.database, self.key, batch)?;
+        }
+        Ok(self.metadata().is_some())
+    }
+
+    /// Replaces the value and the expiry by those of `source`, another key in the same database.
+    /// Removes `source`.
+    pub(crate) fn take_from(&self, batch: &mut Batch, source: &KeyEntry<'_>) -> Result<()> {
+        let Some(metadata) = source.metadata() else {
+            return Ok(());
+        };
+        batch.delete(source.value_key());
+        metadata.unlist(self.context.database, source.key, batch);
+        self.remove_extra_records(batch)?;
+        let content = self.reusable_content(batch, metadata)?;
+        self.insert(batch, content, metadata.expires_at_ms);
+        Ok(())
+    }
+
+    /// Replaces the value and the expiry by those of `source`, the metadata of another key in any
+    /// database.
+    pub(crate) fn copy_from(&self, batch: &mut Batch, source: &Metadata) -> Result<()> {
+        match &source.content {
+            Content::Inline(payload) => self.set(batch, payload, source.expires_at_ms),
+            Content::Chunks(chunks) => {
+                self.remove_extra_records(batch)?;
+                let copy = chunks.copy(self.context.reader, self.context.database, batch)?;
+                self.insert(batch, Content::Chunks(copy), source.expires_at_ms);
+                Ok(())
+            }
+        }
+    }
+
+    fn value_key(&self) -> Bytes {
+        self.context.database.value_key(self.key)
+    }
+
+    fn create_chunks(&self, batch: &mut Batch, payload: &Bytes) -> Result<Chunks> {
+        Chunks::create(self.context.reader, self.context.database, payload, batch)
+    }
+
+    /// Returns the content of `metadata` for new metadata. Moves a long value to chunks, so that it
+    /// is never copied again.
+    fn reusable_content(&self, batch: &mut Batch, metadata: &Metadata) -> Result<Content> {
+        match metadata.inline() {
+            Some(payload) if payload.len() > MAX_REWRITTEN_BYTES => {
+                self.create_chunks(batch, payload).map(Content::Chunks)
+            }
+            _ => Ok(metadata.content.clone()),
+        }
+    }
+
+    fn remove_extra_records(&self, batch: &mut Batch) -> Result<()> {
+        let Context {
+            reader, database, ..
+        } = *self.context;
+        match &self.stored {
+            Some(metadata) => metadata.remove_extra_records(reader, database, self.key, batch),
+            None => Ok(()),
+        }
+    }
+
+    /// Writes a metadata record that has the current expiry. If the old value has expired, removes
+    /// its extra records.
+    fn update(&self, batch: &mut Batch, encoded_metadata: Bytes) -> Result<()> {
+        if self.metadata().is_none() {
+            self.remove_extra_records(batch)?;
+        }
+        batch.put(self.value_key(), encoded_metadata);
+        Ok(())
+    }
+
+    /// Writes a metadata record, and adds the key to the columns `expiry` and `large` as needed.
+    fn insert(&self, batch: &mut Batch, content: Content, expires_at_ms: Option<u64>) {
+        let metadata = Metadata {
+            expires_at_ms,
+            content,
+        };
+        batch.put(self.value_key(), metadata.encode());
+        self.list_expiry(batch, expires_at_ms);
+        if metadata.inline().is_none() {
+            self.list_large(batch);
+        }
+    }
+
+    fn list_expiry(&self, batch: &mut Batch, expires_at_ms: Option<u64>) {
+        if let Some(at) = expires_at_ms {
+            batch.put(self.context.database.expiry_key(at, self.key), "");
+            self.context.local.note_extra_record(self.key);
+        }
+    }
+
+    fn list_large(&self, batch: &mut Batch) {
+        batch.put(self.context.database.large_key(self.key), "");
+        self.context.local.note_extra_record(self.key);
+    }
+}

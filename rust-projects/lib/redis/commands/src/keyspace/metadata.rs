@@ -1,0 +1,274 @@
+//! The metadata of a key: the record with its expiry, and with its value or the location of its
+//! chunks.
+
+use std::ops::Range;
+
+use bytes::{Buf, Bytes};
+use storage::{Batch, Reader, Usage};
+
+use super::chunks::Chunks;
+use super::{Column, Database, TIME_BYTES, counted_bytes};
+use crate::clock::StoreTime;
+use crate::{Error, Result};
+
+const FLAG_EXPIRES: u8 = 1;
+const FLAG_CHUNKS: u8 = 2;
+/// Maximum length, in bytes, of a key that is looked up without an allocation.
+const STACK_KEY_BYTES: usize = 256;
+/// Maximum number of keys that one call of [`prefetch`] uses.
+pub const PREFETCH_KEYS: usize = 18;
+
+/// A stored value.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Value {
+    /// Expiry time in milliseconds since 1970; `None` if the value does not expire.
+    pub expires_at_ms: Option<u64>,
+    /// The user's value.
+    pub payload: Bytes,
+}
+
+impl Value {
+    /// Returns whether the value has expired at `now_ms`.
+    pub fn is_expired(&self, now_ms: u64) -> bool {
+        self.expires_at_ms.is_some_and(|at| now_ms > at)
+    }
+
+    /// Decodes `envelope`, a result of [`encode`]. Only error messages use `key`.
+    ///
+    /// # Errors
+    /// [`Error::UnknownFlags`] and [`Error::TruncatedValue`].
+    pub fn decode(key: &[u8], envelope: &Bytes) -> Result<Self> {
+        let (_, value) = decode(key, envelope.clone(), FLAG_EXPIRES)?;
+        Ok(value)
+    }
+}
+
+/// Returns the flags of `envelope`, and the rest as a value.
+#[inline]
+fn decode(key: &[u8], mut envelope: Bytes, known_flags: u8) -> Result<(u8, Value)> {
+    let len = envelope.len();
+    let flags = envelope.try_get_u8().map_err(|_| truncated(key, len))?;
+    if flags & !known_flags != 0 {
+        return Err(Error::UnknownFlags {
+            key: String::from_utf8_lossy(key).into_owned(),
+            flags,
+        });
+    }
+    let time = (flags & FLAG_EXPIRES != 0).then(|| envelope.try_get_u64());
+    let value = Value {
+        expires_at_ms: time.transpose().map_err(|_| truncated(key, len))?,
+        payload: envelope,
+    };
+    Ok((flags, value))
+}
+
+/// Returns the stored expiry time in a record of the engine, or `None` if the record is not the
+/// metadata of a key that expires.
+pub fn expiry_in(engine_key: &[u8], record: &[u8]) -> Option<u64> {
+    let (flags, mut rest) = record.split_first()?;
+    let expires = flags & FLAG_EXPIRES != 0 && Database::of_value_key(engine_key).is_some();
+    rest.try_get_u64().ok().filter(|_| expires)
+}
+
+/// Returns the length of a value in bytes if a record of the engine is the metadata of a value with
+/// chunks.
+pub fn chunked_len_in(engine_key: &[u8], record: &Bytes) -> Option<usize> {
+    let (database, _) = Database::of_value_key(engine_key)?;
+    let (flags, value) = decode(engine_key, record.clone(), FLAG_EXPIRES | FLAG_CHUNKS).ok()?;
+    let chunks = Chunks::decode(database, &value.payload)?;
+    (flags & FLAG_CHUNKS != 0).then_some(chunks.len)
+}
+
+/// Announces reads of the first of `keys` to `reader`: see [`Reader::prefetch`].
+pub fn prefetch<'a>(reader: &dyn Reader, database: Database, keys: impl Iterator<Item = &'a [u8]>) {
+    let mut buffer = [database.column(Column::Metadata); 4 * STACK_KEY_BYTES];
+    let (mut free, mut engine_keys, mut count) = (&mut buffer[..], [&[][..]; PREFETCH_KEYS], 0);
+    for key in keys.take(PREFETCH_KEYS) {
+        let Some(engine_key) = free.split_off_mut(..=key.len()) else {
+            break;
+        };
+        engine_key[1..].copy_from_slice(key);
+        engine_keys[count] = engine_key;
+        count += 1;
+    }
+    reader.prefetch(&engine_keys[..count]);
+}
+
+fn truncated(key: &[u8], len: usize) -> Error {
+    let key = String::from_utf8_lossy(key).into_owned();
+    Error::TruncatedValue { key, len }
+}
+
+/// Encodes a payload and its expiry as one record.
+pub fn encode(payload: &[u8], expires_at_ms: Option<u64>) -> Bytes {
+    encode_with(0, payload, expires_at_ms)
+}
+
+fn encode_with(flags: u8, content: &[u8], expires_at_ms: Option<u64>) -> Bytes {
+    Bytes::from(match expires_at_ms {
+        None => [&[flags], content].concat(),
+        Some(at) => [&[flags | FLAG_EXPIRES][..], &at.to_be_bytes(), content].concat(),
+    })
+}
+
+/// The main record of a key.
+#[derive(Debug, Clone)]
+pub(crate) struct Metadata {
+    /// Stored expiry time, for [`StoreTime::remaining_ms`]; `None` if the value does not expire.
+    pub(crate) expires_at_ms: Option<u64>,
+    pub(crate) content: Content,
+}
+
+/// A value, or its location.
+#[derive(Debug, Clone)]
+pub(crate) enum Content {
+    Inline(Bytes),
+    Chunks(Chunks),
+}
+
+impl Metadata {
+    /// Returns the metadata of `key`, even if the key has expired.
+    #[inline]
+    pub(crate) fn read(
+        reader: &dyn Reader,
+        database: Database,
+        key: &[u8],
+    ) -> Result<Option<Self>> {
+        let envelope = if key.len() < STACK_KEY_BYTES {
+            let mut engine_key = [0; STACK_KEY_BYTES];
+            engine_key[0] = database.column(Column::Metadata);
+            engine_key[1..=key.len()].copy_from_slice(key);
+            reader.get(&engine_key[..=key.len()])?
+        } else {
+            reader.get(&database.value_key(key))?
+        };
+        envelope
+            .map(|envelope| Self::decode(database, key, envelope))
+            .transpose()
+    }
+
+    /// Decodes the metadata of `key`. Only error messages use `key`.
+    #[inline]
+    pub(super) fn decode(database: Database, key: &[u8], envelope: Bytes) -> Result<Self> {
+        let len = envelope.len();
+        let (flags, value) = decode(key, envelope, FLAG_EXPIRES | FLAG_CHUNKS)?;
+        let content = if flags & FLAG_CHUNKS == 0 {
+            Content::Inline(value.payload)
+        } else {
+            let chunks = Chunks::decode(database, &value.payload);
+            Content::Chunks(chunks.ok_or_else(|| truncated(key, len))?)
+        };
+        Ok(Self {
+            expires_at_ms: value.expires_at_ms,
+            content,
+        })
+    }
+
+    pub(crate) fn encode(&self) -> Bytes {
+        match &self.content {
+            Content::Inline(payload) => encode(payload, self.expires_at_ms),
+            Content::Chunks(chunks) => {
+                encode_with(FLAG_CHUNKS, &chunks.encode(), self.expires_at_ms)
+            }
+        }
+    }
+
+    pub(crate) fn is_expired(&self, now: StoreTime) -> bool {
+        self.expires_at_ms.is_some_and(|at| now.has_passed(at))
+    }
+
+    /// Returns the length of the value in bytes.
+    pub(crate) fn len(&self) -> usize {
+        match &self.content {
+            Content::Inline(payload) => payload.len(),
+            Content::Chunks(chunks) => chunks.len,
+        }
+    }
+
+    /// Returns the size of all records of `key` as the memory limit counts it, in bytes. Does not
+    /// read the chunks.
+    pub(crate) fn counted_bytes(&self, reader: &dyn Reader, key: &[u8]) -> Result<u64> {
+        let mut usage = Usage::default();
+        let content_len = match &self.content {
+            Content::Inline(payload) => payload.len(),
+            Content::Chunks(chunks) => {
+                usage = chunks.usage(reader)?;
+                usage.change(key, None, Some(1));
+                chunks.encode().len()
+            }
+        };
+        // Besides the key, each record has a column byte. The metadata also has the flags.
+        let time_len = self.expires_at_ms.map_or(0, |_| TIME_BYTES);
+        usage.change(key, None, Some(2 + time_len + content_len));
+        usage.change(key, None, self.expires_at_ms.map(|_| 1 + TIME_BYTES));
+        Ok(counted_bytes(usage))
+    }
+
+    /// Returns the value if it is stored in the metadata. A number is always stored there.
+    pub(crate) fn inline(&self) -> Option<&Bytes> {
+        match &self.content {
+            Content::Inline(payload) => Some(payload),
+            Content::Chunks(_) => None,
+        }
+    }
+
+    /// Returns the whole value. Only error messages use `key`.
+    #[inline]
+    pub(crate) fn into_payload(self, reader: &dyn Reader, key: &[u8]) -> Result<Bytes> {
+        match self.content {
+            Content::Inline(payload) => Ok(payload),
+            Content::Chunks(chunks) => chunks.read(reader, key, 0..chunks.len),
+        }
+    }
+
+    /// Returns the bytes in `range`, which must lie within the value and not be empty. Only error
+    /// messages use `key`.
+    pub(crate) fn part(
+        &self,
+        reader: &dyn Reader,
+        key: &[u8],
+        range: Range<usize>,
+    ) -> Result<Bytes> {
+        match &self.content {
+            // Copy the part, because a slice would keep the whole value in memory.
+            Content::Inline(payload) => Ok(Bytes::copy_from_slice(&payload[range])),
+            Content::Chunks(chunks) => chunks.read(reader, key, range),
+        }
+    }
+
+    /// Removes all records of `key`, which has this metadata.
+    pub(crate) fn remove(
+        &self,
+        reader: &dyn Reader,
+        database: Database,
+        key: &[u8],
+        batch: &mut Batch,
+    ) -> Result<()> {
+        batch.delete(database.value_key(key));
+        self.remove_extra_records(reader, database, key, batch)
+    }
+
+    pub(crate) fn remove_extra_records(
+        &self,
+        reader: &dyn Reader,
+        database: Database,
+        key: &[u8],
+        batch: &mut Batch,
+    ) -> Result<()> {
+        self.unlist(database, key, batch);
+        match &self.content {
+            Content::Inline(_) => Ok(()),
+            Content::Chunks(chunks) => chunks.remove(reader, batch),
+        }
+    }
+
+    /// Removes `key` from the columns `expiry` and `large`.
+    pub(crate) fn unlist(&self, database: Database, key: &[u8], batch: &mut Batch) {
+        if let Some(at) = self.expires_at_ms {
+            batch.delete(database.expiry_key(at, key));
+        }
+        if self.inline().is_none() {
+            batch.delete(database.large_key(key));
+        }
+    }
+}

@@ -1,0 +1,63 @@
+//! The queue of a transaction between MULTI and EXEC.
+
+use bytes::Bytes;
+use resp::Reply;
+
+use crate::Command;
+
+/// Approximate memory that a queued argument takes in addition to its content, in bytes.
+const ARGUMENT_OVERHEAD_BYTES: usize = 64;
+
+/// The requests that a client has queued since MULTI.
+#[derive(Debug, Default)]
+pub(super) struct Transaction {
+    pub(super) requests: Vec<Vec<Bytes>>,
+    pub(super) queued_bytes: usize,
+    pub(super) is_spoiled: bool,
+}
+
+impl Transaction {
+    /// Returns the number of queued requests.
+    pub(super) fn len(&self) -> usize {
+        self.requests.len()
+    }
+
+    /// Returns true if `matches` is true for one of the queued commands.
+    pub(super) fn contains(&self, matches: fn(&Command<'_>) -> bool) -> bool {
+        let mut commands = self.requests.iter().flat_map(|args| Command::parse(args));
+        commands.any(|command| matches(&command))
+    }
+
+    /// Queues a request for EXEC. Marks the transaction as failed if it would take more than
+    /// `max_bytes`.
+    pub(super) fn queue(&mut self, args: &[Bytes], max_bytes: usize) -> Reply {
+        let bytes: usize = args
+            .iter()
+            .map(|arg| arg.len() + ARGUMENT_OVERHEAD_BYTES)
+            .sum();
+        if self.queued_bytes + bytes > max_bytes {
+            self.spoil();
+            return too_large(max_bytes);
+        }
+        // EXEC never runs a failed transaction, so its requests need not be kept.
+        if !self.is_spoiled {
+            self.queued_bytes += bytes;
+            // Copy the arguments, because they may keep a large read buffer alive.
+            let copies = args.iter().map(|arg| Bytes::copy_from_slice(arg));
+            self.requests.push(copies.collect());
+        }
+        Reply::Simple("QUEUED".into())
+    }
+
+    /// Marks the transaction as failed, so that EXEC refuses it.
+    pub(super) fn spoil(&mut self) {
+        self.is_spoiled = true;
+        self.requests = Vec::new();
+    }
+}
+
+pub(super) fn too_large(max_bytes: usize) -> Reply {
+    Reply::error(format!(
+        "ERR the transaction takes more than {max_bytes} bytes"
+    ))
+}

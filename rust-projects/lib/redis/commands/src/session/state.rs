@@ -1,0 +1,120 @@
+//! The state of one connection.
+
+use std::collections::BTreeSet;
+
+use bytes::Bytes;
+use resp::Protocol;
+
+use super::queue::Transaction;
+use crate::{CommandId, Database, Watches};
+
+/// The requests that get a reply, as chosen with CLIENT REPLY.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum ReplyMode {
+    On,
+    Off,
+    SkipNext,
+}
+
+/// A channel, or a pattern for channels.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct Subscription {
+    pub(super) is_pattern: bool,
+    pub(super) name: Bytes,
+    /// The channels that `name` matches.
+    pub(super) channels: Vec<&'static str>,
+}
+
+/// The state of one connection.
+#[derive(Debug)]
+pub struct Session {
+    pub(super) id: u64,
+    pub(super) protocol: Protocol,
+    pub(super) is_authenticated: bool,
+    pub(super) name: Bytes,
+    pub(super) library_name: Bytes,
+    pub(super) library_version: Bytes,
+    pub(super) last_command: Option<CommandId>,
+    pub(super) reply_mode: ReplyMode,
+    /// True if the last request gets no reply.
+    pub(super) is_silent: bool,
+    pub(super) is_monitoring: bool,
+    pub(super) subscriptions: BTreeSet<Subscription>,
+    pub(super) transaction: Option<Transaction>,
+    pub(super) watches: Watches,
+    pub(super) reads_stale: bool,
+    pub(super) database: Database,
+}
+
+impl Session {
+    /// Creates the state of a new connection; CLIENT ID returns `id`.
+    pub fn new(id: u64) -> Self {
+        Self {
+            id,
+            protocol: Protocol::Resp2,
+            is_authenticated: false,
+            name: Bytes::new(),
+            library_name: Bytes::new(),
+            library_version: Bytes::new(),
+            last_command: None,
+            reply_mode: ReplyMode::On,
+            is_silent: false,
+            is_monitoring: false,
+            subscriptions: BTreeSet::new(),
+            transaction: None,
+            watches: Watches::default(),
+            reads_stale: false,
+            database: Database::default(),
+        }
+    }
+
+    /// Returns the connection's id, which CLIENT ID reports.
+    pub fn id(&self) -> u64 {
+        self.id
+    }
+
+    /// Returns the protocol for the reply. Read it after [`Session::admit`] or [`Session::handle`],
+    /// which may change it.
+    pub fn protocol(&self) -> Protocol {
+        self.protocol
+    }
+
+    /// Returns the protocol for the reply to the last request; `None` if the client has turned this
+    /// reply off with CLIENT REPLY.
+    pub fn reply_protocol(&self) -> Option<Protocol> {
+        (!self.is_silent).then_some(self.protocol)
+    }
+
+    /// Returns the command of the last request; `None` if the command was unknown or not allowed.
+    pub fn last_command(&self) -> Option<CommandId> {
+        self.last_command
+    }
+
+    /// Returns true if the client gave a correct password.
+    pub fn is_authenticated(&self) -> bool {
+        self.is_authenticated
+    }
+
+    /// Returns true if the client accepts outdated data from a replica (READONLY). Read it after
+    /// [`Session::admit`], which may change it.
+    pub fn reads_stale(&self) -> bool {
+        self.reads_stale
+    }
+
+    /// Returns the approximate memory for the open transaction and the watched keys, in bytes.
+    pub fn memory_bytes(&self) -> usize {
+        let transaction = self.transaction.as_ref();
+        transaction.map_or(0, |open| open.queued_bytes) + self.watches.bytes()
+    }
+
+    /// Returns the selected database. Read it after [`Session::admit`], which may change it.
+    pub fn database(&self) -> Database {
+        self.database
+    }
+
+    /// Selects a database. A replicated store calls it after it has executed a transaction that
+    /// contains SELECT.
+    pub fn select(&mut self, database: Database) {
+        self.database = database;
+    }
+}
