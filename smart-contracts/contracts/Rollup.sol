@@ -60,7 +60,7 @@ contract Rollup {
     event Batch(uint256 root, uint256[] operations);
     event Frozen();
     /// The request with this index was paid out by `escape` or `refund`.
-    event Left(uint64 index);
+    event PaidOut(uint64 index);
 
     uint256 public constant MINIMUM_DEPOSIT = 0.01 ether;
     uint256 private constant DEPTH = 8;
@@ -248,7 +248,7 @@ contract Rollup {
 
     function forget(Request calldata request) private {
         delete requests[request.index];
-        emit Left(request.index);
+        emit PaidOut(request.index);
     }
 
     function takeOwed(uint256 account) private returns (uint256 amount) {

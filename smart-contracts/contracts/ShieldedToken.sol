@@ -55,8 +55,8 @@ contract ShieldedToken is MerkleTree {
 
     event Spent(uint256 indexed nullifier);
     /// The commitments under leaf `index`, and for each what its owner needs to find and open it.
-    event Made(uint256 index, uint256 root, uint256[2] commitments, bytes[2] ciphertexts);
-    event Moved(uint256 amountIn, uint256 amountOut, address recipient, address relayer, uint256 fee);
+    event NotesCreated(uint256 index, uint256 root, uint256[2] commitments, bytes[2] ciphertexts);
+    event TokensMoved(uint256 amountIn, uint256 amountOut, address recipient, address relayer, uint256 fee);
 
     /// P3(0, 0, 0): the commitment to a note without value, owner and blinding. A call whose new notes are both this note provably keeps
     /// no tokens in them, and inserts no leaf. Such a call can withdraw from a full pool.
@@ -105,9 +105,9 @@ contract ShieldedToken is MerkleTree {
         verifier.verify(proof, inputs);
         if (t.commitments[0] != EMPTY_NOTE || t.commitments[1] != EMPTY_NOTE) {
             (uint256 index, uint256 root) = insert(pair);
-            emit Made(index, root, t.commitments, t.ciphertexts);
+            emit NotesCreated(index, root, t.commitments, t.ciphertexts);
         }
-        emit Moved(t.amountIn, t.amountOut, t.recipient, t.relayer, t.fee);
+        emit TokensMoved(t.amountIn, t.amountOut, t.recipient, t.relayer, t.fee);
         receiveTokens(t.amountIn);
         sendTokens(t.recipient, t.amountOut - t.fee);
         sendTokens(t.relayer, t.fee);

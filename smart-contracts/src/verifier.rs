@@ -25,7 +25,7 @@ pub enum VerifierError {
     Key(#[from] ExportError),
     /// There is no compiled template for this number of inputs.
     #[error(
-        "the key has {0} public inputs, but compiled verifier contracts exist only for 1 to {MAX_INPUTS}; export the contract's source with `zk-prove export solidity` or `zk-prove noir export` instead"
+        "the key has {0} public inputs, but compiled verifier contracts exist only for 1 to {MAX_INPUTS}; export the contract's source with `zk-prove export solidity` instead"
     )]
     Inputs(usize),
 }

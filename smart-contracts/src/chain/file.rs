@@ -20,9 +20,8 @@ use super::{Block, Chain, Event};
 
 const NAME: &str = "chain.json";
 const TEMPORARY: &str = "chain.json.new";
-/// Chains of version 1 contain older contracts, which have security flaws and a different
-/// interface.
-const VERSION: u32 = 2;
+/// Chains of earlier versions contain contracts with other functions and events.
+const VERSION: u32 = 3;
 
 /// Reasons why reading or writing the chain file fails.
 #[derive(Debug, thiserror::Error)]

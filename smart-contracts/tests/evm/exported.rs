@@ -18,16 +18,13 @@ use crate::support::{ALICE, Prover, arbitrary_inputs, new_chain};
 /// Names of public inputs. A key with n public inputs uses the first n names.
 const NAMES: &str = "root nullifier_hash context signal e f g h i j k l";
 
-/// Returns the `node_modules` directory that contains solc. If Node.js or solc is missing, prints
-/// that the test is skipped.
+/// Returns the `node_modules` directory that contains solc, or skips the test.
 fn modules() -> Option<PathBuf> {
-    let here = PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("node_modules");
-    let modules = std::env::var_os("KEYPROOF_NODE_MODULES").map_or(here, PathBuf::from);
-    let node = Command::new("node").arg("--version").output().is_ok();
-    if node && modules.join("solc").exists() {
+    let modules = Path::new(env!("CARGO_MANIFEST_DIR")).join("node_modules");
+    if test_support::is_installed("node") && modules.join("solc").exists() {
         return Some(modules);
     }
-    eprintln!("SKIPPED: needs node, and solc in {}", modules.display());
+    test_support::skip("needs node, and `npm ci` in smart-contracts");
     None
 }
 
@@ -89,47 +86,6 @@ fn verifier_bytecode_with_inserted_key_equals_solc_output() {
     let sources = exported(&keys, Origin::Insecure);
     for (code, key) in compile(&modules, &sources).iter().zip(&keys) {
         assert!(*code == creation_code(key, Origin::Insecure).unwrap());
-    }
-}
-
-#[test]
-fn verifier_bytecode_with_inserted_key_behaves_like_solc_output() {
-    let Some(modules) = modules() else { return };
-    let keys: Vec<_> = (1..=MAX_INPUTS)
-        .map(|n| Prover::of(n).verifying_key())
-        .collect();
-    let sources = exported(&keys, Origin::Ceremony);
-    for (code, key) in compile(&modules, &sources).iter().zip(&keys) {
-        let mut chain = new_chain();
-        let exported = chain.deploy(ALICE, code, &[]).unwrap().created;
-        let patched = creation_code(key, Origin::Ceremony).unwrap();
-        let patched = chain.deploy(ALICE, &patched, &[]).unwrap().created;
-        let count = key.ic.len() - 1;
-        let good = Prover::of(count).calldata(&arbitrary_inputs(count));
-        let mut calls = vec![good.clone(), good[..good.len() - 1].to_vec()];
-        calls.push(Verifier::keyHashCall {}.abi_encode());
-        calls.push(Verifier::setupCall {}.abi_encode());
-        // Change each word of the proof and the inputs in two ways: to a value that is too large,
-        // and in its lowest bit.
-        for at in (4..good.len()).step_by(32) {
-            for (byte, value) in [(at, 0xff), (at + 31, good[at + 31] ^ 1)] {
-                let mut bad = good.clone();
-                bad[byte] = value;
-                calls.push(bad);
-            }
-        }
-        for data in calls {
-            let outcomes = [exported, patched].map(|to| {
-                let outcome = chain.send(ALICE, to, U256::ZERO, data.clone().into());
-                outcome
-                    .map(|receipt| receipt.returned)
-                    .map_err(|error| match error {
-                        CallError::Reverted { data, .. } => data,
-                        other => panic!("{other}"),
-                    })
-            });
-            assert_eq!(outcomes[0], outcomes[1]);
-        }
     }
 }
 

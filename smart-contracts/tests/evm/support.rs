@@ -165,3 +165,12 @@ pub(crate) fn arbitrary(seed: u64) -> U256 {
 pub(crate) fn arbitrary_inputs(count: usize) -> Vec<U256> {
     (0..count as u64).map(arbitrary).collect()
 }
+
+/// Checks that a file of this crate has the content `text`. With `BLESS=1`, writes the file.
+pub(crate) fn assert_generated(path: &str, text: &str) {
+    if std::env::var_os("BLESS").is_some() {
+        std::fs::write(path, text).unwrap();
+    }
+    let is_current = std::fs::read_to_string(path).unwrap() == text;
+    assert!(is_current, "{path} is out of date: run with BLESS=1");
+}

@@ -83,7 +83,9 @@ impl Scene {
         amount_out: u64,
         fee: u64,
     ) -> Transaction {
-        let roots = self.chain.events_of::<ShieldedToken::Made>(self.pool);
+        let roots = self
+            .chain
+            .events_of::<ShieldedToken::NotesCreated>(self.pool);
         Transaction {
             root: roots.last().map_or(empty_root(), |made| made.root),
             nullifiers: [arbitrary(4 * n), arbitrary(4 * n + 1)],

@@ -51,7 +51,7 @@ pub fn constraints_of(
     system.finalize();
     Ok(R1cs {
         private_inputs: circuit.private_input_count(),
-        ..R1cs::of_constraint_system(&system)?
+        ..R1cs::from_constraint_system(&system)?
     })
 }
 

@@ -28,7 +28,7 @@ pub struct Input<Public, Private> {
     /// Name of the statement.
     pub statement: String,
     /// True for generated examples, whose secrets are public.
-    #[serde(default, alias = "throwaway")]
+    #[serde(default)]
     pub test_only: bool,
     /// The public inputs.
     pub public: Public,

@@ -8,9 +8,9 @@ use crate::statement::{InputError, PublicInput};
 /// Descriptions of the three inputs, for
 /// [`Statement::PUBLIC_INPUTS`](crate::statement::Statement::PUBLIC_INPUTS).
 pub const PUBLIC_INPUTS: &[PublicInput] = &[
-    PublicInput::of_field("commitment", "the prover: the hash of all public values"),
-    PublicInput::of_field("challenge", "the verifier, from commitment and values"),
-    PublicInput::of_field("evaluation", "the verifier, from challenge and values"),
+    PublicInput::field_element("commitment", "the prover: the hash of all public values"),
+    PublicInput::field_element("challenge", "the verifier, from commitment and values"),
+    PublicInput::field_element("evaluation", "the verifier, from challenge and values"),
 ];
 
 /// The three public inputs that stand for a list of public values.

@@ -115,7 +115,9 @@ impl R1cs {
     /// # Panics
     ///
     /// If there are more than 2^32 wires.
-    pub fn of_constraint_system(system: &ConstraintSystemRef<Fr>) -> Result<Self, SynthesisError> {
+    pub fn from_constraint_system(
+        system: &ConstraintSystemRef<Fr>,
+    ) -> Result<Self, SynthesisError> {
         let matrices = system.to_matrices()?;
         let [a, b, c] = matrices[R1CS_PREDICATE_LABEL].as_slice() else {
             unreachable!("the R1CS predicate has three matrices");

@@ -41,7 +41,7 @@ pub struct PublicInput {
 impl PublicInput {
     /// Creates an input that may be any field element.
     #[must_use]
-    pub const fn of_field(name: &'static str, chosen_by: &'static str) -> Self {
+    pub const fn field_element(name: &'static str, chosen_by: &'static str) -> Self {
         Self {
             name,
             range: Range::Field,
@@ -83,8 +83,7 @@ macro_rules! secret_debug {
 }
 
 /// A statement: public inputs, private inputs, and a check that relates them. It does not depend on
-/// a proof system: each [`ProofSystem`](crate::system::ProofSystem) has its own trait for circuits,
-/// such as [`R1csCircuit`](crate::circuit::R1csCircuit).
+/// a proof system: [`R1csCircuit`](crate::circuit::R1csCircuit) adds the constraints for Groth16.
 pub trait Statement {
     /// The name on the command line, such as `mixer`.
     const NAME: &'static str;

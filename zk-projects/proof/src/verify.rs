@@ -17,10 +17,7 @@
 //! of the same statement (with A/t and tB). To recognise a repeated proof, use a nullifier.
 //!
 //! e(alpha, beta) and the lines of gamma and delta do not depend on the proof and are computed once
-//! per key. The rest is a product of three Miller loops and one final exponentiation. Many proofs
-//! at once share the final exponentiation and the loops of gamma and delta: each equation is raised
-//! to a random power below 2^128, and all are multiplied. An invalid proof among them is accepted
-//! with a probability of 2^-128.
+//! per key. The rest is a product of three Miller loops and one final exponentiation.
 //!
 //! [Groth16]: https://eprint.iacr.org/2016/260
 
@@ -28,9 +25,8 @@ use std::ops::Neg;
 
 use ark_bn254::{Bn254, Fr, G1Affine, G1Projective, G2Affine};
 use ark_ec::pairing::{Pairing, PairingOutput};
-use ark_ec::{AffineRepr, CurveGroup, PrimeGroup};
-use ark_ff::{BigInteger, PrimeField, Zero};
-use ark_std::rand::{CryptoRng, RngCore};
+use ark_ec::{AffineRepr, CurveGroup};
+use ark_ff::{BigInteger, PrimeField};
 
 use crate::key::{KeyError, VerifyingKey};
 use crate::statement::{Range, Statement};
@@ -119,11 +115,11 @@ impl Verifier {
     /// [`KeyError`] if the key must not be used.
     pub fn new(key: VerifyingKey) -> Result<Self, KeyError> {
         key.check()?;
-        Ok(Self::of_checked(key))
+        Ok(Self::from_checked(key))
     }
 
     /// Prepares a key that was checked before.
-    pub(crate) fn of_checked(key: VerifyingKey) -> Self {
+    pub(crate) fn from_checked(key: VerifyingKey) -> Self {
         Self {
             alpha_beta: Bn254::pairing(key.alpha_g1, key.beta_g2),
             minus_gamma: key.gamma_g2.neg().into(),
@@ -139,7 +135,7 @@ impl Verifier {
     /// # Errors
     ///
     /// The key must not be used, or is for a different number of public inputs.
-    pub fn of_statement<S: Statement>(key: VerifyingKey) -> Result<Self, VerifierError> {
+    pub fn from_statement<S: Statement>(key: VerifyingKey) -> Result<Self, VerifierError> {
         let verifier = Self::new(key)?;
         let (found, expected) = (verifier.key.public(), S::PUBLIC_INPUTS.len());
         if found != expected {
@@ -189,46 +185,6 @@ impl Verifier {
         } else {
             Err(VerifyError::Rejected)
         }
-    }
-
-    /// Verifies many proofs together. Each proof takes little more than one Miller loop.
-    ///
-    /// # Errors
-    ///
-    /// The index of the first invalid proof, with its error.
-    pub fn verify_all<R: RngCore + CryptoRng>(
-        &self,
-        proofs: &[(&[Fr], Proof)],
-        random: &mut R,
-    ) -> Result<(), (usize, VerifyError)> {
-        let mut left = Vec::with_capacity(proofs.len() + 2);
-        let mut right: Vec<Prepared> = Vec::with_capacity(proofs.len() + 2);
-        let (mut powers, mut inputs, mut c) =
-            (Fr::zero(), G1Projective::zero(), G1Projective::zero());
-        for (index, (of_proof, proof)) in proofs.iter().enumerate() {
-            let at = |error| (index, error);
-            self.check_inputs(of_proof).map_err(at)?;
-            check_points(proof).map_err(at)?;
-            let power =
-                Fr::from(u128::from(random.next_u64()) << 64 | u128::from(random.next_u64()));
-            left.push((proof.a * power).into_affine());
-            right.push(proof.b.into());
-            powers += power;
-            inputs += self.sum_of_inputs(of_proof) * power;
-            c += proof.c * power;
-        }
-        left.extend([inputs.into_affine(), c.into_affine()]);
-        right.extend([self.minus_gamma.clone(), self.minus_delta.clone()]);
-        if Bn254::multi_pairing(left, right) == self.alpha_beta.mul_bigint(powers.into_bigint()) {
-            return Ok(());
-        }
-        let verdicts = proofs
-            .iter()
-            .map(|(inputs, proof)| self.verify(inputs, proof));
-        let wrong = verdicts
-            .enumerate()
-            .find_map(|(index, verdict)| Some((index, verdict.err()?)));
-        wrong.map_or(Ok(()), Err)
     }
 
     fn check_inputs(&self, inputs: &[Fr]) -> Result<(), VerifyError> {

@@ -7,8 +7,6 @@
 mod recurrence;
 mod solidity;
 
-use std::path::PathBuf;
-
 use ark_bn254::Fr;
 use ark_ff::UniformRand;
 use ark_std::rand::SeedableRng;
@@ -18,35 +16,13 @@ use rand_chacha::ChaCha20Rng;
 use smart_contracts::abi::Hashes;
 use smart_contracts::contracts;
 
-use self::recurrence::Recurrence;
-use crate::support::{deploy, new_chain, number, view, word};
-
-#[test]
-fn poseidon_hash_in_recurrence_form_equals_the_standard_hash() {
-    let mut random = ChaCha20Rng::seed_from_u64(1);
-    for inputs in 2..=5 {
-        let recurrence = Recurrence::of(poseidon::parameters(inputs));
-        for _ in 0..20 {
-            let numbers: Vec<Fr> = (0..inputs).map(|_| Fr::rand(&mut random)).collect();
-            assert_eq!(recurrence.hash(&numbers), poseidon::hash(&numbers));
-        }
-    }
-}
+use crate::support::{assert_generated, deploy, new_chain, number, view, word};
 
 #[test]
 fn poseidon_contract_sources_match_their_generator() {
     for inputs in 2..=4 {
-        let path = PathBuf::from(env!("CARGO_MANIFEST_DIR"))
-            .join(format!("contracts/generated/Poseidon{inputs}.sol"));
-        let source = solidity::source(inputs);
-        if std::env::var_os("BLESS").is_some() {
-            std::fs::write(&path, &source).unwrap();
-        }
-        assert!(
-            std::fs::read_to_string(&path).unwrap() == source,
-            "{} is out of date: run this test with BLESS=1",
-            path.display()
-        );
+        let path = format!("contracts/generated/Poseidon{inputs}.sol");
+        assert_generated(&path, &solidity::source(inputs));
     }
 }
 

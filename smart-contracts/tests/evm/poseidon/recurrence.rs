@@ -24,7 +24,7 @@
 
 use ark_bn254::Fr;
 use ark_ff::{Field, One, Zero};
-use gadgets::poseidon::{FULL_ROUNDS, Parameters};
+use gadgets::poseidon::Parameters;
 
 pub(crate) type Matrix = Vec<Vec<Fr>>;
 
@@ -89,41 +89,6 @@ impl Recurrence {
                 .collect(),
         }
     }
-
-    /// Computes the Poseidon hash with the recurrence, as the contract does.
-    pub(crate) fn hash(&self, inputs: &[Fr]) -> Fr {
-        let mut state = vec![Fr::zero()];
-        state.extend(inputs);
-        for (round, constants) in self.full.iter().enumerate() {
-            let powers = state.iter().zip(constants);
-            let powers: Vec<Fr> = powers
-                .map(|(x, constant)| (*x + constant).pow([5]))
-                .collect();
-            state = if round + 1 == FULL_ROUNDS / 2 {
-                self.partial_rounds(&times(&self.enter, &powers))
-            } else {
-                times(&self.matrix, &powers)
-            };
-        }
-        state[0]
-    }
-
-    fn partial_rounds(&self, state: &[Fr]) -> Vec<Fr> {
-        let (mut first, mut z) = (state[0], state[1..].to_vec());
-        for constant in &self.constants {
-            let x = (first + constant).pow([5]);
-            first = self.corner * x + z[0];
-            let shifted = z[1..].iter().copied().chain([Fr::zero()]);
-            let factors = self.old.iter().zip(&self.new);
-            z = shifted
-                .zip(factors)
-                .map(|(next, (old, new))| next + *old * z[0] + *new * x)
-                .collect();
-        }
-        let mut state = vec![first * self.leave_first];
-        state.extend(times(&self.leave, &z));
-        state
-    }
 }
 
 /// Returns the coefficients `a_i` of the equation `N^n = a_1 N^(n-1) + ... + a_n`, with the
@@ -155,10 +120,6 @@ fn identity(size: usize) -> Matrix {
 
 fn dot(a: &[Fr], b: &[Fr]) -> Fr {
     a.iter().zip(b).map(|(a, b)| *a * b).sum()
-}
-
-fn times(matrix: &Matrix, vector: &[Fr]) -> Vec<Fr> {
-    matrix.iter().map(|row| dot(row, vector)).collect()
 }
 
 fn row_times(row: &[Fr], matrix: &[Vec<Fr>]) -> Vec<Fr> {

@@ -103,7 +103,7 @@ trait Coordinate: Field {
 
     fn to_json(self) -> Self::Json;
 
-    fn of_json(json: Self::Json) -> Self;
+    fn from_json(json: Self::Json) -> Self;
 }
 
 impl Coordinate for Fq {
@@ -113,7 +113,7 @@ impl Coordinate for Fq {
         Strict(self)
     }
 
-    fn of_json(Strict(number): Self::Json) -> Self {
+    fn from_json(Strict(number): Self::Json) -> Self {
         number
     }
 }
@@ -125,7 +125,7 @@ impl Coordinate for Fq2 {
         [Strict(self.c0), Strict(self.c1)]
     }
 
-    fn of_json([Strict(c0), Strict(c1)]: Self::Json) -> Self {
+    fn from_json([Strict(c0), Strict(c1)]: Self::Json) -> Self {
         Self::new(c0, c1)
     }
 }
@@ -149,7 +149,7 @@ where
 {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
         let coordinates = <[<C::BaseField as Coordinate>::Json; 3]>::deserialize(deserializer)?;
-        let [x, y, z] = coordinates.map(<C::BaseField as Coordinate>::of_json);
+        let [x, y, z] = coordinates.map(<C::BaseField as Coordinate>::from_json);
         if z.is_zero() && x.is_zero() && y.is_one() {
             return Ok(Self(Affine::identity()));
         }

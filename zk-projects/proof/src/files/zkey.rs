@@ -281,7 +281,7 @@ fn read_ceremony(mut cursor: Cursor<'_>) -> Result<Ceremony, FormatError> {
 /// # Panics
 ///
 /// If there are 2^32 coefficients or contributions.
-pub fn write(key: &ProvingKey, out: impl Write) -> io::Result<()> {
+pub fn write(key: &ProvingKey, out: &mut dyn Write) -> io::Result<()> {
     let ceremony = ceremony(&key.ceremony)?;
     let order = if key.ceremony.contributions.is_empty() {
         FRESH

@@ -34,7 +34,7 @@ impl CosetDomain {
     /// # Panics
     ///
     /// If the size is not a power of two, or above 2^27.
-    pub(super) fn of_domain(size: u32) -> Self {
+    pub(super) fn for_domain(size: u32) -> Self {
         let root = Fr::get_root_of_unity(2 * u64::from(size))
             .expect("a power of two up to 2^27, as keys were checked for");
         debug_assert!(root.pow([u64::from(size)]) == -Fr::ONE);
@@ -150,7 +150,7 @@ mod tests {
             let root = Fr::get_root_of_unity(2 * size as u64).expect("a small power of two");
             let coset = domain.get_coset(root).expect("not zero");
             let expected = coset.fft(&domain.ifft(&values));
-            CosetDomain::of_domain(1 << log2).extend(&mut values);
+            CosetDomain::for_domain(1 << log2).extend(&mut values);
             assert_eq!(values, expected, "2^{log2}");
         }
     }

@@ -38,7 +38,7 @@ mod arithmetic;
 use ark_bn254::{Fr, G1Projective};
 use ark_ec::CurveGroup;
 use ark_ff::{One, Zero};
-use ark_std::rand::{CryptoRng, RngCore};
+use rand_chacha::rand_core::CryptoRngCore;
 use zeroize::Zeroizing;
 
 use crate::key::{KeyError, MatrixName, ProvingKey};
@@ -109,8 +109,8 @@ impl Prover {
     pub fn with_subgroup_checked(key: ProvingKey) -> Result<Self, KeyError> {
         key.check()?;
         Ok(Self {
-            verifier: Verifier::of_checked(key.verifying.clone()),
-            coset: CosetDomain::of_domain(key.domain_size),
+            verifier: Verifier::from_checked(key.verifying.clone()),
+            coset: CosetDomain::for_domain(key.domain_size),
             key,
         })
     }
@@ -142,11 +142,7 @@ impl Prover {
     /// # Errors
     ///
     /// [`ProveError`].
-    pub fn prove<R: RngCore + CryptoRng>(
-        &self,
-        wires: &[Fr],
-        random: &mut R,
-    ) -> Result<Proof, ProveError> {
+    pub fn prove(&self, wires: &[Fr], random: &mut dyn CryptoRngCore) -> Result<Proof, ProveError> {
         let (found, expected) = (wires.len(), self.key.wires as usize);
         if found != expected {
             return Err(ProveError::Wires { found, expected });
@@ -166,11 +162,11 @@ impl Prover {
     /// # Errors
     ///
     /// [`ProveError`].
-    pub fn prove_constraints<R: RngCore + CryptoRng>(
+    pub fn prove_constraints(
         &self,
         r1cs: &R1cs,
         wires: &[Fr],
-        random: &mut R,
+        random: &mut dyn CryptoRngCore,
     ) -> Result<Proof, ProveError> {
         if r1cs.wires != self.key.wires || r1cs.public() as usize != self.key.public() {
             return Err(ProveError::ForeignConstraints);

@@ -10,8 +10,9 @@
 //! depends on it.
 
 use super::{R1cs, Term, canonical};
-use crate::digest::{Digest, Hasher};
+use crate::digest::Digest;
 use bn254::curve::write_plain;
+use sha2::{Digest as _, Sha256};
 
 const TAG: &[u8] = b"keyproof circuit 1\n";
 
@@ -19,11 +20,11 @@ impl R1cs {
     /// Returns the digest of the constraints.
     #[must_use]
     pub fn digest(&self) -> Digest {
-        let mut hasher = Hasher::default();
+        let mut hasher = Sha256::new();
         hasher.update(TAG);
-        hasher.update(&self.wires.to_le_bytes());
-        hasher.update(&self.public().to_le_bytes());
-        hasher.update(&(self.constraints() as u64).to_le_bytes());
+        hasher.update(self.wires.to_le_bytes());
+        hasher.update(self.public().to_le_bytes());
+        hasher.update((self.constraints() as u64).to_le_bytes());
         let mut bytes = Vec::new();
         for matrix in [&self.a, &self.b, &self.c] {
             for row in matrix.rows() {
@@ -32,7 +33,7 @@ impl R1cs {
                 hasher.update(&bytes);
             }
         }
-        hasher.finish()
+        Digest(hasher.finalize().into())
     }
 }
 

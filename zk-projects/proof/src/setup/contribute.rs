@@ -31,8 +31,8 @@
 use ark_bn254::{Fr, G1Affine, G2Affine};
 use ark_ec::CurveGroup;
 use ark_ff::Field;
-use ark_std::rand::{CryptoRng, RngCore};
 use blake2::{Blake2b512, Digest};
+use rand_chacha::rand_core::CryptoRngCore;
 use zeroize::Zeroizing;
 
 use crate::key::{Contribution, ProvingKey};
@@ -51,10 +51,10 @@ use ptau::source::Source;
 /// # Errors
 ///
 /// [`CeremonyError::Name`].
-pub fn contribute<R: RngCore + CryptoRng>(
+pub fn contribute(
     key: &mut ProvingKey,
     name: Option<&str>,
-    random: &mut R,
+    random: &mut dyn CryptoRngCore,
 ) -> Result<[u8; 64], CeremonyError> {
     let name = checked_name(name)?;
     let secret = secret(random);
@@ -109,7 +109,7 @@ pub(super) fn record(
     for contribution in &key.ceremony.contributions {
         transcript.absorb(contribution);
     }
-    let transcript = transcript.of_next(g1_s, g1_sx);
+    let transcript = transcript.for_next(g1_s, g1_sx);
     let g2_sp = random::hash_to_g2(&transcript);
     key.delta_g1 = (key.delta_g1 * secret).into_affine();
     key.verifying.delta_g2 = (key.verifying.delta_g2 * secret).into_affine();
@@ -143,7 +143,7 @@ impl Transcript {
 
     /// Returns the transcript hash for the next contribution, whose proof of knowledge has the
     /// points `g1_s` and `g1_sx`.
-    pub(crate) fn of_next(&self, g1_s: G1Affine, g1_sx: G1Affine) -> [u8; 64] {
+    pub(crate) fn for_next(&self, g1_s: G1Affine, g1_sx: G1Affine) -> [u8; 64] {
         let mut hash = self.0.clone();
         absorb(&mut hash, &[g1_s, g1_sx]);
         hash.finalize().into()
@@ -189,15 +189,15 @@ mod tests {
             for record in records {
                 transcript.absorb(record);
             }
-            transcript.of_next(one, one)
+            transcript.for_next(one, one)
         };
         let mut transcripts = vec![
             after(0, &[]),
             after(1, &[]),
             after(0, std::slice::from_ref(&record)),
             after(0, &[record.clone(), record.clone()]),
-            Transcript::new(&[0; 64]).of_next(two, one),
-            Transcript::new(&[0; 64]).of_next(one, two),
+            Transcript::new(&[0; 64]).for_next(two, one),
+            Transcript::new(&[0; 64]).for_next(one, two),
         ];
         let changes: [fn(&mut Contribution, G1Affine); 5] = [
             |record, two| record.delta_after = two,

@@ -13,7 +13,7 @@
 
 use ark_bn254::Fr;
 use ark_ff::{FftField, Field, One, batch_inversion};
-use ark_std::rand::{CryptoRng, RngCore};
+use rand_chacha::rand_core::CryptoRngCore;
 use zeroize::Zeroizing;
 
 use super::basis::{Basis, Known};
@@ -34,9 +34,9 @@ pub const CONTRIBUTOR: &str = "local setup";
 /// # Errors
 ///
 /// [`SetupError::TooLarge`], [`SetupError::Wires`].
-pub fn insecure_setup<R: RngCore + CryptoRng>(
+pub fn insecure_setup(
     r1cs: &R1cs,
-    random: &mut R,
+    random: &mut dyn CryptoRngCore,
 ) -> Result<ProvingKey, SetupError> {
     let domain = 1 << domain_log2(r1cs)?;
     let [tau, alpha, beta, delta] = [(); 4].map(|()| secret(random));

@@ -25,7 +25,7 @@
 
 use ark_bn254::{G1Affine, G2Affine};
 use ark_ec::{AffineRepr, CurveGroup};
-use ark_std::rand::{CryptoRng, RngCore};
+use rand_chacha::rand_core::CryptoRngCore;
 
 use super::contribute::Transcript;
 use super::{SetupError, circuit};
@@ -113,11 +113,11 @@ pub enum Problem {
 /// # Errors
 ///
 /// The first error that is found.
-pub fn verify<R: RngCore + CryptoRng>(
+pub fn verify(
     key: &ProvingKey,
     r1cs: &R1cs,
     ptau: &Ptau<'_>,
-    random: &mut R,
+    random: &mut dyn CryptoRngCore,
     progress: &dyn Progress,
 ) -> Result<(), InvalidKey> {
     if key.ceremony.contributions.is_empty() {
@@ -182,7 +182,7 @@ fn contribution_follows(
     progress: &dyn Progress,
 ) -> Result<(), Problem> {
     let Contribution { g1_s, g1_sx, .. } = *contribution;
-    if contribution.transcript != before.of_next(g1_s, g1_sx) {
+    if contribution.transcript != before.for_next(g1_s, g1_sx) {
         return Err(Problem::Transcript);
     }
     if !contribution.g2_spx.in_subgroup() {
@@ -245,11 +245,11 @@ fn first_difference(key: &ProvingKey, start: &ProvingKey) -> Option<&'static str
 
 /// Returns whether `points[i] * delta == at_start[i]` for all i. Checks a random linear combination
 /// instead of each point.
-fn is_over_delta<R: RngCore + CryptoRng>(
+fn is_over_delta(
     points: &[G1Affine],
     at_start: &[G1Affine],
     delta_g2: G2Affine,
-    random: &mut R,
+    random: &mut dyn CryptoRngCore,
 ) -> bool {
     let weights = weights(points.len(), random);
     let sum = |points| msm(points, &weights).into_affine();

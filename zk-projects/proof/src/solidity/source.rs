@@ -1,9 +1,6 @@
-//! The template of the contract: Solidity text around a key's words.
+//! Fills `templates/verifier.sol` with a key, and checks the names in it.
 
-use std::fmt::Write as _;
-
-use ark_bn254::{Fq, Fr};
-use ark_ff::{BigInteger, Field, PrimeField};
+use askama::Template;
 
 use super::{Abi, ExportError, FIXED_WORDS, MAX_NAMED, Word};
 
@@ -47,180 +44,49 @@ pub(super) fn render(
     let named_points = if in_array { 0 } else { names.len() };
     let constants = FIXED.iter().map(|name| (*name).to_owned());
     let points = (0..=named_points).flat_map(|i| [format!("IC{i}_X"), format!("IC{i}_Y")]);
-    let constants: Vec<String> = constants.chain(points).collect();
-    let declare = |(name, word)| format!("    uint256 private constant {name} = {};\n", hex(word));
-    let declared: String = constants.iter().zip(key).map(declare).collect();
-    let interface = match abi {
-        Abi::Reverting => &REVERTING,
-        Abi::Snarkjs => &SNARKJS,
+    let mut key = key.iter().map(hex);
+    let source = Source {
+        contract: contract_name(contract)?,
+        reverts: abi == Abi::Reverting,
+        names,
+        in_array,
+        constants: constants.chain(points).zip(&mut key).collect(),
+        table: key.collect(),
+        setup: hex(setup),
     };
-    let inputs = match in_array {
-        true => Inputs::in_array(&names, &key[constants.len()..], &constants, interface),
-        false => Inputs::named(&names, &constants),
-    };
-    Ok(TEMPLATE
-        .replace("{notice}", interface.notice)
-        .replace("{errors}", interface.errors)
-        .replace("{selectors}", interface.selectors)
-        .replace("{function}", interface.function)
-        .replace("{proof}", interface.proof)
-        .replace("{verdict}", interface.verdict)
-        .replace("{generic}", interface.generic)
-        .replace("{count}", &names.len().to_string())
-        .replace("{names}", &inputs.names)
-        .replace("{arguments}", &inputs.arguments)
-        // Solidity has no arrays of length 0.
-        .replace("{length}", &names.len().max(1).to_string())
-        .replace("{contract}", &contract_name(contract)?)
-        .replace("{last}", &hex(&bytes((-Fr::ONE).into_bigint())))
-        .replace("{q}", &hex(&bytes(Fq::MODULUS)))
-        .replace("{setup}", &hex(setup))
-        .replace("{constants}", &(declared + &inputs.table))
-        .replace("{documented}", &inputs.documented)
-        .replace("{parameters}", &inputs.parameters)
-        .replace("{load}", inputs.load)
-        .replace("{checks}", &inputs.checks)
-        .replace("{sum}", &inputs.sum)
-        .replace("{hash}", &inputs.hash))
+    Ok(format!("{source}\n"))
 }
 
-/// The parts of the contract that depend on how the public inputs are passed.
-#[derive(Default)]
-struct Inputs {
-    /// Declaration of the table with the inputs' points.
-    table: String,
-    /// Statements that copy the table to memory.
-    load: &'static str,
-    documented: String,
-    parameters: String,
-    /// The names of these parameters, each after a comma.
-    names: String,
-    /// The arguments for these parameters, from the array `inputs`.
-    arguments: String,
-    /// Code that checks that each input is below r.
-    checks: String,
-    /// Code that adds each input times its point to the sum.
-    sum: String,
-    /// Code that writes the hash of the key to address 0.
-    hash: String,
+/// The variables of the template. Words are hexadecimal digits without a prefix.
+#[derive(Template)]
+#[template(path = "verifier.sol", escape = "none")]
+struct Source {
+    contract: String,
+    /// Whether the interface is [`Abi::Reverting`].
+    reverts: bool,
+    /// The names of the public inputs.
+    names: Vec<String>,
+    /// Whether the inputs are one array, over which the code loops. Otherwise each input has its
+    /// own argument and constants.
+    in_array: bool,
+    /// The first words of the key, with their names.
+    constants: Vec<(String, String)>,
+    /// The remaining words: the points of the inputs in the array.
+    table: Vec<String>,
+    /// The word that says how the key was created.
+    setup: String,
 }
 
-impl Inputs {
-    /// Returns code for a few inputs: each has its own argument and constants, and there are no
-    /// loops.
-    fn named(names: &[String], constants: &[String]) -> Self {
-        let parameter = |name| format!(", uint256 {name}");
-        let add = |(point, name)| {
-            format!(
-                "            mstore(0x1c0, IC{point}_X)
-            mstore(0x1e0, IC{point}_Y)
-            mstore(0x200, {name})
-            ok := and(ok, staticcall(gas(), 7, 0x1c0, 0x60, 0x1c0, 0x40))
-            ok := and(ok, staticcall(gas(), 6, 0x180, 0x80, 0x180, 0x40))
-"
-            )
-        };
-        let store = |(index, name)| format!("            mstore({:#x}, {name})\n", 32 * index);
-        let stored: String = (0_usize..).zip(constants).map(store).collect();
-        let length = 32 * constants.len();
-        let arguments: String = (0..names.len())
-            .map(|index| format!(", inputs[{index}]"))
-            .collect();
-        Self {
-            names: names.iter().map(|name| format!(", {name}")).collect(),
-            arguments,
-            parameters: names.iter().map(parameter).collect(),
-            checks: checks(names),
-            sum: (1_usize..).zip(names).map(add).collect(),
-            hash: format!("{stored}            mstore(0, keccak256(0, {length:#x}))\n"),
-            ..Self::default()
-        }
+impl Source {
+    /// Returns one condition for all named inputs, so that a valid call needs only one branch.
+    fn any_input_too_large(&self) -> Option<String> {
+        let conditions = self.names.iter().map(|name| format!("gt({name}, LAST)"));
+        conditions.reduce(|any, next| format!("or({any}, {next})"))
     }
-
-    /// Returns code for any number of inputs: they are one array, their `points` are one table, and
-    /// the code has loops.
-    fn in_array(
-        names: &[String],
-        points: &[Word],
-        constants: &[String],
-        interface: &Interface,
-    ) -> Self {
-        let count = names.len();
-        let row = |word| format!("\n        hex\"{}\"", &hex(word)[2..]);
-        let rows: String = points.iter().map(row).collect();
-        let each =
-            format!("            for {{ let i := 0 }} lt(i, {count}) {{ i := add(i, 1) }} {{");
-        let store =
-            |(index, name)| format!("            mstore(add(key, {:#x}), {name})\n", 32 * index);
-        let stored: String = (0_usize..).zip(constants).map(store).collect();
-        let (before, length) = (32 * constants.len(), 32 * (constants.len() + points.len()));
-        Self {
-            table: format!(
-                "    // IC1 to IC{count}: x, then y.\n    bytes private constant IC ={rows};\n"
-            ),
-            load: "        // Copy the table to memory, after the first 0x300 bytes.
-        assembly { mstore(0x40, 0x300) }
-        bytes memory ic = IC;
-",
-            documented: format!("    /// @param inputs {}.\n", names.join(", ")),
-            parameters: format!(", uint256[{count}] calldata inputs"),
-            names: ", inputs".to_owned(),
-            arguments: ", inputs".to_owned(),
-            checks: format!(
-                "{each}
-                if gt(calldataload(add(inputs, shl(5, i))), LAST) {{ {} }}
-            }}
-",
-                interface.not_in_field
-            ),
-            sum: format!(
-                "{each}
-                let point := add(ic, shl(6, i))
-                mstore(0x1c0, mload(add(point, 0x20)))
-                mstore(0x1e0, mload(add(point, 0x40)))
-                mstore(0x200, calldataload(add(inputs, shl(5, i))))
-                ok := and(ok, staticcall(gas(), 7, 0x1c0, 0x60, 0x1c0, 0x40))
-                ok := and(ok, staticcall(gas(), 6, 0x180, 0x80, 0x180, 0x40))
-            }}
-"
-            ),
-            hash: format!(
-                "            let key := sub(add(ic, 0x20), {before:#x})\n{stored}            mstore(0, keccak256(key, {length:#x}))\n"
-            ),
-        }
-    }
-}
-
-/// Returns the code that checks that each input is below r. A single condition finds out whether
-/// any input is too large. The code searches for the index of this input only if the condition is
-/// true.
-fn checks(values: &[String]) -> String {
-    let mut all = values.iter().map(|value| format!("gt({value}, LAST)"));
-    let Some(first) = all.next() else {
-        return String::new();
-    };
-    let any = all.fold(first, |any, next| format!("or({any}, {next})"));
-    let mut text = format!("            if {any} {{\n                mstore(0, NOT_IN_FIELD)\n");
-    for (index, value) in values.iter().enumerate().rev() {
-        writeln!(
-            text,
-            "                if gt({value}, LAST) {{ mstore(4, {index}) }}"
-        )
-        .expect("a string takes text");
-    }
-    text.push_str("                revert(0, 0x24)\n            }\n");
-    text
 }
 
 fn hex(word: &Word) -> String {
-    word.iter().fold("0x".to_owned(), |mut text, byte| {
-        write!(text, "{byte:02x}").expect("a string takes text");
-        text
-    })
-}
-
-fn bytes(number: ark_ff::BigInt<4>) -> Word {
-    number.to_bytes_be().try_into().expect("four limbs")
+    word.map(|byte| format!("{byte:02x}")).concat()
 }
 
 /// Converts a name to camel case. Fails if the result is not a valid name in Solidity.
@@ -268,164 +134,3 @@ fn contract_name(name: &str) -> Result<String, ExportError> {
     }
     Ok(name.to_owned())
 }
-
-/// The parts of the contract that depend on its [`Abi`].
-struct Interface {
-    notice: &'static str,
-    errors: &'static str,
-    selectors: &'static str,
-    /// The head of the function that verifies.
-    function: &'static str,
-    /// Code that defines `proof`, the position of the proof in the calldata, unless it is an
-    /// argument.
-    proof: &'static str,
-    /// Code that ends the call if the input with the index `i` is not below r.
-    not_in_field: &'static str,
-    /// Code that ends the call after the pairing.
-    verdict: &'static str,
-    /// The functions of `IVerifier`, whose signatures do not depend on the key.
-    generic: &'static str,
-}
-
-const REVERTING: Interface = Interface {
-    notice: "/// @notice `verify` returns if the proof is valid for the public inputs and reverts otherwise. `setup` returns how the key was
-///         created: a person who created the key alone can forge proofs.
-",
-    errors: "    /// A public input is not below the order r of the group.
-    error InputNotInField(uint256 index);
-    /// A precompile failed: a point of the proof is invalid, or gas ran out.
-    error PrecompileFailed();
-    /// The points of the proof are valid, but the proof is not valid for the public inputs.
-    error ProofRejected();
-    /// The proof does not have 256 bytes, or the number of public inputs is wrong.
-    error WrongLength();
-
-",
-    selectors: "    /// Selectors of the errors, padded to 32 bytes.
-    uint256 private constant NOT_IN_FIELD = 0x98664c3700000000000000000000000000000000000000000000000000000000;
-    uint256 private constant FAILED = 0x84e8169200000000000000000000000000000000000000000000000000000000;
-    uint256 private constant REJECTED = 0xc3b0d8cd00000000000000000000000000000000000000000000000000000000;
-",
-    function: "    /// @param proof A (x, y), B (x imaginary, x real, y imaginary, y real), C (x, y).
-{documented}    function verify(uint256[8] calldata proof{parameters}) external view {
-        verifyAndReturn(proof{names});
-    }
-
-    /// Ends the whole call, and not only this function. It is private so that a derived contract cannot call it.
-    function verifyAndReturn(uint256[8] calldata proof{parameters}) private view {
-",
-    proof: "",
-    not_in_field: "mstore(0, NOT_IN_FIELD) mstore(4, i) revert(0, 0x24)",
-    verdict: "            // On a chain without the precompile, the call succeeds but returns no data.
-            if iszero(and(ok, eq(returndatasize(), 0x20))) {
-                mstore(0, FAILED)
-                revert(0, 4)
-            }
-            if iszero(eq(mload(0), 1)) {
-                mstore(0, REJECTED)
-                revert(0, 4)
-            }
-            return(0, 0)
-",
-    generic: "
-    /// Verifies like the function above, with the signature of `IVerifier`, which is the same for all keys and proof systems.
-    function verify(bytes calldata proof, uint256[] calldata publicInputs) external view {
-        if (proof.length != 0x100 || publicInputs.length != {count}) revert WrongLength();
-        uint256[8] calldata points;
-        uint256[{length}] calldata inputs;
-        assembly {
-            points := proof.offset
-            inputs := publicInputs.offset
-        }
-        verifyAndReturn(points{arguments});
-    }
-
-    /// Returns the number of public inputs.
-    function publicInputCount() external pure returns (uint256) {
-        return {count};
-    }
-",
-};
-
-const SNARKJS: Interface = Interface {
-    notice: "/// @notice `verifyProof` has the interface of snarkjs' verifiers. The caller must check its result. `setup` returns how the key was
-///         created: a person who created the key alone can forge proofs.
-",
-    errors: "",
-    selectors: "",
-    function: "    /// Returns true if the proof is valid for the public inputs.
-    /// @param b The imaginary part of each coordinate comes first.
-{documented}    function verifyProof(uint256[2] calldata a, uint256[2][2] calldata b, uint256[2] calldata c{parameters})
-        external view returns (bool)
-    {
-        b; c; // The code reads them through `proof`.
-",
-    proof: "            // The function is external, so b and c follow a in the calldata.
-            let proof := a
-",
-    not_in_field: "mstore(0, 0) return(0, 0x20)",
-    verdict: "            // On a chain without the precompile, the call succeeds but returns no data.
-            mstore(0, and(and(ok, eq(returndatasize(), 0x20)), eq(mload(0), 1)))
-            return(0, 0x20)
-",
-    generic: "",
-};
-
-const TEMPLATE: &str = "\
-// SPDX-License-Identifier: MIT OR Apache-2.0
-pragma solidity ^0.8.20;
-
-/// @title Verifier of Groth16 proofs over BN254 for one key
-{notice}/// @dev Checks e(-A, B) e(alpha, beta) e(IC0 + sum of input_i IC_i, gamma) e(C, delta) = 1. The precompiles of EIP-196 and EIP-197
-///      refuse coordinates that are not below q and points that are not on the curve or, in G2, not in the subgroup.
-///      Do not use a proof as an identifier: anyone can turn a valid proof into other valid proofs of the same inputs.
-contract {contract} {
-{errors}    /// The largest valid public input: r - 1.
-    uint256 private constant LAST = {last};
-    /// The modulus of the coordinates.
-    uint256 private constant Q = {q};
-{selectors}    bytes32 private constant SETUP = {setup};
-
-    // The verification key. X1 and Y1 are imaginary parts, which EIP-197 expects first.
-{constants}
-{function}{load}        // This block never returns to Solidity code, so it can overwrite memory from address 0 on:
-        // 0x000 -A, 0x040 B; 0x0c0 alpha, 0x100 beta; 0x180 sum, 0x1c0 gamma; 0x240 C, 0x280 delta.
-        assembly {
-{proof}{checks}            let ok := 1
-            mstore(0x180, IC0_X)
-            mstore(0x1a0, IC0_Y)
-{sum}            calldatacopy(0, proof, 0xc0)
-            // Negate A. If y is larger than q, the result is not below q (modulo 2^256), and the precompile fails.
-            mstore(0x20, sub(Q, mload(0x20)))
-            mstore(0x0c0, ALPHA_X)
-            mstore(0x0e0, ALPHA_Y)
-            mstore(0x100, BETA_X1)
-            mstore(0x120, BETA_X0)
-            mstore(0x140, BETA_Y1)
-            mstore(0x160, BETA_Y0)
-            mstore(0x1c0, GAMMA_X1)
-            mstore(0x1e0, GAMMA_X0)
-            mstore(0x200, GAMMA_Y1)
-            mstore(0x220, GAMMA_Y0)
-            calldatacopy(0x240, add(proof, 0xc0), 0x40)
-            mstore(0x280, DELTA_X1)
-            mstore(0x2a0, DELTA_X0)
-            mstore(0x2c0, DELTA_Y1)
-            mstore(0x2e0, DELTA_Y0)
-            ok := and(ok, staticcall(gas(), 8, 0, 0x300, 0, 0x20))
-{verdict}        }
-    }
-{generic}
-    /// Returns the Keccak-256 hash of the key: of alpha, beta, gamma, delta and all IC points.
-    function keyHash() external pure returns (bytes32) {
-{load}        assembly {
-{hash}            return(0, 0x20)
-        }
-    }
-
-    /// Returns how the key was created, as ASCII text.
-    function setup() external pure returns (bytes32) {
-        return SETUP;
-    }
-}
-";

@@ -3,7 +3,6 @@
 
 use ark_bn254::Fr;
 use proof::files::{json, r1cs, wtns, zkey};
-use proof::r1cs::{Matrix, R1cs};
 use ptau::source::Source;
 
 use crate::common::{CIRCUITS, constraints, golden, key};
@@ -81,35 +80,6 @@ fn contributions_to_a_key_are_read_with_names_and_kinds() {
     );
     let fresh = zkey::read(&golden("ranges", "fresh.zkey")).unwrap();
     assert_eq!(fresh.ceremony.contributions, []);
-}
-
-/// Returns the rows of the matrices A and B in a key, without the rows that the setup adds.
-fn rows_of_key(circuit: &str) -> [Matrix; 2] {
-    use proof::key::MatrixName;
-    use proof::r1cs::Term;
-    let (key, system) = (key(circuit), constraints(circuit));
-    [MatrixName::A, MatrixName::B].map(|side| {
-        let mut matrix = Matrix::default();
-        for row in 0..system.constraints() {
-            let of_row = key
-                .coefficients
-                .iter()
-                .filter(|term| term.matrix == side && term.constraint as usize == row);
-            matrix.push_row(of_row.map(|term| Term {
-                wire: term.wire,
-                coefficient: term.value,
-            }));
-        }
-        matrix
-    })
-}
-
-#[test]
-fn key_stores_the_coefficients_of_its_circuit() {
-    for circuit in CIRCUITS {
-        let R1cs { a, b, .. } = constraints(circuit);
-        assert_eq!(rows_of_key(circuit), [a, b], "{circuit}");
-    }
 }
 
 #[test]

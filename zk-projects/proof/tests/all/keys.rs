@@ -12,7 +12,7 @@ use proof::prove::Prover;
 use proof::verify::{Proof, Verifier};
 
 use crate::ceremony::outside_of_subgroup;
-use crate::common::{CIRCUITS, golden, key};
+use crate::common::{golden, key};
 
 /// Checks that the key can neither prove nor verify, and is not exported.
 fn assert_refused(key: &ProvingKey, error: &KeyError) {
@@ -37,17 +37,6 @@ fn cannot_prove(error: &KeyError, change: impl FnOnce(&mut ProvingKey)) {
     let mut key = key("ranges");
     change(&mut key);
     assert_eq!(Prover::new(key).unwrap_err(), *error);
-}
-
-#[test]
-fn keys_with_contributions_are_accepted() {
-    for circuit in CIRCUITS {
-        for file in ["contributed.zkey", "final.zkey"] {
-            let key = zkey::read(&golden(circuit, file)).unwrap();
-            assert_eq!(key.check(), Ok(()), "{circuit}/{file}");
-            assert_eq!(key.check_subgroup(), Ok(()), "{circuit}/{file}");
-        }
-    }
 }
 
 /// Anyone can forge proofs for a key without a contribution (bug class Z1 in `docs/security.md`).

@@ -136,9 +136,6 @@ fn proof_with_invalid_points_is_refused_before_pairing() {
         ..proof
     };
     assert_eq!(verify(shifted), refused("B", EncodingError::NotInSubgroup));
-    let one_of_many = verifier.verify_all(&[(&public, proof), (&public, outside)], &mut seeded(1));
-    let second = refused("B", EncodingError::NotInSubgroup).map_err(|error| (1, error));
-    assert_eq!(one_of_many, second);
 }
 
 /// An attacker who has a proof can create other proofs of the same inputs without the witness (bug
@@ -179,38 +176,4 @@ fn each_proof_is_blinded_by_two_fresh_independent_numbers() {
         assert_eq!(proof.a * r, plain_a);
         assert_eq!(proof.b, (plain_b + delta * s) * r);
     }
-}
-
-#[test]
-fn batch_verification_returns_the_first_invalid_proof() {
-    let prover = Prover::new(key("multiplier")).unwrap();
-    let verifier = prover.verifier();
-    let proofs: Vec<_> = (1..=3_u64)
-        .map(|a| {
-            let wires = [1, a * 5, a, 5].map(Fr::from);
-            (
-                prover.public(&wires).to_vec(),
-                prover.prove(&wires, &mut seeded(a)).unwrap(),
-            )
-        })
-        .collect();
-    let mut all: Vec<_> = proofs
-        .iter()
-        .map(|(public, proof)| (public.as_slice(), *proof))
-        .collect();
-    assert_eq!(verifier.verify_all(&all, &mut seeded(9)), Ok(()));
-    assert_eq!(verifier.verify_all(&[], &mut seeded(9)), Ok(()));
-    // Invalidate two proofs so that their errors would cancel if the equations were multiplied
-    // without random factors.
-    all[1].1.c = (all[1].1.c + key("multiplier").delta_g1).into_affine();
-    all[2].1.c = (all[2].1.c - key("multiplier").delta_g1).into_affine();
-    let rejected = Err((1, VerifyError::Rejected));
-    assert_eq!(verifier.verify_all(&all, &mut seeded(9)), rejected);
-    all.truncate(1);
-    let inputs = VerifyError::Inputs {
-        found: 0,
-        expected: 1,
-    };
-    all.push((&[], all[0].1));
-    assert_eq!(verifier.verify_all(&all, &mut seeded(9)), Err((1, inputs)));
 }

@@ -52,7 +52,7 @@ fn snarkjs_proves_and_verifies_with_our_key_and_witness() {
     };
     let ours = setup::insecure_setup(&constraints(CIRCUIT), &mut seeded(2)).unwrap();
     let wires = witness(CIRCUIT);
-    zkey::write(&ours, snarkjs.create("ours.zkey")).unwrap();
+    zkey::write(&ours, &mut snarkjs.create("ours.zkey")).unwrap();
     wtns::write(&wires, snarkjs.create("ours.wtns")).unwrap();
 
     snarkjs.succeeds("zkey export verificationkey ours.zkey verification_key.json");

@@ -22,7 +22,7 @@ fn read_key(snarkjs: &Snarkjs, file: &str) -> ProvingKey {
 fn change_key(snarkjs: &Snarkjs, from: &str, to: &str, change: impl FnOnce(&mut ProvingKey)) {
     let mut key = read_key(snarkjs, from);
     change(&mut key);
-    zkey::write(&key, snarkjs.create(to)).unwrap();
+    zkey::write(&key, &mut snarkjs.create(to)).unwrap();
 }
 
 #[test]

@@ -7,7 +7,7 @@
 //! own. On other processors, the module calls `ark-ff`.
 
 #[cfg(any(test, target_family = "wasm"))]
-mod narrow;
+mod wasm;
 #[cfg(target_arch = "x86_64")]
 mod x86;
 
@@ -116,11 +116,7 @@ mod tests {
         fn check<M: MontConfig<4>>(samples: &[Fp256<MontBackend<M, 4>>]) {
             for a in samples {
                 for b in samples {
-                    let results = [
-                        narrow::sum(a, b),
-                        narrow::difference(a, b),
-                        narrow::product(a, b),
-                    ];
+                    let results = [wasm::sum(a, b), wasm::difference(a, b), wasm::product(a, b)];
                     assert_eq!(results, [*a + b, *a - b, *a * b]);
                 }
             }

@@ -43,61 +43,10 @@ pub(super) fn directions(
         .map(|r| gradient(r, witness, &is_open));
     let open: BTreeSet<u32> = (1..system.wires).filter(|wire| is_open(*wire)).collect();
     let (rows, open) = settle_single(rows.collect(), open);
-    let (pivots, _) = eliminate(rows)?;
+    let pivots = eliminate(rows)?;
     let pivot_wires: BTreeSet<u32> = pivots.iter().map(|(wire, _)| *wire).collect();
     let free = open.difference(&pivot_wires).take(MAX_VECTORS);
     Some(free.map(|wire| direction(*wire, &pivots)).collect())
-}
-
-/// Returns the indexes of the relations that are redundant near the witness: to first order, they
-/// follow from the other relations. Here the inputs can change too. Returns `None` if the search
-/// takes too much work.
-pub(super) fn dependent(system: &System, witness: &[Fr]) -> Option<Vec<u32>> {
-    let rows = system
-        .relations
-        .iter()
-        .map(|r| gradient(r, witness, &|wire| wire != 0));
-    let rows: Vec<(u32, Lc)> = (0..).zip(rows).filter(|(_, row)| !row.is_empty()).collect();
-    let (indices, rows): (Vec<u32>, Vec<Lc>) = without_independent(rows).into_iter().unzip();
-    let (_, nothing) = eliminate(rows)?;
-    let mut dependent: Vec<u32> = nothing.into_iter().map(|row| indices[row]).collect();
-    dependent.sort_unstable();
-    Some(dependent)
-}
-
-/// Removes each row that contains a wire which no other row contains, and repeats this for the
-/// remaining rows. A removed row is linearly independent of the other rows.
-fn without_independent(rows: Vec<(u32, Lc)>) -> Vec<(u32, Lc)> {
-    let mut uses: BTreeMap<u32, BTreeSet<usize>> = BTreeMap::new();
-    for (at, (_, row)) in rows.iter().enumerate() {
-        for (wire, _) in row {
-            uses.entry(*wire).or_default().insert(at);
-        }
-    }
-    let mut is_kept = vec![true; rows.len()];
-    let mut ready: Vec<usize> = uses
-        .values()
-        .filter(|users| users.len() == 1)
-        .flatten()
-        .copied()
-        .collect();
-    while let Some(at) = ready.pop() {
-        if !std::mem::replace(&mut is_kept[at], false) {
-            continue;
-        }
-        for (wire, _) in &rows[at].1 {
-            let users = uses.get_mut(wire).expect("every wire is in the table");
-            users.remove(&at);
-            if users.len() == 1 {
-                ready.extend(users.iter());
-            }
-        }
-    }
-    let kept = rows
-        .into_iter()
-        .zip(is_kept)
-        .filter(|(_, is_kept)| *is_kept);
-    kept.map(|(row, _)| row).collect()
 }
 
 /// Returns the derivatives of a relation at the witness with respect to each wire that `is_open`
@@ -156,9 +105,9 @@ fn settle_single(rows: Vec<Lc>, mut open: BTreeSet<u32>) -> (Vec<Lc>, BTreeSet<u
 type Pivot = (u32, Lc);
 
 /// Brings the rows into echelon form. Returns the pivots in order (no row contains an earlier
-/// pivot), and the indexes of the rows that became zero. Returns `None` if this takes too much
+/// pivot). Returns `None` if this takes too much
 /// work.
-fn eliminate(rows: Vec<Lc>) -> Option<(Vec<Pivot>, Vec<usize>)> {
+fn eliminate(rows: Vec<Lc>) -> Option<Vec<Pivot>> {
     let mut queue: BTreeSet<(usize, usize)> = BTreeSet::new();
     let mut uses: BTreeMap<u32, BTreeSet<usize>> = BTreeMap::new();
     for (index, row) in rows.iter().enumerate() {
@@ -168,14 +117,13 @@ fn eliminate(rows: Vec<Lc>) -> Option<(Vec<Pivot>, Vec<usize>)> {
         }
     }
     let mut rows = rows;
-    let (mut pivots, mut nothing) = (Vec::new(), Vec::new());
+    let mut pivots = Vec::new();
     let mut work = 0;
     while let Some((_, index)) = queue.pop_first() {
         let row = std::mem::take(&mut rows[index]);
         // Choose the wire that occurs in the fewest rows, because the elimination then adds the
         // fewest entries to other rows.
         let Some(&(wire, k)) = row.iter().min_by_key(|(wire, _)| uses[wire].len()) else {
-            nothing.push(index);
             continue;
         };
         for (wire, _) in &row {
@@ -208,7 +156,7 @@ fn eliminate(rows: Vec<Lc>) -> Option<(Vec<Pivot>, Vec<usize>)> {
         }
         pivots.push((wire, row));
     }
-    Some((pivots, nothing))
+    Some(pivots)
 }
 
 /// Returns the vector of the kernel in which the wire `free` changes by one, and all other wires

@@ -91,7 +91,7 @@ pub struct AuditOptions {
 impl AuditOptions {
     /// Returns the options for a statement: the names and ranges of its public inputs.
     #[must_use]
-    pub fn of_statement<S: Statement>() -> Self {
+    pub fn from_statement<S: Statement>() -> Self {
         let inputs = || (1..).zip(S::PUBLIC_INPUTS);
         Self {
             names: inputs()
@@ -265,27 +265,6 @@ fn mentioned_names(
     }
     let named = |wire| Some((wire, names.get(&wire)?.clone()));
     wires.into_iter().filter_map(named).collect()
-}
-
-/// Returns constraints whose removal changes nothing near a witness, because the other constraints
-/// imply them to first order. `None` if the search takes too long.
-///
-/// A redundant constraint costs time. It may also be a sign that its author meant another
-/// constraint.
-///
-/// # Errors
-///
-/// [`AuditError`].
-pub fn redundant(r1cs: &R1cs, witness: &[Fr]) -> Result<Option<Vec<Finding>>, AuditError> {
-    let system = System::new(r1cs, &AuditOptions::default())?;
-    check_witness(r1cs, witness)?;
-    let finding = |relation| {
-        let explanation = "near this witness the other constraints imply it, so it can be removed";
-        let constraints = vec![system.constraint(relation)];
-        Finding::new(FindingKind::Redundant, Vec::new(), constraints, explanation)
-    };
-    let dependent = kernel::dependent(&system, &system.extended(witness));
-    Ok(dependent.map(|relations| relations.into_iter().map(finding).collect()))
 }
 
 fn check_witness(r1cs: &R1cs, witness: &[Fr]) -> Result<(), AuditError> {

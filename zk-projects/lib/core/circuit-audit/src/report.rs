@@ -1,5 +1,4 @@
-//! The report of an audit, as JSON and as text. Names in JSON stay the same as in earlier versions,
-//! so some differ from the names in the code.
+//! The report of an audit, as JSON and as text. Some names in JSON differ from those in the code.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -47,8 +46,6 @@ pub enum FindingKind {
     RangeNotEnforced,
     /// A constraint that never holds.
     ConstantConstraint,
-    /// A constraint whose removal changes nothing near the witness.
-    Redundant,
 }
 
 /// A fault that the audit found.
@@ -403,7 +400,6 @@ impl fmt::Display for FindingKind {
             Self::UnboundedComparison => "comparison without range check",
             Self::IgnoredComparison => "ignored comparison",
             Self::SecondSecret => "second secret",
-            Self::Redundant => "redundant constraint",
         })
     }
 }

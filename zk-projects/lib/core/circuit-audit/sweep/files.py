@@ -94,7 +94,7 @@ def audit(program, r1cs, witness):
     """Returns the report of the audit. If the audit calls the circuit underconstrained, checks its second witness."""
     second = r1cs.with_name("second.wtns")
     second.unlink(missing_ok=True)
-    command = [program, "--json", "audit", "--r1cs", r1cs]
+    command = [program, "--json", "audit", r1cs]
     if witness.exists():
         command += ["--wtns", witness, "--second-wtns", second]
     ended = subprocess.run(command, capture_output=True, text=True)

@@ -63,7 +63,7 @@ impl Variable {
     }
 
     /// Combines bits into a number, least significant bit first.
-    pub fn of_bits<'a>(bits: impl IntoIterator<Item = &'a Self>) -> Self {
+    pub fn from_bits<'a>(bits: impl IntoIterator<Item = &'a Self>) -> Self {
         let (mut number, mut weight) = (Self::constant(Fr::ZERO), Fr::ONE);
         for bit in bits {
             number.add_multiple(bit, weight);
@@ -249,7 +249,7 @@ impl CircuitBuilder {
             "allocate all private inputs before the first computed variable"
         );
         self.private_inputs.set(count + 1);
-        self.private(value)
+        self.new_witness(value)
     }
 
     /// Returns the number of private inputs.
@@ -264,7 +264,7 @@ impl CircuitBuilder {
     /// # Errors
     ///
     /// If arkworks' constraint system returns an error.
-    pub fn private(&self, value: Fr) -> Result<Variable, SynthesisError> {
+    pub fn new_witness(&self, value: Fr) -> Result<Variable, SynthesisError> {
         let variable = self.system.new_witness_variable(|| Ok(value))?;
         Ok(self.variable(value, variable))
     }
@@ -291,7 +291,7 @@ impl CircuitBuilder {
             (_, Form::Constant) => Ok(a.times(b.value)),
             (Form::Constant, _) => Ok(b.times(a.value)),
             _ => {
-                let product = self.private(a.value * b.value)?;
+                let product = self.new_witness(a.value * b.value)?;
                 self.enforce_product(a, b, &product)?;
                 Ok(product)
             }
@@ -310,7 +310,7 @@ impl CircuitBuilder {
         divisor: &Variable,
     ) -> Result<Variable, SynthesisError> {
         let inverse = divisor.value.inverse().unwrap_or_default();
-        let quotient = self.private(dividend.value * inverse)?;
+        let quotient = self.new_witness(dividend.value * inverse)?;
         self.enforce_product(&quotient, divisor, dividend)?;
         Ok(quotient)
     }
@@ -337,7 +337,7 @@ impl CircuitBuilder {
     /// If arkworks' constraint system returns an error.
     pub fn is_zero(&self, a: &Variable) -> Result<Variable, SynthesisError> {
         let zero = Variable::constant(Fr::ZERO);
-        let inverse = self.private(a.value.inverse().unwrap_or_default())?;
+        let inverse = self.new_witness(a.value.inverse().unwrap_or_default())?;
         let is_zero = Variable::constant(Fr::ONE).minus(&self.product(a, &inverse)?);
         self.enforce_product(a, &is_zero, &zero)?;
         // Without this constraint, the prover could choose the inverse of 0.
@@ -390,7 +390,7 @@ impl CircuitBuilder {
     ///
     /// If arkworks' constraint system returns an error.
     pub fn enforce_nonzero(&self, a: &Variable) -> Result<(), SynthesisError> {
-        let inverse = self.private(a.value.inverse().unwrap_or_default())?;
+        let inverse = self.new_witness(a.value.inverse().unwrap_or_default())?;
         self.enforce_product(a, &inverse, &Variable::constant(Fr::ONE))
     }
 }

@@ -49,7 +49,7 @@ impl Circuit {
     /// # Errors
     ///
     /// [`ProgramError::Synthesis`].
-    pub fn of_statement<S: R1csCircuit>() -> Result<Self, ProgramError> {
+    pub fn from_statement<S: R1csCircuit>() -> Result<Self, ProgramError> {
         let (public, private) = S::example(&mut OsRng);
         let r1cs = constraints::<S>(&public, &private);
         let input = |input: &PublicInput| ManifestInput {
@@ -100,7 +100,7 @@ impl<S: R1csCircuit> StatementProgram<S> {
     /// [`ProgramError::Synthesis`].
     pub fn new() -> Result<Self, ProgramError> {
         Ok(Self {
-            circuit: Circuit::of_statement::<S>()?,
+            circuit: Circuit::from_statement::<S>()?,
             statement: PhantomData,
         })
     }

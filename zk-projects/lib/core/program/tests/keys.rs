@@ -65,7 +65,7 @@ struct Factors<const TIMES: u64>;
 impl<const TIMES: u64> Statement for Factors<TIMES> {
     const NAME: &'static str = "factors";
     const PUBLIC_INPUTS: &'static [PublicInput] = &[
-        PublicInput::of_field("product", "the test"),
+        PublicInput::field_element("product", "the test"),
         PublicInput {
             name: "small",
             range: Range::Bits(8),
@@ -111,7 +111,7 @@ impl<const TIMES: u64> R1csCircuit for Factors<TIMES> {
 type Ours = Factors<1>;
 
 fn circuit<S: R1csCircuit>() -> Circuit {
-    Circuit::of_statement::<S>().unwrap()
+    Circuit::from_statement::<S>().unwrap()
 }
 
 /// Creates a key from a seed, and writes it.
@@ -225,7 +225,7 @@ fn unused_public_input_of_a_proof_cannot_be_changed() {
 
 #[test]
 fn key_with_another_number_of_public_inputs_is_refused() {
-    let error = Verifier::of_statement::<Ours>(multiplier_key()).unwrap_err();
+    let error = Verifier::from_statement::<Ours>(multiplier_key()).unwrap_err();
     let expected = VerifierError::Inputs {
         statement: "factors",
         found: 1,
@@ -381,8 +381,6 @@ fn written_proof_inputs_are_read_back() {
     let text = input::write::<Ours>(&public, &private, true);
     let again = input::read::<Ours>(text.as_bytes()).unwrap();
     assert!(again.test_only);
-    let earlier = text.replace("test_only", "throwaway");
-    assert!(input::read::<Ours>(earlier.as_bytes()).unwrap().test_only);
     assert_eq!(
         Ours::public_inputs(&again.public),
         Ours::public_inputs(&public)

@@ -3,8 +3,8 @@
 
 use ark_bn254::{Fr, G1Affine};
 use ark_ff::{UniformRand, Zero};
-use ark_std::rand::{CryptoRng, RngCore};
 use blake2::{Blake2b512, Digest};
+use rand_chacha::rand_core::CryptoRngCore;
 use sha2::Sha256;
 use zeroize::Zeroizing;
 
@@ -153,7 +153,7 @@ pub fn checked_name(name: Option<&str>) -> Result<Option<String>, CeremonyError>
 }
 
 /// Draws a secret that is not zero.
-pub fn secret<R: RngCore + CryptoRng>(random: &mut R) -> Zeroizing<Fr> {
+pub fn secret(random: &mut dyn CryptoRngCore) -> Zeroizing<Fr> {
     loop {
         let secret = Zeroizing::new(Fr::rand(random));
         if !secret.is_zero() {

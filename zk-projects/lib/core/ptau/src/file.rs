@@ -411,7 +411,7 @@ fn read_contribution(cursor: &mut Cursor<'_>) -> Result<PowersContribution, Form
 /// # Panics
 ///
 /// If there are 2^32 contributions.
-pub fn write(powers: &Powers, out: impl Write) -> io::Result<()> {
+pub fn write(powers: &Powers, out: &mut dyn Write) -> io::Result<()> {
     let contributions = contributions(&powers.contributions)?;
     let mut writer = Writer::new(out, MAGIC, VERSION, PLAIN.len() as u32)?;
     let mut header = Vec::new();

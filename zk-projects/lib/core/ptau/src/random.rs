@@ -50,8 +50,8 @@ pub(crate) fn number<C: MontConfig<4>>(random: &mut impl RngCore) -> Fp<MontBack
 }
 
 /// Draws a random point of G1 whose discrete logarithm is unknown.
-pub fn point_g1(random: &mut impl RngCore) -> G1Affine {
-    point(random, number::<ark_bn254::FqConfig>)
+pub fn point_g1(mut random: &mut dyn RngCore) -> G1Affine {
+    point(&mut random, number::<ark_bn254::FqConfig>)
 }
 
 /// Returns the point of G2 that belongs to a hash. Uses the first 32 bytes.

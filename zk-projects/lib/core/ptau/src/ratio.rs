@@ -4,7 +4,7 @@ use ark_bn254::{Bn254, Fr, G1Affine, G2Affine};
 use ark_ec::pairing::Pairing;
 use ark_ec::{AffineRepr, CurveGroup};
 use ark_ff::{UniformRand, Zero};
-use ark_std::rand::{CryptoRng, RngCore};
+use rand_chacha::rand_core::CryptoRngCore;
 
 /// Returns whether `g1.1 = x g1.0` and `g2.1 = x g2.0` for the same x. Returns false if a point is
 /// the identity. Checks `e(g1.0, g2.1) = e(g1.1, g2.0)`.
@@ -39,6 +39,6 @@ pub fn have_small_ratio<P: AffineRepr>(p: P, q: P) -> bool {
 
 /// Draws the factors of a random linear combination. If an attacker cannot predict the factors,
 /// invalid points are accepted with a probability of at most 2^-128.
-pub fn weights<R: RngCore + CryptoRng>(count: usize, random: &mut R) -> Vec<Fr> {
+pub fn weights(count: usize, random: &mut dyn CryptoRngCore) -> Vec<Fr> {
     (0..count).map(|_| Fr::from(u128::rand(random))).collect()
 }

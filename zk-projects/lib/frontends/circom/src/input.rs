@@ -21,6 +21,7 @@ use zeroize::Zeroize;
 
 use proof::field_text::{parse, parse_decimal};
 use proof::files::json::{JsonError, read_document};
+use proof::input::Input;
 
 /// Maximum length of a signal's name. The name of a bus is repeated for each field, so a small file
 /// with a long name could fill the memory.
@@ -60,13 +61,19 @@ impl fmt::Debug for Inputs {
     }
 }
 
-/// Reads `input.json`.
+/// Reads `input.json`, or the public and private inputs of a document of [`proof::input`].
 ///
 /// # Errors
 ///
 /// [`JsonError`], which names the signal and the position in it, but contains no value.
 pub fn read_inputs(bytes: &[u8]) -> Result<Inputs, JsonError> {
-    read_document("input", bytes)
+    match read_document::<Input<Inputs, Inputs>>("input", bytes) {
+        Ok(mut document) => {
+            document.public.0.append(&mut document.private.0);
+            Ok(document.public)
+        }
+        Err(_) => read_document("input", bytes),
+    }
 }
 
 impl<'de> Deserialize<'de> for Inputs {

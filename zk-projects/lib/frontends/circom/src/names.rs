@@ -9,8 +9,8 @@ use crate::native::function_names;
 #[must_use]
 pub fn template_names(wasm: &[u8]) -> BTreeMap<u32, String> {
     // The function that computes instance 7 of the template `Num2Bits` is called `Num2Bits_7_run`.
-    let template = |(_, name): (u32, &[u8])| {
-        let name = str::from_utf8(name).ok()?.strip_suffix("_run")?;
+    let template = |(_, name): (u32, &str)| {
+        let name = name.strip_suffix("_run")?;
         let (template, number) = name.rsplit_once('_')?;
         Some((number.parse().ok()?, template.escape_debug().to_string()))
     };

@@ -6,16 +6,15 @@
 //! with native functions. A new import would be simpler to call, but would change the index of
 //! every function.
 //!
-//! The format of modules is that of the [WebAssembly specification], section 5.5. A program without
-//! names runs unchanged.
-//!
-//! [WebAssembly specification]: https://webassembly.github.io/spec/core/binary/modules.html
+//! A program without names runs unchanged.
 
 use std::collections::BTreeMap;
 
 use ark_bn254::Fr;
 use ark_ff::{BigInt, BigInteger, Field, PrimeField};
+use wasm_encoder::{CodeSection, Encode, ExportKind, Function, RawSection};
 use wasmi::{Caller, Func, Instance, Ref, Store, TrapCode};
+use wasmparser::{BinaryReader, CodeSectionReader, KnownCustom, Name, Parser, Payload};
 
 /// The name under which a patched program exports the new table.
 const TABLE: &str = "native functions";
@@ -187,16 +186,6 @@ pub(super) fn install<T: 'static>(
     Ok(())
 }
 
-/// The numbers of a module's sections.
-mod section {
-    pub(super) const CUSTOM: u8 = 0;
-    pub(super) const TYPES: u8 = 1;
-    pub(super) const IMPORTS: u8 = 2;
-    pub(super) const TABLES: u8 = 4;
-    pub(super) const EXPORTS: u8 = 7;
-    pub(super) const CODE: u8 = 10;
-}
-
 /// The new type: a function with four parameters of type `i32`, and no result.
 const NEW_TYPE: [u8; 7] = [0x60, 4, 0x7f, 0x7f, 0x7f, 0x7f, 0];
 /// The new table: references to functions, with a minimum length and no maximum.
@@ -205,41 +194,40 @@ const NEW_TABLE: [u8; 3] = [0x70, 0, NATIVE.len() as u8];
 /// Returns a program that calls the native functions, or `None` if `wasm` is malformed or has no
 /// names. The result is not validated.
 pub(super) fn patch(wasm: &[u8]) -> Option<Vec<u8>> {
-    let (header, rest) = wasm.split_at_checked(8)?;
-    let sections = Reader(rest).sections()?;
-    let count = |id| Reader(sections.iter().find(|(found, _)| *found == id)?.1).number();
-    let (new_type, new_table) = (count(section::TYPES)?, count(section::TABLES)?);
-    // A program that imports anything but functions is refused when it starts.
-    let imported = count(section::IMPORTS)?;
     let slots = slots(wasm)?;
-
-    let mut out = header.to_vec();
-    for (id, content) in &sections {
-        let mut reader = Reader(content);
-        let content = match *id {
-            section::CUSTOM => continue,
-            section::TYPES => reader.with_entry(&NEW_TYPE)?,
-            section::TABLES => reader.with_entry(&NEW_TABLE)?,
-            section::EXPORTS => reader
-                .with_entry(&[sized(TABLE.as_bytes()), vec![1], number(new_table)].concat())?,
-            section::CODE => {
-                let bodies = reader.number()?;
-                let mut code = number(bodies);
-                for index in 0..bodies {
-                    let body = reader.sized()?;
-                    code.extend(match slots.get(&index.checked_add(imported)?) {
-                        Some(slot) => sized(&native_call(*slot, new_type, new_table)),
-                        None => sized(body),
-                    });
-                }
-                code
-            }
-            _ => content.to_vec(),
+    let (mut new_type, mut new_table, mut imported) = (None, None, 0);
+    let mut module = wasm_encoder::Module::new();
+    for payload in Parser::new(0).parse_all(wasm) {
+        let payload = payload.ok()?;
+        let Some((id, range)) = payload.as_section() else {
+            continue;
         };
-        out.push(*id);
-        out.extend(sized(&content));
+        let mut data = wasm.get(range)?.to_vec();
+        match payload {
+            Payload::CustomSection(_) => continue,
+            Payload::TypeSection(_) => new_type = Some(append(&mut data, &NEW_TYPE)?),
+            // A program that imports anything but functions is refused when it starts.
+            Payload::ImportSection(imports) => imported = imports.count(),
+            Payload::TableSection(_) => new_table = Some(append(&mut data, &NEW_TABLE)?),
+            Payload::ExportSection(_) => {
+                append(&mut data, &export(TABLE, ExportKind::Table, new_table?))?;
+            }
+            Payload::CodeSectionStart { .. } => {
+                let mut code = CodeSection::new();
+                for body in CodeSectionReader::new(BinaryReader::new(&data, 0)).ok()? {
+                    match slots.get(&code.len().checked_add(imported)?) {
+                        Some(slot) => code.function(&native_call(*slot, new_type?, new_table?)),
+                        None => code.raw(body.ok()?.as_bytes()),
+                    };
+                }
+                module.section(&code);
+                continue;
+            }
+            _ => {}
+        }
+        module.section(&RawSection { id, data: &data });
     }
-    Some(out)
+    Some(module.finish())
 }
 
 /// Returns a map from the index of each replaced function to its position in [`NATIVE`].
@@ -247,7 +235,7 @@ fn slots(wasm: &[u8]) -> Option<BTreeMap<u32, u8>> {
     let names = function_names(wasm)?;
     let slots = names.into_iter().filter_map(|(index, name)| {
         let mut natives = (0..).zip(&NATIVE);
-        let (slot, _) = natives.find(|(_, native)| native.name.as_bytes() == name)?;
+        let (slot, _) = natives.find(|(_, native)| native.name == name)?;
         Some((index, slot))
     });
     Some(slots.collect())
@@ -255,98 +243,59 @@ fn slots(wasm: &[u8]) -> Option<BTreeMap<u32, u8>> {
 
 /// Returns the index and the name of each function, from the custom section `name`. Returns `None`
 /// if `wasm` is malformed or has no names.
-pub(super) fn function_names(wasm: &[u8]) -> Option<Vec<(u32, &[u8])>> {
-    const FUNCTION_NAMES: u8 = 1;
-    let mut sections = Reader(wasm.get(8..)?).sections()?.into_iter();
-    let parts = sections.find_map(|(id, content)| {
-        let mut reader = Reader(content);
-        (id == section::CUSTOM && reader.sized()? == b"name").then(|| reader.sections())?
-    })?;
-    let (_, names) = parts.into_iter().find(|(id, _)| *id == FUNCTION_NAMES)?;
-    let mut names = Reader(names);
-    (0..names.number()?)
-        .map(|_| Some((names.number()?, names.sized()?)))
-        .collect()
-}
-
-/// Returns the body of a function that passes its parameters to the native function in `slot` of
-/// the table.
-fn native_call(slot: u8, new_type: u32, new_table: u32) -> Vec<u8> {
-    const NO_LOCALS: u8 = 0;
-    const END: u8 = 0x0b;
-    const CALL_INDIRECT: u8 = 0x11;
-    const LOCAL_GET: u8 = 0x20;
-    const I32_CONST: u8 = 0x41;
-    let mut body = vec![NO_LOCALS];
-    for index in 0..4 {
-        let is_parameter = index < NATIVE[usize::from(slot)].parameters;
-        body.extend(if is_parameter {
-            [LOCAL_GET, index]
-        } else {
-            [I32_CONST, 0]
-        });
-    }
-    body.extend([I32_CONST, slot, CALL_INDIRECT]);
-    [body, number(new_type), number(new_table), vec![END]].concat()
-}
-
-/// Encodes a number in LEB128.
-fn number(mut value: u32) -> Vec<u8> {
-    let mut bytes = Vec::new();
-    while value >= 0x80 {
-        bytes.push(value as u8 | 0x80);
-        value >>= 7;
-    }
-    bytes.push(value as u8);
-    bytes
-}
-
-/// Returns the length of `bytes` in LEB128, followed by `bytes`.
-fn sized(bytes: &[u8]) -> Vec<u8> {
-    [&number(bytes.len() as u32), bytes].concat()
-}
-
-/// The unread bytes of a part of a module.
-struct Reader<'a>(&'a [u8]);
-
-impl<'a> Reader<'a> {
-    /// Reads a number in LEB128.
-    fn number(&mut self) -> Option<u32> {
-        let mut value = 0;
-        for shift in (0..32).step_by(7) {
-            let byte = self.0.split_off_first()?;
-            value |= u32::from(byte & 0x7f) << shift;
-            if byte & 0x80 == 0 {
-                return Some(value);
+pub(super) fn function_names(wasm: &[u8]) -> Option<Vec<(u32, &str)>> {
+    for payload in Parser::new(0).parse_all(wasm) {
+        if let Payload::CustomSection(section) = payload.ok()?
+            && let KnownCustom::Name(parts) = section.as_known()
+        {
+            for part in parts {
+                if let Name::Function(names) = part.ok()? {
+                    let names = names.into_iter().map(Result::ok);
+                    return names.map(|one| Some((one?.index, one?.name))).collect();
+                }
             }
         }
-        None
     }
+    None
+}
 
-    /// Reads a length, and that many bytes.
-    fn sized(&mut self) -> Option<&'a [u8]> {
-        let length = self.number()? as usize;
-        self.0.split_off(..length)
-    }
-
-    /// Reads all remaining sections: the number and the content of each.
-    fn sections(mut self) -> Option<Vec<(u8, &'a [u8])>> {
-        let mut sections = Vec::new();
-        while let Some(id) = self.0.split_off_first() {
-            sections.push((*id, self.sized()?));
+/// Returns a function that passes its parameters to the native function in `slot` of the table.
+fn native_call(slot: u8, new_type: u32, new_table: u32) -> Function {
+    let mut function = Function::new([]);
+    let mut code = function.instructions();
+    for index in 0..4 {
+        if index < NATIVE[usize::from(slot)].parameters {
+            code.local_get(index.into());
+        } else {
+            code.i32_const(0);
         }
-        Some(sections)
     }
+    code.i32_const(slot.into());
+    code.call_indirect(new_table, new_type).end();
+    function
+}
 
-    /// Reads a list, and returns it with one more entry.
-    fn with_entry(mut self, entry: &[u8]) -> Option<Vec<u8>> {
-        let count = self.number()?.checked_add(1)?;
-        Some([&number(count), self.0, entry].concat())
-    }
+/// Encodes an entry of the export section.
+fn export(name: &str, kind: ExportKind, index: u32) -> Vec<u8> {
+    let mut entry = Vec::new();
+    name.encode(&mut entry);
+    kind.encode(&mut entry);
+    index.encode(&mut entry);
+    entry
+}
+
+/// Appends an encoded entry to the content of a section, and returns the entry's index.
+fn append(section: &mut Vec<u8>, entry: &[u8]) -> Option<u32> {
+    let mut reader = BinaryReader::new(section, 0);
+    let (index, mut count) = (reader.read_var_u32().ok()?, Vec::new());
+    index.checked_add(1)?.encode(&mut count);
+    *section = [&count, &section[reader.current_position()..], entry].concat();
+    Some(index)
 }
 
 #[cfg(test)]
 mod tests {
+    use wasm_encoder::SectionId;
     use wasmi::{Engine, Module};
 
     use super::*;
@@ -356,22 +305,19 @@ mod tests {
 
     /// Returns a program that exports each function of [`NATIVE`] under its name.
     fn with_exports(wasm: &[u8]) -> Vec<u8> {
-        let sections = Reader(&wasm[8..]).sections().unwrap();
         let slots = slots(wasm).unwrap();
         assert_eq!(slots.len(), NATIVE.len());
-        let mut out = wasm[..8].to_vec();
-        for (id, content) in sections {
-            let mut content = content.to_vec();
-            for (index, slot) in slots.iter().filter(|_| id == section::EXPORTS) {
-                let name = sized(NATIVE[usize::from(*slot)].name.as_bytes());
-                content = Reader(&content)
-                    .with_entry(&[name, vec![0], number(*index)].concat())
-                    .unwrap();
+        let mut module = wasm_encoder::Module::new();
+        let payloads = Parser::new(0).parse_all(wasm);
+        for (id, range) in payloads.filter_map(|payload| payload.unwrap().as_section()) {
+            let mut data = wasm[range].to_vec();
+            for (index, slot) in slots.iter().filter(|_| id == SectionId::Export as u8) {
+                let name = NATIVE[usize::from(*slot)].name;
+                append(&mut data, &export(name, ExportKind::Func, *index)).unwrap();
             }
-            out.push(id);
-            out.extend(sized(&content));
+            module.section(&RawSection { id, data: &data });
         }
-        out
+        module.finish()
     }
 
     /// Calls a function with two numbers, and returns the numbers at the addresses of its results.

@@ -4,6 +4,7 @@
 use std::fs;
 
 use ark_ff::Field;
+use wasm_encoder::{Encode, RawSection};
 
 use super::*;
 use proof::files::{r1cs, wtns};
@@ -171,23 +172,18 @@ fn file_that_is_not_wasm_is_refused() {
 
 /// Returns a WebAssembly module with these sections, each with its number.
 fn wasm(sections: &[(u8, Vec<u8>)]) -> Vec<u8> {
-    let mut wasm = b"\0asm\x01\0\0\0".to_vec();
-    for (number, content) in sections {
-        let length = u8::try_from(content.len()).expect("short");
-        wasm.extend([*number, length]);
-        wasm.extend(content);
+    let mut module = wasm_encoder::Module::new();
+    for (id, data) in sections {
+        module.section(&RawSection { id: *id, data });
     }
-    wasm
+    module.finish()
 }
 
 /// Returns a program with a memory of `pages` pages and one function, `getVersion`, with the code
 /// `body`. If `import` is true, the program needs a function that circom's programs do not need.
 fn program(body: &[u8], import: bool, pages: u32) -> Vec<u8> {
     let mut memory = vec![0x01, 0x00];
-    for shift in [0, 7, 14] {
-        let more = if shift < 14 { 0x80 } else { 0 };
-        memory.push(u8::try_from(pages >> shift & 0x7f).expect("seven bits") | more);
-    }
+    pages.encode(&mut memory);
     let length = u8::try_from(body.len() + 1).expect("short");
     let mut sections = vec![
         (1, vec![1, 0x60, 0, 1, 0x7f]),

@@ -50,7 +50,7 @@ pub enum NoirError {
     },
     /// The program needs the answer of an oracle.
     #[error(
-        "{location}: the program asks the oracle `{name}`: run `nargo execute`, and pass --witness target/NAME.gz"
+        "{location}: the program asks the oracle `{name}`: run `nargo execute`, and pass --input target/NAME.gz"
     )]
     Oracle {
         /// The name of the oracle.

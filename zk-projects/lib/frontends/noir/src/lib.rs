@@ -54,12 +54,10 @@ pub use search::{SearchEnd, SecondAnswer};
 
 /// A compiled program for demos and comparisons. Its source is `samples/membership.nr`.
 pub mod samples {
-    /// The artifact of the statement `merkle-proof`, written in Noir. Its parameters are `root`,
+    /// The artifact of the statement `merkle`, written in Noir. Its parameters are `root`,
     /// `nullifier`, `scope` and `signal`, which are public, and `secret`, `position` and
     /// `path`.
     pub const MEMBERSHIP: &[u8] = include_bytes!("../samples/membership.json");
-    /// Valid inputs of [`MEMBERSHIP`], in TOML.
-    pub const MEMBERSHIP_INPUTS: &[u8] = include_bytes!("../samples/membership.toml");
 }
 
 type Program = acir::circuit::Program<acir::FieldElement>;

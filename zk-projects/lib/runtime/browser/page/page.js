@@ -5,6 +5,8 @@ const element = (id) => document.getElementById(id);
 const show = (id, text) => (element(id).textContent = text);
 /** The chosen files by their extensions. */
 const files = {};
+/** The meaning of the example's public signals. */
+const EXAMPLE_SIGNALS = ["Merkle root of all deposits", "Nullifier hash, against a second withdrawal", "Hash of recipient and fee"];
 let prover;
 let proved;
 
@@ -13,18 +15,19 @@ async function work(title, task) {
   const began = performance.now();
   const seconds = () => `${((performance.now() - began) / 1000).toFixed(1)} s`;
   const clock = setInterval(() => show("status", `${title} … ${seconds()}`), 100);
-  element("files").disabled = element("prove").disabled = element("result").hidden = true;
+  element("files").disabled = element("example").disabled = element("prove").disabled = element("result").hidden = true;
   element("progress").hidden = false;
   show("problem", "");
   const status = await task(seconds).catch((error) => void show("problem", `${title} failed: ${error.message}.`));
   clearInterval(clock);
   show("status", status ?? "");
   element("progress").hidden = true;
-  element("files").disabled = false;
+  element("files").disabled = element("example").disabled = false;
   element("prove").disabled = !(prover && (files.wtns || (files.wasm && files.json)));
 }
 
 async function add(chosen) {
+  element("story").hidden = true;
   for (const file of chosen) {
     const kind = file.name.split(".").pop();
     if (kind === "wtns") files.wasm = files.json = undefined;
@@ -40,6 +43,12 @@ async function add(chosen) {
   const { constraints, insecure, contributors } = prover.info;
   show("key", `${files.zkey.name}, ${constraints.toLocaleString("en")} constraints`);
   show("origin", insecure || !contributors.length ? "one person, who can forge proofs. Use it only for development." : `a ceremony, according to the file: ${contributors.join(", ")}`);
+}
+
+async function loadExample() {
+  const download = async (name) => new File([await (await fetch(`/example/${name}`)).blob()], name);
+  await add(await Promise.all(["mixer.zkey", "withdrawal.wtns"].map(download)));
+  element("story").hidden = false;
 }
 
 async function readInput() {
@@ -59,7 +68,8 @@ async function prove(seconds) {
     URL.revokeObjectURL(element(id).href);
     element(id).href = URL.createObjectURL(new Blob([JSON.stringify(content, null, 1)], { type: "application/json" }));
   }
-  show("signals", proved.publicSignals.join("\n"));
+  const label = (index) => (element("story").hidden ? "" : `${EXAMPLE_SIGNALS[index]}:\n`);
+  show("signals", proved.publicSignals.map((signal, index) => label(index) + signal).join("\n"));
   show("verdict", "");
   element("result").hidden = false;
   return status;
@@ -72,6 +82,7 @@ document.ondrop = (event) => {
   event.preventDefault();
   if (!element("files").disabled) choose(event.dataTransfer.files);
 };
+element("example").onclick = () => work("Loading the example", loadExample);
 element("prove").onclick = () => work("Proving", prove);
 element("verify").onclick = async () => {
   const isValid = await prover.verify(proved);

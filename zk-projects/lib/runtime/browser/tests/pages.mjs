@@ -14,11 +14,13 @@ async function newPage() {
   return context.newPage();
 }
 
-/** Clicks "Log in" at a service, and gives the wallet's page a file. */
+/** Clicks "Log in" at a service, and gives the wallet's page a file unless it remembers one. */
 async function startLogin(page, service, wallet) {
   await page.goto(service);
   await page.getByRole("link", { name: "Log in" }).click();
-  await chooseWallet(page, wallet);
+  await page.waitForURL(/^http:..wallet\.localhost:/);
+  await page.getByRole("heading", { name: `Log in to ${new URL(service).host}` }).waitFor();
+  if (wallet) await chooseWallet(page, wallet);
 }
 
 /** Waits until the page's script shows the input: unlike a person, Playwright would also fill a hidden one. */
@@ -38,11 +40,12 @@ async function login() {
   const { holder } = JSON.parse(run("login issue --wallet ann --born 2001-05-14 --region DE --json"));
   run("login issue --wallet ben --born 1990-01-01 --region US");
   const wallet = await serve("login answer");
-  const [shop, forum] = await Promise.all([1, 2].map(() => serve(`login serve --min-age 18 --regions EU,GB --wallet-url ${wallet}`)));
+  const [shop, forum] = await Promise.all(["shop", "forum"].map((name) => serve(`login serve --subdomain ${name} --min-age 18 --regions EU,GB --wallet-url ${wallet}`)));
   const page = await newPage();
   const requests = [];
   page.context().on("request", (request) => requests.push(`${request.url()} ${request.postData() ?? ""}`));
-  await page.goto(shop);
+  await page.goto(shop.replace("shop.", ""));
+  assert.equal(page.url(), `${shop}/`, "the redirect from localhost");
   await checkLook(page, "login");
 
   await startLogin(page, shop, "ann");
@@ -55,8 +58,9 @@ async function login() {
   const secret = readFileSync(join(place, "ann"), "utf8").slice(20, 60);
   assert.ok(!requests.some((request) => request.includes(secret)), "the secret has left the page");
 
-  await startLogin(page, forum, "ann");
+  await startLogin(page, forum);
   await page.getByText("only at this site").waitFor();
+  await checkLook(page, "remembered wallet");
   assert.ok(!(await page.evaluate(() => JSON.stringify(localStorage))).includes(name.replace("-", "")), "a stored pseudonym");
   assert.notEqual(await agree(page), `Hello, ${name}`, "the pseudonym at another service");
 
@@ -68,15 +72,24 @@ async function login() {
   await attacker.getByText("does not allow your region").waitFor();
   await victim.goto(attacker.url());
   await chooseWallet(victim, "ann");
+  await victim.getByLabel("Remember my wallet").uncheck();
   await victim.getByRole("button", { name: "Agree" }).click();
   await victim.getByText("not valid for this browser's request").waitFor();
+  const storesSecret = async (page) => JSON.stringify(await page.context().storageState()).includes(secret);
+  assert.deepEqual([await storesSecret(page), await storesSecret(victim)], [true, false]);
 
   run(`login revoke --holder ${holder.slice(0, 8)}`);
   await page.goto(shop);
   await page.getByRole("button", { name: "Log out" }).click();
   await page.getByRole("link", { name: "Log in" }).waitFor();
-  await startLogin(page, shop, "ann");
+  await startLogin(page, shop);
   await page.getByText("it was revoked").waitFor();
+
+  const otherTab = await page.context().newPage();
+  await otherTab.goto(wallet);
+  await otherTab.getByRole("button", { name: "Forget it" }).click();
+  await page.getByLabel("Your wallet file").waitFor();
+  assert.ok(!(await storesSecret(page)), "the forgotten wallet is still stored");
 }
 
 async function prover() {
@@ -84,7 +97,11 @@ async function prover() {
   await page.addInitScript(() => delete Navigator.prototype.hardwareConcurrency);
   await page.goto(await serve("browser"));
   const files = page.locator("#files:enabled");
-  await files.waitFor();
+  await page.getByRole("button", { name: "Load an example" }).click();
+  await page.getByText("can forge proofs").waitFor();
+  await page.getByRole("button", { name: "Prove", exact: true }).click();
+  await page.getByText("Merkle root of all deposits").waitFor();
+
   await page.context().setOffline(true);
   await files.setInputFiles(golden("fresh.zkey"));
   await page.getByRole("alert").getByText("contribut").waitFor();
@@ -102,11 +119,6 @@ async function prover() {
   writeFileSync(join(place, "key.json"), readFileSync(golden("verification_key.json")));
   run("groth16 verify key.json public.json proof.json");
 
-  run("setup password-verifier --out keys");
-  await files.setInputFiles(join(place, "keys/password-verifier.zkey"));
-  await page.getByText("can forge proofs").waitFor();
-
-  await files.setInputFiles(golden("final.zkey"));
   const witness = readFileSync(golden("witness.wtns"));
   witness[witness.length - 32] ^= 1;
   await files.setInputFiles({ name: "changed.wtns", mimeType: "application/octet-stream", buffer: witness });
@@ -117,7 +129,7 @@ async function prover() {
 async function vote() {
   writeFileSync(join(place, "voters"), ["cy", "di", "ed"].map((voter) => run(`merkle new-identity --secret ${voter}`)).join("\n"));
   const question = { ZK_PROVE_QUESTION: "Move the meeting to Friday? </script>" };
-  run("vote open --option yes --option no --option abstain --voters voters --trustees 1 --threshold 1 --until 1h", question);
+  run("vote deploy --option yes --option no --option abstain --voter-list voters --trustees 1 --threshold 1 --until 1h", question);
   for (const [voter, choice] of [["cy", "yes"], ["di", "no"], ["ed", "yes"]]) run(`vote cast --member ${voter}`, { ZK_PROVE_CHOICE: choice });
   run("vote close");
   run("vote tally --trustee trustee-1.key");

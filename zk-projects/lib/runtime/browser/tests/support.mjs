@@ -36,7 +36,7 @@ export function launch() {
   return chromium.launch({ executablePath });
 }
 
-/** Checks a page with axe, at the widths of a phone and a desktop, in light and dark. Saves pictures if SCREENSHOTS names a directory. */
+/** Checks a page with axe, at the widths of a phone and a desktop, in light and dark. */
 export async function checkLook(page, name) {
   await page.evaluate(axe.source);
   for (const [width, colorScheme] of [[375, "light"], [375, "dark"], [1280, "dark"], [1280, "light"]]) {
@@ -45,6 +45,5 @@ export async function checkLook(page, name) {
     const { violations } = await page.evaluate(() => axe.run());
     assert.deepEqual(violations.map(({ id, nodes }) => `${id}: ${nodes[0].html}`), [], `${name}, ${width}, ${colorScheme}`);
     assert.ok(await page.evaluate(() => document.documentElement.scrollWidth <= innerWidth), `${name} is too wide`);
-    if (process.env.SCREENSHOTS) await page.screenshot({ path: join(process.env.SCREENSHOTS, `${name}-${width}-${colorScheme}.png`), fullPage: true });
   }
 }

@@ -51,7 +51,7 @@ pub const WEI: u64 = 1_000_000_000;
 pub struct ContractFixture<S> {
     chain: Chain,
     verifier: Address,
-    prover: Prover,
+    prover: &'static Prover,
     statement: PhantomData<fn() -> S>,
 }
 
@@ -73,7 +73,7 @@ impl<S: R1csCircuit> ContractFixture<S> {
             chain.fund(person, U256::from(WEI));
         }
         Self {
-            verifier: deploy_verifier(&mut chain, &prover),
+            verifier: deploy_verifier(&mut chain, prover),
             chain,
             prover,
             statement: PhantomData,
@@ -86,13 +86,13 @@ impl<S: R1csCircuit> ContractFixture<S> {
     ///
     /// If the deployment fails.
     pub fn deploy_verifier(&self, chain: &mut Chain) -> Address {
-        deploy_verifier(chain, &self.prover)
+        deploy_verifier(chain, self.prover)
     }
 
     /// Returns the prover.
     #[must_use]
     pub fn prover(&self) -> &Prover {
-        &self.prover
+        self.prover
     }
 
     /// Returns a copy of the chain, which contains only the verifier.
@@ -114,7 +114,7 @@ impl<S: R1csCircuit> ContractFixture<S> {
     /// If the input is refused.
     #[must_use]
     pub fn prove(&self, public: &S::Public, private: &S::Private) -> Bytes {
-        proof_argument(&crate::prove::<S>(&self.prover, public, private))
+        proof_argument(&crate::prove::<S>(self.prover, public, private))
     }
 }
 

@@ -11,7 +11,6 @@
 //! | [`changed_public_inputs_are_refused`] | a proof is valid for another public input (bugs Z5, Z11 and Z14 in `docs/security.md`) |
 //! | [`changed_private_inputs_are_refused`] | the prover can change a private input |
 //! | [`inputs_determine_every_wire`] | the prover can choose a wire (bugs Z7, Z8 and Z9), or a public input is not the one that the private inputs determine |
-//! | [`no_constraint_is_redundant`] | a constraint has no effect |
 //! | [`proof_verifies_only_with_its_own_public_inputs`] | a real proof is valid for another public input |
 //!
 //! # How it works
@@ -54,7 +53,7 @@ macro_rules! statement_tests {
 
         #[test]
         fn proof_verifies_only_with_its_own_public_inputs() {
-            $crate::proof_verifies_only_with_its_own_public_inputs::<$statement>(&$crate::Groth16);
+            $crate::proof_verifies_only_with_its_own_public_inputs::<$statement>();
         }
     };
     ($statement:ty, constraints: $count:expr, digest: $digest:expr, uses_curve $(,)?) => {
@@ -94,18 +93,16 @@ macro_rules! statement_tests {
 }
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Mutex, OnceLock, PoisonError};
 
 use ark_bn254::Fr;
 use ark_ff::AdditiveGroup;
-use circuit_audit::{AuditOptions, LocalSearch, MissingRule, audit, redundant};
+use circuit_audit::{AuditOptions, LocalSearch, MissingRule, audit};
 use proof::circuit::{R1csCircuit, constraints, witness};
 use proof::prove::Prover;
 use proof::r1cs::R1cs;
 use proof::statement::{PublicInput, Range, Statement};
-pub use proof::system::Groth16;
-use proof::system::ProofSystem;
-use proof::verify::Proof;
+use proof::verify::{Proof, Verifier};
 use rand_chacha::ChaCha20Rng;
 use rand_chacha::rand_core::SeedableRng;
 use serde_json::Value;
@@ -136,7 +133,7 @@ pub fn is_accepted<S: R1csCircuit>(input: &Input<S>) -> bool {
 }
 
 /// Returns the constraints of the statement, and the witness of an input.
-fn synthesised<S: R1csCircuit>((public, private): &Input<S>) -> (Arc<R1cs>, Vec<Fr>) {
+fn synthesised<S: R1csCircuit>((public, private): &Input<S>) -> (&'static R1cs, Vec<Fr>) {
     let constraints = shared_constraints::<S>();
     let wires = witness::<S>(public, private).expect("the witness is synthesised");
     assert_eq!(
@@ -150,11 +147,24 @@ fn synthesised<S: R1csCircuit>((public, private): &Input<S>) -> (Arc<R1cs>, Vec<
 
 /// Returns the constraints of the first example. Like a key, they serve for all inputs, so a test
 /// program builds them only once.
-fn shared_constraints<S: R1csCircuit>() -> Arc<R1cs> {
-    static ALL: Mutex<BTreeMap<&str, Arc<R1cs>>> = Mutex::new(BTreeMap::new());
+fn shared_constraints<S: R1csCircuit>() -> &'static R1cs {
+    cached::<S>()
+        .constraints
+        .get_or_init(|| constraints_of_sample::<S>(0))
+}
+
+/// What all tests of a statement share.
+#[derive(Default)]
+struct Cached {
+    constraints: OnceLock<R1cs>,
+    prover: OnceLock<Prover>,
+}
+
+fn cached<S>() -> &'static Cached {
+    static ALL: Mutex<BTreeMap<&str, &Cached>> = Mutex::new(BTreeMap::new());
     let mut all = ALL.lock().unwrap_or_else(PoisonError::into_inner);
     let entry = all.entry(std::any::type_name::<S>());
-    Arc::clone(entry.or_insert_with(|| Arc::new(constraints_of_sample::<S>(0))))
+    entry.or_insert_with(|| Box::leak(Box::default()))
 }
 
 fn constraints_of_sample<S: R1csCircuit>(seed: u64) -> R1cs {
@@ -350,8 +360,8 @@ fn next(value: &Value) -> Value {
 pub fn inputs_determine_every_wire<S: R1csCircuit>(computed: &[&str]) {
     let (constraints, wires) = synthesised::<S>(&sample::<S>(0));
     let report = audit(
-        &constraints,
-        &AuditOptions::of_statement::<S>(),
+        constraints,
+        &AuditOptions::from_statement::<S>(),
         Some(&wires),
     )
     .expect("the sample satisfies the constraints");
@@ -375,8 +385,8 @@ pub fn inputs_determine_every_wire<S: R1csCircuit>(computed: &[&str]) {
 pub fn only_curve_divisions_are_undecided<S: R1csCircuit>() {
     let (constraints, wires) = synthesised::<S>(&sample::<S>(0));
     let report = audit(
-        &constraints,
-        &AuditOptions::of_statement::<S>(),
+        constraints,
+        &AuditOptions::from_statement::<S>(),
         Some(&wires),
     );
     let report = report.expect("the sample satisfies the constraints");
@@ -388,28 +398,19 @@ pub fn only_curve_divisions_are_undecided<S: R1csCircuit>() {
     assert_eq!(report.local_search, LocalSearch::NoneFound);
 }
 
-/// Checks that no constraint follows from the others. Do not use this check for circuits that split
-/// numbers into bits: there it also reports constraints that are needed.
-///
-/// # Panics
-///
-/// If a constraint follows from the others.
-pub fn no_constraint_is_redundant<S: R1csCircuit>() {
-    let (constraints, wires) = synthesised::<S>(&sample::<S>(0));
-    assert_eq!(redundant(&constraints, &wires), Ok(Some(Vec::new())));
-}
-
-/// Creates a prover with a new key of a statement. This takes seconds for a large statement.
+/// Returns a prover for a statement. A key can take seconds, so a test program creates it only
+/// once.
 ///
 /// # Panics
 ///
 /// If the setup fails.
 #[must_use]
-pub fn prover<S: R1csCircuit>() -> Prover {
-    let mut random = ChaCha20Rng::seed_from_u64(9);
-    let constraints = shared_constraints::<S>();
-    let key = proof::setup::insecure_setup(&constraints, &mut random).expect("the setup works");
-    Prover::new(key).expect("the key is sound")
+pub fn prover<S: R1csCircuit>() -> &'static Prover {
+    cached::<S>().prover.get_or_init(|| {
+        let mut random = ChaCha20Rng::seed_from_u64(9);
+        let key = proof::setup::insecure_setup(shared_constraints::<S>(), &mut random);
+        Prover::with_subgroup_checked(key.expect("the setup works")).expect("the key is sound")
+    })
 }
 
 /// Creates a proof for an input.
@@ -427,29 +428,25 @@ pub fn prove<S: R1csCircuit>(prover: &Prover, public: &S::Public, private: &S::P
         .expect("an input that satisfies the statement can be proved")
 }
 
-/// Creates a proof for an example in any proof system, and checks that the proof verifies only with
+/// Creates a proof for an example, and checks that the proof verifies only with
 /// its own public inputs.
 ///
 /// # Panics
 ///
 /// If the proof is refused, or accepted with a changed input.
-pub fn proof_verifies_only_with_its_own_public_inputs<S: Statement>(system: &impl ProofSystem<S>) {
-    let mut random = ChaCha20Rng::seed_from_u64(9);
-    let (proving, verifying) = system.setup(&mut random).expect("the setup works");
+pub fn proof_verifies_only_with_its_own_public_inputs<S: R1csCircuit>() {
+    let prover = prover::<S>();
+    let verifier = Verifier::from_statement::<S>(prover.key().verifying.clone());
+    let verifier = verifier.expect("the key fits the statement");
     let (public, private) = sample::<S>(0);
-    let proof = system.prove(&proving, &public, &private, &mut random);
-    let proof = proof.expect("an example can be proved");
+    let proof = prove::<S>(prover, &public, &private);
     let inputs = S::public_inputs(&public);
-    system
-        .verify(&verifying, &inputs, &proof)
+    verifier
+        .verify(&inputs, &proof)
         .expect("the proof is valid");
     for (index, input) in S::PUBLIC_INPUTS.iter().enumerate() {
         let mut changed = inputs.clone();
         changed[index] += Fr::from(1);
-        assert!(
-            system.verify(&verifying, &changed, &proof).is_err(),
-            "{}",
-            input.name
-        );
+        assert!(verifier.verify(&changed, &proof).is_err(), "{}", input.name);
     }
 }

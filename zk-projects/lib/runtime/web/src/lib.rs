@@ -19,7 +19,7 @@ pub use hyper::{Method, StatusCode};
 pub use server::{ListenArgs, ServerError, Site};
 
 use hyper::body::Bytes;
-use hyper::header::{CONTENT_TYPE, HOST, HeaderName, ORIGIN};
+use hyper::header::{CONTENT_TYPE, HOST, HeaderName, LOCATION, ORIGIN};
 
 /// A request with its whole body.
 pub type Request = hyper::Request<Bytes>;
@@ -32,19 +32,6 @@ pub const STYLE: &str = include_str!("style.css");
 pub const PROVER_WASM: &[u8] = include_bytes!("../../browser/package/prover.wasm");
 /// The JavaScript module that calls [`PROVER_WASM`].
 pub const INSTANCE_JS: &str = include_str!("../../browser/package/instance.js");
-
-/// The other modules of the package `keyproof-prover`.
-const MODULES: [(&str, &str); 3] = [
-    ("/index.js", include_str!("../../browser/package/index.js")),
-    (
-        "/worker.js",
-        include_str!("../../browser/package/worker.js"),
-    ),
-    (
-        "/circom.js",
-        include_str!("../../browser/package/circom.js"),
-    ),
-];
 
 /// Media type of a page.
 pub const HTML: &str = "text/html; charset=utf-8";
@@ -72,9 +59,17 @@ impl Origin<'_> {
         header_text(request, &HOST) == host && from.is_none_or(|from| from == self.0)
     }
 
-    /// Returns the response to a request that [`Self::admits`] refuses.
+    /// Returns the response to a request that [`Self::admits`] refuses. A site at `NAME.localhost`
+    /// redirects a visitor who typed only `localhost` or a loopback address.
     #[must_use]
-    pub fn refusal(self) -> Response {
+    pub fn refusal(self, request: &Request) -> Response {
+        if let Some((_, port)) = self.0.split_once(".localhost")
+            && let Some(host) = header_text(request, &HOST)
+            && let Some("localhost" | "127.0.0.1" | "[::1]") = host.strip_suffix(port)
+            && request.method() == Method::GET
+        {
+            return redirect(self.0);
+        }
         let text = format!(
             "This site answers only at {}, and only to its own pages.\n",
             self.0
@@ -84,8 +79,7 @@ impl Origin<'_> {
 }
 
 /// Returns the value of a header. A value that is not ASCII is returned as an empty text.
-#[must_use]
-pub fn header_text<'r>(request: &'r Request, name: &HeaderName) -> Option<&'r str> {
+fn header_text<'r>(request: &'r Request, name: &HeaderName) -> Option<&'r str> {
     let value = request.headers().get(name)?;
     Some(value.to_str().unwrap_or_default())
 }
@@ -115,6 +109,13 @@ pub fn with_header(name: HeaderName, value: &str, mut response: Response) -> Res
     response
 }
 
+/// Returns a response that leads the browser to `target`, which must be printable text.
+#[must_use]
+pub fn redirect(target: &str) -> Response {
+    let response = with_header(LOCATION, target, respond(TEXT, ""));
+    with_status(StatusCode::SEE_OTHER, response)
+}
+
 /// Returns the response for a path that does not exist.
 #[must_use]
 pub fn not_found() -> Response {
@@ -128,51 +129,16 @@ pub fn not_found() -> Response {
 /// [`not_found`] for other paths.
 #[must_use]
 pub fn shared_file(path: &str) -> Response {
-    match (path, path.strip_prefix("/prover")) {
-        ("/style.css", _) => respond(CSS, STYLE),
-        (_, Some("/prover.wasm")) => respond("application/wasm", PROVER_WASM),
-        (_, Some("/instance.js")) => respond(JAVASCRIPT, INSTANCE_JS),
-        (_, name) => match MODULES.iter().find(|module| Some(module.0) == name) {
-            Some((_, source)) => respond(JAVASCRIPT, *source),
-            None => not_found(),
-        },
-    }
-}
-
-/// Returns `text` as HTML, for the content of an element or a quoted attribute.
-#[must_use]
-pub fn escape(text: &str) -> String {
-    let text = text.replace('&', "&amp;").replace('<', "&lt;");
-    text.replace('"', "&quot;").replace('\'', "&#39;")
-}
-
-/// Returns a row of a table that is a bar chart. `percent` is the length of the bar, and `value` is
-/// HTML.
-#[must_use]
-pub fn bar_row(name: &str, percent: f64, value: &str) -> String {
-    let name = escape(name);
-    format!(
-        r#"<tr><th scope="row">{name}</th><td class="bar"><div style="width: {percent:.1}%"></div></td><td class="count">{value}</td></tr>"#
-    )
-}
-
-/// Replaces each `{{name}}` in a template by its value. Does not search the values, so they cannot
-/// contain placeholders themselves.
-///
-/// # Panics
-///
-/// If the template has a placeholder without a value.
-#[must_use]
-pub fn fill(template: &str, values: &[(&str, &str)]) -> String {
-    let mut parts = template.split("{{");
-    let mut text = parts.next().unwrap_or_default().to_owned();
-    for part in parts {
-        let (name, rest) = part.split_once("}}").expect("a placeholder is closed");
-        let value = values.iter().find(|value| value.0 == name);
-        text += value.expect("each placeholder has a value").1;
-        text += rest;
-    }
-    text
+    let script = match path {
+        "/style.css" => return respond(CSS, STYLE),
+        "/prover/prover.wasm" => return respond("application/wasm", PROVER_WASM),
+        "/prover/instance.js" => INSTANCE_JS,
+        "/prover/index.js" => include_str!("../../browser/package/index.js"),
+        "/prover/worker.js" => include_str!("../../browser/package/worker.js"),
+        "/prover/circom.js" => include_str!("../../browser/package/circom.js"),
+        _ => return not_found(),
+    };
+    respond(JAVASCRIPT, script)
 }
 
 #[cfg(test)]
@@ -201,13 +167,5 @@ mod tests {
                 "{host} {from:?}"
             );
         }
-    }
-
-    #[test]
-    fn value_cannot_contain_a_placeholder() {
-        assert_eq!(
-            fill("{{a}} {{b}}", &[("a", "{{b}}"), ("b", "2")]),
-            "{{b}} 2"
-        );
     }
 }

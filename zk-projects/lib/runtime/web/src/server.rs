@@ -60,6 +60,10 @@ pub struct ListenArgs {
     /// Address at which browsers reach the site, such as `https://example.com`. Default: a name that ends with .localhost
     #[arg(long)]
     url: Option<String>,
+    /// First part of the host name, such as `shop` for shop.localhost. Give each site its own:
+    /// browsers send the cookies of a host to all its ports
+    #[arg(long, value_name = "NAME", conflicts_with = "url")]
+    subdomain: Option<String>,
     /// File with the site's certificate chain (PEM)
     #[arg(long, value_name = "FILE", requires_all = ["tls_key", "url"])]
     tls_cert: Option<PathBuf>,
@@ -104,8 +108,7 @@ pub struct Site {
 }
 
 impl ListenArgs {
-    /// Starts to listen. Without options, the site is `http://NAME.localhost:PORT`. On another port, the host's name contains the port,
-    /// because browsers send the cookies of a host to all its ports.
+    /// Starts to listen. Without options, the site is `http://NAME.localhost:PORT`.
     ///
     /// # Errors
     ///
@@ -128,11 +131,9 @@ impl ListenArgs {
         }
         let (listeners, address) =
             listen(wanted).map_err(|error| ServerError::Listen(wanted, error))?;
-        let url = match (&self.url, address.port()) {
-            (Some(url), _) => normalised(url),
-            (None, actual) if actual == port => format!("http://{name}.localhost:{port}"),
-            (None, actual) => format!("http://{name}-{actual}.localhost:{actual}"),
-        };
+        let name = self.subdomain.as_deref().unwrap_or(name);
+        let default = format!("http://{name}.localhost:{}", address.port());
+        let url = normalised(self.url.as_ref().unwrap_or(&default));
         Ok(Site {
             url,
             address,
@@ -305,6 +306,7 @@ mod tests {
         let arguments = ListenArgs {
             listen: address.parse().ok(),
             url: None,
+            subdomain: None,
             tls_cert: None,
             tls_key: None,
         };
@@ -324,6 +326,6 @@ mod tests {
         let site = bind("127.0.0.1:0").unwrap();
         let port = site.address.port();
         assert!(TcpListener::bind((Ipv6Addr::LOCALHOST, port)).is_err());
-        assert_eq!(site.url, format!("http://test-{port}.localhost:{port}"));
+        assert_eq!(site.url, format!("http://test.localhost:{port}"));
     }
 }

@@ -1,5 +1,5 @@
 //! Tests of complete audits: public outputs of circom circuits, invalid constraint systems, the
-//! report, and constraints that are missing or redundant.
+//! report, and constraints that are missing.
 
 use super::*;
 
@@ -104,35 +104,6 @@ fn removal_of_any_constraint_on_computed_wires_is_detected() {
         let report = circuit.without(row).audit_with(&scope);
         assert!(!report.is_clean(), "without {row}: {report}");
     }
-}
-
-#[test]
-fn constraint_implied_by_others_is_reported_as_redundant() {
-    let mut circuit = sampler();
-    assert_eq!(
-        redundant(&circuit.r1cs(), &circuit.values),
-        Ok(Some(Vec::new()))
-    );
-    // Add a constraint that is the sum of two existing constraints: twice a product, and the sum of
-    // the bits. The new constraint follows from these two together, but not from one of them.
-    let (a, b, c) = circuit.rows[2].clone();
-    let is_sum = |row: &&(Sum, Sum, Sum)| row.0.len() == 4 && row.1 == one();
-    let bits = circuit
-        .rows
-        .iter()
-        .find(is_sum)
-        .expect("the decomposition")
-        .clone();
-    circuit.assert(
-        times(2, &a),
-        b,
-        plus(&times(2, &c), &minus(&bits.0, &bits.2)),
-    );
-    let found = redundant(&circuit.r1cs(), &circuit.values)
-        .expect("sound")
-        .expect("small");
-    assert_eq!(found.len(), 1);
-    assert!(circuit.audit().is_clean(), "every wire is still unique");
 }
 
 #[test]

@@ -343,10 +343,10 @@ impl Montgomery {
     ) -> Result<Self> {
         let mut rest = self.u.plus(other_u);
         rest.add_constant(MONTGOMERY_A);
-        let u = circuit.private(slope.value().square() - rest.value())?;
+        let u = circuit.new_witness(slope.value().square() - rest.value())?;
         circuit.enforce_product(slope, slope, &u.plus(&rest))?;
         let distance = self.u.minus(&u);
-        let v = circuit.private(slope.value() * distance.value() - self.v.value())?;
+        let v = circuit.new_witness(slope.value() * distance.value() - self.v.value())?;
         circuit.enforce_product(&distance, slope, &v.plus(&self.v))?;
         Ok(Self { u, v })
     }

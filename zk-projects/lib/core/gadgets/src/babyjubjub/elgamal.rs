@@ -63,6 +63,11 @@ pub fn encrypt_variables(
 /// If `largest` has more than [`MESSAGE_BITS`] bits.
 #[must_use]
 pub fn logarithms<const N: usize>(points: [Point; N], largest: u64) -> Option<[u64; N]> {
+    search(&points, largest)?.try_into().ok()
+}
+
+/// Does the work of [`logarithms`]. It is not generic, so that only this crate compiles it.
+fn search(points: &[Point], largest: u64) -> Option<Vec<u64>> {
     assert!(largest >> MESSAGE_BITS == 0, "the range is too large");
     // j G and -j G have the same y, so the table covers 2 * half + 1 numbers.
     let half = largest.isqrt();
@@ -70,8 +75,7 @@ pub fn logarithms<const N: usize>(points: [Point; N], largest: u64) -> Option<[u
     let stride = 2 * half + 1;
     let back = (-G * Scalar::from(stride)).into_affine();
 
-    let mut found = [0; N];
-    for (point, found) in points.into_iter().zip(&mut found) {
+    let logarithm = |point: &Point| {
         let steps = walk(point.into_group(), back, (largest + half) / stride + 1);
         let mut candidates = steps.flat_map(|(step, y)| {
             let centre = step * stride;
@@ -79,9 +83,9 @@ pub fn logarithms<const N: usize>(points: [Point; N], largest: u64) -> Option<[u
                 .find(y)
                 .flat_map(move |j| [centre + j, centre.wrapping_sub(j)])
         });
-        *found = candidates.find(|m| *m <= largest && G * Scalar::from(*m) == point)?;
-    }
-    Some(found)
+        candidates.find(|m| *m <= largest && G * Scalar::from(*m) == *point)
+    };
+    points.iter().map(logarithm).collect()
 }
 
 /// A hash table of the first multiples of [`G`]. A binary search would wait for the memory many

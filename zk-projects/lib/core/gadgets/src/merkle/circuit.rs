@@ -68,7 +68,7 @@ impl PathVariables {
     /// Returns the position of the leaf in the tree, computed from the bits of the path.
     #[must_use]
     pub fn position(&self) -> Variable {
-        Variable::of_bits(self.bits.iter().flatten())
+        Variable::from_bits(self.bits.iter().flatten())
     }
 }
 
@@ -178,7 +178,7 @@ mod tests {
         let bits = bits.iter().map(Vec::as_slice);
         let path = PathVariables::from_numbers(&circuit, bits, children).unwrap();
         let computed = path_root(&circuit, &leaf, &path).unwrap();
-        let root = circuit.private(root).unwrap();
+        let root = circuit.new_witness(root).unwrap();
         circuit.enforce_equal(&computed, &root).unwrap();
         system.is_satisfied().unwrap()
     }

@@ -5,7 +5,7 @@
 //! | nullifier | of | used for |
 //! |---|---|---|
 //! | [`scoped`] | a member's secret and a scope (the number of a subject) | one vote or message of each member on each subject |
-//! | [`of_note`] | a note: key, commitment and position | one spending of a note |
+//! | [`for_note`] | a note: key, commitment and position | one spending of a note |
 //!
 //! # What it guarantees
 //!
@@ -54,16 +54,16 @@ pub fn scoped_variables(
 /// Returns `hash("keyproof nullifier", secret_key, commitment, position)`. Two notes with the same
 /// content have two positions and therefore two nullifiers.
 #[must_use]
-pub fn of_note(secret_key: Fr, commitment: Fr, position: u64) -> Fr {
+pub fn for_note(secret_key: Fr, commitment: Fr, position: u64) -> Fr {
     hash(&[tag(), secret_key, commitment, Fr::from(position)])
 }
 
-/// Computes [`of_note`] in a circuit.
+/// Computes [`for_note`] in a circuit.
 ///
 /// # Errors
 ///
 /// If arkworks' constraint system returns an error.
-pub fn of_note_variables(
+pub fn for_note_variables(
     circuit: &CircuitBuilder,
     secret_key: &Variable,
     commitment: &Variable,

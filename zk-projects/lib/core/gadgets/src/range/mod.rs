@@ -67,7 +67,7 @@ pub fn bits(
     for bit in &bits {
         circuit.enforce_boolean(bit)?;
     }
-    circuit.enforce_equal(&Variable::of_bits(&bits), number)?;
+    circuit.enforce_equal(&Variable::from_bits(&bits), number)?;
     Ok(bits)
 }
 
@@ -105,7 +105,7 @@ fn decompose(
 ) -> Result<Vec<Variable>, SynthesisError> {
     let bits = allocated(circuit, bits)?;
     enforce_at_most(circuit, &bits, largest)?;
-    circuit.enforce_equal(&Variable::of_bits(&bits), number)?;
+    circuit.enforce_equal(&Variable::from_bits(&bits), number)?;
     Ok(bits)
 }
 
@@ -132,7 +132,7 @@ fn enforce_at_most(
 
 fn allocated(circuit: &CircuitBuilder, bits: &[bool]) -> Result<Vec<Variable>, SynthesisError> {
     bits.iter()
-        .map(|bit| circuit.private(Fr::from(*bit)))
+        .map(|bit| circuit.new_witness(Fr::from(*bit)))
         .collect()
 }
 
@@ -146,7 +146,7 @@ mod tests {
     fn accepts(number: Fr, bits: &[bool]) -> bool {
         let system = ConstraintSystem::new_ref();
         let circuit = CircuitBuilder::new(&system);
-        let number = circuit.private(number).unwrap();
+        let number = circuit.new_witness(number).unwrap();
         decompose(&circuit, &number, bits, -Fr::ONE).unwrap();
         system.is_satisfied().unwrap()
     }

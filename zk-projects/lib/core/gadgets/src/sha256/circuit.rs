@@ -36,17 +36,19 @@ impl Word {
     /// # Errors
     ///
     /// If arkworks' constraint system returns an error.
-    pub fn private(circuit: &CircuitBuilder, value: u32) -> Result<Self, SynthesisError> {
+    pub fn new_witness(circuit: &CircuitBuilder, value: u32) -> Result<Self, SynthesisError> {
         let bits = (0..WORD_BITS).map(|bit| {
             let wire = circuit.private_input(Fr::from(value >> bit & 1))?;
             circuit.enforce_boolean(&wire)?;
             Ok(wire)
         });
-        Ok(Self::of_bits(bits.collect::<Result<_, SynthesisError>>()?))
+        Ok(Self::from_bits(
+            bits.collect::<Result<_, SynthesisError>>()?,
+        ))
     }
 
-    fn of_bits(bits: Vec<Variable>) -> Self {
-        let number = Variable::of_bits(&bits);
+    fn from_bits(bits: Vec<Variable>) -> Self {
+        let number = Variable::from_bits(&bits);
         Self { bits, number }
     }
 
@@ -72,7 +74,7 @@ impl Word {
         bit: impl Fn(usize) -> Result<Variable, SynthesisError>,
     ) -> Result<Self, SynthesisError> {
         let bits: Result<_, _> = (0..WORD_BITS).map(bit).collect();
-        Ok(Self::of_bits(bits?))
+        Ok(Self::from_bits(bits?))
     }
 }
 
@@ -179,7 +181,7 @@ fn modular_sum(circuit: &CircuitBuilder, numbers: &[&Variable]) -> Result<Word, 
         .map_or(0, |log| log as usize + 1);
     let mut bits = range::bits(circuit, &sum, WORD_BITS + carry)?;
     bits.truncate(WORD_BITS);
-    Ok(Word::of_bits(bits))
+    Ok(Word::from_bits(bits))
 }
 
 /// Returns the XOR of three rotations of a word.
@@ -261,7 +263,7 @@ fn function_of_sum(
     if sum.is_constant() {
         return Ok(Variable::constant(value));
     }
-    let result = circuit.private(value)?;
+    let result = circuit.new_witness(value)?;
     let mut never_zero = sum.times(Fr::from(2));
     never_zero.add_constant(-Fr::from(3));
     circuit.enforce_product(
@@ -289,7 +291,7 @@ mod tests {
             let circuit = CircuitBuilder::new(&system);
             let [a, b, c] = [4, 2, 1].map(|bit| {
                 let value = Fr::from(input & bit != 0);
-                circuit.private(value).unwrap()
+                circuit.new_witness(value).unwrap()
             });
             let result = function(&circuit, &a, &b, &c).unwrap();
             assert_eq!(system.num_constraints(), 1);

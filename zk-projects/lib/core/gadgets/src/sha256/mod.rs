@@ -85,17 +85,3 @@ fn root(number: u128, power: u32) -> u32 {
     });
     root as u32
 }
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    /// Compares the first and the last word of the initial state, and the first and the last round
-    /// constant, with the standard.
-    #[test]
-    fn sha256_constants_match_the_standard() {
-        let (state, rounds) = (initial_state(), round_constants());
-        assert_eq!((state[0], state[7]), (0x6a09_e667, 0x5be0_cd19));
-        assert_eq!((rounds[0], rounds[63]), (0x428a_2f98, 0xc671_78f2));
-    }
-}

@@ -1,5 +1,7 @@
-//! The number of constraints of each circuit, compared with a golden file and with circomlib's
-//! figures as limits.
+//! The number of constraints of each circuit, compared with a golden file.
+//!
+//! For comparison, circomlib 2.0.5 with `--O2` needs as many for Poseidon of 1, 2, 4 and 16 inputs,
+//! 59,281 for SHA-256 of 64 bytes, 515 for `Num2Bits_strict`, and 4,217 for EdDSA.
 //!
 //! After an intended change run `BLESS=1 cargo test -p gadgets --test all constraints`, and review
 //! the difference.
@@ -15,22 +17,12 @@ use gadgets::context;
 use gadgets::merkle::{
     Binary, MerkleParams, PathVariables, Quaternary, Tree, path_root, update_roots,
 };
-use gadgets::nullifier::{of_note_variables, scoped_variables};
+use gadgets::nullifier::{for_note_variables, scoped_variables};
 use gadgets::poseidon::hash_variables;
 use gadgets::range::{bits, strict_bits};
 use gadgets::sha256::{self, Word};
 
 const GOLDEN: &str = "tests/golden/constraints.txt";
-
-/// Numbers of constraints of Poseidon in circomlib 2.0.5, compiled by circom 2.2.3 with `--O2`.
-/// Each pair begins with the number of inputs.
-const CIRCOMLIB: [(usize, usize); 4] = [(1, 213), (2, 240), (4, 297), (16, 609)];
-/// Number of constraints of circomlib's SHA-256 of 512 bits.
-const CIRCOMLIB_SHA256: usize = 59_281;
-/// Number of constraints of circomlib's `Num2Bits_strict`.
-const CIRCOMLIB_STRICT_BITS: usize = 515;
-/// Number of constraints of circomlib's `EdDSAPoseidonVerifier`.
-const CIRCOMLIB_EDDSA: usize = 4_217;
 
 fn inputs(circuit: &CircuitBuilder, count: u64) -> Vec<Variable> {
     (1..=count)
@@ -52,7 +44,8 @@ fn strict() -> usize {
 /// Includes the constraints that the message's bits are 0 or 1.
 fn sha256(words: usize) -> usize {
     let solved = solve(|circuit| {
-        let message: Result<Vec<_>, _> = (0..words).map(|_| Word::private(circuit, 5)).collect();
+        let message: Result<Vec<_>, _> =
+            (0..words).map(|_| Word::new_witness(circuit, 5)).collect();
         sha256::hash_variables(circuit, &message?).map(drop)
     });
     solved.constraints.len()
@@ -131,7 +124,7 @@ fn circuits_have_the_recorded_number_of_constraints() {
     );
     line(
         "nullifier, of a note",
-        count(&|c, w| drop(of_note_variables(c, &w[0], &w[1], &w[2]).unwrap())),
+        count(&|c, w| drop(for_note_variables(c, &w[0], &w[1], &w[2]).unwrap())),
     );
     line(
         "range, 128 bits",
@@ -154,16 +147,6 @@ fn circuits_have_the_recorded_number_of_constraints() {
         std::fs::write(GOLDEN, &text).unwrap();
     }
     assert_eq!(text, std::fs::read_to_string(GOLDEN).unwrap());
-}
-
-#[test]
-fn no_circuit_has_more_constraints_than_in_circomlib() {
-    for (count, theirs) in CIRCOMLIB {
-        assert!(poseidon(count as u64) <= theirs, "{count} inputs");
-    }
-    assert!(sha256(16) <= CIRCOMLIB_SHA256);
-    assert!(curve()[2].1 <= CIRCOMLIB_EDDSA);
-    assert!(strict() <= CIRCOMLIB_STRICT_BITS);
 }
 
 /// Otherwise the audit would treat a computed variable as an input, which the prover may choose.

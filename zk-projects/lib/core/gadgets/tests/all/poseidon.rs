@@ -50,7 +50,7 @@ proptest! {
         let mut other = Poseidon::<Fr>::new_circom(inputs.len()).unwrap();
         prop_assert_eq!(native, other.hash(&inputs).unwrap());
         let solved = solve(|circuit| {
-            let wires = inputs.iter().map(|x| circuit.private(*x)).collect::<Result<Vec<_>, _>>()?;
+            let wires = inputs.iter().map(|x| circuit.new_witness(*x)).collect::<Result<Vec<_>, _>>()?;
             hash_variables(circuit, &wires)
         });
         prop_assert_eq!(solved.result.value(), native);

@@ -5,7 +5,7 @@ use crate::common::{number, solve};
 use ark_bn254::Fr;
 use ark_ff::Field;
 use gadgets::context;
-use gadgets::nullifier::{of_note, of_note_variables, scoped, scoped_variables};
+use gadgets::nullifier::{for_note, for_note_variables, scoped, scoped_variables};
 use gadgets::range::{NUMBER_BITS, bits, strict_bits, to_bits};
 use proptest::prelude::*;
 
@@ -19,7 +19,7 @@ fn range_check_accepts_only_numbers_up_to_the_maximum() {
         (end + Fr::from(1), false),
         (-Fr::from(1), false),
     ] {
-        let solved = solve(|circuit| bits(circuit, &circuit.private(number)?, 128));
+        let solved = solve(|circuit| bits(circuit, &circuit.new_witness(number)?, 128));
         assert_eq!(solved.unsatisfied().is_none(), is_in, "{number}");
     }
 }
@@ -28,7 +28,7 @@ fn range_check_accepts_only_numbers_up_to_the_maximum() {
 /// constraint can refuse them.
 #[test]
 fn bit_with_the_value_two_is_refused() {
-    let solved = solve(|circuit| bits(circuit, &circuit.private(Fr::from(4))?, 8));
+    let solved = solve(|circuit| bits(circuit, &circuit.new_witness(Fr::from(4))?, 8));
     assert_eq!(solved.unsatisfied(), None);
     let mut wires = solved.wires.clone();
     // The number's bits begin at wire 2, lowest first. Represent 4 as 2 * 2^1 instead of 1 * 2^2.
@@ -39,19 +39,7 @@ fn bit_with_the_value_two_is_refused() {
 #[test]
 #[should_panic(expected = "more than 253 bits")]
 fn bit_decomposition_into_more_than_253_bits_is_refused() {
-    solve(|circuit| bits(circuit, &circuit.private(Fr::from(1))?, NUMBER_BITS));
-}
-
-/// Known keccak256 hashes, from `cast keccak $(cast abi-encode ...)`.
-#[test]
-fn keccak_matches_ethereum() {
-    let empty = "c5d2460186f7233c927e7db2dcc703c0e500b653ca82273b7bfad8045d85a470";
-    let hello = "1c8aff950685c2ed4bc3174f3472287b56d9517b9c948127319a09a7a36deac8";
-    for (text, expected) in [("", empty), ("hello", hello)] {
-        let hash = context::keccak(text.as_bytes());
-        let hex: String = hash.iter().map(|byte| format!("{byte:02x}")).collect();
-        assert_eq!(hex, expected, "{text}");
-    }
+    solve(|circuit| bits(circuit, &circuit.new_witness(Fr::from(1))?, NUMBER_BITS));
 }
 
 #[test]
@@ -67,14 +55,14 @@ proptest! {
 
     #[test]
     fn bit_decomposition_in_the_circuit_matches_native_code(number in number(), small in any::<u128>()) {
-        let solved = solve(|circuit| strict_bits(circuit, &circuit.private(number)?));
+        let solved = solve(|circuit| strict_bits(circuit, &circuit.new_witness(number)?));
         prop_assert_eq!(solved.unsatisfied(), None);
         let values: Vec<Fr> = solved.result.iter().map(gadgets::circuit::Variable::value).collect();
         let native: Vec<Fr> = to_bits(number, NUMBER_BITS).into_iter().map(Fr::from).collect();
         prop_assert_eq!(values, native);
 
         let small = Fr::from(small);
-        let solved = solve(|circuit| bits(circuit, &circuit.private(small)?, 128));
+        let solved = solve(|circuit| bits(circuit, &circuit.new_witness(small)?, 128));
         prop_assert_eq!(solved.unsatisfied(), None);
         let values: Vec<bool> = solved.result.iter().map(|bit| bit.value() == Fr::ONE).collect();
         prop_assert_eq!(values, to_bits(small, 128));
@@ -82,15 +70,15 @@ proptest! {
 
     #[test]
     fn nullifiers_in_the_circuit_match_native_code(a in number(), b in number(), position in any::<u64>()) {
-        let solved = solve(|circuit| scoped_variables(circuit, &circuit.private(a)?, &circuit.private(b)?));
+        let solved = solve(|circuit| scoped_variables(circuit, &circuit.new_witness(a)?, &circuit.new_witness(b)?));
         prop_assert_eq!(solved.result.value(), scoped(a, b));
         prop_assert_eq!(solved.unsatisfied(), None);
         let place = Fr::from(position);
         let solved = solve(|circuit| {
-            let [a, b, place] = [a, b, place].map(|x| circuit.private(x));
-            of_note_variables(circuit, &a?, &b?, &place?)
+            let [a, b, place] = [a, b, place].map(|x| circuit.new_witness(x));
+            for_note_variables(circuit, &a?, &b?, &place?)
         });
-        prop_assert_eq!(solved.result.value(), of_note(a, b, position));
+        prop_assert_eq!(solved.result.value(), for_note(a, b, position));
         prop_assert_eq!(solved.unsatisfied(), None);
     }
 

@@ -15,7 +15,7 @@ fn words(bytes: &[u8]) -> Vec<u32> {
 fn hash(circuit: &CircuitBuilder, message: &[u32]) -> Result<Vec<u32>, SynthesisError> {
     let message: Result<Vec<_>, _> = message
         .iter()
-        .map(|word| Word::private(circuit, *word))
+        .map(|word| Word::new_witness(circuit, *word))
         .collect();
     Ok(hash_variables(circuit, &message?)?
         .iter()
@@ -86,7 +86,7 @@ fn changing_any_single_sha256_wire_is_refused() {
 /// constraint can refuse them.
 #[test]
 fn message_bit_with_the_value_two_is_refused() {
-    let solved = solve(|circuit| Word::private(circuit, 4).map(|word| word.value()));
+    let solved = solve(|circuit| Word::new_witness(circuit, 4).map(|word| word.value()));
     assert_eq!(solved.unsatisfied(), None);
     let mut wires = solved.wires.clone();
     (wires[2], wires[3]) = (Fr::from(2), Fr::from(0));

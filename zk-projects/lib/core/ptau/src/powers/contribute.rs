@@ -3,8 +3,8 @@
 use ark_bn254::{Fr, G1Affine, G2Affine};
 use ark_ec::{AffineRepr, CurveGroup};
 use ark_ff::{Field, One};
-use ark_std::rand::{CryptoRng, RngCore};
 use blake2::{Blake2b512, Digest};
+use rand_chacha::rand_core::CryptoRngCore;
 use zeroize::Zeroizing;
 
 use crate::blake2b::Blake2b;
@@ -47,10 +47,10 @@ pub fn new(power: u32) -> Result<Powers, CeremonyError> {
 /// # Errors
 ///
 /// [`CeremonyError::Name`], [`CeremonyError::Truncated`].
-pub fn contribute<R: RngCore + CryptoRng>(
+pub fn contribute(
     powers: &mut Powers,
     name: Option<&str>,
-    random: &mut R,
+    random: &mut dyn CryptoRngCore,
     progress: &dyn Progress,
 ) -> Result<[u8; 64], CeremonyError> {
     let name = checked_name(name)?;

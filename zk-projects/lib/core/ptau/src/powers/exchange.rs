@@ -14,9 +14,9 @@ use std::io::{self, Write};
 use ark_bn254::{Fq, G1Affine, G2Affine};
 use ark_ec::short_weierstrass::{Affine, SWCurveConfig};
 use ark_ff::{BigInt, Field, PrimeField};
-use ark_std::rand::{CryptoRng, RngCore};
 use blake2::{Blake2b512, Digest};
 use bn254::curve::{G1_BYTES, G2_BYTES, NUMBER_BYTES, Point};
+use rand_chacha::rand_core::CryptoRngCore;
 use rayon::prelude::*;
 
 use super::contribute::{
@@ -97,7 +97,7 @@ impl Form {
 /// # Errors
 ///
 /// The powers are truncated or do not match their last contribution, or writing fails.
-pub fn export_challenge(powers: &Powers, mut out: impl Write) -> Result<[u8; 64], ExchangeError> {
+pub fn export_challenge(powers: &Powers, out: &mut dyn Write) -> Result<[u8; 64], ExchangeError> {
     let challenge = current_challenge(powers)?;
     let response = match powers.contributions.last() {
         Some(last) => response_hash(last).ok_or(InvalidPowers::Response)?,
@@ -107,7 +107,7 @@ pub fn export_challenge(powers: &Powers, mut out: impl Write) -> Result<[u8; 64]
         return Err(InvalidPowers::Challenge.into());
     }
     out.write_all(&response)?;
-    write_lists(powers, Form::Uncompressed, &mut out)?;
+    write_lists(powers, Form::Uncompressed, out)?;
     Ok(challenge)
 }
 
@@ -117,10 +117,10 @@ pub fn export_challenge(powers: &Powers, mut out: impl Write) -> Result<[u8; 64]
 /// # Errors
 ///
 /// The challenge is malformed, or writing fails.
-pub fn contribute_challenge<R: RngCore + CryptoRng>(
+pub fn contribute_challenge(
     challenge: &[u8],
-    mut out: impl Write,
-    random: &mut R,
+    out: &mut dyn Write,
+    random: &mut dyn CryptoRngCore,
     progress: &dyn Progress,
 ) -> Result<[u8; 64], ExchangeError> {
     let fits = |power: &u32| Form::Uncompressed.file_bytes(*power) == challenge.len();
@@ -139,7 +139,7 @@ pub fn contribute_challenge<R: RngCore + CryptoRng>(
     let source = Source::Person { name: None };
     let response = apply(&mut powers, &hash, &secrets, points, source, progress);
     out.write_all(&hash)?;
-    write_lists(&powers, Form::Compressed, &mut out)?;
+    write_lists(&powers, Form::Compressed, out)?;
     out.write_all(&proofs_uncompressed(&powers.contributions[0]))?;
     Ok(response)
 }
@@ -150,11 +150,11 @@ pub fn contribute_challenge<R: RngCore + CryptoRng>(
 /// # Errors
 ///
 /// The response is malformed, invalid, or for another challenge.
-pub fn import_response<R: RngCore + CryptoRng>(
+pub fn import_response(
     before: Powers,
     response: &[u8],
     name: Option<&str>,
-    random: &mut R,
+    random: &mut dyn CryptoRngCore,
     progress: &dyn Progress,
 ) -> Result<(Powers, [u8; 64]), ExchangeError> {
     let (name, challenge) = (checked_name(name)?, current_challenge(&before)?);
@@ -197,7 +197,7 @@ pub fn import_response<R: RngCore + CryptoRng>(
     Ok((powers, hash))
 }
 
-fn write_lists(powers: &Powers, form: Form, out: &mut impl Write) -> io::Result<()> {
+fn write_lists(powers: &Powers, form: Form, out: &mut dyn Write) -> io::Result<()> {
     write_points(&powers.tau_g1, form, out)?;
     write_points(&powers.tau_g2, form, out)?;
     write_points(&powers.alpha_tau_g1, form, out)?;
@@ -205,7 +205,7 @@ fn write_lists(powers: &Powers, form: Form, out: &mut impl Write) -> io::Result<
     write_points(&[powers.beta_g2], form, out)
 }
 
-fn write_points<P: Point>(points: &[P], form: Form, out: &mut impl Write) -> io::Result<()> {
+fn write_points<P: Point>(points: &[P], form: Form, out: &mut dyn Write) -> io::Result<()> {
     let mut bytes = Vec::with_capacity(P::BYTES);
     points.iter().try_for_each(|point| {
         bytes.clear();

@@ -57,7 +57,7 @@ pub enum PrepareError {
 /// [`PrepareError`].
 pub fn prepare(
     ptau: &Ptau<'_>,
-    out: impl Write,
+    out: &mut dyn Write,
     progress: &dyn Progress,
 ) -> Result<(), PrepareError> {
     ptau.write_prepared(out, |list, out| match list {

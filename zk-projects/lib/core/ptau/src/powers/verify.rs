@@ -5,7 +5,7 @@ use ark_ec::short_weierstrass::Affine;
 use ark_ec::{AffineRepr, CurveGroup};
 use ark_ff::{AdditiveGroup, Field};
 use ark_poly::{EvaluationDomain, Radix2EvaluationDomain};
-use ark_std::rand::{CryptoRng, RngCore};
+use rand_chacha::rand_core::CryptoRngCore;
 
 use super::contribute::{
     first_challenge, next_challenge, proof_point, response_before_proofs, response_hash,
@@ -147,9 +147,9 @@ pub enum PowersProblem {
 /// # Errors
 ///
 /// The first error that is found.
-pub fn verify<R: RngCore + CryptoRng>(
+pub fn verify(
     ptau: &Ptau<'_>,
-    random: &mut R,
+    random: &mut dyn CryptoRngCore,
     progress: &dyn Progress,
 ) -> Result<(), InvalidPowers> {
     let last = ptau.contributions().last();
@@ -229,10 +229,10 @@ pub fn check_secrets(ptau: &Ptau<'_>, domain_log2: u32) -> Result<(), InvalidPow
 
 /// Checks that `new` follows from the contributions in `powers`, and that the points of `powers`
 /// are its result.
-pub(super) fn verify_new<R: RngCore + CryptoRng>(
+pub(super) fn verify_new(
     powers: &Powers,
     new: &PowersContribution,
-    random: &mut R,
+    random: &mut dyn CryptoRngCore,
     progress: &dyn Progress,
 ) -> Result<(), InvalidPowers> {
     let before = powers
@@ -246,10 +246,10 @@ pub(super) fn verify_new<R: RngCore + CryptoRng>(
 }
 
 /// Checks that all points follow from the secrets after the contribution `last`.
-fn lists_are_of_powers<R: RngCore + CryptoRng>(
+fn lists_are_of_powers(
     powers: &Powers,
     last: &PowersContribution,
-    random: &mut R,
+    random: &mut dyn CryptoRngCore,
     progress: &dyn Progress,
 ) -> Result<(), InvalidPowers> {
     let step = "verifying powers";
@@ -393,11 +393,11 @@ fn hashes_are_over(
 
 /// Checks that a list begins with the secrets after the last contribution, and that the ratio of
 /// neighbouring points is tau.
-fn list_is_of_powers<R: RngCore + CryptoRng>(
+fn list_is_of_powers(
     list: List,
     powers: &Powers,
     last: &PowersContribution,
-    random: &mut R,
+    random: &mut dyn CryptoRngCore,
 ) -> Result<(), InvalidPowers> {
     let (one_g1, one_g2) = (G1Affine::generator(), G2Affine::generator());
     let begins = match list {
@@ -427,9 +427,9 @@ fn list_is_of_powers<R: RngCore + CryptoRng>(
 
 /// Returns two sums with the same random factors: one over all points except the last, one over all
 /// points except the first. In a list of powers of tau, the ratio of the two sums is tau.
-fn shifted<C: Split, R: RngCore + CryptoRng>(
+fn shifted<C: Split>(
     points: &[Affine<C>],
-    random: &mut R,
+    random: &mut dyn CryptoRngCore,
 ) -> (Affine<C>, Affine<C>) {
     let weights = weights(points.len() - 1, random);
     let sum = |points| msm(points, &weights).into_affine();
@@ -462,11 +462,11 @@ fn next_power(
 
 /// Checks the Lagrange points of all domains. Evaluates random polynomials at tau twice, from the
 /// powers and from the Lagrange points, and compares the results.
-fn lagrange_is_of<C: Split, R: RngCore + CryptoRng>(
+fn lagrange_is_of<C: Split>(
     ptau: &Ptau<'_>,
     list: List,
     powers: &[Affine<C>],
-    random: &mut R,
+    random: &mut dyn CryptoRngCore,
 ) -> Result<(), InvalidPowers>
 where
     Affine<C>: Point,

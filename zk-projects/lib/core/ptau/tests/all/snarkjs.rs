@@ -13,7 +13,7 @@ const VALUE: [u8; 4] = [0xca, 0xfe, 0xba, 0xbe];
 fn change_powers(snarkjs: &Snarkjs, from: &str, to: &str, change: impl FnOnce(&mut Powers)) {
     let mut powers = Ptau::parse(&snarkjs.read(from)).unwrap().powers().unwrap();
     change(&mut powers);
-    ptau::write(&powers, snarkjs.create(to)).unwrap();
+    ptau::write(&powers, &mut snarkjs.create(to)).unwrap();
 }
 
 #[test]
@@ -21,7 +21,7 @@ fn snarkjs_and_keyproof_can_contribute_to_the_same_powers() {
     let Some(snarkjs) = Snarkjs::installed() else {
         return;
     };
-    ptau::write(&powers::new(4).unwrap(), snarkjs.create("0.ptau")).unwrap();
+    ptau::write(&powers::new(4).unwrap(), &mut snarkjs.create("0.ptau")).unwrap();
     change_powers(&snarkjs, "0.ptau", "1.ptau", |powers| {
         powers::contribute(powers, Some("ours"), &mut seeded(1), &Quiet).unwrap();
     });
@@ -46,18 +46,18 @@ fn challenges_and_responses_are_exchanged_with_snarkjs() {
         return;
     };
     let first = powers::new(2).unwrap();
-    powers::export_challenge(&first, snarkjs.create("challenge-1")).unwrap();
+    powers::export_challenge(&first, &mut snarkjs.create("challenge-1")).unwrap();
     snarkjs.succeeds("powersoftau challenge contribute bn128 challenge-1 response-1 -e=of-a-test");
     let response = snarkjs.read("response-1");
     let (second, _) =
         powers::import_response(first, &response, None, &mut seeded(1), &Quiet).unwrap();
-    ptau::write(&second, snarkjs.create("1.ptau")).unwrap();
+    ptau::write(&second, &mut snarkjs.create("1.ptau")).unwrap();
 
     snarkjs.succeeds("powersoftau export challenge 1.ptau challenge-2");
     let mut challenge = Vec::new();
     powers::export_challenge(&second, &mut challenge).unwrap();
     assert!(challenge == snarkjs.read("challenge-2"));
-    let out = snarkjs.create("response-2");
+    let out = &mut snarkjs.create("response-2");
     let hash = powers::contribute_challenge(&challenge, out, &mut seeded(2), &Quiet).unwrap();
     snarkjs.succeeds("powersoftau import response 1.ptau response-2 2.ptau");
     snarkjs.accepts("powersoftau verify 2.ptau", "Powers of Tau Ok!", &hash);

@@ -2,7 +2,7 @@
 
 use std::fs::{self, File};
 use std::io::Write;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::process::{Command, Output};
 
 use ptau::ceremony::format_hash;
@@ -17,24 +17,13 @@ pub(crate) struct Snarkjs {
 impl Snarkjs {
     /// Finds snarkjs, or prints why the test is skipped.
     pub(crate) fn installed() -> Option<Self> {
-        let modules =
-            std::env::var_os("KEYPROOF_NODE_MODULES").map_or_else(node_modules, PathBuf::from);
-        let program = modules.join("snarkjs/build/cli.cjs");
-        let node = Command::new("node").arg("--version").output();
-        let missing = match (node, program.is_file()) {
-            (Ok(output), true) if output.status.success() => {
-                let program = fs::canonicalize(program).unwrap();
-                let folder = tempfile::tempdir().unwrap();
-                return Some(Self { program, folder });
-            }
-            (Ok(_), false) => "snarkjs is not installed (npm ci in zk-projects)",
-            _ => "node is not installed",
-        };
-        // Write to standard error directly: the test runner hides the captured output of tests that
-        // pass.
-        let line = format!("SKIPPED: {missing}: tests that exchange files with snarkjs\n");
-        std::io::stderr().write_all(line.as_bytes()).unwrap();
-        None
+        let program = test_support::root().join("zk-projects/node_modules/snarkjs/build/cli.cjs");
+        if !program.is_file() || !test_support::is_installed("node") {
+            test_support::skip("needs node, and `npm ci` in zk-projects");
+            return None;
+        }
+        let folder = tempfile::tempdir().unwrap();
+        Some(Self { program, folder })
     }
 
     /// Reads a file from snarkjs' folder.
@@ -80,11 +69,4 @@ impl Snarkjs {
             assert!(said.contains(line), "{said}");
         }
     }
-}
-
-/// Returns the directory in `zk-projects` into which `npm ci` installs snarkjs.
-fn node_modules() -> PathBuf {
-    let mut parents = Path::new(env!("CARGO_MANIFEST_DIR")).ancestors();
-    let zk_projects = parents.find(|parent| parent.ends_with("zk-projects"));
-    zk_projects.unwrap().join("node_modules")
 }
