@@ -1,9 +1,11 @@
 //! Test data: all engines of a run get the same pairs, and each run has new pairs.
 
+use std::collections::HashSet;
+
 use bytes::Bytes;
 use rand::rngs::SmallRng;
 use rand::seq::SliceRandom;
-use rand::{RngCore, SeedableRng};
+use rand::{Rng, RngCore, SeedableRng};
 use storage::Batch;
 
 /// Length of the keys of [`Pairs`], in bytes.
@@ -59,4 +61,23 @@ impl Pairs {
         order.shuffle(&mut SmallRng::seed_from_u64(seed));
         order
     }
+}
+
+/// Returns `count` random pairs like those in the benchmark of the course in `talent-plan`:
+/// distinct keys and values, each 1 to `longest` bytes long.
+pub(crate) fn large_pairs(count: usize, longest: usize, seed: u64) -> Vec<(Vec<u8>, Vec<u8>)> {
+    let mut rng = SmallRng::seed_from_u64(seed);
+    let mut seen = HashSet::new();
+    let mut pairs = Vec::with_capacity(count);
+    while pairs.len() < count {
+        let [key, value] = [(); 2].map(|()| {
+            let mut bytes = vec![0; rng.random_range(1..=longest)];
+            rng.fill_bytes(&mut bytes);
+            bytes
+        });
+        if seen.insert(key.clone()) {
+            pairs.push((key, value));
+        }
+    }
+    pairs
 }

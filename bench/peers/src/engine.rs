@@ -1,10 +1,17 @@
-//! Compares storage engines: writes in batches and one by one, and random reads.
+//! Compares storage engines: writes in batches and one by one, random reads, and large pairs.
 
-use super::data::Pairs;
+use rand::SeedableRng;
+use rand::rngs::SmallRng;
+use rand::seq::SliceRandom;
+
+use super::data::{Pairs, large_pairs};
 use super::job::{Figures, Job, Order, disk_bytes, figures, memory, timed};
 use super::report::Section;
 use super::stores::{Name, all_right};
 use super::{Bench, Result, in_turn};
+
+/// Maximum length of the large keys and values, in bytes.
+const LONGEST: usize = 100_000;
 
 /// Measures all engines.
 pub(crate) fn section(bench: &Bench, section: &mut Section) -> Result<()> {
@@ -23,6 +30,9 @@ pub(crate) fn section(bench: &Bench, section: &mut Section) -> Result<()> {
                     engine: name,
                     buffered: true,
                 });
+            }
+            if name.takes_long_keys() {
+                jobs.push(Job::Large(name));
             }
             for job in jobs {
                 all.extend(bench.child(run, job)?);
@@ -88,4 +98,36 @@ pub(crate) fn put_singles(order: &Order, engine: Name, buffered: bool) -> Result
         false => "put_single_per_s",
     };
     Ok(figures([(name, count as f64 / seconds)]))
+}
+
+/// Writes large pairs, flushes them, and reads them in random order.
+pub(crate) fn large(order: &Order, engine: Name) -> Result<Figures> {
+    let count = order.scale.large_pairs;
+    let mut pairs = large_pairs(count, LONGEST, order.seed);
+    let bytes: usize = pairs
+        .iter()
+        .map(|(key, value)| key.len() + value.len())
+        .sum();
+    let mut store = engine.open(&order.dir, false)?;
+    let ((), put_s) = timed(|| {
+        for (key, value) in &pairs {
+            store.put(key, value)?;
+        }
+        store.flush()
+    })?;
+    pairs.shuffle(&mut SmallRng::seed_from_u64(order.seed));
+    let lookup = store.lookup()?;
+    let (right, get_s) = timed(|| {
+        let mut right = 0;
+        for (key, value) in &pairs {
+            right += usize::from(lookup.holds(key, value)?);
+        }
+        Ok(right)
+    })?;
+    all_right(engine, right, count)?;
+    Ok(figures([
+        ("large_s", put_s),
+        ("large_bytes_per_s", bytes as f64 / put_s),
+        ("large_get_per_s", count as f64 / get_s),
+    ]))
 }

@@ -27,6 +27,8 @@ pub(crate) enum Job {
     /// Write pairs one by one, then flush them. If `buffered` is true, the engine collects the
     /// pairs in its own memory before it writes them.
     PutSingles { engine: Name, buffered: bool },
+    /// Write large pairs, flush them, and read them in random order.
+    Large(Name),
     /// Append 100 bytes to a file and sync it, many times.
     Syncs,
     /// Write from many threads with the sync policy `Always`.
@@ -74,6 +76,7 @@ fn run(order: &Order) -> Result<Figures> {
     match order.job {
         Job::PutBatches(engine) => engine::put_batches(order, engine),
         Job::PutSingles { engine, buffered } => engine::put_singles(order, engine, buffered),
+        Job::Large(engine) => engine::large(order, engine),
         Job::Syncs => writers::syncs(order),
         Job::Writers => writers::writers(order),
         Job::WritersAndCompaction => writers::during_compaction(order),

@@ -130,6 +130,8 @@ pub(crate) struct Scale {
     pub(crate) pairs: usize,
     /// Number of pairs per batch.
     pub(crate) batch: usize,
+    /// Number of pairs with keys and values of up to 100,000 bytes.
+    pub(crate) large_pairs: usize,
     /// Duration of the writes from many threads, in seconds.
     pub(crate) seconds: f64,
     /// Maximum size of a log segment in bytes, in measurements of compaction. Small segments are
@@ -149,6 +151,7 @@ impl Scale {
     const FULL: Self = Self {
         pairs: 1_000_000,
         batch: 1000,
+        large_pairs: 1000,
         seconds: 10.0,
         segment_bytes: 64 << 20,
         syncs: 2000,
@@ -160,6 +163,7 @@ impl Scale {
     const QUICK: Self = Self {
         pairs: 20_000,
         batch: 1000,
+        large_pairs: 50,
         seconds: 0.5,
         segment_bytes: 1 << 20,
         syncs: 50,

@@ -11,7 +11,7 @@ use fjall::PersistMode;
 use redb::ReadableDatabase;
 use serde::{Deserialize, Serialize};
 use storage::kvs::{LogEngine, Options};
-use storage::{Batch, Durability, Engine, Reader, SyncPolicy};
+use storage::{Batch, Durability, Engine, Limits, Reader, SyncPolicy};
 
 use super::{Result, wrong};
 
@@ -51,6 +51,12 @@ impl Name {
         matches!(self, Self::Kvs | Self::Fjall)
     }
 
+    /// Returns true if the engine accepts keys of 100,000 bytes, as the measurement of large pairs
+    /// needs.
+    pub(crate) fn takes_long_keys(self) -> bool {
+        self != Self::Fjall
+    }
+
     /// Opens a store in the empty directory `dir`. If `buffered` is true, the engine collects
     /// single writes in its memory.
     pub(crate) fn open(self, dir: &Path, buffered: bool) -> Result<Box<dyn Store>> {
@@ -58,7 +64,7 @@ impl Name {
             Self::Kvs => {
                 let options = Options {
                     cache_bytes: CACHE_BYTES as usize,
-                    ..Options::default().with_sync(SyncPolicy::Never)
+                    ..kvs_options(SyncPolicy::Never)
                 };
                 let engine = LogEngine::open(dir, options)?;
                 Box::new(Kvs { engine, buffered })
@@ -87,9 +93,19 @@ impl Name {
     }
 }
 
-/// Opens our engine with its default settings.
+/// Opens our engine with its default settings, except that it accepts keys of 100,000 bytes.
 pub(crate) fn open_kvs(dir: &Path, sync: SyncPolicy) -> Result<LogEngine> {
-    Ok(LogEngine::open(dir, Options::default().with_sync(sync))?)
+    Ok(LogEngine::open(dir, kvs_options(sync))?)
+}
+
+fn kvs_options(sync: SyncPolicy) -> Options {
+    Options {
+        limits: Limits {
+            key_bytes: 100_000,
+            ..Limits::default()
+        },
+        ..Options::default().with_sync(sync)
+    }
 }
 
 /// An iterator over the pairs that are written in a batch.

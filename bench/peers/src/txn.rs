@@ -29,12 +29,9 @@ const WRITES: [&str; 6] = [
 /// Returns the arguments of the load program for each measurement. The names of the measured values
 /// in the results begin with these arguments.
 fn cases() -> Vec<String> {
-    let mut cases: Vec<String> = ["raw-get", "get", "begin-and-get", "timestamp-stream"]
+    let mut cases: Vec<String> = ["raw-get", "get", "begin-and-get"]
         .map(|work| format!("{work} --clients=64"))
         .into();
-    // A client that only requests timestamps needs little time, so use more clients than in the
-    // other measurements.
-    cases.push("timestamp --clients=1024".into());
     for size in SIZES {
         cases.push(format!("raw-put --size={size} --clients=64"));
         let writes = WRITES.map(|kind| format!("write --size={size} {kind} --clients=64"));

@@ -1,6 +1,6 @@
-//! A load generator for measurements. It uses the published TiKV client for raw keys, transactions
-//! and timestamps. It can also request timestamps directly from the placement driver, or send Redis
-//! commands. `cargo run --release -p bench -- txn` starts this program for each measurement.
+//! A load generator for measurements. It uses the published TiKV client for raw keys and
+//! transactions. It can also send Redis commands. `cargo run --release -p bench -- txn` starts this
+//! program for each measurement.
 //!
 //! The program prints the result as one line of JSON.
 
@@ -11,8 +11,6 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
 use clap::Parser;
-use proto::tikv::pdpb;
-use proto::tikv::pdpb::pd_client::PdClient;
 use rand::rngs::SmallRng;
 use rand::{Rng, RngCore, SeedableRng};
 use resp::Reply;
@@ -28,10 +26,6 @@ type Result<T> = std::result::Result<T, Box<dyn Error + Send + Sync>>;
 
 /// Number of reads that use the same timestamp, before a new one is requested.
 const GETS_PER_TIMESTAMP: usize = 64;
-/// Number of timestamps in one request to the placement driver.
-const TIMESTAMPS_PER_REQUEST: u32 = 1000;
-/// Maximum number of unanswered requests on the stream to the placement driver.
-const REQUESTS_UNDER_WAY: usize = 16;
 /// Number of keys in one transaction or raw request while the store is filled.
 const FILL_BATCH: usize = 500;
 /// Maximum time to wait until all commits in the background have ended.
@@ -87,10 +81,6 @@ enum Work {
     Write,
     /// Run transactions that add 1 to a counter
     Increment,
-    /// Request timestamps through the client
-    Timestamp,
-    /// Request batches of timestamps over one gRPC stream, without `tikv-client`
-    TimestampStream,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, clap::ValueEnum)]
@@ -109,7 +99,6 @@ async fn main() -> Result<()> {
     let arguments = Arc::new(Arguments::parse());
     match arguments.work {
         Work::Fill => fill(&arguments).await.map(|()| println!("{{}}")),
-        Work::TimestampStream => timestamp_stream(&arguments).await,
         _ => measure(arguments).await,
     }
 }
@@ -284,13 +273,7 @@ impl Worker {
                 found(transaction.get(self.key()).await?.as_ref())
             }
             Work::Write | Work::Increment => self.write().await,
-            Work::Timestamp => {
-                self.transactions.current_timestamp().await?;
-                Ok(true)
-            }
-            Work::Fill | Work::TimestampStream => {
-                Err("this operation does not use the TiKV client".into())
-            }
+            Work::Fill => Err("`fill` is not measured".into()),
         }
     }
 
@@ -418,47 +401,4 @@ fn found(value: Option<&Vec<u8>>) -> Result<bool> {
         Some(_) => Ok(true),
         None => Err("a key has no value: run `fill` first".into()),
     }
-}
-
-async fn timestamp_stream(arguments: &Arguments) -> Result<()> {
-    let connect = |endpoint: &String| PdClient::connect(format!("http://{endpoint}"));
-    let any = arguments.endpoints.first().ok_or("no endpoint")?;
-    let mut any = connect(any).await?;
-    let members = any.get_members(pdpb::GetMembersRequest::default()).await?;
-    let members = members.into_inner();
-    let leader = members.leader.ok_or("the cluster has no leader")?;
-    let url = leader
-        .client_urls
-        .first()
-        .ok_or("the leader has no address")?;
-    let mut leader = PdClient::connect(url.clone()).await?;
-    let (sender, receiver) = tokio::sync::mpsc::channel(REQUESTS_UNDER_WAY);
-    let requests = tokio_stream::wrappers::ReceiverStream::new(receiver);
-    let ask = || pdpb::TsoRequest {
-        count: TIMESTAMPS_PER_REQUEST,
-        ..pdpb::TsoRequest::default()
-    };
-    for _ in 0..REQUESTS_UNDER_WAY {
-        sender.send(ask()).await?;
-    }
-    let mut given = leader.tso(requests).await?.into_inner();
-    let warm = Instant::now() + Duration::from_secs_f64(arguments.warm_up);
-    let end = warm + Duration::from_secs_f64(arguments.seconds);
-    let (mut counted, mut last) = (0_u64, (0, 0));
-    while Instant::now() < end {
-        let answer = given.message().await?.ok_or("the stream ended")?;
-        let timestamp = answer.timestamp.ok_or("no timestamp")?;
-        let at = (timestamp.physical, timestamp.logical);
-        if at <= last {
-            return Err("a timestamp is lower than the one before".into());
-        }
-        last = at;
-        if Instant::now() >= warm {
-            counted += u64::from(answer.count);
-        }
-        sender.send(ask()).await?;
-    }
-    let figures = serde_json::json!({ "per_s": counted as f64 / arguments.seconds });
-    println!("{figures}");
-    Ok(())
 }
