@@ -77,7 +77,7 @@ pub fn read_secret_text(path: &Path) -> Result<Zeroizing<String>> {
 pub fn write_secret(path: &Path, text: &str) -> Result<()> {
     let is_reserved = |name: &OsStr| {
         name == "chain.json.new"
-            || name == "world-id"
+            || name == "devnet-id"
             || Path::new(name).extension() == Some("unfinished".as_ref())
     };
     if path.iter().any(is_reserved) {
@@ -172,10 +172,11 @@ fn create_synced(path: &Path) -> io::Result<()> {
 
 /// Returns whether other users may write to a file. The user's primary group does not count,
 /// because many systems give each user a group and the umask 002. With an ACL, the group's bits
-/// stand for all users that the ACL names.
+/// stand for all users that the ACL names. On macOS the group always counts, because all users
+/// share it; its ACLs are not checked.
 fn others_may_write(path: &Path, found: &Metadata) -> bool {
     let has_acl = || rustix::fs::getxattr(path, "system.posix_acl_access", &mut [0_u8; 0]).is_ok();
-    match found.gid() == getegid().as_raw() && !has_acl() {
+    match cfg!(target_os = "linux") && found.gid() == getegid().as_raw() && !has_acl() {
         true => found.mode() & 0o002 != 0,
         false => found.mode() & 0o022 != 0,
     }
@@ -229,8 +230,10 @@ fn check_up_to_link(path: &Path, owners: &[u32]) -> Result<Option<PathBuf>> {
 pub(crate) fn refuse_exposed_output() -> Result<()> {
     let output = File::from(io::stdout().as_fd().try_clone_to_owned()?).metadata()?;
     let is_foreign = ![0, geteuid().as_raw()].contains(&output.uid());
+    // On macOS, the pipe of `|` has mode 0660, but no name by which others could open it.
+    let is_unnamed_pipe = cfg!(target_os = "macos") && !output.is_file() && output.nlink() == 0;
     let is_exposed = match output.is_file() || output.file_type().is_fifo() {
-        true => is_foreign || output.mode() & 0o044 != 0,
+        true => is_foreign || (output.mode() & 0o044 != 0 && !is_unnamed_pipe),
         false => is_foreign && io::stdout().is_terminal(),
     };
     let id = format!("{}:{}", output.dev(), output.ino());

@@ -63,6 +63,7 @@ fn read_line(mut terminal: &File) -> io::Result<Zeroizing<String>> {
 }
 
 #[cfg(test)]
+#[cfg(target_os = "linux")]
 mod tests {
     use rustix::pty::{OpenptFlags, ioctl_tiocgptpeer, openpt, unlockpt};
 
