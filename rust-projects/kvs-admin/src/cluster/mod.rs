@@ -265,7 +265,7 @@ async fn attest(target: &Target, prefix: Option<&str>, json: bool) -> Result<(),
         None => "the nodes sign nothing".to_owned(),
     };
     let prefix = prefix.map(|prefix| prefix.to_owned().into());
-    admin_command(
+    execute(
         target,
         AdminCommand::Attest(pb::Attest { prefix }),
         done,

@@ -294,7 +294,7 @@ fn compare(source: &mut Opened, target: &mut Opened, report: &mut Report) -> Res
         ))
     };
     loop {
-        let (admin_command, pair) = match (&original, &copied) {
+        let (order, pair) = match (&original, &copied) {
             (None, None) => return Ok(()),
             (Some(one), Some(other)) if position(one) <= position(other) => {
                 (position(one).cmp(&position(other)), one)
@@ -309,16 +309,16 @@ fn compare(source: &mut Opened, target: &mut Opened, report: &mut Report) -> Res
         };
         let has_expired =
             |at| Duration::from_millis(at) <= began_at + began.elapsed() + CLOCK_TOLERANCE;
-        match admin_command {
+        match order {
             Ordering::Equal if copied.as_ref().is_some_and(is_same) => report.add(pair),
             Ordering::Less | Ordering::Greater if pair.expires_at_ms.is_some_and(has_expired) => {}
             _ => return Err(differs(pair)),
         }
         line.show_bytes(report.bytes);
-        if admin_command != Ordering::Greater {
+        if order != Ordering::Greater {
             original = source.next().transpose()?;
         }
-        if admin_command != Ordering::Less {
+        if order != Ordering::Less {
             copied = target.next().transpose()?;
         }
     }

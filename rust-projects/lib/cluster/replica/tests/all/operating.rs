@@ -24,7 +24,7 @@ fn member(node: NodeId) -> Member {
     Member {
         peer_addr: format!("127.0.0.1:{}", 2000 + node),
         client_addr: format!("127.0.0.1:{}", 4000 + node),
-        version: "0.10.1".to_owned(),
+        version: env!("CARGO_PKG_VERSION").to_owned(),
         format: FORMAT,
         incarnation: node.into(),
     }
@@ -483,13 +483,6 @@ fn backup_restores_into_a_new_single_node_cluster() {
     }
 }
 
-fn old_member(node: NodeId) -> Member {
-    Member {
-        version: "0.9.0".to_owned(),
-        ..member(node)
-    }
-}
-
 fn versions(cluster: &Cluster) -> Vec<Version> {
     let servers = cluster.servers.values();
     servers.map(|server| server.machine().version()).collect()
@@ -497,20 +490,36 @@ fn versions(cluster: &Cluster) -> Vec<Version> {
 
 #[test]
 fn cluster_version_rises_when_the_last_server_is_upgraded() {
-    let mut cluster = Cluster::new(|old| old.member = Some(old_member(old.raft.id)));
+    let upgraded = |new: &mut Settings| {
+        new.member = Some(Member {
+            version: "99.1.2".to_owned(),
+            ..member(new.raft.id)
+        });
+    };
+    let [old, new] = [env!("CARGO_PKG_VERSION"), "99.1"].map(Version::of_release);
+    let mut cluster = founded_by(3);
     for node in 1..=3 {
-        assert_eq!(versions(&cluster), [Version::of_release("0.9"); 3]);
-        cluster.restart(node, settings);
+        assert_eq!(versions(&cluster), [old; 3]);
+        cluster.restart(node, upgraded);
         cluster.pass(2000);
     }
-    assert_eq!(versions(&cluster), [Version::of_release("0.10"); 3]);
-}
+    assert_eq!(versions(&cluster), [new; 3]);
 
-#[test]
-fn server_older_than_the_cluster_version_cannot_join() {
-    let refused = founded_by(3).admin_command(AdminCommand::Add(4, old_member(4)));
-    let too_old = MembershipError::TooOld(4, Version::of_release("0.10"));
-    assert_eq!(refused, Answer::MembershipError(too_old));
+    let refused = cluster.admin_command(AdminCommand::Add(4, member(4)));
+    assert_eq!(
+        refused,
+        Answer::MembershipError(MembershipError::TooOld(4, new))
+    );
+    let engine = Arc::clone(cluster.servers[&1].machine().engine());
+    let downgraded = Replica::open(
+        Settings::new(1),
+        engine,
+        Recovered::default(),
+        9,
+        cluster.now,
+        1,
+    );
+    assert!(downgraded.is_err_and(|error| error.to_string().contains("upgrade the node")));
 }
 
 /// Changes the settings so that three keys of one byte with values of one byte fit into the memory

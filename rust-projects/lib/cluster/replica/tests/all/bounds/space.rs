@@ -241,22 +241,10 @@ fn copying_an_unapplied_value_needs_free_disk_space() {
 
 #[test]
 fn deletion_after_a_restart_makes_room_for_an_entry() {
-    let latest: fn(&mut Settings) = |_| {};
-    let old: fn(&mut Settings) = |settings| {
-        settings.member = Some(replica::Member {
-            version: "0.1.0".to_owned(),
-            format: replica::FORMAT,
-            ..replica::Member::default()
-        });
-    };
-    for (deletion, release) in [
-        ("DEL large", latest),
-        ("FLUSHALL", latest),
-        ("FLUSHALL", old),
-    ] {
-        let (mut cluster, _) = with_small_disk(release);
+    for deletion in ["DEL large", "FLUSHALL"] {
+        let (mut cluster, _) = with_small_disk(|_| {});
         cluster.write(1, &set(100_000));
-        cluster.restart(1, release);
+        cluster.restart(1, |_| {});
         measure(&mut cluster, &[1], AMPLE);
         cluster.pass(2000);
         let client = cluster.write(1, deletion);
