@@ -43,6 +43,16 @@ pub fn constraints_of(
     public_inputs: &[Fr],
     synthesize: impl FnOnce(&CircuitBuilder) -> Result<(), SynthesisError>,
 ) -> Result<R1cs, SynthesisError> {
+    build_constraints(public_inputs, Box::new(synthesize))
+}
+
+/// A boxed closure, so that only this crate compiles arkworks' constraint system.
+type Synthesize<'a> = Box<dyn FnOnce(&CircuitBuilder) -> Result<(), SynthesisError> + 'a>;
+
+fn build_constraints(
+    public_inputs: &[Fr],
+    synthesize: Synthesize<'_>,
+) -> Result<R1cs, SynthesisError> {
     let system = ConstraintSystem::new_ref();
     system.set_optimization_goal(OptimizationGoal::Constraints);
     system.set_mode(SynthesisMode::Setup);
@@ -80,6 +90,13 @@ pub fn witness<S: R1csCircuit>(
 pub fn witness_of(
     public_inputs: &[Fr],
     synthesize: impl FnOnce(&CircuitBuilder) -> Result<(), SynthesisError>,
+) -> Result<Vec<Fr>, SynthesisError> {
+    build_witness(public_inputs, Box::new(synthesize))
+}
+
+fn build_witness(
+    public_inputs: &[Fr],
+    synthesize: Synthesize<'_>,
 ) -> Result<Vec<Fr>, SynthesisError> {
     let system = ConstraintSystem::new_ref();
     system.set_mode(SynthesisMode::Prove {

@@ -15,12 +15,13 @@ use application::{DevnetReader, Error, Report, Result, now};
 use ark_bn254::Fr;
 use ark_std::rand::Rng;
 use ark_std::rand::rngs::OsRng;
+use askama::Template;
 use command_line::print_to_stderr;
 use gadgets::context::keccak;
-use web::header::{COOKIE, HeaderName, LOCATION, SET_COOKIE};
+use web::header::{COOKIE, HeaderName, SET_COOKIE};
 use web::{
-    CSS, HTML, JAVASCRIPT, ListenArgs, Method, Origin, Request, Response, StatusCode, TEXT, escape,
-    fill, respond, with_header, with_status,
+    CSS, HTML, JAVASCRIPT, ListenArgs, Method, Origin, Request, Response, StatusCode, TEXT,
+    redirect, respond, with_header, with_status,
 };
 
 use super::list;
@@ -81,7 +82,7 @@ impl ServiceSite {
         }
         let origin = Origin(self.service.address.as_str());
         if !origin.admits(request) {
-            return origin.refusal();
+            return origin.refusal(request);
         }
         match (request.method(), request.uri().path()) {
             (&Method::GET, "/" | "/login") => match self.session(request) {
@@ -115,10 +116,10 @@ impl ServiceSite {
         let header = HeaderName::from_static("x-pseudonym");
         match self.session(request) {
             Some(pseudonym) => with_header(header, &long_name(pseudonym), respond(TEXT, "")),
-            None => {
-                let link = r#"<p>Please <a href="/login">log in</a> first.</p>"#;
-                with_status(StatusCode::UNAUTHORIZED, page("Not logged in", link))
-            }
+            None => with_status(
+                StatusCode::UNAUTHORIZED,
+                respond(HTML, NotLoggedIn.to_string()),
+            ),
         }
     }
 
@@ -151,23 +152,18 @@ impl ServiceSite {
     }
 
     fn greeting(&self, pseudonym: Fr) -> Response {
-        let values = [
-            ("policy", &*self.service.policy.to_string()),
-            ("pseudonym", &long_name(pseudonym)),
-        ];
-        let title = format!("Hello, {}", short_name(pseudonym));
-        page(&title, &fill(include_str!("greeting.html"), &values))
+        let policy = self.service.policy;
+        respond(HTML, Greeting { policy, pseudonym }.to_string())
     }
 
     fn login_page(&self, request: &Request, problem: &str) -> Response {
         self.with_request(request, |code| {
-            let values = [
-                ("problem", &*escape(problem)),
-                ("policy", &self.service.policy.to_string()),
-                ("service", self.service.address.as_str()),
-                ("request", code),
-            ];
-            page("Log in", &fill(include_str!("login.html"), &values))
+            let page = LoginPage {
+                service: &self.service,
+                request: code,
+                problem,
+            };
+            respond(HTML, page.to_string())
         })
     }
 
@@ -223,12 +219,21 @@ impl ServiceSite {
     }
 }
 
-fn page(title: &str, content: &str) -> Response {
-    let values = [("title", title), ("content", content)];
-    respond(HTML, fill(include_str!("service.html"), &values))
+#[derive(Template)]
+#[template(path = "login.html")]
+struct LoginPage<'a> {
+    service: &'a Service,
+    request: &'a str,
+    problem: &'a str,
 }
 
-fn redirect(target: &str) -> Response {
-    let response = with_header(LOCATION, target, respond(TEXT, ""));
-    with_status(StatusCode::SEE_OTHER, response)
+#[derive(Template)]
+#[template(path = "greeting.html")]
+struct Greeting {
+    policy: Policy,
+    pseudonym: Fr,
 }
+
+#[derive(Template)]
+#[template(path = "service.html")]
+struct NotLoggedIn;

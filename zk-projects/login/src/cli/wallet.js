@@ -7,6 +7,9 @@ const fragment = new URLSearchParams(location.hash.slice(1));
 const [service, request] = [fragment.get("service"), fragment.get("request")];
 /** Milliseconds for which the button stays disabled after the page gets the focus, so that another page cannot direct a click to it. */
 const CLICK_DELAY = 500;
+/** The key of the wallet in `localStorage`. Unlike a cookie, it is sent to no server, and pages on other ports cannot read it. */
+const WALLET = "wallet";
+const remembered = localStorage.getItem(WALLET);
 
 async function fetchList() {
   const response = await fetch("/list");
@@ -44,6 +47,7 @@ async function review(wallet, loading) {
     // Another tab may have answered this site in the meantime.
     if (localStorage.getItem(historyKey) !== stored) return review(wallet, loading).catch(fail);
     localStorage.setItem(historyKey, found.entry);
+    if (!remembered && element("remember").checked) localStorage.setItem(WALLET, wallet);
     element("review").hidden = element("choose").hidden = true;
     show("status", "Creating the proof …");
     call("login-answer", ...inputs())
@@ -62,13 +66,24 @@ function enableSoon() {
 addEventListener("focus", enableSoon);
 document.addEventListener("visibilitychange", enableSoon);
 addEventListener("hashchange", () => location.reload());
+// Other tabs, and pages that the Back button restores, must not keep a forgotten wallet.
+const reloadIfForgotten = () => remembered && !localStorage.getItem(WALLET) && location.reload();
+addEventListener("storage", reloadIfForgotten);
+addEventListener("pageshow", reloadIfForgotten);
+element("remembered").hidden = !remembered;
+element("offer").hidden = Boolean(remembered);
+element("forget").onclick = () => {
+  localStorage.removeItem(WALLET);
+  location.reload();
+};
 
-if (service && request) {
+if (URL.canParse(service) && request) {
   const digest = document.querySelector("main").dataset.key;
   const loading = Promise.all([load(`/${digest}.zkey`, { digest }), fetchList()]);
   loading.catch(fail);
-  show("title", "A site asks you to log in");
-  element("choose").hidden = false;
+  show("title", `Log in to ${new URL(service).host}`);
+  if (remembered) review(remembered, loading).catch(fail);
+  else element("choose").hidden = false;
   element("file").onchange = ({ target }) => target.files[0]?.slice(0, 1024).text().then((wallet) => review(wallet, loading)).catch(fail);
 } else {
   element("idle").hidden = false;

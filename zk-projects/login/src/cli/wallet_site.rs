@@ -4,17 +4,25 @@
 use std::sync::{Mutex, PoisonError};
 
 use application::{DevnetReader, Error, Report, Result};
+use askama::Template;
 use command_line::print_to_stderr;
 use gadgets::encoding::number_bytes;
 use web::header::CACHE_CONTROL;
 use web::{
-    BINARY, HTML, JAVASCRIPT, ListenArgs, Origin, Request, Response, StatusCode, TEXT, fill,
-    respond, with_header, with_status,
+    BINARY, HTML, JAVASCRIPT, ListenArgs, Origin, Request, Response, StatusCode, TEXT, respond,
+    with_header, with_status,
 };
 
 use super::list;
 use crate::Credential;
 use crate::protocol::Address;
+
+#[derive(Template)]
+#[template(path = "wallet.html")]
+struct WalletPage {
+    /// SHA-256 of the proving key.
+    digest: String,
+}
 
 /// Serves the site until the process ends.
 pub(super) fn serve(devnet: DevnetReader, listen: &ListenArgs) -> Result<Report> {
@@ -27,7 +35,7 @@ pub(super) fn serve(devnet: DevnetReader, listen: &ListenArgs) -> Result<Report>
         respond(BINARY, key),
     );
     let key_path = format!("/{digest}.zkey");
-    let page = fill(include_str!("wallet.html"), &[("digest", &digest)]);
+    let page = WalletPage { digest }.to_string();
 
     let server = listen.bind("wallet", 8002)?;
     let address = server.url.parse::<Address>();
@@ -40,7 +48,7 @@ pub(super) fn serve(devnet: DevnetReader, listen: &ListenArgs) -> Result<Report>
     let handle = move |request: &Request| {
         let origin = Origin(address.as_str());
         match request.uri().path() {
-            _ if !origin.admits(request) => origin.refusal(),
+            _ if !origin.admits(request) => origin.refusal(request),
             "/" => respond(HTML, page.clone()),
             "/wallet.js" => respond(JAVASCRIPT, include_str!("wallet.js")),
             "/list" => current_list(&devnet, &cache),

@@ -4,11 +4,12 @@
 use alloy_primitives::{Address, hex};
 use application::Result;
 use ark_bn254::Fr;
+use askama::Template;
 use base64::prelude::{BASE64_STANDARD, Engine};
 use gadgets::encoding::number_bytes;
 use proof::files::json::write_verifying_key;
 use proof::verify::Verifier;
-use web::{INSTANCE_JS, PROVER_WASM, STYLE, escape, fill};
+use web::{INSTANCE_JS, PROVER_WASM};
 
 use crate::contract::Published;
 use crate::record::Record;
@@ -34,54 +35,21 @@ pub(super) fn render(
         "program": BASE64_STANDARD.encode(PROVER_WASM),
         "loader": INSTANCE_JS.replace("export ", ""),
     });
-    let trustees = record
-        .shares
-        .iter()
-        .map(|share| share.values.trustee.to_string());
-    let ballots = record
-        .ballots
-        .iter()
-        .map(|ballot| format!("<li><code>{}</code></li>", receipt(ballot.values.nullifier)));
-    let values = [
-        ("question", &*escape(&record.question)),
-        ("style", STYLE),
-        (
-            "warning",
-            if is_insecure {
-                r#"<p class="bad">This vote uses development keys. The person who created them can forge proofs.</p>"#
-            } else {
-                ""
-            },
-        ),
-        ("rows", &rows(record)),
-        ("cast", &record.ballots.len().to_string()),
-        ("voters", &record.voters.to_string()),
-        ("root", &record.root.to_string()),
-        ("shares", &trustees.collect::<Vec<_>>().join(", ")),
-        ("threshold", &record.threshold.to_string()),
-        ("trustees", &record.dealings.len().to_string()),
-        ("contract", &Address::from(record.contract).to_string()),
-        ("chain", &record.chain_id.to_string()),
-        ("ballots", &ballots.collect::<String>()),
+    let page = ResultPage {
+        record,
+        contract: record.contract.into(),
+        is_insecure,
         // A text of the vote could otherwise end the element that contains the evidence.
-        ("evidence", &evidence.to_string().replace('<', "\\u003c")),
-    ];
-    Ok(fill(include_str!("result.html"), &values))
+        evidence: evidence.to_string().replace('<', "\\u003c"),
+    };
+    Ok(page.to_string())
 }
 
-fn rows(record: &Record) -> String {
-    let ballots = record.ballots.len().max(1) as f64;
-    let rows = record
-        .options
-        .iter()
-        .zip(&record.counts)
-        .map(|(option, count)| {
-            let percent = *count as f64 * 100.0 / ballots;
-            web::bar_row(
-                option,
-                percent,
-                &format!(r#"<strong>{count}</strong> <span class="quiet">({percent:.0} %)</span>"#),
-            )
-        });
-    rows.collect()
+#[derive(Template)]
+#[template(path = "result.html")]
+struct ResultPage<'a> {
+    record: &'a Record,
+    contract: Address,
+    is_insecure: bool,
+    evidence: String,
 }

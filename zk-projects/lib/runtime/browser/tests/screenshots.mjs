@@ -11,13 +11,14 @@ const root = fileURLToPath(new URL("../../../../..", import.meta.url));
 const images = join(root, "docs/images");
 process.env.ZK_PROVE ??= join(root, "target/debug/zk-prove");
 const browser = await launch();
-const page = await browser.newPage({ viewport: { width: 640, height: 1200 }, deviceScaleFactor: 1.25 });
+const page = await browser.newPage({ deviceScaleFactor: 1.25 });
 page.setDefaultTimeout(120_000);
 const click = (name) => page.getByRole("button", { name }).click();
 const open = (file) => page.goto(pathToFileURL(join(place, file)).href);
 
 /** Saves the page's card, down to the element `last`. */
-async function save(name, last = "main") {
+async function save(name, { last = "main", width = 640 } = {}) {
+  await page.setViewportSize({ width, height: 1200 });
   const [card, end] = await Promise.all(["main", last].map((selector) => page.locator(selector).boundingBox()));
   const bottom = Math.min(end.y + end.height + 14, card.y + card.height - 8);
   const clip = { x: card.x + 8, y: card.y + 8, width: card.width - 16, height: bottom - card.y - 8 };
@@ -35,7 +36,7 @@ async function login() {
   await click("Log out");
   await page.getByRole("link", { name: "Log in" }).click();
   await page.locator("#agree:enabled:visible").waitFor();
-  await save("login");
+  await save("login", { width: 530 });
 }
 
 async function vote() {
@@ -47,7 +48,7 @@ async function vote() {
   await open("result.html");
   await click("Verify");
   await page.getByText("All proofs are valid").waitFor();
-  await save("vote", "#verdict");
+  await save("vote", { last: "#verdict" });
 }
 
 async function rollup() {
@@ -63,7 +64,7 @@ async function prover() {
   await page.goto(await serve("browser"));
   for (const name of ["Load an example", /^Prove$/]) await click(name);
   await page.locator("#signals").waitFor();
-  await save("prover", "#status");
+  await save("prover", { last: "#status" });
 }
 
 /** Writes to a server, kills it, and reads again. Returns the commands with their output. */
@@ -105,7 +106,7 @@ async function overview() {
     main { display: grid; grid: auto 480px / auto-flow minmax(0, 1fr); gap: 16px 28px; padding: 28px; background: #e6ebf5; }
     h2 { margin: 0; color: #1b1f27; font: bold 24px system-ui, sans-serif; text-align: center; }
     pre, img { box-sizing: border-box; width: 100%; height: 100%; margin: 0; border-radius: 12px; }
-    img { object-fit: contain; object-position: top; background: #fff; }
+    img { object-fit: contain; background: #fff; }
     pre { padding: 26px; color: #7bd693; background: #12151b; font: 21px/1.45 monospace; }
     i, b { color: #e9ecf1; font: inherit; }
     i { color: #8fb4ff; }
