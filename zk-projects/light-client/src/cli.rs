@@ -1,12 +1,10 @@
-//! The command `zk-prove light`.
+//! The command `zk-prove light-client`.
 
 use std::fmt;
 use std::path::{Path, PathBuf};
 
 use alloy_primitives::{Address, Bytes};
-use application::{
-    Application, CheckedKeyCache, DemoReport, Devnet, DevnetArgs, Error, OPERATOR, Report, Result,
-};
+use application::{Application, DemoReport, Devnet, DevnetArgs, Error, OPERATOR, Report, Result};
 use attestation::{Committee, quorum};
 use clap::{ArgMatches, Args, CommandFactory, FromArgMatches, Parser};
 use secrets::Secret;
@@ -20,40 +18,31 @@ use crate::{calls, demo};
 const EXAMPLES: &str = "\
 Examples:
   kvs-admin cluster attest --prefix orders/ --token-file kvs-dev/node-1/TOKEN
-  zk-prove light deploy
-  zk-prove light prove orders/17
-  zk-prove light follow --node 127.0.0.1:4003
-  zk-prove light demo";
+  zk-prove light-client deploy
+  zk-prove light-client import orders/17
+  zk-prove light-client follow --node 127.0.0.1:4003";
 
 const STUCK: &str = "the handover to the next committee lacks signatures: start the nodes that are down, check their logs, and try again";
 
 /// Name of the contract.
-const NAME: &str = "light";
+const NAME: &str = "light-client";
 
-/// Light client: a contract accepts values from a cluster of kvs-node, with the signatures of its
-/// nodes
+/// Bring signed values from a kvs-node cluster to a contract
 #[derive(Debug, Parser)]
-#[command(name = "light", after_help = EXAMPLES)]
+#[command(name = "light-client", after_help = EXAMPLES)]
 enum Command {
     /// Deploy a contract that trusts the cluster's current committee, which is its voting nodes
-    #[command(after_help = EXAMPLES)]
     Deploy(Place),
     /// Let the nodes sign the value of a key, and store it in the contract. The value becomes
     /// public
-    #[command(after_help = EXAMPLES)]
-    Prove {
+    Import {
         #[command(flatten)]
         place: Place,
         /// A key of database 0
         key: String,
     },
-    /// Tell the contract about all changes of the committee; `prove` does this too
-    #[command(after_help = EXAMPLES)]
+    /// Tell the contract about all changes of the committee; `import` does this too
     Follow(Place),
-    /// Start five nodes in a temporary directory, replace all of them, and try forgeries. Needs
-    /// kvs-node and kvs-admin
-    #[command(after_help = EXAMPLES)]
-    Demo,
 }
 
 #[derive(Debug, Args)]
@@ -61,12 +50,7 @@ struct Place {
     #[command(flatten)]
     devnet: DevnetArgs,
     /// Address of any node for Redis clients (its --addr)
-    #[arg(
-        long,
-        value_name = "HOST:PORT",
-        default_value = "127.0.0.1:4000",
-        env = "ZK_PROVE_NODE"
-    )]
+    #[arg(long, value_name = "HOST:PORT", default_value = "127.0.0.1:4000")]
     node: String,
     /// File whose first line is the password for Redis clients
     #[arg(long, value_name = "FILE")]
@@ -74,11 +58,7 @@ struct Place {
 }
 
 impl Place {
-    fn run(
-        self,
-        checked_keys: CheckedKeyCache,
-        command: impl FnOnce(&mut Devnet, &Cluster) -> Result<Report>,
-    ) -> Result<Report> {
+    fn run(self, command: impl FnOnce(&mut Devnet, &Cluster) -> Result<Report>) -> Result<Report> {
         let cluster = Cluster {
             node: self.node,
             password: self
@@ -87,12 +67,11 @@ impl Place {
                 .map(Secret::read)
                 .transpose()?,
         };
-        self.devnet
-            .run(checked_keys, |devnet| command(devnet, &cluster))
+        self.devnet.run(|devnet| command(devnet, &cluster))
     }
 }
 
-/// The command `zk-prove light`.
+/// The command `zk-prove light-client`.
 #[derive(Debug, Clone, Copy)]
 pub struct App;
 
@@ -101,12 +80,12 @@ impl Application for App {
         Command::command()
     }
 
-    fn run(&self, arguments: &ArgMatches, checked_keys: CheckedKeyCache) -> Result<Report> {
+    fn run(&self, arguments: &ArgMatches) -> Result<Report> {
         match Command::from_arg_matches(arguments)? {
-            Command::Deploy(place) => place.run(checked_keys, |devnet, cluster| {
+            Command::Deploy(place) => place.run(|devnet, cluster| {
                 Report::new(&LightClient::deploy(devnet, cluster)?.status())
             }),
-            Command::Follow(place) => place.run(checked_keys, |devnet, cluster| {
+            Command::Follow(place) => place.run(|devnet, cluster| {
                 let mut client = LightClient::open(devnet, cluster)?;
                 let current = cluster.settled_committee()?;
                 client.follow(devnet, cluster, current.committee.epoch)?;
@@ -115,10 +94,9 @@ impl Application for App {
                     true => Err(Error::new(format_args!("{STUCK}\n{}", client.status()))),
                 }
             }),
-            Command::Prove { place, key } => place.run(checked_keys, |devnet, cluster| {
-                Report::new(&LightClient::open(devnet, cluster)?.prove(devnet, cluster, &key)?)
+            Command::Import { place, key } => place.run(|devnet, cluster| {
+                Report::new(&LightClient::open(devnet, cluster)?.import(devnet, cluster, &key)?)
             }),
-            Command::Demo => self.demo_alone(),
         }
     }
 
@@ -133,9 +111,9 @@ impl Application for App {
 
 /// The devnet's contract.
 pub(crate) struct LightClient {
-    pub(crate) contract: Address,
-    pub(crate) cluster: u128,
-    pub(crate) committee: Committee,
+    contract: Address,
+    cluster: u128,
+    committee: Committee,
     /// The gas of each handover that this value has sent.
     pub(crate) handover_gas: Vec<u64>,
 }
@@ -163,7 +141,7 @@ impl LightClient {
     fn open(devnet: &Devnet, cluster: &Cluster) -> Result<Self> {
         let missing = || {
             Error::new(
-                "there is no light client: run `zk-prove light deploy` first, with the same --dir",
+                "there is no light client: run `zk-prove light-client deploy` first, with the same --dir",
             )
         };
         let (chain, node) = (devnet.chain(), &cluster.node);
@@ -202,7 +180,7 @@ impl LightClient {
 
     /// Collects the signatures for the current value of `key`. Returns the call that stores it, and
     /// the result for each node.
-    pub(crate) fn prepare(
+    fn prepare(
         &mut self,
         devnet: &mut Devnet,
         cluster: &Cluster,
@@ -251,7 +229,7 @@ impl LightClient {
         Ok((calls::store(&claim, &self.committee, &signed), rows))
     }
 
-    pub(crate) fn prove(
+    pub(crate) fn import(
         &mut self,
         devnet: &mut Devnet,
         cluster: &Cluster,
@@ -320,7 +298,7 @@ impl fmt::Display for Status {
 }
 
 #[derive(Serialize)]
-pub(crate) struct NodeRow {
+struct NodeRow {
     node: u64,
     addr: String,
     signer: Option<Address>,

@@ -7,14 +7,10 @@ use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
 use std::{env, thread};
 
-use alloy_primitives::B256;
-use application::{DemoReport, Devnet, Error, OPERATOR, Result, find_program, write_secret};
+use application::{DemoCost, DemoReport, Devnet, Error, Result, find_program, write_secret};
 use ark_std::rand::Rng;
 use ark_std::rand::rngs::OsRng;
-use attestation::{Handover, SigningKey};
-use smart_contracts::abi::LightClient::storeCall;
 
-use crate::calls;
 use crate::cli::LightClient;
 use crate::cluster::Cluster;
 
@@ -24,92 +20,42 @@ const KEY: &str = "orders/17";
 const PATIENCE: Duration = Duration::from_secs(60);
 
 pub(crate) fn run(devnet: &mut Devnet, directory: &Path) -> Result<DemoReport> {
-    let mut shown = DemoReport::without_proof("light");
     let mut nodes = Nodes::new(directory)?;
     (0..NODES).try_for_each(|_| nodes.add())?;
     nodes.admin(&["attest", "--prefix=orders/"])?;
     let mut client = LightClient::deploy(devnet, &nodes.cluster())?;
-    nodes.set("ordered")?;
-    let (ordered, _) = client.prepare(devnet, &nodes.cluster(), KEY)?;
     nodes.set("paid")?;
-    let paid = client.prove(devnet, &nodes.cluster(), KEY)?;
-    shown.tell(format!(
-        "Five nodes sign that {KEY} is \"paid\" at index {}. The contract needs four signatures.",
-        paid.index
-    ));
-    shown.gas("store", paid.gas);
-
-    let (honest, _) = client.prepare(devnet, &nodes.cluster(), KEY)?;
-    let contract = client.contract;
-    shown.attack(
-        "store an older value",
-        &devnet.call(OPERATOR, contract, &ordered),
-    );
-    for (attempt, forged) in forgeries(&honest) {
-        shown.attack(attempt, &devnet.call(OPERATOR, contract, &forged));
-    }
-    let key = SigningKey::derive(b"an attacker's key");
-    let mut takeover = Handover {
-        members: [key.address()].into(),
-        signatures: Vec::new(),
-    };
-    let signature = key.sign(client.cluster, &takeover.message(&client.committee));
-    takeover.signatures = client
-        .committee
-        .members
-        .iter()
-        .map(|member| (*member, signature))
-        .collect();
-    let call = calls::follow(&takeover, &client.committee);
-    shown.attack(
-        "install a committee that the cluster never had",
-        &devnet.call(OPERATOR, contract, &call),
-    );
-
+    let paid = client.import(devnet, &nodes.cluster(), KEY)?;
     for old in 1..=NODES {
         nodes.add()?;
         nodes.admin(&["remove", &old.to_string()])?;
     }
     nodes.set("shipped")?;
-    let shipped = client.prove(devnet, &nodes.cluster(), KEY)?;
-    let handovers = client.handover_gas.len();
-    shown.tell(format!("All five nodes are replaced. The contract then follows {handovers} handovers, each signed by the previous committee."));
-    shown.tell(format!(
-        "The new nodes sign that {KEY} is \"shipped\" at index {}.",
-        shipped.index
-    ));
-    shown.gas(
-        "follow",
-        client.handover_gas.iter().copied().max().unwrap_or(0),
-    );
-    shown.attack(
-        "use the signatures of the replaced nodes",
-        &devnet.call(OPERATOR, contract, &honest),
-    );
-    shown.accepted = true;
-    Ok(shown)
-}
-
-fn forgeries(honest: &storeCall) -> [(&'static str, storeCall); 3] {
-    let signers: Vec<usize> = (0..NODES)
-        .filter(|&member| !honest.signatures[member][0].is_zero())
-        .collect();
-    let [mut changed, mut three, mut repeated] = [(); 3].map(|()| honest.clone());
-    changed.claim.value = "refunded".into();
-    three.signatures[signers[0]] = [B256::ZERO; 2];
-    repeated.signatures[signers[0]] = honest.signatures[signers[1]];
-    [
-        ("store another value", changed),
-        ("store a value with three of five signatures", three),
-        ("count one signature twice", repeated),
-    ]
+    let shipped = client.import(devnet, &nodes.cluster(), KEY)?;
+    let (first, second, handovers) = (paid.index, shipped.index, client.handover_gas.len());
+    Ok(DemoReport {
+        story: "Five nodes sign a value. Five others replace them, and sign again.".into(),
+        hidden: "The cluster keeps all other keys. Signatures replace the proof.",
+        chain_sees: format!(
+            "{KEY} = \"paid\" at log index {first}
+            {handovers} handovers, each signed by the previous nodes
+            {KEY} = \"shipped\" at log index {second}"
+        ),
+        cost: DemoCost {
+            gas: paid.gas,
+            proving_ms: None,
+        },
+        next: "light-client --help",
+    })
 }
 
 /// Returns the paths of `kvs-node` and `kvs-admin`.
 pub(crate) fn programs() -> Result<[PathBuf; 2]> {
     let found = find_program("kvs-node").zip(find_program("kvs-admin"));
     found.map(Into::into).ok_or_else(|| {
-        Error::new("the demo needs kvs-node and kvs-admin: build them with `cargo build --release`")
+        Error::new(
+            "this demo needs a cluster: run `cargo build --release -p kvstore-raft -p kvs-admin`",
+        )
     })
 }
 

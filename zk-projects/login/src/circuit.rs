@@ -61,7 +61,7 @@ fn bit_at(
 ) -> Result<Variable, SynthesisError> {
     let mut all = bits(circuit, set, MAX_REGIONS)?;
     all.resize(1 << REGION_BITS, Variable::constant(Fr::ZERO));
-    let groups = all.chunks(16).map(Variable::of_bits).collect();
+    let groups = all.chunks(16).map(Variable::from_bits).collect();
     let group = select(circuit, groups, &index[4..])?;
     select(circuit, bits(circuit, &group, 16)?, &index[..4])
 }

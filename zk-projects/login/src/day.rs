@@ -21,7 +21,7 @@ pub struct DayError;
 impl Day {
     /// Returns the day in UTC of a time in seconds since 1970, or `None` if it is too late.
     #[must_use]
-    pub fn of_timestamp(seconds: u64) -> Option<Self> {
+    pub fn from_timestamp(seconds: u64) -> Option<Self> {
         u16::try_from(seconds / 86_400 + UNIX_EPOCH).ok().map(Self)
     }
 

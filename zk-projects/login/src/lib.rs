@@ -18,7 +18,7 @@ mod circuit;
 #[cfg(feature = "cli")]
 pub mod cli;
 pub mod day;
-pub mod history;
+pub mod disclosures;
 pub mod issuer;
 pub mod protocol;
 pub mod region;

@@ -114,7 +114,7 @@ impl Policy {
         let (min_age, regions) = bytes.split_first()?;
         Some(Self {
             min_age: *min_age,
-            regions: Regions::of_number(read_number(regions)?)?,
+            regions: Regions::from_number(read_number(regions)?)?,
         })
     }
 }
@@ -145,7 +145,7 @@ impl Request {
     /// of [`Day`].
     #[must_use]
     pub fn public(&self, service: &Address, root: Fr, pseudonym: Fr) -> Option<Public> {
-        let born_until = Day::of_timestamp(self.created)?.born_until(self.policy.min_age)?;
+        let born_until = Day::from_timestamp(self.created)?.born_until(self.policy.min_age)?;
         let scope = service.scope();
         Some(Public {
             root,

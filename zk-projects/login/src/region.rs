@@ -56,7 +56,7 @@ impl Regions {
     /// Reads the result of [`Self::number`]. Returns `None` if the set is empty or contains an
     /// unknown region.
     #[must_use]
-    pub fn of_number(number: Fr) -> Option<Self> {
+    pub fn from_number(number: Fr) -> Option<Self> {
         let bits = number.into_bigint();
         (!bits.is_zero() && bits <= Self::all().0).then_some(Self(bits))
     }
@@ -70,7 +70,7 @@ impl Regions {
     /// Returns the regions that are in both sets, or `None` if there is none.
     #[must_use]
     pub fn intersection(self, other: Self) -> Option<Self> {
-        Self::of_number(Fr::new(self.0 & other.0))
+        Self::from_number(Fr::new(self.0 & other.0))
     }
 
     /// Returns whether the set contains `region`.

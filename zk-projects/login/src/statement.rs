@@ -112,12 +112,12 @@ impl Statement for Credential {
     const NAME: &'static str = "login";
 
     const PUBLIC_INPUTS: &'static [PublicInput] = &[
-        PublicInput::of_field("root", "the issuer"),
-        PublicInput::of_field("pseudonym", "the holder's secret and the scope"),
-        PublicInput::of_field("scope", "the service"),
-        PublicInput::of_field("born_until", "the service"),
-        PublicInput::of_field("regions", "the service"),
-        PublicInput::of_field("context", "the service"),
+        PublicInput::field_element("root", "the issuer"),
+        PublicInput::field_element("pseudonym", "the holder's secret and the scope"),
+        PublicInput::field_element("scope", "the service"),
+        PublicInput::field_element("born_until", "the service"),
+        PublicInput::field_element("regions", "the service"),
+        PublicInput::field_element("context", "the service"),
     ];
 
     type Public = Public;

@@ -15,7 +15,7 @@ use proof::verify::Proof;
 use zeroize::{ZeroizeOnDrop, Zeroizing};
 
 use crate::day::Day;
-use crate::history::History;
+use crate::disclosures::History;
 use crate::protocol::{AGES, Address, Answer, REQUEST_LIFETIME, Request};
 use crate::region::Region;
 use crate::statement::{Private, Public, TREE, leaf_of};

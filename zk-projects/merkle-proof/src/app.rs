@@ -20,7 +20,7 @@ use gadgets::nullifier;
 use merkle_store::{NullifierSet, StoreError, Transaction, TreeStore};
 use storage::Engine;
 
-use crate::history;
+use crate::root_log;
 use crate::statement::{Private, Public, PublicValue, TREE, ValuePath, leaf_of_value};
 use gadgets::identity::Identity;
 
@@ -156,7 +156,7 @@ impl<E: Engine> Group<E> {
             if matches!(error, StoreError::Storage(_)) {
                 return Err(error);
             }
-            let (earliest, added) = history::read(&self.engine, root)?;
+            let (earliest, added) = root_log::read(&self.engine, root)?;
             let mut tree = LEAVES.load(&self.engine, earliest)?;
             tree.append(&added)?;
             Ok(tree)
@@ -201,7 +201,7 @@ impl<E: Engine> Group<E> {
         let parent = tree.root();
         let new = append_new(&mut tree, leaves)?;
         if self.trusted_root.is_some() && !new.is_empty() {
-            history::record(&self.engine, parent, &new, tree.root())?;
+            root_log::record(&self.engine, parent, &new, tree.root())?;
         }
         LEAVES.follow(&self.engine, tree.all_leaves(), tree.root())?;
         self.trusted_root = self.trusted_root.map(|_| tree.root());
@@ -228,7 +228,7 @@ impl<E: Engine> Group<E> {
         for tree in candidates {
             let found = tree.root();
             if found == root || (found != empty && self.earlier_roots.contains(&found)) {
-                history::record(&self.engine, empty, tree.all_leaves(), found)?;
+                root_log::record(&self.engine, empty, tree.all_leaves(), found)?;
                 LEAVES.follow(&self.engine, tree.all_leaves(), found)?;
                 let leaves = tree.leaves();
                 return (found == root)

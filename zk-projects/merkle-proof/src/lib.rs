@@ -20,7 +20,7 @@ pub mod app;
 pub mod circuit;
 #[cfg(feature = "cli")]
 pub mod cli;
-mod history;
+mod root_log;
 pub mod signal;
 pub mod statement;
 

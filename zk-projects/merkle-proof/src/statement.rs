@@ -139,19 +139,19 @@ pub fn leaf_of_value(value: Fr) -> Fr {
     hash(&[value_tag(), value])
 }
 
-const ROOT: PublicInput = PublicInput::of_field(
+const ROOT: PublicInput = PublicInput::field_element(
     "root",
     "the prover, among the roots that the verifier knows",
 );
-const SIGNAL: PublicInput = PublicInput::of_field("signal", "the prover");
+const SIGNAL: PublicInput = PublicInput::field_element("signal", "the prover");
 
 impl Statement for Membership {
-    const NAME: &'static str = "merkle-proof";
+    const NAME: &'static str = "merkle";
 
     const PUBLIC_INPUTS: &'static [PublicInput] = &[
         ROOT,
-        PublicInput::of_field("nullifier", "the member's secret and the scope"),
-        PublicInput::of_field("scope", "the verifier"),
+        PublicInput::field_element("nullifier", "the member's secret and the scope"),
+        PublicInput::field_element("scope", "the verifier"),
         SIGNAL,
     ];
 
@@ -195,10 +195,13 @@ impl Statement for Membership {
 }
 
 impl Statement for PublicMembership {
-    const NAME: &'static str = "merkle-proof-public";
+    const NAME: &'static str = "merkle-public";
 
-    const PUBLIC_INPUTS: &'static [PublicInput] =
-        &[ROOT, PublicInput::of_field("leaf", "the prover"), SIGNAL];
+    const PUBLIC_INPUTS: &'static [PublicInput] = &[
+        ROOT,
+        PublicInput::field_element("leaf", "the prover"),
+        SIGNAL,
+    ];
 
     type Public = PublicValue;
     type Private = ValuePath;

@@ -1,21 +1,19 @@
 //! The command `zk-prove mixer`: deposits, and withdrawals that do not show which deposit they
 //! belong to.
 
-use std::fmt;
 use std::path::{Path, PathBuf};
 
 use alloy_primitives::{Address, U256};
 use application::{
-    Application, CheckedKeyCache, DemoReport, Devnet, DevnetArgs, Error, LoadedProver, OPERATOR,
-    Report, Result, SMALL_ANONYMITY_SET, StoreArgs, TimedProof, Unechoed, milliseconds,
-    parse_address, read_secret,
+    Amount, Application, DemoReport, Devnet, DevnetArgs, Error, LoadedProver, OPERATOR, Report,
+    Result, SMALL_ANONYMITY_SET, StoreArgs, TimedProof, Unechoed, abbreviate, json, parse_address,
+    read_secret,
 };
 use ark_bn254::Fr;
 use ark_std::rand::rngs::OsRng;
 use clap::{ArgMatches, Args, CommandFactory, FromArgMatches, Parser};
 use proof::files::json;
 use proof::verify::Proof;
-use serde::Serialize;
 use smart_contracts::abi::Mixer as contract;
 use smart_contracts::contracts::MIXER;
 use smart_contracts::words::{number, proof_argument, word};
@@ -24,7 +22,7 @@ use storage::Engine;
 use crate::{ExtData, Mixer, Note, Private, Public, Withdraw};
 
 /// The amount of every deposit in wei: one ether.
-const DENOMINATION: u128 = 1_000_000_000_000_000_000;
+const DENOMINATION: u128 = Amount::whole(1).0;
 
 const EXAMPLES: &str = "\
 Examples:
@@ -33,17 +31,19 @@ Examples:
   zk-prove mixer withdraw --note my.note --to $to
 
 The same withdrawal in two steps. The second step needs no secret, so a relayer can do it:
-  zk-prove mixer input --note my.note --to $to | zk-prove prove mixer --keys zk-devnet/keys/mixer --input - --out proof
+  zk-prove mixer input --note my.note --to $to |
+    zk-prove prove mixer --keys zk-devnet/keys/mixer --input - --out proof
   zk-prove mixer withdraw --proof proof --to $to
 
 Other users of this machine can see arguments. To hide note and recipient, pass them in ZK_PROVE_NOTE and ZK_PROVE_TO.";
 
-/// Mixer: deposit, and withdraw without showing which deposit was yours
+/// Deposit, and withdraw without showing which deposit was yours
 #[derive(Debug, Parser)]
 #[command(name = "mixer", after_help = EXAMPLES)]
 enum Command {
+    /// Create a development key, and deploy the contract. The first use does this too
+    Deploy(DevnetArgs),
     /// Deposit one ether of the local chain, and save the note that you need to withdraw it
-    #[command(after_help = EXAMPLES)]
     Deposit {
         #[command(flatten)]
         place: DevnetArgs,
@@ -53,7 +53,6 @@ enum Command {
     },
     /// Print the input of a withdrawal's proof, for `zk-prove prove mixer`. The input contains the
     /// note's secrets. Later deposits do not hide this withdrawal
-    #[command(after_help = EXAMPLES)]
     Input {
         #[command(flatten)]
         place: StoreArgs,
@@ -64,7 +63,6 @@ enum Command {
         payment: Payment,
     },
     /// Withdraw a deposit to any address, without showing which deposit it was
-    #[command(after_help = EXAMPLES)]
     Withdraw {
         #[command(flatten)]
         place: StoreArgs,
@@ -87,11 +85,11 @@ struct Payment {
     #[arg(long, value_name = "ADDRESS", value_parser = Unechoed(parse_address))]
     to: Address,
     /// Account that sends the transaction, so that the recipient needs no ether for gas
-    #[arg(long, value_name = "ADDRESS", value_parser = Unechoed(parse_address), requires = "fee")]
+    #[arg(long, value_name = "ADDRESS", value_parser = Unechoed(parse_address))]
     relayer: Option<Address>,
-    /// The relayer's fee in wei, taken from the deposit
-    #[arg(long, value_name = "WEI", requires = "relayer")]
-    fee: Option<u128>,
+    /// The relayer's fee in ether, taken from the deposit
+    #[arg(long, value_name = "ETHER", requires = "relayer")]
+    fee: Option<Amount>,
 }
 
 /// The command `zk-prove mixer`.
@@ -103,38 +101,69 @@ impl Application for App {
         Command::command()
     }
 
-    fn run(&self, arguments: &ArgMatches, checked_keys: CheckedKeyCache) -> Result<Report> {
+    fn run(&self, arguments: &ArgMatches) -> Result<Report> {
         match Command::from_arg_matches(arguments)? {
-            Command::Deposit { place, note } => place.run(checked_keys, |devnet| {
-                Report::new(&Pool::open(devnet)?.deposit(&note)?)
-            }),
+            Command::Deploy(place) => {
+                place.run(|devnet| Ok(Report::deployed(Pool::open(devnet)?.address)))
+            }
+            Command::Deposit { place, note } => {
+                place.run(|devnet| Pool::open(devnet)?.deposit(&note))
+            }
             Command::Input {
                 place,
                 note,
                 payment,
-            } => place.run(checked_keys, |devnet| {
+            } => place.run(|devnet| {
                 let (public, private) =
                     Pool::open(devnet)?.input(&read_secret(&note)?, &payment)?;
-                Report::secret_document(proof::input::write::<Withdraw>(&public, &private, false))
+                let json = proof::input::write::<Withdraw>(&public, &private, false);
+                Report {
+                    text: json.clone(),
+                    json,
+                    took_effect: false,
+                }
+                .secret()
             }),
             Command::Withdraw {
                 place,
                 note,
                 proof,
                 payment,
-            } => place.run(checked_keys, |devnet| {
+            } => place.run(|devnet| {
                 let mut pool = Pool::open(devnet)?;
                 if let Some(note) = note {
-                    return Report::new(&pool.withdraw(&read_secret(&note)?, &payment)?);
+                    let (timed, public) = pool.prove(&read_secret(&note)?, &payment)?;
+                    return pool.withdraw(&timed.proof, &public, &payment, Some(&timed));
                 }
                 let (proof, public) = pool.read_proof(&proof.unwrap_or_default(), &payment)?;
-                Report::new(&pool.send(&proof, &public, &payment)?)
+                pool.withdraw(&proof, &public, &payment, None)
             }),
         }
     }
 
     fn demo(&self, devnet: &mut Devnet, directory: &Path) -> Result<DemoReport> {
-        demo(devnet, directory)
+        let mut pool = Pool::open(devnet)?;
+        for name in ["ann.note", "ben.note", "cy.note"] {
+            pool.deposit(&directory.join(name))?;
+        }
+        let to = Address::repeat_byte(0xbe);
+        let (relayer, fee) = (None, None);
+        let payment = Payment { to, relayer, fee };
+        let (timed, public) = pool.prove(&read_secret(&directory.join("ben.note"))?, &payment)?;
+        let gas = pool.send(&timed.proof, &public, &payment)?;
+        let deposits = pool.deposits().map(|it| abbreviate(number(it.commitment)));
+        let deposits = Vec::from_iter(deposits).join(", ");
+        let nullifier = abbreviate(public.nullifier_hash);
+        Ok(DemoReport {
+            story: "Ann, Ben and Cy deposit 1 ether each. Ben withdraws his.".into(),
+            hidden: "Ben hides which of the three deposits he withdraws.",
+            chain_sees: format!(
+                "the deposits {deposits}
+                1 ether to {to:#}, with the nullifier {nullifier}"
+            ),
+            cost: timed.cost(gas),
+            next: "mixer deposit --note my.note",
+        })
     }
 }
 
@@ -143,77 +172,6 @@ struct Pool<'w> {
     devnet: &'w mut Devnet,
     loaded: LoadedProver<Withdraw>,
     address: Address,
-}
-
-/// The result of a deposit.
-#[derive(Debug, Serialize)]
-struct Deposited {
-    note: PathBuf,
-    index: u64,
-    gas: u64,
-}
-
-impl fmt::Display for Deposited {
-    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let (index, gas, note) = (self.index, self.gas, self.note.display());
-        writeln!(
-            out,
-            "Deposited 1 ether as leaf {index} ({gas} gas). Note saved to {note}"
-        )?;
-        writeln!(
-            out,
-            "Anyone who reads the note can withdraw the deposit, and without the note it is lost: keep a safe copy."
-        )
-    }
-}
-
-/// The result of a withdrawal.
-#[derive(Debug, Serialize)]
-struct Withdrawn {
-    recipient: Address,
-    wei: String,
-    relayer: Option<Address>,
-    fee_wei: String,
-    gas: u64,
-    /// Number of all deposits in the contract.
-    deposits: u64,
-    /// Number of deposits to which the withdrawal could belong.
-    anonymity_set: u64,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    witness_ms: Option<f64>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    proving_ms: Option<f64>,
-}
-
-impl fmt::Display for Withdrawn {
-    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(
-            out,
-            "{} was paid {} wei, {} gas",
-            self.recipient, self.wei, self.gas
-        )?;
-        match self.proving_ms {
-            Some(proving) => writeln!(out, "; proved in {proving} ms")?,
-            None => writeln!(out)?,
-        }
-        if let Some(relayer) = self.relayer {
-            writeln!(out, "{relayer} kept {} wei for sending it", self.fee_wei)?;
-        }
-        match self.anonymity_set {
-            ..=1 => writeln!(
-                out,
-                "WARNING: the mixer held no other deposit, so everyone can see which deposit was withdrawn."
-            ),
-            count @ ..SMALL_ANONYMITY_SET => writeln!(
-                out,
-                "WARNING: the withdrawal is hidden among only {count} deposits, so an observer can guess which was yours."
-            ),
-            count => writeln!(
-                out,
-                "The withdrawal is hidden among at most {count} deposits."
-            ),
-        }
-    }
 }
 
 impl<'w> Pool<'w> {
@@ -247,27 +205,25 @@ impl<'w> Pool<'w> {
 
     /// Deposits ether with a new note. Saves the note first, in a new file of mode 0600, so that no
     /// deposit is lost if the program stops.
-    fn deposit(&mut self, note_file: &Path) -> Result<Deposited> {
+    fn deposit(&mut self, note_file: &Path) -> Result<Report> {
         let chain_id = self.devnet.chain().chain_id();
         let note = Note::random(chain_id, self.address.into_array(), &mut OsRng);
         application::write_secret(note_file, &note.to_text())?;
         let call = contract::depositCall {
             commitment: word(note.commitment()),
         };
-        let receipt =
-            self.devnet
-                .submit(OPERATOR, self.address, U256::from(DENOMINATION), &call)?;
-        let event = receipt
-            .events
-            .iter()
-            .find_map(|event| event.decode(self.address));
-        let event: contract::Deposited =
-            event.ok_or_else(|| Error::new("the contract did not confirm the deposit"))?;
-        Ok(Deposited {
-            note: note_file.to_owned(),
-            index: event.index.saturating_to(),
-            gas: receipt.gas,
-        })
+        let (index, value) = (self.deposits().count(), U256::from(DENOMINATION));
+        let gas = self
+            .devnet
+            .submit(OPERATOR, self.address, value, &call)?
+            .gas;
+        let note = note_file.to_string_lossy();
+        let text = format!(
+            "Deposited 1 ether as leaf {index} ({gas} gas).\n\
+             Keep {note} safe and secret: it is the only key to this deposit."
+        );
+        let json = json!({ "note": note, "index": index, "gas": gas });
+        Ok(Report::from_parts(text, &json))
     }
 
     fn ext_data(&self, payment: &Payment) -> ExtData {
@@ -276,7 +232,7 @@ impl<'w> Pool<'w> {
             contract: self.address.into_array(),
             recipient: payment.to.into_array(),
             relayer: payment.relayer.unwrap_or_default().into_array(),
-            fee: payment.fee.unwrap_or_default(),
+            fee: payment.fee.unwrap_or_default().0,
         }
     }
 
@@ -299,10 +255,8 @@ impl<'w> Pool<'w> {
     /// Returns the inputs of the proof for a withdrawal.
     fn input(&self, note: &Note, payment: &Payment) -> Result<(Public, Private)> {
         self.refuse_spent(note.nullifier_hash())?;
-        if payment.fee >= Some(DENOMINATION) {
-            return Err(Error::new(format_args!(
-                "--fee must be less than the deposit, {DENOMINATION} wei"
-            )));
+        if payment.fee.unwrap_or_default().0 >= DENOMINATION {
+            return Err(Error::new("--fee must be less than the deposit, 1 ether"));
         }
         Ok(self.tree()?.withdrawal(note, &self.ext_data(payment))?)
     }
@@ -372,9 +326,9 @@ impl<'w> Pool<'w> {
         candidates
     }
 
-    /// Sends a withdrawal to the contract.
-    fn send(&mut self, proof: &Proof, public: &Public, payment: &Payment) -> Result<Withdrawn> {
-        let fee = payment.fee.unwrap_or_default();
+    /// Sends a withdrawal to the contract, and returns the gas.
+    fn send(&mut self, proof: &Proof, public: &Public, payment: &Payment) -> Result<u64> {
+        let fee = payment.fee.unwrap_or_default().0;
         let call = contract::withdrawCall {
             proof: proof_argument(proof),
             root: word(public.root),
@@ -383,62 +337,42 @@ impl<'w> Pool<'w> {
             relayer: payment.relayer.unwrap_or_default(),
             fee: U256::from(fee),
         };
-        let anonymity_set = self.anonymity_set(public.root);
         let sender = payment.relayer.unwrap_or(OPERATOR);
         let receipt = self
             .devnet
             .submit(sender, self.address, U256::ZERO, &call)?;
-        Ok(Withdrawn {
-            recipient: payment.to,
-            wei: (DENOMINATION - fee).to_string(),
-            relayer: payment.relayer,
-            fee_wei: fee.to_string(),
-            gas: receipt.gas,
-            deposits: self.deposits().count() as u64,
-            anonymity_set,
-            witness_ms: None,
-            proving_ms: None,
-        })
+        Ok(receipt.gas)
     }
 
-    /// Creates the proof for a withdrawal, and sends both to the contract.
-    fn withdraw(&mut self, note: &Note, payment: &Payment) -> Result<Withdrawn> {
-        let (timed, public) = self.prove(note, payment)?;
-        Ok(Withdrawn {
-            witness_ms: Some(milliseconds(timed.witness)),
-            proving_ms: Some(milliseconds(timed.proving)),
-            ..self.send(&timed.proof, &public, payment)?
+    /// Sends a withdrawal, and reports how well it is hidden. `timed` is `None` for a proof from a
+    /// file.
+    fn withdraw(
+        &mut self,
+        proof: &Proof,
+        public: &Public,
+        payment: &Payment,
+        timed: Option<&TimedProof>,
+    ) -> Result<Report> {
+        let count = self.anonymity_set(public.root);
+        let gas = self.send(proof, public, payment)?;
+        let fee = payment.fee.unwrap_or_default();
+        let paid = Amount(DENOMINATION - fee.0);
+        let mut text = format!("Paid {paid} ether to {} ({gas} gas).\n", payment.to);
+        if let Some(relayer) = payment.relayer {
+            text += &format!("The relayer {relayer} kept {fee} ether.\n");
+        }
+        text += &match count {
+            ..=1 => "WARNING: the mixer held no other deposit, so everyone can see which deposit was withdrawn.".to_owned(),
+            2..SMALL_ANONYMITY_SET => format!("WARNING: among only {count} deposits, an observer can guess which was yours."),
+            _ => format!("The withdrawal is hidden among at most {count} deposits."),
+        };
+        let json = json!({
+            "recipient": payment.to, "paid": paid, "relayer": payment.relayer, "fee": fee,
+            "gas": gas, "deposits": self.deposits().count(), "anonymity_set": count,
+        });
+        Ok(match timed {
+            Some(timed) => Report::proved(&text, json, timed),
+            None => Report::from_parts(text, &json),
         })
     }
-}
-
-/// Makes three deposits, and withdraws one of them through a relayer. The contract must refuse the
-/// copied proof with another recipient, and a second withdrawal with the same proof.
-fn demo(devnet: &mut Devnet, directory: &Path) -> Result<DemoReport> {
-    let mut pool = Pool::open(devnet)?;
-    let mut deposit_gas = 0;
-    for name in ["mixer-note-1", "mixer-note-2", "mixer-note-3"] {
-        deposit_gas = pool.deposit(&directory.join(name))?.gas;
-    }
-    let note = read_secret(&directory.join("mixer-note-2"))?;
-    let payment = Payment {
-        to: Address::repeat_byte(0xbe),
-        relayer: Some(Address::repeat_byte(0x7e)),
-        fee: Some(DENOMINATION / 100),
-    };
-    let (timed, public) = pool.prove(&note, &payment)?;
-    let mut shown = DemoReport::new(&pool.loaded, &timed)?;
-    let thief = Payment {
-        to: Address::repeat_byte(0xee),
-        ..payment
-    };
-    let stolen = pool.send(&timed.proof, &public, &thief);
-    let gas = pool.send(&timed.proof, &public, &payment)?.gas;
-    let again = pool.send(&timed.proof, &public, &payment);
-    shown.accepted = true;
-    shown.attack("withdraw to another account with a copied proof", &stolen);
-    shown.attack("withdraw the same deposit twice", &again);
-    shown.gas("deposit", deposit_gas);
-    shown.gas("withdraw", gas);
-    Ok(shown)
 }

@@ -127,9 +127,9 @@ impl Statement for Withdraw {
     const NAME: &'static str = "mixer";
 
     const PUBLIC_INPUTS: &'static [PublicInput] = &[
-        PublicInput::of_field("root", "the prover, among the roots that the contract had"),
-        PublicInput::of_field("nullifier_hash", "the note"),
-        PublicInput::of_field("context", "the contract, from the call"),
+        PublicInput::field_element("root", "the prover, among the roots that the contract had"),
+        PublicInput::field_element("nullifier_hash", "the note"),
+        PublicInput::field_element("context", "the contract, from the call"),
     ];
 
     type Public = Public;

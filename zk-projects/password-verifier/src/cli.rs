@@ -1,19 +1,17 @@
 //! The command `zk-prove password`: logins that do not send the password.
 
-use std::fmt;
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 
 use alloy_primitives::{Address, B256, U256};
 use application::{
-    Application, CheckedKeyCache, DemoReport, Devnet, Error, LoadedProver, OPERATOR, Report,
-    Result, StoreArgs, TimedProof, ask_secret, milliseconds, read_secret, read_secret_text,
+    Application, DemoReport, Devnet, Error, LoadedProver, OPERATOR, Report, Result, StoreArgs,
+    TimedProof, abbreviate, ask_secret, json, read_secret, read_secret_text,
 };
 use ark_std::rand::rngs::OsRng;
 use clap::builder::NonEmptyStringValueParser;
 use clap::{ArgMatches, Args, CommandFactory, FromArgMatches, Parser};
 use gadgets::context::{abi_encode_address, keccak};
-use serde::Serialize;
 use smart_contracts::abi::Registry as contract;
 use smart_contracts::contracts::REGISTRY;
 use smart_contracts::words::{number, proof_argument, word};
@@ -28,21 +26,22 @@ use crate::{
 /// Name of the service, a part of every commitment.
 const SERVICE: &str = "zk-prove";
 /// Name of the shared store.
-const STORE: &str = "password-verifier";
+const STORE: &str = "password";
 /// Seconds for which a login's proof is valid.
 const EXPIRES_AFTER_S: u64 = 300;
 
 const EXAMPLES: &str = "\
 Examples:
   zk-prove password register --user ann --key ann.key
-  zk-prove password login --user ann --key ann.key --action 'show my messages'";
+  zk-prove password login --user ann --key ann.key --action 'read mail'";
 
-/// Password verifier: log in without sending the password
+/// Log in without sending the password
 #[derive(Debug, Parser)]
 #[command(name = "password", after_help = EXAMPLES)]
 enum Command {
+    /// Create a development key, and deploy the contract. The first use does this too
+    Deploy(StoreArgs),
     /// Register a user at the local registry
-    #[command(after_help = EXAMPLES)]
     Register {
         #[command(flatten)]
         user: User,
@@ -55,7 +54,6 @@ enum Command {
         no_key: bool,
     },
     /// Log in for one action
-    #[command(after_help = EXAMPLES)]
     Login {
         #[command(flatten)]
         user: User,
@@ -90,44 +88,60 @@ impl Application for App {
         Command::command()
     }
 
-    fn run(&self, arguments: &ArgMatches, checked_keys: CheckedKeyCache) -> Result<Report> {
-        let command = Command::from_arg_matches(arguments)?;
-        let (Command::Register { user, .. } | Command::Login { user, .. }) = &command;
-        let password = read_password(user.password_file.as_deref(), "password: ")?;
-        if matches!(command, Command::Register { .. })
-            && user.password_file.is_none()
-            && read_password(None, "password again: ")? != password
-        {
-            return Err(Error::new("the two passwords differ; nothing was sent"));
-        }
-        let mut credentials = Credentials {
-            user: &user.name,
-            password: password.as_bytes(),
-            key: None,
-        };
-        user.place.run(checked_keys, |devnet| {
-            let store = match devnet.shared_store(STORE) {
-                Err(error) if matches!(command, Command::Login { .. }) => {
-                    let _ = writeln!(io::stderr(), "warning: {error}; using the salts in --dir");
-                    Box::new(MemoryEngine::new())
+    fn run(&self, arguments: &ArgMatches) -> Result<Report> {
+        match Command::from_arg_matches(arguments)? {
+            Command::Deploy(place) => place.run(|devnet| {
+                let store = devnet.shared_store(STORE)?;
+                Ok(Report::deployed(Service::open(devnet, store)?.address))
+            }),
+            Command::Register { user, key, .. } => {
+                let password = read_password(user.password_file.as_deref(), "password: ")?;
+                if user.password_file.is_none()
+                    && read_password(None, "password again: ")? != password
+                {
+                    return Err(Error::new("the two passwords differ; nothing was sent"));
                 }
-                store => store?,
-            };
-            let mut service = Service::open(devnet, store)?;
-            match &command {
-                Command::Register { key, .. } => {
-                    Report::new(&service.register(&mut credentials, key.as_deref())?)
-                }
-                Command::Login { key, action, .. } => {
-                    credentials.key = key.as_deref().map(read_secret).transpose()?;
-                    Report::new(&service.login(&credentials, action)?)
-                }
+                let mut credentials = Credentials::new(&user.name, &password);
+                user.place.run(|devnet| {
+                    let store = devnet.shared_store(STORE)?;
+                    Service::open(devnet, store)?.register(&mut credentials, key.as_deref())
+                })
             }
-        })
+            Command::Login { user, key, action } => {
+                let password = read_password(user.password_file.as_deref(), "password: ")?;
+                let mut credentials = Credentials::new(&user.name, &password);
+                credentials.key = key.as_deref().map(read_secret).transpose()?;
+                user.place.run(|devnet| {
+                    let store = devnet.shared_store(STORE).unwrap_or_else(|error| {
+                        let _ =
+                            writeln!(io::stderr(), "warning: {error}; using the salts in --dir");
+                        Box::new(MemoryEngine::new())
+                    });
+                    let (timed, gas) =
+                        Service::open(devnet, store)?.login(&credentials, &action)?;
+                    let name = user.name.escape_debug();
+                    let text = format!("{name} is logged in for {action:?} ({gas} gas).");
+                    let json = json!({ "user": user.name, "action": action, "gas": gas });
+                    Ok(Report::proved(&text, json, &timed))
+                })
+            }
+        }
     }
 
     fn demo(&self, devnet: &mut Devnet, directory: &Path) -> Result<DemoReport> {
-        demo(devnet, directory)
+        let store = devnet.shared_store(STORE)?;
+        let mut service = Service::open(devnet, store)?;
+        let mut ann = Credentials::new("ann", "correct horse battery staple");
+        service.register(&mut ann, Some(&directory.join("ann.key")))?;
+        let (timed, gas) = service.login(&ann, "read mail")?;
+        let commitment = abbreviate(number(service.on_chain("ann")?.commitment));
+        Ok(DemoReport {
+            story: "Ann registers, and logs in to read her mail.".into(),
+            hidden: "Ann hides her password, even from the contract that checks it.",
+            chain_sees: format!("her commitment {commitment}, and a proof for this one login"),
+            cost: timed.cost(gas),
+            next: "password register --user ann --key ann.key",
+        })
     }
 }
 
@@ -167,65 +181,21 @@ struct Service<'w> {
     own_records: Registry<LogEngine>,
 }
 
-/// The result of a registration.
-#[derive(Debug, Serialize)]
-struct Registered {
-    user: String,
-    key_file: bool,
-    gas: u64,
-}
-
-impl fmt::Display for Registered {
-    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
-        writeln!(
-            out,
-            "{} is registered, {} gas",
-            self.user.escape_debug(),
-            self.gas
-        )?;
-        match self.key_file {
-            true => writeln!(
-                out,
-                "You need the password, the key file and the salt in --dir to log in: keep a copy of the key file and of --dir."
-            ),
-            false => writeln!(
-                out,
-                "WARNING: without a key file, anyone who reads the chain or records a login can try to guess the password."
-            ),
-        }
-    }
-}
-
-/// The result of a login.
-#[derive(Debug, Serialize)]
-struct LoggedIn {
-    user: String,
-    action: String,
-    gas: u64,
-    witness_ms: f64,
-    proving_ms: f64,
-}
-
-impl fmt::Display for LoggedIn {
-    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let (user, action, gas) = (
-            self.user.escape_debug(),
-            self.action.escape_debug(),
-            self.gas,
-        );
-        writeln!(
-            out,
-            "{user} is logged in for \"{action}\", {gas} gas; proved in {} ms",
-            self.proving_ms
-        )
-    }
-}
-
 /// The name, the password and the key file of a user.
 struct Credentials<'a> {
     user: &'a str,
     password: &'a [u8],
     key: Option<KeyFile>,
+}
+
+impl<'a> Credentials<'a> {
+    fn new(user: &'a str, password: &'a str) -> Self {
+        Self {
+            user,
+            password: password.as_bytes(),
+            key: None,
+        }
+    }
 }
 
 impl<'w> Service<'w> {
@@ -254,11 +224,7 @@ impl<'w> Service<'w> {
 
     /// Registers a user. Creates the file `key_file` and adds its key to the credentials. Removes
     /// the file if the registration fails.
-    fn register(
-        &mut self,
-        of: &mut Credentials<'_>,
-        key_file: Option<&Path>,
-    ) -> Result<Registered> {
+    fn register(&mut self, of: &mut Credentials<'_>, key_file: Option<&Path>) -> Result<Report> {
         if !self.on_chain(of.user)?.commitment.is_zero() {
             return Err(Error::new(format_args!(
                 "the user name `{}` is already registered: log in, or choose another name",
@@ -272,11 +238,19 @@ impl<'w> Service<'w> {
                 let _ = std::fs::remove_file(path);
             }
         })?;
-        Ok(Registered {
-            user: of.user.to_owned(),
-            key_file: of.key.is_some(),
-            gas,
-        })
+        let advice = match of.key {
+            Some(_) => "Keep a copy of the key file and of --dir: a login needs both.",
+            None => {
+                "WARNING: without a key file, anyone who reads the chain or records a login can try to guess the password."
+            }
+        };
+        Ok(Report::from_parts(
+            format!(
+                "{} is registered ({gas} gas).\n{advice}",
+                of.user.escape_debug()
+            ),
+            &json!({ "user": of.user, "key_file": of.key.is_some(), "gas": gas }),
+        ))
     }
 
     /// Stores the user's salt, sends the commitment to the contract, and returns the gas of the
@@ -300,15 +274,11 @@ impl<'w> Service<'w> {
             user: B256::from(user_word(SERVICE, of.user)),
             commitment: word(registration.commitment),
         };
-        Ok(self
-            .devnet
-            .submit(OPERATOR, self.address, U256::ZERO, &call)?
-            .gas)
+        self.devnet.send(self.address, &call)
     }
 
-    /// Creates the proof for a login that allows one action. Also returns the time at which the
-    /// proof expires, in seconds since 1970.
-    fn prove(&mut self, of: &Credentials<'_>, action: &str) -> Result<(TimedProof, u64)> {
+    /// Logs in for one action. Returns the proof, and the gas of the call.
+    fn login(&mut self, of: &Credentials<'_>, action: &str) -> Result<(TimedProof, u64)> {
         let on_chain = self.on_chain(of.user)?;
         if on_chain.commitment.is_zero() {
             return Err(LoginError::Unknown.into());
@@ -350,39 +320,14 @@ impl<'w> Service<'w> {
         if !has_own_copy {
             self.own_records.save_for_contract(of.user, &registration)?;
         }
-        Ok((self.loaded.prove(&public, &private)?, challenge.expiry_s))
-    }
-
-    /// Sends a login from the account `from`, and returns the gas of the call.
-    fn send(
-        &mut self,
-        from: Address,
-        user: &str,
-        action: &str,
-        (timed, expiry_s): &(TimedProof, u64),
-    ) -> Result<u64> {
+        let timed = self.loaded.prove(&public, &private)?;
         let call = contract::loginCall {
             proof: proof_argument(&timed.proof),
-            user: B256::from(user_word(SERVICE, user)),
+            user: B256::from(challenge.user),
             action: B256::from(keccak(action.as_bytes())),
-            expiry: U256::from(*expiry_s),
+            expiry: U256::from(challenge.expiry_s),
         };
-        Ok(self
-            .devnet
-            .submit(from, self.address, U256::ZERO, &call)?
-            .gas)
-    }
-
-    fn login(&mut self, of: &Credentials<'_>, action: &str) -> Result<LoggedIn> {
-        let proved = self.prove(of, action)?;
-        let gas = self.send(OPERATOR, of.user, action, &proved)?;
-        Ok(LoggedIn {
-            user: of.user.to_owned(),
-            action: action.to_owned(),
-            gas,
-            witness_ms: milliseconds(proved.0.witness),
-            proving_ms: milliseconds(proved.0.proving),
-        })
+        Ok((timed, self.devnet.send(self.address, &call)?))
     }
 }
 
@@ -393,35 +338,9 @@ fn new_key_file(path: &Path) -> Result<KeyFile> {
     Ok(key)
 }
 
-/// Registers a user and logs in. The contract must refuse the same proof if the sender or the
-/// action differs, or if it is replayed.
-fn demo(devnet: &mut Devnet, directory: &Path) -> Result<DemoReport> {
-    let store = devnet.shared_store(STORE)?;
-    let mut service = Service::open(devnet, store)?;
-    let mut credentials = Credentials {
-        user: "alice",
-        password: b"correct horse battery staple",
-        key: None,
-    };
-    let registered = service.register(&mut credentials, Some(&directory.join("alice-key")))?;
-    let action = "show my messages";
-    let proved = service.prove(&credentials, action)?;
-    let mut shown = DemoReport::new(&service.loaded, &proved.0)?;
-    let relayed = service.send(Address::repeat_byte(0xee), "alice", action, &proved);
-    let other = service.send(OPERATOR, "alice", "delete my messages", &proved);
-    let gas = service.send(OPERATOR, "alice", action, &proved)?;
-    let again = service.send(OPERATOR, "alice", action, &proved);
-    shown.accepted = true;
-    shown.attack("log in from another account with a copied proof", &relayed);
-    shown.attack("use the proof for another action", &other);
-    shown.attack("use the proof twice", &again);
-    shown.gas("register", registered.gas);
-    shown.gas("login", gas);
-    Ok(shown)
-}
-
 #[cfg(test)]
 mod tests {
+    use application::CheckedKeyCache;
     use testkit::LimitedEngine;
 
     use super::*;
@@ -433,11 +352,7 @@ mod tests {
             .expect("the directory is new");
         let store = Box::new(LimitedEngine::new(0));
         let mut service = Service::open(&mut devnet, store).expect("the registry is created");
-        let mut credentials = Credentials {
-            user: "ann",
-            password: b"correct horse",
-            key: None,
-        };
+        let mut credentials = Credentials::new("ann", "correct horse");
         let key = directory.path().join("ann.key");
         let lost = service.register(&mut credentials, Some(&key));
         assert!(lost.is_err(), "the store refuses the salt");

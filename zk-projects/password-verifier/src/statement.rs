@@ -141,11 +141,11 @@ impl Challenge {
 }
 
 impl Statement for Login {
-    const NAME: &'static str = "password-verifier";
+    const NAME: &'static str = "password";
 
     const PUBLIC_INPUTS: &'static [PublicInput] = &[
-        PublicInput::of_field("commitment", "the registry, from the user's record"),
-        PublicInput::of_field("context", "the verifier, from the challenge"),
+        PublicInput::field_element("commitment", "the registry, from the user's record"),
+        PublicInput::field_element("context", "the verifier, from the challenge"),
     ];
 
     type Public = Public;

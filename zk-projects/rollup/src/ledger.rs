@@ -58,7 +58,7 @@ impl Ledger {
             event
                 .operations
                 .into_iter()
-                .map(Operation::of_word)
+                .map(Operation::from_word)
                 .collect()
         };
         Ok(Self {
@@ -79,7 +79,7 @@ impl Ledger {
                 .collect(),
             processed: chain.view(anyone, contract, &Rollup::processedCall {})? as usize,
             paid_out: chain
-                .events_of::<Rollup::Left>(contract)
+                .events_of::<Rollup::PaidOut>(contract)
                 .map(|event| event.index)
                 .collect(),
         })
@@ -140,7 +140,7 @@ impl Ledger {
     pub fn waiting_orders(&self) -> impl Iterator<Item = Order> {
         let order = |request: &Request| {
             Order::Queued(
-                Operation::of_word(request.operation),
+                Operation::from_word(request.operation),
                 request.key.map(number),
             )
         };
@@ -155,7 +155,7 @@ impl Ledger {
         let waiting = self
             .waiting()
             .iter()
-            .map(|request| Operation::of_word(request.operation));
+            .map(|request| Operation::from_word(request.operation));
         let newest_first = self.batches.iter().flatten().copied().chain(waiting).rev();
         let mut since_exit =
             newest_first.take_while(|it| !(it.is_forced_exit() && it.from == account));
@@ -166,7 +166,7 @@ impl Ledger {
     /// may still be waiting.
     pub fn openings(&self) -> impl Iterator<Item = (u16, &Request)> {
         self.requests.iter().filter_map(|request| {
-            let operation = Operation::of_word(request.operation);
+            let operation = Operation::from_word(request.operation);
             operation.opens.then_some((operation.to, request))
         })
     }
@@ -204,7 +204,7 @@ impl Ledger {
 /// not have this account.
 #[must_use]
 pub fn escape_call(state: &State, opening: &Request) -> Option<Rollup::escapeCall> {
-    let number = Operation::of_word(opening.operation).to;
+    let number = Operation::from_word(opening.operation).to;
     let (account, path) = (
         state.accounts().get(number).ok()?,
         state.tree().path(number.into()).ok()?,

@@ -10,13 +10,13 @@
 //! | [`state`] | all accounts |
 //! | [`ledger`] | the state and the queue, from the contract's events |
 //! | [`operator`] | the operator's store, and the choice of the next batch |
-//! | [`history`] | all operations as the steps of one folded proof |
+//! | [`folding`] | all operations as the steps of one folded proof |
 //!
 //! The README lists the attacks that this prevents, and those that it does not.
 
 #[cfg(feature = "cli")]
 pub mod cli;
-pub mod history;
+pub mod folding;
 pub mod ledger;
 pub mod operation;
 pub mod operator;

@@ -87,7 +87,7 @@ impl Operation {
 
     /// Reads the result of [`Self::word`].
     #[must_use]
-    pub fn of_word(word: U256) -> Self {
+    pub fn from_word(word: U256) -> Self {
         Self {
             amount: word.wrapping_to(),
             from: (word >> FROM).wrapping_to(),

@@ -91,7 +91,7 @@ impl Plan {
     /// # Errors
     ///
     /// If a request cannot be applied to `state`.
-    pub fn of_queue(state: State, ledger: &Ledger) -> Result<Self, MissingData> {
+    pub fn from_queue(state: State, ledger: &Ledger) -> Result<Self, MissingData> {
         let (mut outcome, orders) = (
             state.accounts().clone(),
             Vec::from_iter(ledger.waiting_orders()),
@@ -193,7 +193,7 @@ impl<E: Engine> Store<E> {
             mut orders,
             mut outcome,
             ..
-        } = Plan::of_queue(self.state(ledger)?, ledger)?;
+        } = Plan::from_queue(self.state(ledger)?, ledger)?;
         let mut pending = self.scan("pending", MAX_READ, read_transfer)?;
         // The scan goes by sender, so it may have missed transfers of its last sender and of all
         // later ones.

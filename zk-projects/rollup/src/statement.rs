@@ -197,9 +197,9 @@ impl Roots {
 impl Statement for HiddenTransfer {
     const NAME: &'static str = "rollup-without-data";
     const PUBLIC_INPUTS: &'static [PublicInput] = &[
-        PublicInput::of_field("old_root", "the contract"),
-        PublicInput::of_field("domain", "the contract"),
-        PublicInput::of_field("new_root", "the operator"),
+        PublicInput::field_element("old_root", "the contract"),
+        PublicInput::field_element("domain", "the contract"),
+        PublicInput::field_element("new_root", "the operator"),
     ];
 
     type Public = Roots;

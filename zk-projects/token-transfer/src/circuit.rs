@@ -15,7 +15,7 @@ use ark_ff::AdditiveGroup;
 use gadgets::circuit::{CircuitBuilder, SynthesisError, Variable};
 use gadgets::context;
 use gadgets::merkle::{PathVariables, path_root};
-use gadgets::nullifier::of_note_variables;
+use gadgets::nullifier::for_note_variables;
 use gadgets::poseidon::hash_variables;
 use gadgets::range::bits;
 use proof::circuit::R1csCircuit;
@@ -63,7 +63,7 @@ impl InputWires {
         circuit.enforce_product(&computed.minus(root), &self.value, &zero)?;
         let mut position = self.in_pair.position();
         position.add_multiple(&self.in_tree.position(), Fr::from(2));
-        of_note_variables(circuit, secret_key, &commitment, &position)
+        for_note_variables(circuit, secret_key, &commitment, &position)
     }
 }
 

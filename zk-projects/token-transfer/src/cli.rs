@@ -1,6 +1,5 @@
 //! The command `zk-prove token`: private transfers of a shielded token.
 
-use std::fmt;
 use std::fs::File;
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
@@ -8,8 +7,8 @@ use std::str::FromStr;
 
 use alloy_primitives::{Address, Bytes, U256, hex};
 use application::{
-    Application, CheckedKeyCache, DemoReport, Devnet, DevnetArgs, Error, LoadedProver, OPERATOR,
-    Report, Result, TimedProof, Unechoed, milliseconds, parse_address, read_secret_text,
+    Amount, Application, DemoReport, Devnet, DevnetArgs, Error, LoadedProver, OPERATOR, Report,
+    Result, TimedProof, Unechoed, abbreviate, json, parse_address, read_secret_text,
 };
 use ark_bn254::Fr;
 use ark_std::rand::rngs::OsRng;
@@ -17,7 +16,6 @@ use clap::{ArgMatches, Args, CommandFactory, FromArgMatches, Parser};
 use gadgets::context::keccak;
 use gadgets::encoding::{decode_checksummed, encode_checksummed};
 use gadgets::merkle::Tree;
-use serde::Serialize;
 use smart_contracts::abi::{DemoToken, ShieldedToken as contract};
 use smart_contracts::contracts::{DEMO_TOKEN, SHIELDED_TOKEN};
 use smart_contracts::words::{number, proof_argument, word};
@@ -25,10 +23,7 @@ use storage::kvs::LogEngine;
 use zeroize::Zeroizing;
 
 use crate::statement::TREE;
-use crate::{
-    Address as Receiver, Event, JoinSplit, Keys, Note, Pool, PreparedTransfer, TransferRequest,
-    Wallet,
-};
+use crate::{Address as Receiver, Event, JoinSplit, Keys, Note, Pool, TransferRequest, Wallet};
 
 const SEED_PREFIX: &str = "keyproof-wallet-1-";
 
@@ -37,53 +32,43 @@ Examples:
   zk-prove token mint --wallet ann.seed 1000
   ben=$(zk-prove token address --wallet ben.seed)
   ZK_PROVE_TO=$ben ZK_PROVE_AMOUNT=300 zk-prove token send --wallet ann.seed
-  zk-prove token send --wallet ben.seed --to 0x00000000000000000000000000000000000000b0 100
+  account=0x00000000000000000000000000000000000000b0
+  zk-prove token send --wallet ben.seed --to $account 100
 
 Other users of this machine can see arguments, but not environment variables. They also see when you run a command.";
 
-/// Shielded token: transfers with hidden amounts and owners
+/// Transfer tokens with hidden amounts and owners
 #[derive(Debug, Parser)]
 #[command(name = "token", after_help = EXAMPLES)]
 enum Command {
+    /// Create a development key, and deploy the contract. The first use does this too
+    Deploy(DevnetArgs),
     /// Mint tokens on the local chain, and deposit them into a wallet, which is created if it does
     /// not exist
-    #[command(after_help = EXAMPLES)]
     Mint {
         #[command(flatten)]
         file: WalletFile,
-        /// Amount in the token's smallest unit
-        amount: u128,
+        /// Number of tokens, such as 1.5
+        amount: Amount,
     },
     /// Send tokens to a wallet, or withdraw them to an account of the chain
-    #[command(after_help = EXAMPLES)]
     Send {
         #[command(flatten)]
         file: WalletFile,
         /// Address of a wallet (see `token address`), or an account: 0x and 40 hexadecimal digits
         #[arg(long, value_name = "ADDRESS", value_parser = Unechoed(parse_recipient))]
         to: To,
-        /// Amount in the token's smallest unit
-        #[arg(env = "ZK_PROVE_AMOUNT", hide_env_values = true, value_parser = Unechoed(u128::from_str))]
-        amount: u128,
+        /// Number of tokens, such as 1.5
+        #[arg(env = "ZK_PROVE_AMOUNT", hide_env_values = true, value_parser = Unechoed(Amount::from_str))]
+        amount: Amount,
     },
     /// Search all transfers for the wallet's notes again
     #[command(after_help = "Example:\n  zk-prove token scan --wallet ann.seed")]
-    Scan {
-        #[command(flatten)]
-        file: WalletFile,
-    },
+    Scan(WalletFile),
     /// Show the address to which others can send tokens. The wallet is created if it does not exist
-    #[command(after_help = EXAMPLES)]
-    Address {
-        #[command(flatten)]
-        file: WalletFile,
-    },
-    /// Show the wallet's address, balance and history. The wallet is created if it does not exist
-    #[command(after_help = EXAMPLES)]
-    Balance {
-        #[command(flatten)]
-        file: WalletFile,
-    },
+    Address(WalletFile),
+    /// Show the wallet's balance and history. The wallet is created if it does not exist
+    Balance(WalletFile),
 }
 
 /// The wallet that a command uses.
@@ -94,6 +79,38 @@ struct WalletFile {
     /// File with the wallet's seed, which only you can read
     #[arg(long, value_name = "FILE")]
     wallet: PathBuf,
+}
+
+impl WalletFile {
+    /// Opens the wallet, and runs `command` on it. If `create` is true, creates a missing wallet.
+    fn run(
+        &self,
+        create: bool,
+        command: impl FnOnce(&mut Account<'_>) -> Result<Report>,
+    ) -> Result<Report> {
+        self.place.run(|devnet| {
+            let (is_new, path) = (!self.wallet.exists(), self.wallet.display());
+            let account = Account::open(devnet, &self.wallet, create);
+            if is_new && self.wallet.exists() {
+                let _ = writeln!(io::stderr(), "Created the wallet {path}. Keep a safe copy.");
+            }
+            command(&mut account?)
+        })
+    }
+}
+
+fn receipt(what: &str, (timed, gas): &(TimedProof, u64)) -> Report {
+    let json = json!({ "what": what, "gas": gas });
+    Report::proved(&format!("{what} ({gas} gas)."), json, timed)
+}
+
+/// Returns the key, the token and the pool. The first call creates them.
+fn deploy(devnet: &mut Devnet) -> Result<(LoadedProver<JoinSplit>, Address, Address)> {
+    let loaded = devnet.load_prover()?;
+    let verifier = devnet.verifier(&loaded)?;
+    let token = devnet.contract("token", DEMO_TOKEN, &())?;
+    let pool = devnet.contract("shielded-token", SHIELDED_TOKEN, &(verifier, token))?;
+    Ok((loaded, token, pool))
 }
 
 /// Parses the recipient of a transfer: the address of a wallet, or an account of the chain.
@@ -115,40 +132,60 @@ impl Application for App {
         Command::command()
     }
 
-    fn run(&self, arguments: &ArgMatches, checked_keys: CheckedKeyCache) -> Result<Report> {
-        let command = Command::from_arg_matches(arguments)?;
-        let (Command::Mint { file, .. }
-        | Command::Send { file, .. }
-        | Command::Scan { file }
-        | Command::Address { file }
-        | Command::Balance { file }) = &command;
-        let create = !matches!(command, Command::Send { .. } | Command::Scan { .. });
-        file.place.run(checked_keys, |devnet| {
-            let is_new = !file.wallet.exists();
-            let account = Account::open(devnet, &file.wallet, create);
-            if is_new && file.wallet.exists() {
-                let path = file.wallet.display();
-                let _ = writeln!(
-                    io::stderr(),
-                    "created the new wallet {path}: keep a safe copy of this file"
-                );
-            }
-            let mut account = account?;
-            match &command {
-                Command::Mint { amount, .. } => Report::new(&account.mint(*amount)?),
-                Command::Send { to, amount, .. } => Report::new(&account.transfer(to, *amount)?),
-                Command::Scan { .. } => {
-                    account.wallet.rescan()?;
-                    Report::secret(&account.balance()?)
-                }
-                Command::Address { .. } => Report::new(&account.own_address()),
-                Command::Balance { .. } => Report::secret(&account.balance()?),
-            }
-        })
+    fn run(&self, arguments: &ArgMatches) -> Result<Report> {
+        match Command::from_arg_matches(arguments)? {
+            Command::Deploy(place) => place.run(|devnet| {
+                let (_, _, pool) = deploy(devnet)?;
+                Ok(Report::deployed(pool))
+            }),
+            Command::Mint { file, amount } => file.run(true, |account| {
+                let sent = account.mint(amount.0)?;
+                Ok(receipt(
+                    &format!("Minted and deposited {amount} tokens"),
+                    &sent,
+                ))
+            }),
+            Command::Send { file, to, amount } => file.run(false, |account| {
+                // Name no amount: the output may go to a log that others can read.
+                let what = match to {
+                    To::Private(_) => "Sent to a wallet; the chain does not show how much",
+                    To::Public(_) => "Paid out to the account",
+                };
+                Ok(receipt(what, &account.transfer(&to, amount.0)?))
+            }),
+            Command::Scan(file) => file.run(false, |account| {
+                account.wallet.rescan()?;
+                account.balance()
+            }),
+            Command::Address(file) => file.run(true, |account| {
+                Ok(Report::value("address", account.wallet.keys().address()))
+            }),
+            Command::Balance(file) => file.run(true, |account| account.balance()),
+        }
     }
 
     fn demo(&self, devnet: &mut Devnet, directory: &Path) -> Result<DemoReport> {
-        demo(devnet, directory)
+        let mut ben = Account::open(devnet, &directory.join("ben.seed"), true)?.wallet;
+        let mut ann = Account::open(devnet, &directory.join("ann.seed"), true)?;
+        ann.mint(Amount::whole(1000).0)?;
+        let (timed, gas) =
+            ann.transfer(&To::Private(ben.keys().address()), Amount::whole(300).0)?;
+        let (events, root) = ann.events();
+        ben.follow(&events, root)?;
+        let (deposit, received) = (Amount(events[0].amount_in), Amount(ben.balance()?));
+        let [first, second] = events[1].commitments.map(abbreviate);
+        Ok(DemoReport {
+            story: format!(
+                "Ann deposits {deposit} tokens, and pays Ben. His wallet finds {received}."
+            ),
+            hidden: "Ann hides whose tokens move, how many, and to whom.",
+            chain_sees: format!(
+                "a deposit of {deposit} tokens
+                a transfer with the encrypted notes {first} and {second}"
+            ),
+            cost: timed.cost(gas),
+            next: "token mint --wallet ann.seed 1000",
+        })
     }
 }
 
@@ -159,76 +196,6 @@ struct Account<'w> {
     token: Address,
     address: Address,
     wallet: Wallet<LogEngine>,
-}
-
-/// The result of a transfer. It names no payment, because it may be written to a log that others
-/// can read.
-#[derive(Debug, Serialize)]
-struct TransferReceipt {
-    what: String,
-    gas: u64,
-    witness_ms: f64,
-    proving_ms: f64,
-}
-
-impl fmt::Display for TransferReceipt {
-    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let (what, gas, proving) = (&self.what, self.gas, self.proving_ms);
-        writeln!(out, "{what}, {gas} gas; proved in {proving} ms")
-    }
-}
-
-/// The address of a wallet.
-#[derive(Debug, Serialize)]
-struct OwnAddress {
-    address: String,
-}
-
-impl fmt::Display for OwnAddress {
-    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
-        writeln!(out, "{}", self.address)
-    }
-}
-
-/// The state of a wallet.
-#[derive(Debug, Serialize)]
-struct Balance {
-    address: String,
-    balance: String,
-    notes: usize,
-    note_values: Vec<String>,
-    scanned: u64,
-    history: Vec<Line>,
-}
-
-/// One transfer in a wallet's history.
-#[derive(Debug, Serialize)]
-struct Line {
-    transfer: u64,
-    received: String,
-    spent: String,
-}
-
-impl fmt::Display for Balance {
-    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
-        writeln!(out, "address {}", self.address)?;
-        writeln!(
-            out,
-            "balance {} in {} notes, after {} transfers of all users",
-            self.balance, self.notes, self.scanned
-        )?;
-        if !self.note_values.is_empty() {
-            writeln!(out, "  notes: {}", self.note_values.join(", "))?;
-        }
-        for line in &self.history {
-            writeln!(
-                out,
-                "  transfer {}: received {}, spent {}",
-                line.transfer, line.received, line.spent
-            )?;
-        }
-        Ok(())
-    }
 }
 
 /// The recipient of a transfer.
@@ -245,16 +212,12 @@ impl<'w> Account<'w> {
     /// file. The first call creates the proving key and deploys the contracts.
     fn open(devnet: &'w mut Devnet, seed_file: &Path, create: bool) -> Result<Self> {
         let seed = read_seed(seed_file, create)?;
-        let loaded = devnet.load_prover()?;
-        let verifier = devnet.verifier(&loaded)?;
-        let token = devnet.contract("token", DEMO_TOKEN, &())?;
-        let address = devnet.contract("shielded-token", SHIELDED_TOKEN, &(verifier, token))?;
-        // Contracts of earlier versions do not have this function.
+        let (loaded, token, address) = deploy(devnet)?;
         let first = devnet
             .chain()
             .view(OPERATOR, address, &contract::firstChainIdCall {});
         let pool = Pool {
-            chain_id: first.map_or(devnet.chain().chain_id(), |id| id.saturating_to()),
+            chain_id: first?.saturating_to(),
             contract: address.into_array(),
         };
         let keys = Keys::from_seed(&seed, pool);
@@ -286,7 +249,7 @@ impl<'w> Account<'w> {
     }
 
     /// Returns the transfers of all users in the contract's order, and the latest root. Each
-    /// transfer emits `Spent` twice, `Made` if it has new notes, and `Moved`.
+    /// transfer emits `Spent` twice, `NotesCreated` if it has new notes, and `TokensMoved`.
     fn events(&self) -> (Vec<Event>, Fr) {
         let (mut events, mut root) = (Vec::new(), Tree::new(TREE).root());
         let no_notes = ([Note::EMPTY.commitment(); 2], [Vec::new(), Vec::new()]);
@@ -294,13 +257,13 @@ impl<'w> Account<'w> {
         for event in self.devnet.chain().events() {
             if let Some(spent) = event.decode::<contract::Spent>(self.address) {
                 nullifiers = [nullifiers[1], number(spent.nullifier)];
-            } else if let Some(made) = event.decode::<contract::Made>(self.address) {
+            } else if let Some(made) = event.decode::<contract::NotesCreated>(self.address) {
                 root = number(made.root);
                 notes = Some((
                     made.commitments.map(number),
                     made.ciphertexts.map(Vec::from),
                 ));
-            } else if let Some(moved) = event.decode::<contract::Moved>(self.address) {
+            } else if let Some(moved) = event.decode::<contract::TokensMoved>(self.address) {
                 let (commitments, ciphertexts) = notes.take().unwrap_or_else(|| no_notes.clone());
                 events.push(Event {
                     index: events.len() as u64,
@@ -324,14 +287,10 @@ impl<'w> Account<'w> {
         }
     }
 
-    fn prove(&self, order: &TransferRequest) -> Result<(TimedProof, PreparedTransfer)> {
+    /// Proves and sends a transfer. Returns the proof, and the gas of the call.
+    fn send(&mut self, order: &TransferRequest) -> Result<(TimedProof, u64)> {
         let prepared = self.wallet.prepare(order, &mut OsRng)?;
         let timed = self.loaded.prove(&prepared.public, &prepared.private)?;
-        Ok((timed, prepared))
-    }
-
-    /// Sends a transfer to the contract, and returns the gas of the call.
-    fn send(&mut self, (timed, prepared): &(TimedProof, PreparedTransfer)) -> Result<u64> {
         let (call, event) = (&prepared.call, &prepared.event);
         let ciphertexts = call
             .ciphertexts
@@ -351,47 +310,15 @@ impl<'w> Account<'w> {
         };
         let (devnet, pool) = (&mut *self.devnet, self.address);
         let gas = match event.amount_in {
-            0 => {
-                devnet
-                    .submit(
-                        OPERATOR,
-                        pool,
-                        U256::ZERO,
-                        &contract::transactCall { proof, t },
-                    )?
-                    .gas
-            }
-            _ => {
-                devnet
-                    .submit(
-                        OPERATOR,
-                        pool,
-                        U256::ZERO,
-                        &contract::depositCall { proof, t },
-                    )?
-                    .gas
-            }
+            0 => devnet.send(pool, &contract::transactCall { proof, t })?,
+            _ => devnet.send(pool, &contract::depositCall { proof, t })?,
         };
         self.follow()?;
-        Ok(gas)
-    }
-
-    fn moved(
-        &mut self,
-        what: String,
-        proved: &(TimedProof, PreparedTransfer),
-    ) -> Result<TransferReceipt> {
-        let gas = self.send(proved)?;
-        Ok(TransferReceipt {
-            what,
-            gas,
-            witness_ms: milliseconds(proved.0.witness),
-            proving_ms: milliseconds(proved.0.proving),
-        })
+        Ok((timed, gas))
     }
 
     /// Mints demo tokens and deposits them into the wallet.
-    fn mint(&mut self, amount: u128) -> Result<TransferReceipt> {
+    fn mint(&mut self, amount: u128) -> Result<(TimedProof, u64)> {
         let mint = DemoToken::mintCall {
             to: OPERATOR,
             amount: U256::from(amount),
@@ -406,12 +333,11 @@ impl<'w> Account<'w> {
             amount_in: amount,
             ..self.order()
         };
-        let proved = self.prove(&order)?;
-        self.moved(format!("{amount} minted and deposited"), &proved)
+        self.send(&order)
     }
 
     /// Sends tokens to another wallet, or withdraws them to an account of the chain.
-    fn transfer(&mut self, to: &To, amount: u128) -> Result<TransferReceipt> {
+    fn transfer(&mut self, to: &To, amount: u128) -> Result<(TimedProof, u64)> {
         let order = match to {
             To::Private(receiver) => TransferRequest {
                 pay: Some((*receiver, amount)),
@@ -428,36 +354,25 @@ impl<'w> Account<'w> {
                 ..self.order()
             },
         };
-        let proved = self.prove(&order)?;
-        let what = match to {
-            To::Private(_) => "sent to a wallet; the chain does not show how much".to_owned(),
-            To::Public(_) => "paid out to the account".to_owned(),
-        };
-        self.moved(what, &proved)
+        self.send(&order)
     }
 
-    fn own_address(&self) -> OwnAddress {
-        let address = self.wallet.keys().address().to_string();
-        OwnAddress { address }
-    }
-
-    fn balance(&self) -> Result<Balance> {
-        let (lines, notes) = (self.wallet.history()?, self.wallet.notes()?);
-        Ok(Balance {
-            address: self.own_address().address,
-            balance: self.wallet.balance()?.to_string(),
-            notes: notes.len(),
-            note_values: notes.iter().map(|own| own.note.value.to_string()).collect(),
-            scanned: self.wallet.scanned()?,
-            history: lines
-                .iter()
-                .map(|entry| Line {
-                    transfer: entry.index,
-                    received: entry.received.to_string(),
-                    spent: entry.spent.to_string(),
-                })
-                .collect(),
-        })
+    fn balance(&self) -> Result<Report> {
+        let (balance, notes) = (Amount(self.wallet.balance()?), self.wallet.notes()?);
+        let values = Vec::from_iter(notes.iter().map(|own| Amount(own.note.value).to_string()));
+        let mut text = format!("Balance: {balance} tokens. Notes: [{}]", values.join(", "));
+        let mut history = Vec::new();
+        for entry in self.wallet.history()? {
+            let (index, received, spent) =
+                (entry.index, Amount(entry.received), Amount(entry.spent));
+            text += &format!("\n  transfer {index}: received {received}, spent {spent}");
+            history.push(json!({ "transfer": index, "received": received, "spent": spent }));
+        }
+        let json = json!({
+            "address": self.wallet.keys().address().to_string(), "scanned": self.wallet.scanned()?,
+            "balance": balance, "notes": notes.len(), "note_values": values, "history": history,
+        });
+        Report::from_parts(text, &json).secret()
     }
 }
 
@@ -476,42 +391,4 @@ fn read_seed(path: &Path, create: bool) -> Result<Zeroizing<[u8; 32]>> {
         }
     }
     decode_checksummed(SEED_PREFIX, &text).map_err(Error::file(path))
-}
-
-/// Deposits tokens into a first wallet, pays a second wallet, and withdraws tokens from the second
-/// wallet. The contract must refuse the payment with a changed ciphertext, and the same payment a
-/// second time.
-fn demo(devnet: &mut Devnet, directory: &Path) -> Result<DemoReport> {
-    let (receiver, setup) = {
-        let bob = Account::open(devnet, &directory.join("bob"), true)?;
-        (bob.wallet.keys().address(), bob.loaded.setup)
-    };
-    let mut alice = Account::open(devnet, &directory.join("alice"), true)?;
-    alice.loaded.setup = setup;
-    let minted = alice.mint(1000)?;
-    let order = TransferRequest {
-        pay: Some((receiver, 300)),
-        ..alice.order()
-    };
-    let mut proved = alice.prove(&order)?;
-    let mut shown = DemoReport::new(&alice.loaded, &proved.0)?;
-    let forged = keccak(b"not the note").to_vec();
-    let honest = std::mem::replace(&mut proved.1.call.ciphertexts[0], forged);
-    let tampered = alice.send(&proved);
-    proved.1.call.ciphertexts[0] = honest;
-    let gas = alice.send(&proved)?;
-    let again = alice.send(&proved);
-    let alice_has = alice.wallet.balance()?;
-    drop(alice);
-    let mut bob = Account::open(devnet, &directory.join("bob"), false)?;
-    let bob_had = bob.wallet.balance()?;
-    let paid = bob.transfer(&To::Public(Address::repeat_byte(0xb0)), 100)?;
-    let balances = (alice_has, bob_had, bob.wallet.balance()?);
-    shown.accepted = balances == (700, 300, 200);
-    shown.attack("replace the note that the receiver gets", &tampered);
-    shown.attack("spend the same tokens twice", &again);
-    shown.gas("in", minted.gas);
-    shown.gas("transfer", gas);
-    shown.gas("out", paid.gas);
-    Ok(shown)
 }

@@ -178,7 +178,7 @@ impl Private {
     pub fn nullifiers(&self) -> [Fr; 2] {
         let owner = public_key(self.secret_key);
         self.inputs.each_ref().map(|input| {
-            nullifier::of_note(self.secret_key, input.commitment(owner), input.position)
+            nullifier::for_note(self.secret_key, input.commitment(owner), input.position)
         })
     }
 
@@ -241,16 +241,16 @@ impl ExtData {
 }
 
 impl Statement for JoinSplit {
-    const NAME: &'static str = "token-transfer";
+    const NAME: &'static str = "token";
 
     const PUBLIC_INPUTS: &'static [PublicInput] = &[
-        PublicInput::of_field("root", "the prover, among the roots that the contract had"),
-        PublicInput::of_field("pair", "the prover"),
-        PublicInput::of_field(
+        PublicInput::field_element("root", "the prover, among the roots that the contract had"),
+        PublicInput::field_element("pair", "the prover"),
+        PublicInput::field_element(
             "spend",
             "the contract, from nullifiers and amounts of the call",
         ),
-        PublicInput::of_field("context", "the contract, from the call"),
+        PublicInput::field_element("context", "the contract, from the call"),
     ];
 
     type Public = Public;

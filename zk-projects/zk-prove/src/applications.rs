@@ -1,23 +1,28 @@
-//! The list of applications. Their commands, `demo`, `list` and the commands for built-in
+//! The list of applications. Their commands, `demo` and the commands for built-in
 //! statements all come from this list.
 
 use std::sync::OnceLock;
 
-use application::{Application, CheckedKeyCache};
+use application::Application;
 use clap::error::ErrorKind;
 use clap::{ArgMatches, Command, FromArgMatches, Subcommand};
 
 use crate::commands::Outcome;
 use crate::error::CliError;
-use crate::output::{self, Output};
+use crate::output::Output;
 use crate::statements::{BuiltIn, Proves};
 
-/// An application and its statements. Its demo has the name of the first statement, or of the
-/// command if there is no statement.
+/// An application and its statements.
 pub struct Entry(
     pub &'static dyn Application,
     pub &'static [&'static dyn BuiltIn],
 );
+
+impl Entry {
+    pub(crate) fn name(&self) -> String {
+        self.0.command().get_name().to_owned()
+    }
+}
 
 /// The applications of `zk-prove`, in the order in which the course in `talent-plan` covers them.
 #[rustfmt::skip]
@@ -50,9 +55,9 @@ pub(crate) fn all() -> &'static [Entry] {
     OWN.get().copied().unwrap_or(APPLICATIONS)
 }
 
-fn find(command: &str) -> Option<&'static dyn Application> {
-    let mut applications = all().iter().map(|entry| entry.0);
-    applications.find(|application| application.command().get_name() == command)
+/// Returns the application with this name.
+pub(crate) fn find(name: &str) -> Option<&'static Entry> {
+    all().iter().find(|entry| entry.name() == name)
 }
 
 /// The command of an application, as the user entered it.
@@ -64,18 +69,16 @@ pub(crate) struct ApplicationCommand {
 
 impl ApplicationCommand {
     /// Runs the command, and prints its result.
-    pub(crate) fn run(
-        &self,
-        checked_keys: CheckedKeyCache,
-        output: Output,
-    ) -> Result<Outcome, CliError> {
-        let application = find(&self.name).expect("clap accepts only the commands in the list");
-        let report = application.run(&self.arguments, checked_keys)?;
-        let text = output.choose(&report.text, &report.json);
-        output::text(text).map_err(|error| match report.took_effect {
-            true => application::Error::took_effect(error).into(),
-            false => error,
-        })
+    pub(crate) fn run(&self, output: Output) -> Result<Outcome, CliError> {
+        let entry = find(&self.name).expect("clap accepts only the commands in the list");
+        if self.arguments.subcommand_name() == Some("demo") {
+            return crate::demo::run_applications(std::slice::from_ref(entry), output);
+        }
+        let report = entry.0.run(&self.arguments)?;
+        match output.either(&report.text, &report.json) {
+            Err(error) if report.took_effect => Err(application::Error::took_effect(error).into()),
+            outcome => outcome,
+        }
     }
 }
 
@@ -97,7 +100,13 @@ impl FromArgMatches for ApplicationCommand {
 
 impl Subcommand for ApplicationCommand {
     fn augment_subcommands(command: Command) -> Command {
-        command.subcommands(all().iter().map(|entry| entry.0.command()))
+        let demo =
+            Command::new("demo").about("Run an example on a temporary chain, and explain it");
+        command.subcommands(
+            all()
+                .iter()
+                .map(|entry| entry.0.command().subcommand(&demo)),
+        )
     }
 
     fn augment_subcommands_for_update(command: Command) -> Command {

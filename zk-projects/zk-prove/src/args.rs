@@ -2,31 +2,27 @@
 
 pub(crate) mod ceremony;
 pub(crate) mod keys;
-pub(crate) mod noir;
 
 use std::path::PathBuf;
 
 use clap::{Parser, Subcommand, ValueEnum};
 use proof::solidity;
 
-const EXAMPLES: &str = "\
-Examples:
-  zk-prove demo                                            # all applications, from key to contract
-  zk-prove list
-  zk-prove setup mixer --out keys                          # an insecure key for development
-  (umask 077; zk-prove example-input mixer > input.json)   # contains secrets: other users must not read it
-  zk-prove prove mixer --keys keys --input input.json --out proof
-  zk-prove verify mixer --keys keys --proof proof/proof.json --public proof/public.json
-  zk-prove setup --r1cs my.r1cs --out my-keys              # your own Circom circuit
-  zk-prove groth16 prove --wasm my_js/my.wasm --input my.json --keys my-keys
-  zk-prove inspect circuit.zkey
+use crate::applications::{self, Entry};
+use crate::source;
+
+const EXAMPLES: &str = "Examples:
+  zk-prove demo
+  zk-prove mixer --help
+  zk-prove prove --help
 
 Exit codes: 0 done or accepted, 1 failed or refused, 2 wrong command line, 3 the transaction took effect but a later step failed.
 Keys, notes and passwords are read from files or prompts, never from arguments. Only the owner may have access to such a file; the `groth16` commands do not check this.";
 
-/// Proves and verifies statements in zero knowledge (Groth16 over BN254, with snarkjs' files).
+/// Zero-knowledge proofs, from a circuit to a contract (Groth16 over BN254)
 #[derive(Debug, Parser)]
 #[command(name = "zk-prove", version, after_help = EXAMPLES, arg_required_else_help = true)]
+#[command(help_template = help_template(), mut_subcommands = share_examples)]
 pub(crate) struct Arguments {
     #[command(subcommand)]
     pub(crate) command: Command,
@@ -36,119 +32,114 @@ pub(crate) struct Arguments {
     pub(crate) json: bool,
 }
 
+/// Returns the layout of the main help page. clap itself has only one heading for all commands.
+fn help_template() -> String {
+    let first_application = applications::all().first().map(Entry::name);
+    let mut page = "{about}\n\n{usage-heading} {usage}\n".to_owned();
+    for command in Command::augment_subcommands(clap::Command::default()).get_subcommands() {
+        let (name, about) = (command.get_name(), command.get_about().unwrap_or_default());
+        page += match name {
+            "demo" => "\nStart here:\n",
+            _ if Some(name) == first_application.as_deref() => "\nApplications on a local chain:\n",
+            "setup" => "\nProofs of a built-in statement, a Circom circuit or a Noir program:\n",
+            "groth16" => "\nAs in snarkjs:\n",
+            "halo2" => "\nOther proof systems, which are built separately:\n",
+            "new" => "\nTools:\n",
+            _ => "",
+        };
+        page += &format!("  {name:<14} {about}\n");
+    }
+    page + "  completions    Print completions for a shell\n\nOptions:\n{options}{after-help}"
+}
+
+/// Gives a command's examples to those of its subcommands that have none.
+fn share_examples(command: clap::Command) -> clap::Command {
+    let examples = command.get_after_help().cloned().unwrap_or_default();
+    command.mut_subcommands(|inner| match inner.get_after_help() {
+        Some(_) => inner,
+        None => inner.after_help(examples.clone()),
+    })
+}
+
 #[derive(Debug, Subcommand)]
 pub(crate) enum Command {
-    /// List the statements that can be proved, with their public inputs and sizes
-    List,
-    /// Print a random valid input as JSON. Use it as a template or for tests; never deposit money
-    /// with its secrets
-    #[command(alias = "sample")]
-    ExampleInput {
-        /// Name of the statement, as in `zk-prove list`
-        app: String,
-    },
-    /// Create proving and verification keys. Without --zkey they are insecure and for development
-    /// only
+    /// Run the applications, and see what each of them hides
+    Demo(crate::demo::Demo),
+    #[command(flatten)]
+    Application(applications::ApplicationCommand),
+    /// Create the keys of a circuit
     ///
-    /// The person who creates a key alone can forge proofs with it. For a secure key, several
-    /// people contribute with `zk-prove ptau` and `zk-prove zkey`; `zk-prove export r1cs`
-    /// writes the circuit that they need. --zkey then verifies and imports the result.
-    #[command(after_help = keys::SETUP_EXAMPLES)]
+    /// The person who creates a key alone can forge proofs with it, so it is only for development.
+    /// For a secure key, hold a ceremony (see `zk-prove ptau --help`), and pass its result with
+    /// --zkey.
+    #[command(after_help = keys::EXAMPLES)]
     Setup(keys::Setup),
-    /// Create a proof of a built-in statement, and verify it before it is written
-    #[command(after_help = keys::PROVE_EXAMPLES)]
+    /// Create a proof
+    #[command(after_help = keys::EXAMPLES)]
     Prove(keys::Prove),
-    /// Verify a proof with the keys that `setup` wrote; exit code 1 if it is invalid
-    #[command(after_help = keys::VERIFY_EXAMPLES)]
+    /// Verify a proof; exit code 1 if it is invalid
+    #[command(after_help = keys::EXAMPLES)]
     Verify(keys::Verify),
-    /// Export a verifier contract, calldata, constraints or a verification key
-    #[command(subcommand)]
-    Export(Export),
-    /// Search a circuit for underconstrained signals, which let a prover cheat
+    /// Search a circuit for faults that let a prover cheat
     Audit(crate::commands::audit::Audit),
-    /// Show the content of a file: .r1cs, .wtns, .zkey, .ptau, proof, public inputs or verification
-    /// key
+    /// Describe a circuit or a file, or list the built-in statements
+    #[command(after_help = "Examples:\n  zk-prove inspect\n  zk-prove inspect mixer")]
     Inspect {
-        /// File to read
-        file: PathBuf,
+        #[arg(help = format!("{}. Or a key, witness, proof or .ptau file", source::HELP))]
+        circuit: Option<PathBuf>,
     },
+    /// Export a verifier contract, calldata, constraints or a key
+    #[command(subcommand, after_help = keys::EXAMPLES)]
+    Export(Export),
+    /// Print a random input of a built-in statement, for tests only
+    #[command(after_help = keys::EXAMPLES)]
+    ExampleInput {
+        /// Name of the statement, as in `zk-prove inspect`
+        name: String,
+    },
+    /// Prove and verify with .zkey and .wtns files
+    #[command(subcommand, after_help = keys::GROTH16_EXAMPLES)]
+    Groth16(Groth16),
     /// Phase 1 of a ceremony: powers of tau, for all circuits
-    #[command(subcommand)]
+    #[command(subcommand, after_help = ceremony::EXAMPLES)]
     Ptau(ceremony::Ptau),
     /// Phase 2 of a ceremony: the key of one circuit
-    #[command(subcommand)]
+    #[command(subcommand, after_help = ceremony::EXAMPLES)]
     Zkey(ceremony::Zkey),
-    /// Prove and verify with the files of any circuit
-    #[command(subcommand)]
-    Groth16(Groth16),
-    /// Serve a page that proves in your browser, with any key of snarkjs. Default port: 8003
-    #[command(
-        after_help = "Example:\n  zk-prove browser    # then open http://prover.localhost:8003, and choose a .zkey, a .wasm and input.json"
-    )]
-    Browser(web::ListenArgs),
-    /// Prove programs in the language Noir
-    #[command(subcommand, after_help = noir::EXAMPLES)]
-    Noir(noir::Noir),
-    /// Prove membership with Halo2, which needs no ceremony for the circuit; a separate program
-    Halo2(crate::outside::Forwarded),
-    /// Prove any number of changes of a tree in one proof, with Nova; a separate program
-    Fold(crate::outside::Forwarded),
-    /// Prove the result of a Rust program with RISC Zero, which needs no trusted setup; a separate
-    /// program
-    Zkvm(crate::outside::Forwarded),
-    /// Measure all proof systems that are built, and write a page that compares them
+    /// Halo2: membership, without a ceremony for the circuit
+    Halo2(crate::external::Forwarded),
+    /// Nova: any number of changes of a tree in one proof
+    Fold(crate::external::Forwarded),
+    /// RISC Zero: the result of a Rust program, without any ceremony
+    Zkvm(crate::external::Forwarded),
+    /// Measure the proof systems, and write a page that compares them
     #[command(after_help = crate::compare::EXAMPLES)]
     Compare(crate::compare::Compare),
-    /// Run the applications on a temporary local EVM and print times and gas
-    Demo {
-        /// Name of one application, as in `zk-prove list`. Default: all
-        app: Option<String>,
-    },
-    /// Create a Rust project for a statement of your own: circuit, tests with attacks, contract and
-    /// commands
+    /// Create a Rust project with your own circuit and contract
     #[command(after_help = crate::commands::new::EXAMPLES)]
     New(crate::commands::new::Arguments),
-    #[command(flatten)]
-    Application(crate::applications::ApplicationCommand),
+    /// Serve a page that proves in your browser
+    #[command(after_help = "Example:\n  zk-prove browser    # then open the printed address")]
+    Browser(web::ListenArgs),
 }
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum Export {
-    /// Print the verifier contract of a key, in Solidity
-    #[command(after_help = "Examples:
-  zk-prove export solidity keys > Verifier.sol
-  zk-prove export solidity my.zkey --abi snarkjs > Verifier.sol")]
-    Solidity {
-        /// Directory that `setup` wrote, a .zkey, or a verification_key.json
-        key: PathBuf,
-        /// Name of the contract. Default: Verifier, or Groth16Verifier with `--abi snarkjs`
-        #[arg(long)]
-        contract: Option<String>,
-        /// Interface of the contract
-        #[arg(long, value_enum, default_value_t)]
-        abi: Abi,
-        /// Statement whose public inputs name the contract's arguments. Default names: input0,
-        /// input1, ...
-        #[arg(long, value_name = "NAME", alias = "app")]
-        statement: Option<String>,
-        /// Mark the key as insecure in the contract. Keys that `setup` created are always marked
-        #[arg(long, alias = "demo")]
-        insecure: bool,
-    },
+    /// Print the verifier contract, in Solidity
+    Solidity(keys::Solidity),
     /// Print a proof as calldata of a verifier contract
     Calldata {
-        /// Proof, such as proof.json
-        proof: PathBuf,
-        /// Public inputs, such as public.json
-        public: PathBuf,
+        #[command(flatten)]
+        files: keys::ProofFiles,
         /// Interface of the contract
         #[arg(long, value_enum, default_value_t)]
         abi: Abi,
     },
-    /// Write the constraints of a statement as a .r1cs file
+    /// Write the constraints as a .r1cs file, for a ceremony or for snarkjs
+    #[command(after_help = ceremony::EXAMPLES)]
     R1cs {
-        /// Name of the statement, as in `zk-prove list`
-        app: String,
+        #[arg(help = source::HELP)]
+        circuit: PathBuf,
         /// File to write
         out: PathBuf,
     },
@@ -190,8 +181,7 @@ pub(crate) enum Groth16 {
         wtns: PathBuf,
     },
     /// Create a proof of a Circom circuit, and verify it before it is written
-    #[command(after_help = keys::CIRCOM_EXAMPLES)]
-    Prove(keys::CircomProve),
+    Prove(keys::Groth16Prove),
     /// Verify a proof; exit code 1 if it is invalid
     Verify {
         /// Verification key: a JSON file, a .zkey, or the directory that `setup` wrote
@@ -201,4 +191,25 @@ pub(crate) enum Groth16 {
         /// Proof, such as proof.json
         proof: PathBuf,
     },
+}
+
+#[cfg(test)]
+mod tests {
+    use clap::CommandFactory;
+
+    /// clap wraps longer lines, which then cannot be pasted.
+    #[test]
+    fn examples_fit_a_terminal_of_80_columns() {
+        let mut commands = vec![super::Arguments::command()];
+        while let Some(command) = commands.pop() {
+            let help = command.get_after_help().unwrap_or_default().to_string();
+            assert!(
+                help.contains("Example") || command.is_disable_help_flag_set(),
+                "{command}"
+            );
+            let mut examples = help.lines().filter(|line| line.starts_with("  "));
+            assert_eq!(examples.find(|line| line.len() > 80), None);
+            commands.extend(command.get_subcommands().cloned());
+        }
+    }
 }

@@ -1,97 +1,108 @@
-//! `demo`: runs every application from key to contract, on a temporary local EVM.
+//! `demo`: runs applications, or the user's own circuit, on a temporary local chain.
 
-use std::fmt;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
-use application::{CheckedKeyCache, DemoReport, Devnet};
-use serde::Serialize;
+use alloy_primitives::{Address, U256};
+use application::{CheckedKeyCache, Devnet, milliseconds};
+use ark_bn254::Fr;
+use program::KeyDirectory;
+use proof::key::{Origin, VerifyingKey};
+use proof::solidity;
+use proof::verify::Proof;
+use serde_json::json;
+use smart_contracts::chain::{Block, Chain};
+use smart_contracts::verifier::creation_code;
 
 use crate::applications::{self, Entry};
 use crate::commands::Outcome;
 use crate::error::CliError;
-use crate::output::Output;
+use crate::output::{self, Output};
+use crate::paths;
+use crate::progress::Bar;
+use crate::source::Source;
 
-#[derive(Serialize)]
-struct Table(Vec<DemoReport>);
+#[derive(Debug, clap::Args)]
+#[command(after_help = "Examples:\n  zk-prove demo\n  zk-prove demo mixer")]
+pub(crate) struct Demo {
+    /// One application, or with --input a circuit. Default: all applications
+    name: Option<String>,
+    /// Inputs as for `prove`: prove the circuit with a temporary key, and call its verifier
+    /// contract. It must have 1 to 6 public inputs
+    #[arg(long, value_name = "FILE", requires = "name")]
+    input: Option<PathBuf>,
+}
 
-impl fmt::Display for Table {
-    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
-        writeln!(
-            out,
-            "{:<18} {:>11} {:>9} {:>10} {:>9} {:>10}  {:<9} gas",
-            "application",
-            "constraints",
-            "setup ms",
-            "witness ms",
-            "prove ms",
-            "verify ms",
-            "contract"
-        )?;
-        for row in &self.0 {
-            let gas: Vec<String> = row.gas.iter().map(ToString::to_string).collect();
-            writeln!(
-                out,
-                "{:<18} {:>11} {:>9.1} {:>10.1} {:>9.1} {:>10.1}  {:<9} {}",
-                row.application,
-                row.constraints,
-                row.setup_ms,
-                row.witness_ms,
-                row.proving_ms,
-                row.verifying_ms,
-                if row.accepted { "accepted" } else { "REFUSED" },
-                gas.join(", ")
-            )?;
-        }
-        writeln!(out, "\nAttacks on the contracts:")?;
-        for row in &self.0 {
-            for attack in &row.attacks {
-                let outcome = if attack.refused {
-                    "refused"
-                } else {
-                    "SUCCEEDED"
-                };
-                writeln!(
-                    out,
-                    "  {outcome:<10} {:<18} {}",
-                    row.application, attack.attempt
-                )?;
-            }
-        }
-        writeln!(
-            out,
-            "\nThe keys of this demo are insecure: the person who creates a key alone can forge proofs."
-        )
+pub(crate) fn run(demo: &Demo, output: Output) -> Result<Outcome, CliError> {
+    let Some(name) = &demo.name else {
+        return run_applications(applications::all(), output);
+    };
+    match (&demo.input, applications::find(name)) {
+        (Some(input), _) => run_circuit(name.as_ref(), input, output),
+        (None, Some(entry)) => run_applications(std::slice::from_ref(entry), output),
+        (None, None) => Err(CliError::Misuse(
+            "unknown application: see `zk-prove --help`. For a circuit, pass --input",
+        )),
     }
 }
 
-/// Runs the demo of the application `app`, or all demos if `app` is `None`.
-pub(crate) fn run(app: Option<&str>, output: Output) -> Result<Outcome, CliError> {
-    let chosen: Vec<_> = applications::all()
-        .iter()
-        .map(|Entry(application, statements)| match statements.first() {
-            Some(statement) => (statement.name().to_owned(), application),
-            None => (application.command().get_name().to_owned(), application),
-        })
-        .filter(|(name, _)| app.is_none_or(|app| app == *name))
-        .collect();
-    if chosen.is_empty() {
-        return Err(CliError::UnknownStatement(
-            app.unwrap_or_default().to_owned(),
-        ));
-    }
-    let directory =
-        tempfile::tempdir().map_err(CliError::io("create", Path::new("a directory")))?;
+/// Runs demos, and prints each story when it ends. Among several, skips one that lacks a program.
+pub(crate) fn run_applications(entries: &[Entry], output: Output) -> Result<Outcome, CliError> {
+    let directory = paths::temporary_directory()?;
     let mut devnet = Devnet::open(directory.path(), CheckedKeyCache::disabled(), None)?;
     let mut rows = Vec::new();
-    for (name, application) in chosen {
-        if let (Err(missing), None) = (application.check_demo(), app) {
-            output.note(&format!("{name}: skipped, because {missing}"));
-            continue;
+    for Entry(application, _) in entries {
+        let (story, mut row) = match application.check_demo() {
+            Err(missing) if entries.len() > 1 => (
+                format!("  Skipped   {missing}\n"),
+                json!({ "skipped": missing.to_string() }),
+            ),
+            _ => {
+                let _spinner = Bar::spinner("running the next demo");
+                let report = application.demo(&mut devnet, directory.path())?;
+                (report.to_string(), json!(report))
+            }
+        };
+        let command = application.command();
+        let (name, about) = (command.get_name(), command.get_about().unwrap_or_default());
+        if !output.json {
+            output::text(&format!("{name}: {about}\n{story}\n"))?;
         }
-        output.note(&format!("{name}: running ..."));
-        rows.push(application.demo(&mut devnet, directory.path())?);
+        row["application"] = name.into();
+        rows.push(row);
     }
-    let is_as_expected = rows.iter().all(DemoReport::is_as_expected);
-    output.print(&Table(rows))?;
-    Ok(Outcome::of(is_as_expected))
+    let end = "The chain and the keys were temporary. `zk-prove NAME --help` has more examples.";
+    output.report(end, &rows.into())
+}
+
+fn run_circuit(name: &Path, input: &Path, output: Output) -> Result<Outcome, CliError> {
+    let (program, input) = (Source::open(name)?.program()?, paths::read_private(input)?);
+    let directory = paths::temporary_directory()?;
+    let keys = KeyDirectory::new(directory.path());
+    let spinner = Bar::spinner("creating the key and the proof");
+    keys.create_insecure(program.circuit().expect("a source has its circuit"))?;
+    let proved = keys.prove(&*program, &input, &CheckedKeyCache::disabled())?;
+    let (verifier, _) = keys.load_verifier(None)?;
+    let (gas, _) = call_verifier(verifier.key(), &proved.proof, &proved.public)?;
+    drop(spinner);
+    let time = milliseconds(proved.proving);
+    output.report(
+        &format!("Proved in {time} ms. The verifier contract accepted the proof for {gas} gas."),
+        &json!({ "proving_ms": time, "gas": gas }),
+    )
+}
+
+/// Verifies a proof in a new contract. Returns the gas of the call, and the size of the contract in
+/// bytes.
+pub(crate) fn call_verifier(
+    key: &VerifyingKey,
+    proof: &Proof,
+    public: &[Fr],
+) -> application::Result<(u64, usize)> {
+    let (number, timestamp, sender) = (1, 1, Address::repeat_byte(1));
+    let mut chain = Chain::new(1, Block { number, timestamp });
+    let code = creation_code(key, Origin::Insecure)?;
+    let contract = chain.deploy(sender, &code, &[])?.created;
+    let calldata = solidity::calldata(proof, public).into();
+    let gas = chain.send(sender, contract, U256::ZERO, calldata)?.gas;
+    Ok((gas, chain.code(contract).len()))
 }

@@ -10,17 +10,16 @@ use proof::key::KeyError;
 use proof::prove::ProveError;
 use proof::setup::SetupError;
 use proof::solidity::ExportError;
-use proof::statement::InputError;
 use proof::verify::{VerifierError, VerifyError};
 use ptau::ceremony::CeremonyError;
 use ptau::powers::PrepareError;
 
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum CliError {
-    #[error(
-        "unknown statement `{0}`; see `zk-prove list`. For a Circom circuit use `setup --r1cs FILE`, `audit --r1cs FILE` and `groth16 prove`. For a Noir program use `zk-prove noir`"
-    )]
+    #[error("`{0}` is neither a file nor a built-in name; `zk-prove inspect` lists the names")]
     UnknownStatement(String),
+    #[error("{0}")]
+    Misuse(&'static str),
     #[error("cannot {op} {}: {source}", path.display())]
     Io {
         op: &'static str,
@@ -28,15 +27,15 @@ pub(crate) enum CliError {
         source: io::Error,
     },
     #[error(
-        "`zk-prove {0}` is not built: run `cargo build --release` in the directory {directory} of the repository. If zk-prove is installed elsewhere, copy `zk-prove-{0}` to its directory",
-        directory = crate::outside::workspace(.0)
+        "`zk-prove {0}` is not built: run `{build}` in the repository. If zk-prove is installed elsewhere, copy `zk-prove-{0}` to its directory",
+        build = crate::external::build_command(.0)
     )]
     NotBuilt(&'static str),
     #[error("cannot measure {system}: {problem}")]
     Compare { system: String, problem: String },
     #[error("{} exists and is not overwritten: remove it, or choose another name", .0.display())]
     Exists(PathBuf),
-    #[error("{} has an unknown format; the supported formats are .r1cs, .wtns, .zkey, .ptau, and JSON (proofs, public inputs and verification keys)", .0.display())]
+    #[error("{} has an unknown format; the supported formats are .r1cs, .wtns, .zkey, .ptau, and JSON (Noir programs, proofs, public inputs and verification keys)", .0.display())]
     UnknownFile(PathBuf),
     #[error("{}: {error}", path.display())]
     File {
@@ -50,14 +49,12 @@ pub(crate) enum CliError {
         expected: &'static str,
         advice: String,
     },
-    #[error("{} is a key for `{found}`, with other constraints than the statement `{expected}`: correct or omit --statement", path.display())]
+    #[error("{} is a key for `{found}`, with other constraints than `{expected}`: pass its keys with --keys", path.display())]
     OtherStatement {
         path: PathBuf,
         found: String,
         expected: String,
     },
-    #[error("input: {0}")]
-    Input(#[from] InputError),
     #[error(transparent)]
     Private(#[from] secrets::SecretError),
     #[error(transparent)]
@@ -84,11 +81,9 @@ pub(crate) enum CliError {
     Application(application::Error),
     #[error("the new proof does not verify: {0}")]
     Verify(#[from] VerifyError),
-    #[error("the beacon's value is not an even number of hexadecimal digits")]
-    BeaconValue,
     #[cfg(not(feature = "noir"))]
     #[error(
-        "this zk-prove was built without Noir: build it with `cargo build --release --bin zk-prove --features noir`"
+        "this zk-prove was built without Noir: build it with `cargo build --release -p zk-prove --features noir`"
     )]
     WithoutNoir,
     #[error("cannot write to standard output: {0}")]
@@ -125,6 +120,6 @@ impl CliError {
 
     /// Returns whether the user entered an invalid command line.
     pub(crate) fn is_misuse(&self) -> bool {
-        matches!(self, Self::UnknownStatement(_) | Self::BeaconValue)
+        matches!(self, Self::UnknownStatement(_) | Self::Misuse(_))
     }
 }

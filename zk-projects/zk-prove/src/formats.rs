@@ -20,7 +20,7 @@ use crate::paths;
 
 /// The kinds of files that users can confuse.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Kind {
+pub(crate) enum Kind {
     Source,
     Constraints,
     WitnessProgram,
@@ -36,7 +36,7 @@ enum Kind {
 
 impl Kind {
     /// Guesses the kind of a file from its beginning.
-    fn of(bytes: &[u8]) -> Option<Self> {
+    pub(crate) fn detect(bytes: &[u8]) -> Option<Self> {
         let text = String::from_utf8_lossy(&bytes[..bytes.len().min(4096)]);
         let text = text.trim_start();
         Some(match bytes.get(..4)? {
@@ -46,9 +46,14 @@ impl Kind {
             b"ptau" => Self::Powers,
             b"zkey" => Self::ProvingKey,
             _ if text.starts_with('[') => Self::Public,
+            _ if ["\"noir_version\"", "\"abi\""]
+                .iter()
+                .any(|key| text.contains(key)) =>
+            {
+                Self::Noir
+            }
             _ if text.contains("\"pi_a\"") => Self::Proof,
             _ if text.contains("\"vk_") || text.contains("\"IC\"") => Self::VerifyingKey,
-            _ if text.contains("\"noir_version\"") => Self::Noir,
             _ if text.starts_with('{') => Self::Input,
             _ if text.contains("pragma circom") || text.contains("template ") => Self::Source,
             _ => return None,
@@ -80,14 +85,14 @@ impl Kind {
                 "are the proof and the public inputs swapped?".to_owned()
             }
             (Self::Constraints, Self::ProvingKey | Self::VerifyingKey) => {
-                format!("create keys with `zk-prove setup --r1cs {path} --out keys`")
+                format!("create keys with `zk-prove setup {path}`")
             }
             (Self::Input, Self::Witness) => {
                 format!(
                     "compute the witness with `zk-prove groth16 witness FILE.wasm {path} FILE.wtns`. `groth16 prove` also accepts `--wasm FILE --input {path}`"
                 )
             }
-            (Self::Noir, _) => "use the commands of `zk-prove noir`".to_owned(),
+            (Self::Noir, _) => format!("begin with `zk-prove setup {path}`"),
             _ => "see --help for the order of the arguments".to_owned(),
         }
     }
@@ -100,7 +105,7 @@ fn parse<'a, T, E: Error + Send + Sync + 'static>(
     expected: Kind,
     read: impl FnOnce(&'a [u8]) -> Result<T, E>,
 ) -> Result<T, CliError> {
-    read(bytes).map_err(|error| match Kind::of(bytes) {
+    read(bytes).map_err(|error| match Kind::detect(bytes) {
         // A damaged proof or verification key can look like any other JSON object. Then the
         // parser's error is more exact.
         Some(Kind::Input) if matches!(expected, Kind::Proof | Kind::VerifyingKey) => {
@@ -185,7 +190,7 @@ pub(crate) fn read_verifying_key(
 ) -> Result<(VerifyingKey, Option<ProvingKey>), CliError> {
     let path = &key_file(path)?;
     let bytes = paths::read(path)?;
-    if Kind::of(&bytes) != Some(Kind::ProvingKey) {
+    if Kind::detect(&bytes) != Some(Kind::ProvingKey) {
         return Ok((
             parse(path, &bytes, Kind::VerifyingKey, json::read_verifying_key)?,
             None,

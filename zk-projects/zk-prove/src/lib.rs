@@ -20,8 +20,8 @@
 //!   args: command line      commands: one module for each group       statements: what can be proved, by name
 //!   output: text or JSON    paths: files                              error: errors with their remedies
 //!   applications: the list of applications, which run on the crate `application`     demo: all of them
-//!   formats: the files of circom and snarkjs
-//!   outside: proof systems that are separate programs                 compare: the costs of all proof systems
+//!   formats: the files of circom and snarkjs                          source: a circuit in any language
+//!   external: proof systems that are separate programs                 compare: the costs of all proof systems
 //! ```
 
 mod applications;
@@ -30,11 +30,12 @@ mod commands;
 mod compare;
 mod demo;
 mod error;
+mod external;
 mod formats;
 mod output;
-mod outside;
 mod paths;
 mod progress;
+mod source;
 mod statements;
 
 use std::io::{self, Write};

@@ -11,14 +11,10 @@ use crate::error::CliError;
 /// Prints results as text or as JSON, as the user chose.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Output {
-    json: bool,
+    pub(crate) json: bool,
 }
 
 impl Output {
-    pub(crate) fn new(json: bool) -> Self {
-        Self { json }
-    }
-
     /// Prints a result as text or as JSON, and returns [`Outcome::Done`].
     pub(crate) fn print(self, result: &(impl Serialize + Display)) -> Result<Outcome, CliError> {
         match self.json {
@@ -29,9 +25,14 @@ impl Output {
         }
     }
 
-    /// Returns the form of a result that the user chose.
-    pub(crate) fn choose<'a>(self, text: &'a str, json: &'a str) -> &'a str {
-        if self.json { json } else { text }
+    /// Prints the form of a result that the user chose.
+    pub(crate) fn either(self, plain: &str, json: &str) -> Result<Outcome, CliError> {
+        text(if self.json { json } else { plain })
+    }
+
+    /// Like [`Self::either`], for a JSON value.
+    pub(crate) fn report(self, plain: &str, json: &serde_json::Value) -> Result<Outcome, CliError> {
+        self.either(plain, &format!("{json:#}"))
     }
 
     /// Prints a message about the current step, if standard error is a terminal.

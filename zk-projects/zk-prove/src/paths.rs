@@ -6,6 +6,8 @@ use std::io::{self, Read, Write};
 use std::path::{Path, PathBuf};
 
 use memmap2::Mmap;
+use tempfile::TempDir;
+use zeroize::Zeroizing;
 
 use crate::error::CliError;
 
@@ -19,6 +21,18 @@ pub(crate) fn read(path: &Path) -> Result<Vec<u8>, CliError> {
         return Ok(bytes);
     }
     fs::read(path).map_err(CliError::io("read", path))
+}
+
+/// Like [`read`], but refuses a file that other users may read.
+pub(crate) fn read_private(path: &Path) -> Result<Zeroizing<Vec<u8>>, CliError> {
+    if path == Path::new("-") {
+        return read(path).map(Zeroizing::new);
+    }
+    Ok(Zeroizing::new(secrets::read_private(path)?))
+}
+
+pub(crate) fn temporary_directory() -> Result<TempDir, CliError> {
+    TempDir::new().map_err(CliError::io("create a directory in", &std::env::temp_dir()))
 }
 
 /// Maps a file into memory, so that only the used parts of a large file are read.

@@ -2,14 +2,11 @@
 
 use std::marker::PhantomData;
 
-use ark_bn254::Fr;
 use ark_std::rand::rngs::OsRng;
 use circuit_audit::AuditOptions;
-use gadgets::circuit::SynthesisError;
 use program::{Circuit, Program, ProgramError, StatementProgram};
-use proof::circuit::{R1csCircuit, constraints, witness};
+use proof::circuit::R1csCircuit;
 use proof::input;
-use proof::r1cs::R1cs;
 use proof::statement::PublicInput;
 use zeroize::Zeroizing;
 
@@ -27,8 +24,6 @@ pub trait BuiltIn: Sync {
     fn audit_options(&self) -> AuditOptions;
     /// Returns a random valid input as a JSON document.
     fn sample(&self) -> Zeroizing<String>;
-    /// Returns the constraints, and the witness of a random valid input.
-    fn sampled(&self) -> Result<(R1cs, Zeroizing<Vec<Fr>>), ProgramError>;
     /// Returns the circuit, for which keys are created.
     fn circuit(&self) -> Result<Circuit, ProgramError>;
     /// Returns the program that computes witnesses from input documents.
@@ -80,7 +75,7 @@ impl<S: R1csCircuit + 'static> BuiltIn for Proves<S> {
     }
 
     fn audit_options(&self) -> AuditOptions {
-        AuditOptions::of_statement::<S>()
+        AuditOptions::from_statement::<S>()
     }
 
     fn sample(&self) -> Zeroizing<String> {
@@ -88,16 +83,8 @@ impl<S: R1csCircuit + 'static> BuiltIn for Proves<S> {
         input::write::<S>(&public, &private, true)
     }
 
-    fn sampled(&self) -> Result<(R1cs, Zeroizing<Vec<Fr>>), ProgramError> {
-        let (public, private) = S::example(&mut OsRng);
-        let failed = |error: SynthesisError| ProgramError::Synthesis(error.into());
-        let r1cs = constraints::<S>(&public, &private).map_err(failed)?;
-        let wires = witness::<S>(&public, &private).map_err(failed)?;
-        Ok((r1cs, Zeroizing::new(wires)))
-    }
-
     fn circuit(&self) -> Result<Circuit, ProgramError> {
-        Circuit::of_statement::<S>()
+        Circuit::from_statement::<S>()
     }
 
     fn program(&self) -> Result<Box<dyn Program>, ProgramError> {

@@ -4,12 +4,9 @@
 //! A change writes the new files first, then the root, and then removes the old files. After a
 //! crash, the contract's root has its files.
 
-use std::fmt;
-
 use alloy_primitives::{Address, U256};
-use application::{Devnet, DevnetReader, Error, OPERATOR, Result};
+use application::{Devnet, DevnetReader, Error, OPERATOR, Report, Result, json};
 use ark_bn254::Fr;
-use serde::Serialize;
 use smart_contracts::abi::Roots;
 use smart_contracts::chain::{CallError, Chain};
 use smart_contracts::contracts::ROOTS;
@@ -25,37 +22,25 @@ const NAME: &str = "login-list";
 /// The extensions of the two files.
 const KINDS: [&str; 2] = ["list", "holders"];
 /// Seconds for which a replaced root stays valid.
-pub(super) const GRACE: u64 = 600;
+const GRACE: u64 = 600;
 
-/// The result of a change of the list.
-#[derive(Debug, Serialize)]
-pub(super) struct Change {
-    action: &'static str,
-    holder: String,
-    holders: usize,
-    pub(super) gas: u64,
-}
-
-impl fmt::Display for Change {
-    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let (action, holder) = (self.action, &self.holder);
-        writeln!(out, "The credential of holder {holder} is {action}.")?;
-        writeln!(out, "Credentials on the list: {}", self.holders)
-    }
-}
-
-pub(super) fn issue(devnet: &mut Devnet, enrolment: &Enrolment) -> Result<Change> {
+/// Returns the address of the contract. The first call deploys it.
+pub(super) fn deploy(devnet: &mut Devnet) -> Result<Address> {
     // Services and wallets need the key.
     let prover = devnet.load_prover::<Credential>()?;
     devnet.verifier(&prover)?;
     let empty = word(Issuer::default().list().root());
-    devnet.contract(NAME, ROOTS, &(OPERATOR, empty, U256::from(GRACE)))?;
+    devnet.contract(NAME, ROOTS, &(OPERATOR, empty, U256::from(GRACE)))
+}
+
+pub(super) fn issue(devnet: &mut Devnet, enrolment: &Enrolment) -> Result<Report> {
+    deploy(devnet)?;
     change(devnet, "issued", |issuer| {
         issuer.issue(enrolment).map(|()| enrolment.holder())
     })
 }
 
-pub(super) fn revoke(devnet: &mut Devnet, digits: &str) -> Result<Change> {
+pub(super) fn revoke(devnet: &mut Devnet, digits: &str) -> Result<Report> {
     change(devnet, "revoked", |issuer| issuer.revoke(digits))
 }
 
@@ -64,7 +49,7 @@ fn change(
     devnet: &mut Devnet,
     action: &'static str,
     edit: impl FnOnce(&mut Issuer) -> std::result::Result<Fr, IssuerError>,
-) -> Result<Change> {
+) -> Result<Report> {
     let (contract, root) = (address(devnet.chain())?, root(devnet.chain())?);
     let mut issuer = Issuer::default();
     if root != issuer.list().root() {
@@ -81,7 +66,7 @@ fn change(
         devnet.write_file(NAME, name, &bytes)?;
     }
     let call = Roots::setRootCall { root_: word(root) };
-    let gas = devnet.submit(OPERATOR, contract, U256::ZERO, &call)?.gas;
+    let gas = devnet.send(contract, &call)?;
     let is_old = |name: &str| {
         let is_own = name
             .split('.')
@@ -90,12 +75,13 @@ fn change(
         is_own && names(root).iter().all(|current| current != name)
     };
     devnet.remove_files(NAME, is_old)?;
-    Ok(Change {
-        action,
-        holder: long_name(holder),
-        holders: issuer.holders(),
-        gas,
-    })
+    let (holder, holders) = (long_name(holder), issuer.holders());
+    Ok(Report::from_parts(
+        format!(
+            "The credential of holder {holder} is {action}.\nCredentials on the list: {holders}"
+        ),
+        &json!({ "action": action, "holder": holder, "holders": holders, "gas": gas }),
+    ))
 }
 
 /// Returns the current list as bytes, and its root from the chain.

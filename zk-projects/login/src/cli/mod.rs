@@ -5,16 +5,14 @@ mod list;
 mod service_site;
 mod wallet_site;
 
-use std::fmt;
 use std::path::{Path, PathBuf};
 
 use application::{
-    Application, CheckedKeyCache, DemoReport, Devnet, DevnetArgs, Error, Report, Result,
-    SMALL_ANONYMITY_SET, Unechoed, read_secret, write_secret,
+    Application, DemoReport, Devnet, DevnetArgs, Error, Report, Result, SMALL_ANONYMITY_SET,
+    Unechoed, json, read_secret, write_secret,
 };
 use ark_std::rand::rngs::OsRng;
 use clap::{ArgMatches, Args, CommandFactory, FromArgMatches, Parser};
-use serde::Serialize;
 use storage::{Engine, Reader};
 use web::ListenArgs;
 
@@ -27,21 +25,21 @@ use crate::wallet::{Enrolment, Wallet};
 const EXAMPLES: &str = "\
 Examples:
   zk-prove login issue --wallet ann.wallet --born 2001-05-14 --region DE
-  zk-prove login serve --min-age 18 --regions EU,GB    # the service: http://service.localhost:8001
-  zk-prove login answer                                # the wallet's page: http://wallet.localhost:8002
-  zk-prove login revoke --holder 3f9a20c1
-  zk-prove login demo
+  zk-prove login serve --min-age 18 --regions EU,GB &   # the service
+  zk-prove login answer &                               # the wallet's page
 
 Other users of this machine can see arguments. To hide date and region, pass them in ZK_PROVE_BORN and ZK_PROVE_REGION.";
 
-/// Login with a credential: prove your age and region to a web site, under a pseudonym
+/// Prove your age and region to a web site, under a pseudonym
 #[derive(Debug, Parser)]
 #[command(name = "login", after_help = EXAMPLES)]
 enum Command {
+    /// Create a development key, and deploy the contract. The first use does this too
+    Deploy(DevnetArgs),
     /// Create a wallet, and an enrolment file for the issuer. The issuer then never sees your
     /// secret
     #[command(
-        after_help = "Example:\n  zk-prove login enrol --wallet ann.wallet --enrolment ann.enrolment --born 2001-05-14 --region DE"
+        after_help = "Example:\n  zk-prove login enrol --wallet ann.wallet --enrolment ann.enrolment \\\n    --born 2001-05-14 --region DE"
     )]
     Enrol {
         /// File to create for the wallet; only you can read it
@@ -54,7 +52,6 @@ enum Command {
         attributes: Attributes,
     },
     /// As the issuer: add a person whose date of birth and region you have checked to the list
-    #[command(after_help = EXAMPLES)]
     Issue {
         #[command(flatten)]
         place: DevnetArgs,
@@ -70,7 +67,6 @@ enum Command {
     },
     /// As the issuer: remove a holder from the list. New logins fail after at most ten minutes; a
     /// session lasts up to eight hours
-    #[command(after_help = EXAMPLES)]
     Revoke {
         #[command(flatten)]
         place: DevnetArgs,
@@ -80,7 +76,6 @@ enum Command {
     },
     /// As a service: run a web site with a login page, and with /check for a reverse proxy. Default
     /// port: 8001
-    #[command(after_help = EXAMPLES)]
     Serve {
         #[command(flatten)]
         place: DevnetArgs,
@@ -104,7 +99,7 @@ enum Command {
     /// As a holder: serve the wallet's page (default port: 8002). With REQUEST, print the answer
     /// instead
     #[command(
-        after_help = "Examples:\n  zk-prove login answer\n  zk-prove login answer login-request-1-12... --service http://service.localhost:8001 --wallet ann.wallet"
+        after_help = "Examples:\n  zk-prove login answer\n  zk-prove login answer --service http://service.localhost:8001 \\\n    --wallet ann.wallet -- \"$request\""
     )]
     Answer {
         #[command(flatten)]
@@ -126,9 +121,6 @@ enum Command {
         #[command(flatten)]
         listen: ListenArgs,
     },
-    /// Log in at two services and at a contract, and try attacks, in a temporary directory
-    #[command(after_help = EXAMPLES)]
-    Demo,
 }
 
 #[derive(Debug, Clone, Copy, Args)]
@@ -155,8 +147,11 @@ impl Application for App {
         Command::command()
     }
 
-    fn run(&self, arguments: &ArgMatches, checked_keys: CheckedKeyCache) -> Result<Report> {
+    fn run(&self, arguments: &ArgMatches) -> Result<Report> {
         match Command::from_arg_matches(arguments)? {
+            Command::Deploy(place) => {
+                place.run(|devnet| list::deploy(devnet).map(Report::deployed))
+            }
             Command::Enrol {
                 wallet,
                 enrolment,
@@ -172,13 +167,9 @@ impl Application for App {
                     (Some(path), _) => attributes.check(read_secret(&path)?, &path)?,
                     (None, path) => attributes.open_wallet(&path.unwrap_or_default())?,
                 };
-                place.run(checked_keys, |devnet| {
-                    Report::new(&list::issue(devnet, &enrolment)?)
-                })
+                place.run(|devnet| list::issue(devnet, &enrolment))
             }
-            Command::Revoke { place, holder } => place.run(checked_keys, |devnet| {
-                Report::new(&list::revoke(devnet, &holder)?)
-            }),
+            Command::Revoke { place, holder } => place.run(|devnet| list::revoke(devnet, &holder)),
             Command::Serve {
                 place,
                 min_age,
@@ -202,11 +193,10 @@ impl Application for App {
                     return wallet_site::serve(place.reader()?, &listen);
                 };
                 let wallet = read_secret(&wallet)?;
-                place.run(checked_keys, |devnet| {
+                place.run(|devnet| {
                     answer(devnet, &wallet, (&service, &request), accept_new_conditions)
                 })
             }
-            Command::Demo => self.demo_alone(),
         }
     }
 
@@ -220,7 +210,7 @@ impl Attributes {
     /// exist.
     fn open_wallet(self, path: &Path) -> Result<Enrolment> {
         if !path.try_exists().map_err(Error::file(path))? {
-            if Some(self.born) > Day::of_timestamp(application::now()) {
+            if Some(self.born) > Day::from_timestamp(application::now()) {
                 return Err(Error::new("the date of birth is in the future"));
             }
             let wallet = Wallet::random(self.born, self.region, &mut OsRng);
@@ -244,43 +234,14 @@ impl Attributes {
     }
 }
 
-#[derive(Serialize)]
-struct Enrolled<'a> {
-    holder: String,
-    wallet: &'a Path,
-    enrolment: &'a Path,
-}
-
-impl fmt::Display for Enrolled<'_> {
-    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let (wallet, enrolment) = (self.wallet.display(), self.enrolment.display());
-        writeln!(
-            out,
-            "Keep {wallet} secret, and give {enrolment} to the issuer."
-        )
-    }
-}
-
 fn enrol(wallet: &Path, enrolment: &Path, attributes: Attributes) -> Result<Report> {
     let content = attributes.open_wallet(wallet)?;
     write_secret(enrolment, &content.to_text())?;
-    Report::new(&Enrolled {
-        holder: long_name(content.holder()),
-        wallet,
-        enrolment,
-    })
-}
-
-#[derive(Serialize)]
-struct Answered {
-    answer: String,
-    pseudonym: String,
-}
-
-impl fmt::Display for Answered {
-    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
-        writeln!(out, "{}", self.answer)
-    }
+    let [wallet, enrolment] = [wallet, enrolment].map(Path::to_string_lossy);
+    Ok(Report::from_parts(
+        format!("Keep {wallet} secret, and give {enrolment} to the issuer."),
+        &json!({ "holder": long_name(content.holder()), "wallet": wallet, "enrolment": enrolment }),
+    ))
 }
 
 /// Answers a request without a browser. Remembers the conditions of each service, because each new
@@ -319,8 +280,7 @@ fn answer(
             "WARNING: the list is so short that the issuer can guess who you are.",
         );
     }
-    Report::new(&Answered {
-        answer: prepared.answer(proof).to_string(),
-        pseudonym: long_name(pseudonym),
-    })
+    let answer = prepared.answer(proof).to_string();
+    let json = json!({ "answer": answer, "pseudonym": long_name(pseudonym) });
+    Ok(Report::from_parts(answer, &json))
 }

@@ -65,7 +65,7 @@ fn dates_are_numbered_without_gaps() {
         (day("1900-03-01"), day("2079-08-04")),
         (Day(0), Day(u16::MAX))
     );
-    assert_eq!(Day::of_timestamp(951_782_400), Some(day("2000-02-29")));
+    assert_eq!(Day::from_timestamp(951_782_400), Some(day("2000-02-29")));
     assert!("2001-02-29".parse::<Day>().is_err());
 }
 

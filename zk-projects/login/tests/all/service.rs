@@ -203,7 +203,7 @@ fn contract_computes_the_same_dates_as_the_service() {
             number: 1,
             timestamp,
         });
-        let expected = login::day::Day::of_timestamp(timestamp)
+        let expected = login::day::Day::from_timestamp(timestamp)
             .unwrap()
             .born_until(18)
             .unwrap();

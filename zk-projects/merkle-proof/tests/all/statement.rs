@@ -34,12 +34,6 @@ mod public_membership {
 }
 
 #[test]
-fn no_constraint_is_redundant() {
-    suite::no_constraint_is_redundant::<Membership>();
-    suite::no_constraint_is_redundant::<PublicMembership>();
-}
-
-#[test]
 fn every_changed_private_input_is_refused() {
     suite::changed_private_inputs_are_refused::<Membership>(0, &[]);
     suite::changed_private_inputs_are_refused::<PublicMembership>(0, &[]);

@@ -107,22 +107,13 @@ fn circom_circuit_has_expected_size_and_public_inputs() {
     );
 }
 
-/// Returns the input document for Circom, in which public and private inputs are fields of one JSON
-/// object.
-fn document((public, private): &(Public, Private)) -> String {
-    let mut document = serde_json::to_value(public).unwrap();
-    let private = serde_json::to_value(private).unwrap();
-    let fields = document.as_object_mut().unwrap();
-    fields.extend(private.as_object().unwrap().clone());
-    document.to_string()
-}
-
 #[test]
 fn circom_circuit_accepts_the_same_inputs_as_rust() {
     let program = fs::read("circom/withdraw.wasm").unwrap();
     let program = Calculator::new(&program, Limits::default()).unwrap();
     let witness = |input: &(Public, Private)| {
-        program.witness(&read_inputs(document(input).as_bytes()).unwrap())
+        let document = proof::input::write::<Withdraw>(&input.0, &input.1, true);
+        program.witness(&read_inputs(document.as_bytes()).unwrap())
     };
     let (compiled, input) = (compiled(), suite::sample::<Withdraw>(1));
     let wires = witness(&input).unwrap();

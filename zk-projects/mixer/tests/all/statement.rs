@@ -19,11 +19,6 @@ testkit::statement_tests! {
 }
 
 #[test]
-fn no_constraint_is_redundant() {
-    suite::no_constraint_is_redundant::<Withdraw>();
-}
-
-#[test]
 fn every_changed_private_input_is_refused() {
     suite::changed_private_inputs_are_refused::<Withdraw>(0, &[]);
 }

@@ -88,7 +88,7 @@ fn login_proof_is_accepted_once_and_only_for_its_challenge() {
     register_users(&mut registry, &key, random);
     let ann = secrets(&registry, "ann", "correct horse", Some(&key));
     let challenge = registry.challenge("ann", ACTION, SESSION, NOW).unwrap();
-    let proof = prove(&prover, &ann, &challenge);
+    let proof = prove(prover, &ann, &challenge);
     let mut login = |challenge: &Challenge, session: [u8; 32], now| {
         registry.login(challenge, &session, &proof, verifier, now)
     };
@@ -145,7 +145,7 @@ fn two_servers_with_one_store_accept_a_name_and_a_proof_once() {
     let prover = testkit::prover::<Login>();
     let challenge = server().challenge("ann", ACTION, SESSION, NOW).unwrap();
     let proof = prove(
-        &prover,
+        prover,
         &secrets(&server(), "ann", "secret", None),
         &challenge,
     );

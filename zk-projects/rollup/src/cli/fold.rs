@@ -7,7 +7,7 @@ use std::io::Write;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
-use application::{CheckedKeyCache, Error, Report, Result, StoreArgs, find_program};
+use application::{Error, Report, Result, StoreArgs, find_program};
 use clap::Args;
 use command_line::print_to_stderr;
 use proof::files::r1cs::{self, Labels};
@@ -18,7 +18,7 @@ use smart_contracts::chain::Chain;
 use tempfile::TempDir;
 
 use super::{ledger, show, store};
-use crate::history;
+use crate::folding;
 use crate::ledger::Ledger;
 
 /// Gas of a transaction that only verifies a proof with three inputs, from
@@ -98,9 +98,9 @@ impl fmt::Display for Folded {
 }
 
 impl Fold {
-    pub(super) fn run(&self, checked_keys: CheckedKeyCache) -> Result<Report> {
+    pub(super) fn run(&self) -> Result<Report> {
         // Read all data first, so that the operator can continue while the proof is created.
-        let devnet = self.place.open(checked_keys)?;
+        let devnet = self.place.open()?;
         let (ledger, keys) = (ledger(&devnet)?, devnet.reader().keys_path("rollup-fold"));
         let transfers = (!self.verify)
             .then(|| Ok::<_, Error>(store(&devnet, &ledger)?.transfers()?))
@@ -130,7 +130,7 @@ impl Fold {
             result_of(setup.spawn()?)?;
         }
         let proof = transfers
-            .map(|transfers| folder.prove(history::witnesses(&ledger, transfers), &self.out));
+            .map(|transfers| folder.prove(folding::witnesses(&ledger, transfers), &self.out));
         let proof = proof.transpose()?;
         let verdict = folder.verify(&ledger, &self.out)?;
         if !self.verify {
@@ -138,7 +138,7 @@ impl Fold {
             let page = self.out.join("costs.html");
             let _ = fs::remove_file(&page);
             let written = fs::File::create_new(&page)
-                .and_then(|mut file| file.write_all(costs.page().as_bytes()));
+                .and_then(|mut file| file.write_all(costs.to_string().as_bytes()));
             written.map_err(Error::file(&page))?;
         }
         Report::new(&Folded {
@@ -162,10 +162,10 @@ struct Folder {
 
 impl Folder {
     fn new(keys: PathBuf) -> Result<Self> {
-        let missing = "the program zk-prove-fold is missing: run `cargo build --release --manifest-path zk-projects/systems/Cargo.toml --bin zk-prove-fold` in the repository";
+        let missing = "the program zk-prove-fold is missing: run `cargo build --release -p zk-prove-fold` in the repository";
         let program = find_program("zk-prove-fold").ok_or_else(|| Error::new(missing))?;
         let (scratch, step, mut bytes) =
-            (tempfile::tempdir()?, history::constraints()?, Vec::new());
+            (tempfile::tempdir()?, folding::constraints()?, Vec::new());
         r1cs::write(&step, &Labels::identity(&step), &mut bytes)?;
         fs::write(scratch.path().join("step.r1cs"), bytes)?;
         Ok(Self {
@@ -186,7 +186,7 @@ impl Folder {
 
     fn prove(
         &self,
-        witnesses: impl Iterator<Item = std::result::Result<Vec<ark_bn254::Fr>, history::HistoryError>>,
+        witnesses: impl Iterator<Item = std::result::Result<Vec<ark_bn254::Fr>, folding::HistoryError>>,
         out: &Path,
     ) -> Result<Value> {
         print_to_stderr("Folding. Each operation takes about half a second ...");
@@ -219,7 +219,7 @@ impl Folder {
     /// prover's `public.json`.
     fn verify(&self, ledger: &Ledger, directory: &Path) -> Result<Value> {
         let public = self.scratch.path().join("public.json");
-        fs::write(&public, serde_json::to_vec(&history::statement(ledger))?)?;
+        fs::write(&public, serde_json::to_vec(&folding::statement(ledger))?)?;
         let mut command = self.command("verify");
         command
             .arg("--keys")
@@ -241,14 +241,16 @@ fn result_of(child: std::process::Child) -> Result<Value> {
     let result: Value = serde_json::from_slice(&output.stdout).unwrap_or_default();
     match result["reason"].as_str() {
         _ if output.status.success() => Ok(result),
-        Some(reason) => Err(Error::refused(format_args!(
+        Some(reason) => Err(Error::new(format_args!(
             "the proof does not match the chain, which may have newer batches: {reason}"
         ))),
         None => Err(Error::new("zk-prove-fold has failed")),
     }
 }
 
-/// The gas of all batches.
+/// The gas of all batches. It is displayed as a web page.
+#[derive(askama::Template)]
+#[template(path = "costs.html")]
 struct Costs {
     batches: usize,
     operations: usize,
@@ -278,44 +280,5 @@ impl Costs {
             self.parts()[1],
             HASH_GAS * self.operations as u64,
         ]
-    }
-
-    fn page(&self) -> String {
-        let ([proofs, data], [proof, _, digest]) = (self.parts(), self.folded_parts());
-        let folded = proof + data + digest;
-        let rows = |rows: &[(&str, u64)]| -> String {
-            let row = |(name, gas): &(&str, u64)| {
-                let percent = *gas as f64 * 100.0 / folded.max(self.gas) as f64;
-                web::bar_row(name, percent, &format!("{} k", (gas + 500) / 1_000))
-            };
-            rows.iter().map(row).collect()
-        };
-        let values = [
-            ("style", web::STYLE),
-            ("batches", &self.batches.to_string()),
-            ("operations", &self.operations.to_string()),
-            (
-                "without",
-                &rows(&[("Proofs", proofs), ("Data", data), ("Total", self.gas)]),
-            ),
-            (
-                "with",
-                &rows(&[
-                    ("Proof", proof),
-                    ("Data", data),
-                    ("Digest", digest),
-                    ("Total", folded),
-                ]),
-            ),
-            (
-                "verdict",
-                if folded < self.gas {
-                    "would save gas"
-                } else {
-                    "would save no gas"
-                },
-            ),
-        ];
-        web::fill(include_str!("costs.html"), &values)
     }
 }

@@ -1,54 +1,48 @@
 //! The command `zk-prove rollup`.
 
 mod demo;
-mod ether;
 mod fold;
 mod run;
 mod show;
 mod user;
 
-use std::fmt;
 use std::path::{Path, PathBuf};
 
-use alloy_primitives::{Address, U256};
+use alloy_primitives::U256;
 use application::{
-    Application, CheckedKeyCache, DemoReport, Devnet, DevnetArgs, Error, OPERATOR, Report, Result,
+    Amount, Application, DemoReport, Devnet, DevnetArgs, Error, OPERATOR, Report, Result,
     StoreArgs, parse_duration, read_secret, write_secret,
 };
 use ark_std::rand::rngs::OsRng;
 use clap::builder::{PossibleValuesParser, TypedValueParser};
 use clap::{ArgMatches, Args, CommandFactory, FromArgMatches, Parser};
-use serde::Serialize;
 use smart_contracts::contracts::ROLLUP;
 use storage::Engine;
 
-use self::ether::Ether;
 use self::run::BatchProver;
 use crate::ledger::Ledger;
 use crate::operation::Wallet;
 use crate::operator::Store;
 
-const EXAMPLES: &str = "\
-Examples:
-  zk-prove rollup open
+const EXAMPLES: &str = "Examples:
+  zk-prove rollup deploy --batch-size 2
   zk-prove rollup deposit --wallet ann.wallet 5
-  zk-prove rollup address --wallet ben.wallet           # Ben gives this address to Ann
-  zk-prove rollup send --wallet ann.wallet --to ADDRESS 1.5
-  zk-prove rollup run                                   # the operator
+  zk-prove rollup deposit --wallet ben.wallet 1
+  zk-prove rollup run --once                    # the operator
+  ben=$(zk-prove rollup address --wallet ben.wallet)
+  zk-prove rollup send --wallet ann.wallet --to $ben 1.5
   zk-prove rollup show
-  zk-prove rollup exit --wallet ann.wallet              # works without the operator, too
-  zk-prove rollup demo";
+  zk-prove rollup exit --wallet ann.wallet      # works without the operator";
 
 /// Name of the contract, and of the operator's store.
 const NAME: &str = "rollup";
 
-/// Rollup: transfers outside of the chain, proved in batches, with an exit that needs no operator
+/// Pay outside of the chain, with one proof for each batch
 #[derive(Debug, Parser)]
 #[command(name = "rollup", after_help = EXAMPLES)]
 enum Command {
     /// Create the key, and deploy the contract
-    #[command(after_help = EXAMPLES)]
-    Open {
+    Deploy {
         #[command(flatten)]
         place: StoreArgs,
         /// Number of operations in a batch. The key has 320 MB for 16, and 40 MB for 2
@@ -61,22 +55,19 @@ enum Command {
     },
     /// Deposit ether of the local chain. The first deposit creates the wallet, and opens its
     /// account
-    #[command(after_help = EXAMPLES)]
     Deposit {
         #[command(flatten)]
         user: UserArgs,
         /// Amount in ether, at least 0.01
-        amount: Ether,
+        amount: Amount,
     },
     /// Print the address to which others can send ether
-    #[command(after_help = EXAMPLES)]
     Address {
         /// File with the user's seed
         #[arg(long, value_name = "FILE")]
         wallet: PathBuf,
     },
     /// Sign a transfer, and give it to the operator. All transfers are public
-    #[command(after_help = EXAMPLES)]
     Send {
         #[command(flatten)]
         place: StoreArgs,
@@ -88,16 +79,14 @@ enum Command {
         #[arg(long, value_name = "ADDRESS", env = "ZK_PROVE_TO_ACCOUNT")]
         to: user::Receiver,
         /// Amount in ether
-        amount: Ether,
+        amount: Amount,
         /// Send although the same transfer is already waiting for a batch
         #[arg(long)]
         again: bool,
     },
     /// Collect the ether that you have sent with `--to outside`
-    #[command(after_help = EXAMPLES)]
     Withdraw(UserArgs),
     /// Be the operator: prove and submit a batch whenever there is work
-    #[command(after_help = EXAMPLES)]
     Run {
         #[command(flatten)]
         place: StoreArgs,
@@ -106,10 +95,8 @@ enum Command {
         once: bool,
     },
     /// Take all your ether out. Each call takes the next step, and says what to wait for
-    #[command(after_help = EXAMPLES)]
     Exit(UserArgs),
     /// Show accounts and batches from the chain, and the transfers that wait in the store
-    #[command(after_help = EXAMPLES)]
     Show(StoreArgs),
     /// Prove all batches at once with Nova, and compare the gas. Needs the separate program
     /// zk-prove-fold
@@ -117,10 +104,6 @@ enum Command {
         after_help = "Examples:\n  zk-prove rollup fold --out history\n  zk-prove rollup fold --out history --verify"
     )]
     Fold(fold::Fold),
-    /// Run a rollup whose operator disappears, once with data on the chain and once without, in a
-    /// temporary directory
-    #[command(after_help = EXAMPLES)]
-    Demo,
 }
 
 #[derive(Debug, Args)]
@@ -141,14 +124,14 @@ impl Application for App {
         Command::command()
     }
 
-    fn run(&self, arguments: &ArgMatches, checked_keys: CheckedKeyCache) -> Result<Report> {
+    fn run(&self, arguments: &ArgMatches) -> Result<Report> {
         match Command::from_arg_matches(arguments)? {
-            Command::Open {
+            Command::Deploy {
                 place,
                 batch_size,
                 exit_delay,
-            } => place.run(checked_keys, |devnet| open(devnet, batch_size, exit_delay)),
-            Command::Deposit { user, amount } => user.place.run(checked_keys, |devnet| {
+            } => place.run(|devnet| deploy(devnet, batch_size, exit_delay)),
+            Command::Deposit { user, amount } => user.place.run(|devnet| {
                 let ledger = ledger(devnet)?;
                 BatchProver::check(devnet, ledger.batch_size)?;
                 // Save the seed before the ether leaves.
@@ -163,16 +146,12 @@ impl Application for App {
                         user.wallet.display()
                     ));
                 }
-                Report::new(&user::deposit(
-                    devnet,
-                    &ledger,
-                    &read_secret(&user.wallet)?,
-                    amount,
-                )?)
+                user::deposit(devnet, &ledger, &read_secret(&user.wallet)?, amount)
             }),
-            Command::Address { wallet } => {
-                Report::new(&user::OwnAddress::of(&read_secret(&wallet)?))
-            }
+            Command::Address { wallet } => Ok(Report::value(
+                "address",
+                read_secret::<Wallet>(&wallet)?.owner(),
+            )),
             Command::Send {
                 place,
                 wallet,
@@ -181,34 +160,25 @@ impl Application for App {
                 again,
             } => {
                 let wallet = read_secret(&wallet)?;
-                place.run(checked_keys, |devnet| {
-                    Report::new(&user::send(
-                        devnet,
-                        &ledger(devnet)?,
-                        &wallet,
-                        (to, amount),
-                        again,
-                    )?)
+                place.run(|devnet| {
+                    user::send(devnet, &ledger(devnet)?, &wallet, (to, amount), again)
                 })
             }
             Command::Withdraw(user) => {
                 let wallet = read_secret(&user.wallet)?;
-                user.place.run(checked_keys, |devnet| {
-                    Report::new(&user::withdraw(devnet, &ledger(devnet)?, &wallet)?)
-                })
+                user.place
+                    .run(|devnet| user::withdraw(devnet, &ledger(devnet)?, &wallet))
             }
             Command::Exit(user) => {
                 let wallet = read_secret(&user.wallet)?;
-                user.place.run(checked_keys, |devnet| {
-                    Report::new(&user::exit(devnet, &ledger(devnet)?, &wallet)?)
-                })
+                user.place
+                    .run(|devnet| Report::new(&user::exit(devnet, &ledger(devnet)?, &wallet)?))
             }
-            Command::Run { place, once } => run::operate(&place, &checked_keys, once),
-            Command::Show(place) => place.run(checked_keys, |devnet| {
-                Report::new(&show::Overview::of(devnet, &ledger(devnet)?)?)
-            }),
-            Command::Fold(fold) => fold.run(checked_keys),
-            Command::Demo => self.demo_alone(),
+            Command::Run { place, once } => run::operate(&place, once),
+            Command::Show(place) => {
+                place.run(|devnet| Report::new(&show::Overview::of(devnet, &ledger(devnet)?)?))
+            }
+            Command::Fold(fold) => fold.run(),
         }
     }
 
@@ -217,28 +187,7 @@ impl Application for App {
     }
 }
 
-#[derive(Serialize)]
-struct Opened {
-    contract: Address,
-    batch_size: usize,
-    exit_delay_s: u64,
-}
-
-impl fmt::Display for Opened {
-    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Self {
-            contract,
-            batch_size,
-            ..
-        } = self;
-        writeln!(
-            out,
-            "The rollup {contract} is open, with batches of {batch_size} operations."
-        )
-    }
-}
-
-fn open(devnet: &mut Devnet, batch_size: usize, exit_delay: u32) -> Result<Report> {
+fn deploy(devnet: &mut Devnet, batch_size: usize, exit_delay: u32) -> Result<Report> {
     if devnet.chain().named(NAME).is_some() {
         return Err(Error::new(
             "this directory already has a rollup: choose another directory with --dir",
@@ -254,17 +203,16 @@ fn open(devnet: &mut Devnet, batch_size: usize, exit_delay: u32) -> Result<Repor
         U256::from(batch_size),
         U256::from(exit_delay),
     );
-    Report::new(&Opened {
-        contract: devnet.contract(NAME, ROLLUP, &arguments)?,
-        batch_size,
-        exit_delay_s: exit_delay.into(),
-    })
+    devnet
+        .contract(NAME, ROLLUP, &arguments)
+        .map(Report::deployed)
 }
 
 /// Reads the state of the devnet's rollup.
 fn ledger(devnet: &Devnet) -> Result<Ledger> {
-    let missing =
-        || Error::new("there is no rollup: run `zk-prove rollup open` first, with the same --dir");
+    let missing = || {
+        Error::new("there is no rollup: run `zk-prove rollup deploy` first, with the same --dir")
+    };
     let contract = devnet.chain().named(NAME).ok_or_else(missing)?;
     Ok(Ledger::read(devnet.chain(), contract)?)
 }

@@ -4,17 +4,15 @@
 //! It keeps nothing in memory that it needs after a restart: a transfer stays in the store until
 //! the chain shows that its nonce is used.
 
-use std::fmt;
 use std::time::{Duration, Instant};
 
 use alloy_primitives::Address;
 use application::{
-    CheckedKeyCache, Devnet, ErrorKind, LoadedProver, OPERATOR, Report, Result, StoreArgs,
-    TimedProof, milliseconds,
+    Devnet, ErrorKind, LoadedProver, OPERATOR, Report, Result, StoreArgs, TimedProof, json,
+    milliseconds,
 };
 use ark_bn254::Fr;
 use command_line::print_to_stderr;
-use serde::Serialize;
 use smart_contracts::words::proof_argument;
 
 use super::{ledger, refuse_frozen, store};
@@ -66,20 +64,8 @@ impl BatchProver {
     }
 }
 
-#[derive(Serialize)]
-struct Done {
-    batches: usize,
-}
-
-impl fmt::Display for Done {
-    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
-        writeln!(out, "No work is left. Batches submitted: {}", self.batches)
-    }
-}
-
 struct Operator<'a> {
     place: &'a StoreArgs,
-    checked_keys: &'a CheckedKeyCache,
     prover: BatchProver,
     /// The root for which the store's accounts are known to be up to date.
     stored_root: Option<Fr>,
@@ -89,12 +75,8 @@ struct Operator<'a> {
 
 /// Proves and submits batches until the process ends or the rollup is frozen. With `once`, returns
 /// when there is no work, or at an error.
-pub(super) fn operate(
-    place: &StoreArgs,
-    checked_keys: &CheckedKeyCache,
-    once: bool,
-) -> Result<Report> {
-    let mut devnet = wait_for(place, checked_keys)?;
+pub(super) fn operate(place: &StoreArgs, once: bool) -> Result<Report> {
+    let mut devnet = wait_for(place)?;
     let first = ledger(&devnet)?;
     refuse_frozen(&first)?;
     print_to_stderr("Loading the key ...");
@@ -106,7 +88,6 @@ pub(super) fn operate(
 
     let mut operator = Operator {
         place,
-        checked_keys,
         prover,
         stored_root: None,
         locked_for: Duration::ZERO,
@@ -119,7 +100,10 @@ pub(super) fn operate(
         let pause = pause_after(&outcome, operator.locked_for);
         match outcome {
             Ok(true) => batches += 1,
-            Ok(false) if once => return Report::new(&Done { batches }),
+            Ok(false) if once => {
+                let text = format!("No work is left. Batches submitted: {batches}");
+                return Ok(Report::from_parts(text, &json!({ "batches": batches })));
+            }
             Ok(false) => {}
             Err(error) if once => return Err(error),
             Err(error) => {
@@ -145,9 +129,9 @@ fn pause_after(outcome: &Result<bool>, locked_for: Duration) -> Duration {
 }
 
 /// Opens the devnet as soon as no other command uses it.
-fn wait_for(place: &StoreArgs, checked_keys: &CheckedKeyCache) -> Result<Devnet> {
+fn wait_for(place: &StoreArgs) -> Result<Devnet> {
     loop {
-        match place.open(checked_keys.clone()) {
+        match place.open() {
             Err(error) if error.kind() == ErrorKind::InUse => {
                 print_to_stderr("Waiting for another command ...");
             }
@@ -172,7 +156,7 @@ impl Operator<'_> {
 
     /// Proves and submits one batch. Returns false if there is no work.
     fn work(&mut self) -> Result<bool> {
-        let (devnet, began) = (wait_for(self.place, self.checked_keys)?, Instant::now());
+        let (devnet, began) = (wait_for(self.place)?, Instant::now());
         let found = self.find_work(&devnet);
         drop(devnet);
         self.locked_for = began.elapsed();
@@ -180,12 +164,7 @@ impl Operator<'_> {
             return Ok(false);
         };
         let timed = self.prover.prove(&batch)?;
-        let gas = submit(
-            &mut wait_for(self.place, self.checked_keys)?,
-            &ledger,
-            &batch,
-            &timed,
-        )?;
+        let gas = submit(&mut wait_for(self.place)?, &ledger, &batch, &timed)?;
         let (number, time) = (
             ledger.batches.len() + 1,
             milliseconds(timed.witness + timed.proving),
@@ -206,7 +185,7 @@ pub(super) fn next_batch(devnet: &Devnet, ledger: &Ledger) -> Result<Option<Step
             print_to_stderr(format_args!(
                 "The next batch has no transfers, because the store failed: {error}"
             ));
-            Plan::of_queue(ledger.state()?, ledger)?
+            Plan::from_queue(ledger.state()?, ledger)?
         }
         plan => plan?,
     };

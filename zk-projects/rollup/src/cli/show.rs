@@ -3,12 +3,11 @@
 use std::fmt;
 
 use alloy_primitives::Address;
-use application::{Devnet, Result};
+use application::{Amount, Devnet, Result};
 use serde::Serialize;
 use smart_contracts::abi::Rollup;
 use smart_contracts::chain::{Chain, Event};
 
-use super::ether::Ether;
 use super::{store, user};
 use crate::ledger::Ledger;
 use crate::operation::Operation;
@@ -26,9 +25,9 @@ pub(super) struct Overview {
 #[derive(Serialize)]
 struct AccountRow {
     account: u16,
-    balance: Ether,
+    balance: Amount,
     /// The ether that waits for `withdraw`.
-    owed: Ether,
+    owed: Amount,
     owner: Address,
 }
 
@@ -45,7 +44,7 @@ impl Overview {
             let account = state.accounts().get(number).ok()?;
             Some(user::owed(devnet, ledger, number).map(|owed| AccountRow {
                 account: number,
-                balance: Ether(if ledger.is_paid_out(opening) {
+                balance: Amount(if ledger.is_paid_out(opening) {
                     0
                 } else {
                     account.balance
@@ -86,8 +85,8 @@ pub(super) fn batch_gas(chain: &Chain, ledger: &Ledger) -> impl Iterator<Item = 
         .map(|event| event.gas)
 }
 
-fn describe(operation: &Operation) -> Option<String> {
-    let amount = Ether(operation.amount);
+pub(super) fn describe(operation: &Operation) -> Option<String> {
+    let amount = Amount(operation.amount);
     match (operation.from, operation.to) {
         (0, 0) => None,
         (0, to) => Some(format!("deposit of {amount} to {to}")),

@@ -4,11 +4,10 @@ use std::fmt;
 use std::str::FromStr;
 
 use alloy_primitives::{Address, U256};
-use application::{Devnet, Error, OPERATOR, Result, parse_address};
+use application::{Amount, Devnet, Error, OPERATOR, Report, Result, json, parse_address};
 use serde::Serialize;
 use smart_contracts::abi::Rollup::{self, Request};
 
-use super::ether::Ether;
 use super::{refuse_frozen, store};
 use crate::ledger::{Ledger, escape_call};
 use crate::operation::{Operation, Wallet};
@@ -69,99 +68,31 @@ impl Receiver {
     }
 }
 
-#[derive(Serialize)]
-pub(super) struct OwnAddress {
-    address: Address,
-}
-
-impl OwnAddress {
-    pub(super) fn of(wallet: &Wallet) -> Self {
-        let address = wallet.owner();
-        Self { address }
-    }
-}
-
-impl fmt::Display for OwnAddress {
-    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
-        writeln!(out, "{}", self.address)
-    }
-}
-
-#[derive(Serialize)]
-pub(super) struct Deposited {
-    account: u16,
-    amount: Ether,
-    pub(super) gas: u64,
-}
-
-impl fmt::Display for Deposited {
-    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Self {
-            account,
-            amount,
-            gas,
-        } = self;
-        writeln!(
-            out,
-            "Deposited {amount} ether to account {account} ({gas} gas). The operator's next batch credits it."
-        )
-    }
-}
-
 /// Creates ether for the wallet's owner on the local chain, and deposits it.
 pub(super) fn deposit(
     devnet: &mut Devnet,
     ledger: &Ledger,
     wallet: &Wallet,
-    amount: Ether,
-) -> Result<Deposited> {
+    amount: Amount,
+) -> Result<Report> {
     refuse_frozen(ledger)?;
     let (owner, value) = (wallet.owner(), U256::from(amount.0));
     devnet.fund(owner, value);
-    let (account, gas) = match account(ledger, wallet) {
-        Ok((account, _)) => {
-            let call = Rollup::depositCall { account };
-            (
-                account,
-                devnet.submit(owner, ledger.contract, value, &call)?.gas,
-            )
-        }
-        Err(_) => {
-            let call = Rollup::openCall {
-                key: wallet.public_key().map(smart_contracts::words::word),
-            };
-            let gas = devnet.submit(owner, ledger.contract, value, &call)?.gas;
-            (
-                account(&Ledger::read(devnet.chain(), ledger.contract)?, wallet)?.0,
-                gas,
-            )
-        }
+    let gas = if let Ok((account, _)) = account(ledger, wallet) {
+        let call = Rollup::depositCall { account };
+        devnet.submit(owner, ledger.contract, value, &call)?.gas
+    } else {
+        let key = wallet.public_key().map(smart_contracts::words::word);
+        let call = Rollup::openCall { key };
+        devnet.submit(owner, ledger.contract, value, &call)?.gas
     };
-    Ok(Deposited {
-        account,
-        amount,
-        gas,
-    })
-}
-
-#[derive(Serialize)]
-pub(super) struct Sent {
-    from: u16,
-    to: u16,
-    amount: Ether,
-    nonce: u64,
-}
-
-impl fmt::Display for Sent {
-    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Self {
-            from, to, amount, ..
-        } = self;
-        writeln!(
-            out,
-            "The transfer of {amount} ether from account {from} to account {to} waits for the operator. It is final when a batch contains it."
-        )
-    }
+    let account = account(&Ledger::read(devnet.chain(), ledger.contract)?, wallet)?.0;
+    Ok(Report::from_parts(
+        format!(
+            "Deposited {amount} ether to account {account} ({gas} gas). The next batch credits it."
+        ),
+        &json!({ "account": account, "amount": amount, "gas": gas }),
+    ))
 }
 
 /// Signs a transfer, and stores it for the operator. Without `again`, refuses a copy of a pending
@@ -170,9 +101,9 @@ pub(super) fn send(
     devnet: &mut Devnet,
     ledger: &Ledger,
     wallet: &Wallet,
-    (receiver, amount): (Receiver, Ether),
+    (receiver, amount): (Receiver, Amount),
     again: bool,
-) -> Result<Sent> {
+) -> Result<Report> {
     refuse_frozen(ledger)?;
     let (from, store) = (account(ledger, wallet)?.0, store(devnet, ledger)?);
     let (to, plan) = (receiver.account(ledger)?, store.plan(ledger)?);
@@ -180,12 +111,12 @@ pub(super) fn send(
         .map_err(|problem| Error::new(format_args!("{problem}. Nothing was sent")))?;
     let transfer = wallet.sign([from, to], amount.0, sender.nonce, ledger.domain);
     devnet.take_effect(|| store.add(&transfer))?;
-    Ok(Sent {
-        from,
-        to,
-        amount,
-        nonce: sender.nonce,
-    })
+    Ok(Report::from_parts(
+        format!(
+            "Signed {amount} ether from account {from} to account {to}. It is final when a batch contains it."
+        ),
+        &json!({ "from": from, "to": to, "amount": amount, "nonce": sender.nonce }),
+    ))
 }
 
 /// Checks that a transfer may be signed now, and returns the sender's account after its pending
@@ -194,7 +125,7 @@ fn check_transfer(
     ledger: &Ledger,
     plan: &Plan,
     [from, to]: [u16; 2],
-    amount: Ether,
+    amount: Amount,
     again: bool,
 ) -> Result<Account> {
     let own: Vec<Operation> = plan
@@ -204,11 +135,11 @@ fn check_transfer(
     let is_same = |pending: &Operation| (pending.to, pending.amount) == (to, amount.0);
     // Do not count on ether from pending transfers: `exit` concludes from the chain that an empty
     // account has signed nothing.
-    let certain = Plan::of_queue(plan.state.clone(), ledger)?
+    let certain = Plan::from_queue(plan.state.clone(), ledger)?
         .outcome
         .get(from)?
         .balance;
-    let free = Ether(certain.saturating_sub(own.iter().map(|pending| pending.amount).sum()));
+    let free = Amount(certain.saturating_sub(own.iter().map(|pending| pending.amount).sum()));
     let problem = if has_waiting_exit(ledger, from) {
         "your exit is waiting for the operator".to_owned()
     } else if !again && own.iter().any(is_same) {
@@ -231,32 +162,15 @@ fn check_transfer(
 
 fn has_waiting_exit(ledger: &Ledger, account: u16) -> bool {
     let mut waiting = ledger.waiting().iter();
-    waiting.any(|request| Operation::of_word(request.operation).from == account)
-}
-
-#[derive(Serialize)]
-pub(super) struct Withdrawn {
-    paid: Ether,
-}
-
-impl fmt::Display for Withdrawn {
-    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self.paid.0 {
-            0 => writeln!(
-                out,
-                "Nothing is ready: no batch contains a new transfer from you with `--to outside`. To take out everything, run `zk-prove rollup exit`."
-            ),
-            _ => writeln!(out, "The contract has paid you {} ether.", self.paid),
-        }
-    }
+    waiting.any(|request| Operation::from_word(request.operation).from == account)
 }
 
 /// Returns the ether that has left an account, and waits in the contract for the owner.
-pub(super) fn owed(devnet: &Devnet, ledger: &Ledger, account: u16) -> Result<Ether> {
+pub(super) fn owed(devnet: &Devnet, ledger: &Ledger, account: u16) -> Result<Amount> {
     let call = Rollup::owedCall {
         account: U256::from(account),
     };
-    Ok(Ether(
+    Ok(Amount(
         devnet
             .chain()
             .view(OPERATOR, ledger.contract, &call)?
@@ -265,28 +179,31 @@ pub(super) fn owed(devnet: &Devnet, ledger: &Ledger, account: u16) -> Result<Eth
 }
 
 /// Collects the ether that has left the wallet's account.
-pub(super) fn withdraw(devnet: &mut Devnet, ledger: &Ledger, wallet: &Wallet) -> Result<Withdrawn> {
+pub(super) fn withdraw(devnet: &mut Devnet, ledger: &Ledger, wallet: &Wallet) -> Result<Report> {
     let (number, opening) = account(ledger, wallet)?;
     let paid = owed(devnet, ledger, number)?;
     if paid.0 > 0 {
+        let opening = opening.clone();
         devnet.call(
-            opening.sender,
+            wallet.owner(),
             ledger.contract,
-            &Rollup::withdrawCall {
-                opening: opening.clone(),
-            },
+            &Rollup::withdrawCall { opening },
         )?;
     }
-    Ok(Withdrawn { paid })
+    let text = match paid.0 {
+        0 => "Nothing is ready: no batch contains a new transfer from you with `--to outside`. To take out everything, run `zk-prove rollup exit`.".to_owned(),
+        _ => format!("The contract has paid you {paid} ether."),
+    };
+    Ok(Report::from_parts(text, &json!({ "paid": paid })))
 }
 
 /// The result of one call of `exit`.
 #[derive(Default, Serialize)]
 pub(super) struct Exit {
     /// The ether that the contract paid to the owner.
-    pub(super) paid: Ether,
+    pub(super) paid: Amount,
     /// The gas of the call `escape`, if there was one.
-    pub(super) escape_gas: Option<u64>,
+    escape_gas: Option<u64>,
     frozen: bool,
     /// If an exit is waiting for the operator: the seconds until the rollup can be frozen.
     seconds_left: Option<u64>,
@@ -333,17 +250,12 @@ pub(super) fn exit(devnet: &mut Devnet, ledger: &Ledger, wallet: &Wallet) -> Res
     } else {
         withdraw(devnet, ledger, wallet)?;
         if needs_exit && !has_asked {
-            devnet.call(
-                owner,
-                ledger.contract,
-                &Rollup::requestExitCall {
-                    opening: opening.clone(),
-                },
-            )?;
+            let opening = opening.clone();
+            devnet.call(owner, ledger.contract, &Rollup::requestExitCall { opening })?;
         }
         exit.seconds_left = (needs_exit || has_asked).then(|| deadline.saturating_sub(now));
     }
-    exit.paid = Ether((devnet.chain().balance(owner) - before).saturating_to());
+    exit.paid = Amount((devnet.chain().balance(owner) - before).saturating_to());
     Ok(exit)
 }
 
@@ -352,24 +264,14 @@ pub(super) fn exit(devnet: &mut Devnet, ledger: &Ledger, wallet: &Wallet) -> Res
 fn leave_frozen(devnet: &mut Devnet, ledger: &Ledger, opening: &Request) -> Result<Option<u64>> {
     let (owner, contract) = (opening.sender, ledger.contract);
     if let (false, Some(oldest)) = (ledger.frozen, ledger.waiting().first()) {
-        devnet.call(
-            owner,
-            contract,
-            &Rollup::freezeCall {
-                oldest: oldest.clone(),
-            },
-        )?;
+        let oldest = oldest.clone();
+        devnet.call(owner, contract, &Rollup::freezeCall { oldest })?;
     }
     for request in ledger.waiting() {
-        let is_deposit = Operation::of_word(request.operation).amount > 0;
+        let is_deposit = Operation::from_word(request.operation).amount > 0;
         if is_deposit && request.sender == owner && !ledger.is_paid_out(request) {
-            devnet.call(
-                owner,
-                contract,
-                &Rollup::refundCall {
-                    request: request.clone(),
-                },
-            )?;
+            let request = request.clone();
+            devnet.call(owner, contract, &Rollup::refundCall { request })?;
         }
     }
     match escape_call(&ledger.state()?, opening) {

@@ -3,7 +3,7 @@
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
-use rollup::history::{self, HistoryError};
+use rollup::folding::{self, HistoryError};
 use rollup::operation::{Order, Transfer};
 use rollup::operator::{OperatorError, Plan, Store};
 use smart_contracts::abi::Rollup::depositCall;
@@ -194,9 +194,9 @@ fn steps_of_the_history_lead_to_the_chains_statement() {
     let ledger = scene.ledger();
     store.plan(&ledger).unwrap();
 
-    let (circuit, statement) = (history::constraints().unwrap(), history::statement(&ledger));
+    let (circuit, statement) = (folding::constraints().unwrap(), folding::statement(&ledger));
     let mut state = statement.first;
-    for wires in history::witnesses(&ledger, store.transfers().unwrap()).map(Result::unwrap) {
+    for wires in folding::witnesses(&ledger, store.transfers().unwrap()).map(Result::unwrap) {
         assert_eq!(
             (circuit.first_unsatisfied(&wires), &wires[1..4]),
             (None, &state[..])
@@ -209,6 +209,6 @@ fn steps_of_the_history_lead_to_the_chains_statement() {
         state = wires[4..7].to_vec();
     }
     assert_eq!((statement.steps, state), (4, statement.last));
-    let unsigned = history::witnesses(&ledger, Vec::new()).find_map(Result::err);
+    let unsigned = folding::witnesses(&ledger, Vec::new()).find_map(Result::err);
     assert_eq!(unsigned, Some(HistoryError::Unsigned(3)));
 }

@@ -8,12 +8,12 @@ use crate::note::{CIPHERTEXT_BYTES, Note};
 /// The public data of a transfer, from the contract's events.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Event {
-    /// Position among all transfers of the contract, counted from 0. Count the events `Moved`: a
-    /// transfer without new notes has no event `Made`, so the `index` in that event is a
-    /// different number.
+    /// Position among all transfers of the contract, counted from 0. Count the events
+    /// `TokensMoved`: a transfer without new notes has no event `NotesCreated`, so the `index`
+    /// in that event is a different number.
     pub index: u64,
-    /// The commitments to the two new notes. Without an event `Made`, both are the commitment of
-    /// [`Note::EMPTY`].
+    /// The commitments to the two new notes. Without an event `NotesCreated`, both are the
+    /// commitment of [`Note::EMPTY`].
     pub commitments: [Fr; 2],
     /// The new notes, encrypted. The contract does not check them.
     pub ciphertexts: [Vec<u8>; 2],

@@ -435,7 +435,7 @@ impl<E: Engine> Wallet<E> {
             let position = 2 * leaf + side as u64;
             entry.received = entry.received.saturating_add(note.value);
             concerns_us |= note.value > 0;
-            let nullifier = nullifier::of_note(self.keys.secret_key(), commitment, position);
+            let nullifier = nullifier::for_note(self.keys.secret_key(), commitment, position);
             let own = OwnNote {
                 position,
                 other: event.commitments[1 - side],

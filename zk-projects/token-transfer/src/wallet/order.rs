@@ -118,7 +118,7 @@ impl<E: Engine> Wallet<E> {
         if let Some(earlier) = order.replaces {
             let key = self.keys.secret_key();
             notes.retain(|own| {
-                earlier.contains(&nullifier::of_note(
+                earlier.contains(&nullifier::for_note(
                     key,
                     own.note.commitment(),
                     own.position,

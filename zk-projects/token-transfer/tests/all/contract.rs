@@ -9,8 +9,8 @@ use ark_std::rand::SeedableRng;
 use ark_std::rand::rngs::StdRng;
 use smart_contracts::abi::DemoToken::{approveCall, balanceOfCall, mintCall};
 use smart_contracts::abi::ShieldedToken::{
-    AlreadySpent, Made, Moved, Spent, Transaction, TransferFailed, UnknownRoot, depositCall,
-    isSpentCall, transactCall,
+    AlreadySpent, NotesCreated, Spent, TokensMoved, Transaction, TransferFailed, UnknownRoot,
+    depositCall, isSpentCall, transactCall,
 };
 use smart_contracts::chain::{CallError, Chain, assert_reverts};
 use smart_contracts::contracts;
@@ -96,11 +96,19 @@ impl Scene {
     /// compute the contract's root.
     fn follow(&mut self, prepared: &PreparedTransfer) {
         let event = &prepared.event;
-        let made = self.chain.events_of::<Made>(self.contract).last().unwrap();
+        let made = self
+            .chain
+            .events_of::<NotesCreated>(self.contract)
+            .last()
+            .unwrap();
         assert_eq!(made.index, U256::from(event.index));
         assert_eq!(made.commitments, event.commitments.map(word));
         assert_eq!(made.ciphertexts, event.ciphertexts.clone().map(Bytes::from));
-        let moved = self.chain.events_of::<Moved>(self.contract).last().unwrap();
+        let moved = self
+            .chain
+            .events_of::<TokensMoved>(self.contract)
+            .last()
+            .unwrap();
         let amounts = [event.amount_in, event.amount_out, prepared.call.fee].map(U256::from);
         assert_eq!([moved.amountIn, moved.amountOut, moved.fee], amounts);
         let spent: Vec<U256> = self

@@ -1,7 +1,7 @@
 //! One vote on the devnet. The chain has all its data, except for the tree of voters, which is in a
 //! file.
 
-use alloy_primitives::{Address, U256};
+use alloy_primitives::Address;
 use alloy_sol_types::{SolCall, SolValue};
 use application::{
     Devnet, DevnetReader, Error, LoadedProver, OPERATOR, Result, TimedProof, created_from,
@@ -57,14 +57,14 @@ pub(super) fn locate(chain: &Chain, name: &str) -> Result<(Address, Published)> 
     let found = address.and_then(|address| Some((address, Published::read(chain, address)?)));
     found.ok_or_else(|| {
         Error::new(format_args!(
-            "there is no vote {name:?}: check --dir and --vote, or run `zk-prove vote open`"
+            "there is no vote {name:?}: check --dir and --vote, or run `zk-prove vote deploy`"
         ))
     })
 }
 
 /// Checks that a vote and its verifiers were created from the code and with the trustees' accounts
-/// that `open` uses. Otherwise the organiser could refuse all ballots but one, and read this one in
-/// the result.
+/// that `deploy` uses. Otherwise the organiser could refuse all ballots but one, and read this one
+/// in the result.
 pub(super) fn check_genuine(
     reader: &DevnetReader,
     chain: &Chain,
@@ -94,7 +94,7 @@ pub(super) fn check_genuine(
         return Ok(());
     }
     Err(Error::new(format_args!(
-        "this version of `zk-prove vote open` has not created the vote {name:?}, or not with these keys: do not take part in it"
+        "this version of `zk-prove vote deploy` has not created the vote {name:?}, or not with these keys: do not take part in it"
     )))
 }
 
@@ -134,7 +134,7 @@ impl<'d> Election<'d> {
 
     /// Stores the tree of voters, and deploys the contract. If the same vote exists, only stores
     /// the tree again.
-    pub(super) fn open(devnet: &'d mut Devnet, name: &str, plan: &Plan) -> Result<Self> {
+    pub(super) fn deploy(devnet: &'d mut Devnet, name: &str, plan: &Plan) -> Result<Self> {
         let (tree, keys) = (tree_of(&plan.leaves)?, &plan.trustees);
         let setup = Vote::Setup {
             question: plan.question.clone(),
@@ -183,7 +183,7 @@ impl<'d> Election<'d> {
         self.devnet.chain().block().timestamp
     }
 
-    pub(super) fn ballot_prover(&mut self) -> Result<&LoadedProver<Ballot>> {
+    fn ballot_prover(&mut self) -> Result<&LoadedProver<Ballot>> {
         prover(self.devnet, &mut self.ballot_prover)
     }
 
@@ -235,7 +235,7 @@ impl<'d> Election<'d> {
                 match tree.root() == rules.root && tree.to_bytes() == bytes {
                     true => "this member is not on the list of voters",
                     false => {
-                        "the stored list of voters is missing or damaged: the organiser must repeat `zk-prove vote open` with the same arguments"
+                        "the stored list of voters is missing or damaged: the organiser must repeat `zk-prove vote deploy` with the same arguments"
                     }
                 },
             ));
@@ -262,10 +262,7 @@ impl<'d> Election<'d> {
     pub(super) fn cast(&mut self, call: &Vote::castCall) -> Result<u64> {
         // Without this key, the trustees could not decrypt the total.
         self.devnet.check_key::<Decryption>()?;
-        let gas = self
-            .devnet
-            .submit(OPERATOR, self.address, U256::ZERO, call)?
-            .gas;
+        let gas = self.devnet.send(self.address, call)?;
         self.refresh();
         Ok(gas)
     }
@@ -285,23 +282,22 @@ impl<'d> Election<'d> {
                 seconds.div_ceil(60)
             ))),
             _ if *is_closed => Ok(()),
-            _ => self.send(OPERATOR, &Vote::closeCall {}).map(drop),
+            _ => self.send(OPERATOR, &Vote::closeCall {}),
         }
     }
 
-    /// Publishes a trustee's share of the decryption, and returns the gas. Returns `None` if the
-    /// share is already published. `approve` gets the checked record before the trustee uses
-    /// its key.
+    /// Publishes a trustee's share of the decryption, unless it is already published. `approve`
+    /// gets the checked record before the trustee uses its key.
     pub(super) fn share(
         &mut self,
         key: &TrusteeKey,
         approve: impl FnOnce(&Record) -> Result<()>,
-    ) -> Result<Option<u64>> {
+    ) -> Result<()> {
         let committee = self.published.record.committee();
         let context = Step::Share.context(committee.scope, key.number(&committee)?);
         self.close()?;
         if self.step_of(key)? == Step::Share as u8 {
-            return Ok(None);
+            return Ok(());
         }
         self.audit_ballots()?;
         approve(&self.published.record)?;
@@ -311,21 +307,21 @@ impl<'d> Election<'d> {
         let public = Payload::of(&private.words());
         let timed = prover(self.devnet, &mut self.trustee_prover)?.prove(&public, &private)?;
         let call = share_call(&private, &timed.proof);
-        self.send(account_of(key.encryption_key()), &call).map(Some)
+        self.send(account_of(key.encryption_key()), &call)
     }
 
-    /// Publishes the result, and returns the gas. Returns `None` if shares are missing, or if the
+    /// Publishes the result, unless shares are missing or the
     /// result is already published.
-    pub(super) fn tally(&mut self) -> Result<Option<u64>> {
+    pub(super) fn tally(&mut self) -> Result<()> {
         let record = &self.published.record;
         if record.shares.len() < record.threshold.into() || !record.counts.is_empty() {
-            return Ok(None);
+            return Ok(());
         }
         if record.ballots.len() > MANY_BALLOTS {
             command_line::print_to_stderr("Decrypting the totals. This can take some seconds ...");
         }
         let call = self.published.tally_call(&record.tally()?);
-        self.send(OPERATOR, &call).map(Some)
+        self.send(OPERATOR, &call)
     }
 
     fn audit_key(&self) -> Result<ballot::Rules> {
@@ -387,11 +383,11 @@ impl<'d> Election<'d> {
             .step)
     }
 
-    /// Sends a transaction that the command may repeat, reads the new state, and returns the gas.
-    fn send(&mut self, from: Address, call: &impl SolCall) -> Result<u64> {
-        let gas = self.devnet.call(from, self.address, call)?.gas;
+    /// Sends a transaction that the command may repeat, and reads the new state.
+    fn send(&mut self, from: Address, call: &impl SolCall) -> Result<()> {
+        self.devnet.call(from, self.address, call)?;
         self.refresh();
-        Ok(gas)
+        Ok(())
     }
 
     fn refresh(&mut self) {

@@ -1,9 +1,9 @@
 //! The command `zk-prove vote`.
 
+mod decryption_log;
 mod demo;
+mod deploy;
 mod election;
-mod memory;
-mod open;
 mod page;
 mod texts;
 
@@ -12,8 +12,8 @@ use std::io::Write;
 use std::path::{Path, PathBuf};
 
 use application::{
-    Application, CheckedKeyCache, DemoReport, Devnet, DevnetArgs, Error, Report, Result,
-    ask_secret, read_secret,
+    Application, DemoReport, Devnet, DevnetArgs, Error, Report, Result, ask_secret, json,
+    read_secret,
 };
 use clap::{ArgMatches, Args, CommandFactory, FromArgMatches, Parser};
 use command_line::print_to_stderr;
@@ -22,32 +22,30 @@ use gadgets::nullifier;
 use serde::Serialize;
 use zeroize::Zeroizing;
 
+use self::deploy::Deploy;
 use self::election::Election;
-use self::open::Open;
 use crate::contract::Published;
 use crate::record::Record;
 
-const EXAMPLES: &str = "\
-Examples:
-  zk-prove merkle new-identity --secret ann.secret >> voters.txt
-  zk-prove vote open --question 'Move the meeting?' --option yes --option no --voters voters.txt --trustees 5 --threshold 3 --until 20m
-  zk-prove vote cast --member ann.secret         # asks for the choice; scripts set ZK_PROVE_CHOICE
-  zk-prove vote close
-  zk-prove vote tally --trustee trustee-1.key    # repeat with two other trustees
-  zk-prove vote audit --page result.html
-  zk-prove vote demo";
+const EXAMPLES: &str = r"Examples:
+  zk-prove vote deploy --question 'Move the meeting?' --option yes --option no \
+    --voters 2 --trustees 1
+  ZK_PROVE_CHOICE=yes zk-prove vote cast --member voter-1.secret
+  ZK_PROVE_CHOICE=no zk-prove vote cast --member voter-2.secret
+  zk-prove vote tally --trustee trustee-1.key
+  zk-prove vote audit --page result.html";
 
-const TRUSTEE_EXAMPLES: &str = "\
-Examples:
+const TRUSTEE_EXAMPLES: &str = r"Examples:
   zk-prove vote new-trustee --trustee tia.key >> trustees.txt
-  zk-prove vote open --trustee-list trustees.txt ...
+  zk-prove vote deploy --question 'Move the meeting?' --option yes --option no \
+    --voters 2 --trustee-list trustees.txt
   zk-prove vote join --trustee tia.key";
 
 /// The variable with a voter's choice. The choice is never an argument, because other users of the
 /// machine can see arguments.
 const CHOICE: &str = "ZK_PROVE_CHOICE";
 
-/// Private voting: encrypted ballots, whose total several trustees decrypt together
+/// Hold a secret vote whose result anyone can check
 #[derive(Debug, Parser)]
 #[command(name = "vote", after_help = EXAMPLES)]
 enum Command {
@@ -60,8 +58,7 @@ enum Command {
     },
     /// Create a vote. It opens when all trustees have joined. If the command is interrupted, repeat
     /// it
-    #[command(after_help = EXAMPLES)]
-    Open(Box<Open>),
+    Deploy(Box<Deploy>),
     /// As a trustee: take part in creating the key of a vote. Run it again when all trustees have
     /// run it once
     #[command(after_help = TRUSTEE_EXAMPLES)]
@@ -74,7 +71,6 @@ enum Command {
     },
     /// Encrypt your choice, and send it with a proof. The choice is read from ZK_PROVE_CHOICE, or
     /// from the terminal
-    #[command(after_help = EXAMPLES)]
     Cast {
         #[command(flatten)]
         vote: VoteArgs,
@@ -83,11 +79,9 @@ enum Command {
         member: PathBuf,
     },
     /// Close a vote whose time is over, or in which all voters have voted
-    #[command(after_help = EXAMPLES)]
     Close(VoteArgs),
     /// As a trustee: publish your share of the decryption. The last share that is needed also
     /// publishes the result
-    #[command(after_help = EXAMPLES)]
     Tally {
         #[command(flatten)]
         vote: VoteArgs,
@@ -97,7 +91,6 @@ enum Command {
     },
     /// Show a vote, and compare its voters and trustees with your lists. Verify its key and its
     /// ballots, and after the tally its counts
-    #[command(after_help = EXAMPLES)]
     Audit {
         #[command(flatten)]
         vote: VoteArgs,
@@ -107,14 +100,11 @@ enum Command {
         page: Option<PathBuf>,
         /// File with the voters' leaves. Check that exactly these people could vote
         #[arg(long, value_name = "FILE")]
-        voters: Option<PathBuf>,
+        voter_list: Option<PathBuf>,
         /// File with the trustees' public keys. Check that exactly these people are trustees
         #[arg(long, value_name = "FILE")]
         trustee_list: Option<PathBuf>,
     },
-    /// Run a vote with five voters, one of whom cheats, in a temporary directory
-    #[command(after_help = EXAMPLES)]
-    Demo,
 }
 
 #[derive(Debug, Args)]
@@ -135,29 +125,32 @@ impl Application for App {
         Command::command()
     }
 
-    fn run(&self, arguments: &ArgMatches, checked_keys: CheckedKeyCache) -> Result<Report> {
+    fn run(&self, arguments: &ArgMatches) -> Result<Report> {
         match Command::from_arg_matches(arguments)? {
-            Command::NewTrustee { trustee } => open::new_trustee(&trustee),
-            Command::Open(open) => open.run(checked_keys),
+            Command::NewTrustee { trustee } => deploy::new_trustee(&trustee),
+            Command::Deploy(deploy) => deploy.run(),
             Command::Join { vote, trustee } => {
                 let key = read_secret(&trustee)?;
-                vote.run(checked_keys, |election| {
+                vote.run(|election| {
                     election.join(&key)?;
                     if election.have_all_joined() {
                         election.confirm(&key)?;
-                        print_to_stderr("You have confirmed the key. You are done until the tally."); } else { print_to_stderr("You have joined. Run this command again when all trustees have joined."); }
+                        print_to_stderr("You have confirmed the key. Your next step is the tally.");
+                    } else {
+                        print_to_stderr("Run this command again when all trustees have joined.");
+                    }
                     Report::new(&Status::of(election))
                 })
             }
-            Command::Cast { vote, member } => cast(&vote, &read_secret(&member)?, checked_keys),
-            Command::Close(vote) => vote.run(checked_keys, |election| {
+            Command::Cast { vote, member } => cast(&vote, &read_secret(&member)?),
+            Command::Close(vote) => vote.run(|election| {
                 election.close()?;
                 Report::new(&Status::of(election))
             }),
             Command::Tally { vote, trustee } => {
                 let key = read_secret(&trustee)?;
-                vote.run(checked_keys, |election| {
-                    election.share(&key, |record| memory::remember_totals(&key, record))?;
+                vote.run(|election| {
+                    election.share(&key, |record| decryption_log::remember_totals(&key, record))?;
                     election.tally()?;
                     Report::new(&Status::of(election))
                 })
@@ -165,15 +158,15 @@ impl Application for App {
             Command::Audit {
                 vote,
                 page,
-                voters,
+                voter_list,
                 trustee_list,
-            } => vote.run(checked_keys, |election| {
-                if let Some(path) = voters {
-                    open::check_voters(&path, &election.published.record)?;
+            } => vote.run(|election| {
+                if let Some(path) = voter_list {
+                    deploy::check_voters(&path, &election.published.record)?;
                     print_to_stderr("The voters are those in your list.");
                 }
                 if let Some(path) = trustee_list {
-                    open::check_trustees(&path, &election.published.record.trustees)?;
+                    deploy::check_trustees(&path, &election.published.record.trustees)?;
                     print_to_stderr("The trustees are those in your list.");
                 }
                 if page.is_none() && election.published.record.counts.is_empty() {
@@ -194,7 +187,6 @@ impl Application for App {
                     ..Status::of(election)
                 })
             }),
-            Command::Demo => self.demo_alone(),
         }
     }
 
@@ -204,34 +196,13 @@ impl Application for App {
 }
 
 impl VoteArgs {
-    fn run(
-        &self,
-        checked_keys: CheckedKeyCache,
-        command: impl FnOnce(&mut Election<'_>) -> Result<Report>,
-    ) -> Result<Report> {
-        self.place.run(checked_keys, |devnet| {
-            command(&mut Election::find(devnet, &self.name)?)
-        })
+    fn run(&self, command: impl FnOnce(&mut Election<'_>) -> Result<Report>) -> Result<Report> {
+        self.place
+            .run(|devnet| command(&mut Election::find(devnet, &self.name)?))
     }
 }
 
-#[derive(Serialize)]
-struct Receipt {
-    ballot: String,
-    gas: u64,
-}
-
-impl fmt::Display for Receipt {
-    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Self { ballot, gas } = self;
-        writeln!(
-            out,
-            "Your ballot is counted ({gas} gas). The result page will list it as {ballot}."
-        )
-    }
-}
-
-fn cast(vote: &VoteArgs, voter: &Identity, checked_keys: CheckedKeyCache) -> Result<Report> {
+fn cast(vote: &VoteArgs, voter: &Identity) -> Result<Report> {
     // Ask before the directory is locked, because the voter may take a while.
     let reader = vote.place.reader()?;
     let chain = reader.chain()?;
@@ -257,15 +228,18 @@ fn cast(vote: &VoteArgs, voter: &Identity, checked_keys: CheckedKeyCache) -> Res
     }
     print_to_stderr(status.to_string().trim_end());
     let choice = choose(&published.record)?;
-    vote.run(checked_keys, |election| {
+    vote.run(|election| {
         // A new directory may have a vote with the same name and other options.
         reader.check_directory()?;
         let ballot = election.ballot(voter, choice)?;
         let (call, _) = election.prove(&ballot)?;
-        Report::new(&Receipt {
-            gas: election.cast(&call)?,
-            ballot: page::receipt(nullifier),
-        })
+        let (gas, ballot) = (election.cast(&call)?, page::receipt(nullifier));
+        Ok(Report::from_parts(
+            format!(
+                "Your ballot is counted ({gas} gas). The result page will list it as {ballot}."
+            ),
+            &json!({ "ballot": ballot, "gas": gas }),
+        ))
     })
 }
 
@@ -355,7 +329,7 @@ impl Status {
                 .trustees
                 .iter()
                 .copied()
-                .map(open::public_key_text)
+                .map(deploy::public_key_text)
                 .collect(),
             joined: record.dealings.len(),
             counts: record.counts.clone(),

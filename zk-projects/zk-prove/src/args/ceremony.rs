@@ -4,11 +4,19 @@ use std::path::PathBuf;
 
 use clap::{Args, Subcommand};
 
-const EXCHANGE_EXAMPLES: &str = "\
-Examples:
-  zk-prove ptau export-challenge 1.ptau challenge                 # the organiser
-  zk-prove ptau contribute-challenge challenge response           # the contributor
-  zk-prove ptau import-response 1.ptau response 2.ptau --name ann # the organiser";
+const EXCHANGE_EXAMPLES: &str = "Examples:
+  zk-prove ptau export-challenge 1.ptau challenge           # the organiser
+  zk-prove ptau contribute-challenge challenge response     # the contributor
+  zk-prove ptau import-response 1.ptau response 2.ptau      # the organiser";
+
+pub(crate) const EXAMPLES: &str = "Examples:
+  zk-prove ptau new 9 0.ptau
+  zk-prove ptau contribute 0.ptau 1.ptau --name ann
+  zk-prove ptau prepare 1.ptau final.ptau
+  zk-prove export r1cs password password.r1cs
+  zk-prove zkey new password.r1cs final.ptau 0.zkey
+  zk-prove zkey contribute 0.zkey final.zkey --name ann
+  zk-prove setup password --zkey final.zkey --ptau final.ptau";
 
 /// The commands of phase 1: powers of tau, for all circuits.
 #[derive(Debug, Subcommand)]

@@ -4,37 +4,27 @@ use std::path::PathBuf;
 
 use clap::Args;
 
-pub(crate) const SETUP_EXAMPLES: &str = "\
-Examples:
-  zk-prove setup mixer --out keys
-  zk-prove setup --r1cs my.r1cs --out keys
-  zk-prove setup --r1cs my.r1cs --zkey final.zkey --ptau prepared.ptau --out keys";
+use crate::source;
 
-pub(crate) const PROVE_EXAMPLES: &str = "\
-Examples:
-  zk-prove prove mixer --keys keys --input input.json --out proof
+pub(crate) const EXAMPLES: &str = "Examples:
+  zk-prove setup mixer
+  zk-prove example-input mixer | zk-prove prove mixer --input -
+  zk-prove verify mixer
+  zk-prove export solidity mixer > Verifier.sol
+  zk-prove export calldata
 
-For a Circom circuit, use `zk-prove groth16 prove`.";
+For your own circuit, write its file in place of `mixer`.";
 
-pub(crate) const VERIFY_EXAMPLES: &str = "\
-Examples:
-  zk-prove verify mixer --keys keys --proof proof/proof.json --public proof/public.json
-  zk-prove verify --keys keys --proof proof.json --public public.json";
-
-pub(crate) const CIRCOM_EXAMPLES: &str = "\
-Examples:
-  zk-prove groth16 prove --wasm my_js/my.wasm --input my.json --keys keys   # keys of `zk-prove setup --r1cs`
-  zk-prove groth16 prove --wasm my_js/my.wasm --input my.json my.zkey       # like `snarkjs groth16 fullprove`
-  zk-prove groth16 prove my.zkey witness.wtns                               # like `snarkjs groth16 prove`";
+pub(crate) const GROTH16_EXAMPLES: &str = "Examples:
+  zk-prove groth16 witness my_js/my.wasm input.json my.wtns
+  zk-prove groth16 prove my.zkey my.wtns
+  zk-prove groth16 prove my.zkey --wasm my_js/my.wasm --input input.json
+  zk-prove groth16 verify verification_key.json public.json proof.json";
 
 #[derive(Debug, Args)]
 pub(crate) struct Setup {
-    /// Name of the statement, as in `zk-prove list`; or use --r1cs
-    #[arg(required_unless_present = "r1cs")]
-    pub(crate) statement: Option<String>,
-    /// Constraints of your own circuit: the file that `circom --r1cs` wrote
-    #[arg(long, value_name = "FILE", conflicts_with = "statement")]
-    pub(crate) r1cs: Option<PathBuf>,
+    #[arg(help = source::HELP)]
+    pub(crate) circuit: PathBuf,
     /// Key from a ceremony, which is verified first
     #[arg(long, value_name = "FILE", requires = "ptau")]
     pub(crate) zkey: Option<PathBuf>,
@@ -42,48 +32,71 @@ pub(crate) struct Setup {
     #[arg(long, value_name = "FILE", requires = "zkey")]
     pub(crate) ptau: Option<PathBuf>,
     /// Directory for the keys and their manifest; must not contain keys yet
-    #[arg(long, value_name = "DIR")]
+    #[arg(long, value_name = "DIR", default_value = "keys")]
     pub(crate) out: PathBuf,
 }
 
 #[derive(Debug, Args)]
 pub(crate) struct Prove {
-    /// Name of the statement, as in `zk-prove list`
-    pub(crate) statement: String,
+    #[arg(help = source::HELP)]
+    pub(crate) circuit: PathBuf,
     /// Directory that `setup` wrote
-    #[arg(long, value_name = "DIR")]
+    #[arg(long, value_name = "DIR", default_value = "keys")]
     pub(crate) keys: PathBuf,
-    /// Input file, in the format of `zk-prove example-input`; - for standard input
+    /// Inputs in JSON, in a file that only you can read; - for standard input. For Noir also
+    /// Prover.toml, or the witness of `nargo execute`
     #[arg(long, value_name = "FILE")]
     pub(crate) input: PathBuf,
     /// Directory for proof.json and public.json
-    #[arg(long, value_name = "DIR")]
+    #[arg(long, value_name = "DIR", default_value = "proof")]
     pub(crate) out: PathBuf,
 }
 
 #[derive(Debug, Args)]
 pub(crate) struct Verify {
-    /// Name of the statement to which the keys must belong, as in `zk-prove list`. Omit it for
-    /// your own circuit
-    pub(crate) statement: Option<String>,
+    #[arg(help = format!("{}. If given, the keys must belong to it", source::HELP))]
+    pub(crate) circuit: Option<PathBuf>,
     /// Directory that `setup` wrote
-    #[arg(long, value_name = "DIR")]
+    #[arg(long, value_name = "DIR", default_value = "keys")]
     pub(crate) keys: PathBuf,
-    /// Proof, such as proof.json
-    #[arg(long, value_name = "FILE")]
+    #[command(flatten)]
+    pub(crate) files: ProofFiles,
+}
+
+#[derive(Debug, Args)]
+pub(crate) struct ProofFiles {
+    /// File with the proof
+    #[arg(long, value_name = "FILE", default_value = "proof/proof.json")]
     pub(crate) proof: PathBuf,
-    /// Public inputs, such as public.json
-    #[arg(long, value_name = "FILE")]
+    /// File with the public inputs
+    #[arg(long, value_name = "FILE", default_value = "proof/public.json")]
     pub(crate) public: PathBuf,
 }
 
 #[derive(Debug, Args)]
-pub(crate) struct CircomProve {
-    /// Proving key, a .zkey file; or use --keys
-    #[arg(required_unless_present = "keys")]
-    pub(crate) zkey: Option<PathBuf>,
+pub(crate) struct Solidity {
+    #[arg(help = format!("{}. Or only the key, as for --keys", source::HELP))]
+    pub(crate) circuit: PathBuf,
+    /// Directory that `setup` wrote, a .zkey, or a verification_key.json
+    #[arg(long, value_name = "PATH", default_value = "keys")]
+    pub(crate) keys: PathBuf,
+    /// Name of the contract. Default: Verifier, or Groth16Verifier with `--abi snarkjs`
+    #[arg(long, value_name = "NAME")]
+    pub(crate) contract: Option<String>,
+    /// Interface of the contract
+    #[arg(long, value_enum, default_value_t)]
+    pub(crate) abi: super::Abi,
+    /// Mark the key as insecure in the contract. Keys that `setup` created are always marked
+    #[arg(long, alias = "demo")]
+    pub(crate) insecure: bool,
+}
+
+#[derive(Debug, Args)]
+pub(crate) struct Groth16Prove {
+    /// Proving key, a .zkey file
+    pub(crate) zkey: PathBuf,
     /// Witness, a .wtns file; or use --wasm and --input
-    #[arg(required_unless_present_any = ["wasm", "keys"], conflicts_with = "wasm")]
+    #[arg(required_unless_present = "wasm", conflicts_with = "wasm")]
     pub(crate) wtns: Option<PathBuf>,
     /// Witness program of the circuit: the file that `circom --wasm` wrote
     #[arg(long, value_name = "FILE", requires = "input")]
@@ -91,9 +104,6 @@ pub(crate) struct CircomProve {
     /// Values of the input signals, in JSON; - for standard input
     #[arg(long, value_name = "FILE", requires = "wasm")]
     pub(crate) input: Option<PathBuf>,
-    /// Directory that `setup --r1cs` wrote
-    #[arg(long, value_name = "DIR", requires = "wasm", conflicts_with = "zkey")]
-    pub(crate) keys: Option<PathBuf>,
     /// Directory for proof.json and public.json
     #[arg(long, value_name = "DIR", default_value = ".")]
     pub(crate) out: PathBuf,

@@ -4,61 +4,84 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
 use circuit_audit::{AuditOptions, Report, audit, read_templates};
+use program::ProgramError;
 use proof::files::wtns;
 use zeroize::Zeroizing;
 
 use super::Outcome;
+use super::groth16::compute_witness;
 use crate::error::CliError;
 use crate::formats::{read_labelled_r1cs, read_names, read_witness};
 use crate::output::Output;
-use crate::{paths, statements};
+use crate::paths;
+use crate::source::{self, Source};
 
 const EXAMPLES: &str = "\
 Examples:
   zk-prove audit mixer
-  zk-prove audit --r1cs my.r1cs --wtns my.wtns --second-wtns second.wtns
+  zk-prove audit my.r1cs --input input.json --second-wtns second.wtns
+  zk-prove audit target/my.json --input Prover.toml
 
-The exit code is 0 only if every signal is proved to be unique and there are no findings.";
+The exit code is 0 only if every signal is proved to be unique and there are no findings. For Noir, it is 0 unless the audit finds a fault.";
 
 #[derive(Debug, clap::Args)]
 #[command(after_help = EXAMPLES)]
 pub(crate) struct Audit {
-    /// Name of the statement, as in `zk-prove list`; or use --r1cs
-    #[arg(required_unless_present = "r1cs")]
-    app: Option<String>,
-    /// Constraints of any circuit, a .r1cs file
-    #[arg(long, value_name = "FILE", conflicts_with = "app")]
+    #[arg(help = source::HELP, required_unless_present = "r1cs")]
+    circuit: Option<PathBuf>,
+    /// CIRCUIT as an option
+    #[arg(long, hide = true, conflicts_with = "circuit")]
     r1cs: Option<PathBuf>,
-    /// Valid witness, from which the audit searches for a second one. Use test values: findings
-    /// show them
-    #[arg(long, value_name = "FILE", requires = "r1cs")]
+    /// Valid inputs as for `prove`, from which the audit searches for a second witness. Use test
+    /// values: findings show them
+    #[arg(long, value_name = "FILE", group = "witness")]
+    input: Option<PathBuf>,
+    /// Valid witness of a .r1cs file, instead of --input
+    #[arg(long, value_name = "FILE", group = "witness")]
     wtns: Option<PathBuf>,
     /// Names of the signals, from `circom --sym`. Default: the .sym file beside the .r1cs file
-    #[arg(long, value_name = "FILE", requires = "r1cs")]
+    #[arg(long, value_name = "FILE")]
     sym: Option<PathBuf>,
     /// Write the second witness, if one is found, to this new file
-    #[arg(long, value_name = "FILE", requires = "wtns")]
+    #[arg(long, value_name = "FILE", requires = "witness")]
     second_wtns: Option<PathBuf>,
 }
 
 pub(super) fn run(arguments: &Audit, output: Output) -> Result<Outcome, CliError> {
-    let report = if let Some(path) = &arguments.r1cs {
-        of_files(path, arguments)?
-    } else {
-        let app = statements::find(arguments.app.as_deref().unwrap_or_default())?;
-        let (circuit, wires) = app.sampled()?;
-        audit(&circuit, &app.audit_options(), Some(&wires))?
+    let name = arguments.circuit.as_ref().or(arguments.r1cs.as_ref());
+    let needs_r1cs = [&arguments.wtns, &arguments.sym, &arguments.second_wtns];
+    let input = arguments.input.as_deref();
+    let report = match Source::open(name.expect("the parser requires a circuit"))? {
+        Source::R1cs(path) => audit_r1cs(&path, arguments)?,
+        _ if needs_r1cs.iter().any(|option| option.is_some()) => {
+            return Err(CliError::Misuse(
+                "--wtns, --sym and --second-wtns need a .r1cs file",
+            ));
+        }
+        Source::BuiltIn(statement) => {
+            let program = statement.program()?;
+            let example = || Ok(statement.sample().as_bytes().to_vec().into());
+            let input = input.map_or_else(example, paths::read_private)?;
+            let wires = program.witness(&input).map_err(ProgramError::Witness)?;
+            let circuit = program.circuit().expect("a statement has its circuit");
+            audit(&circuit.r1cs, &statement.audit_options(), Some(&wires))?
+        }
+        #[cfg(feature = "noir")]
+        Source::Noir(program) => return super::noir::audit::run(&program, input, output),
     };
     output.print(&report)?;
     Ok(Outcome::of(report.is_clean()))
 }
 
-fn of_files(path: &Path, arguments: &Audit) -> Result<Report, CliError> {
+fn audit_r1cs(path: &Path, arguments: &Audit) -> Result<Report, CliError> {
     if let Some(second) = &arguments.second_wtns {
         paths::refuse_existing(second)?;
     }
     let (circuit, labels) = read_labelled_r1cs(path)?;
-    let witness = arguments.wtns.as_deref().map(read_witness).transpose()?;
+    let witness = match &arguments.input {
+        Some(input) => Some(compute_witness(&source::wasm_path(path), input)?),
+        None => arguments.wtns.as_deref().map(read_witness).transpose()?,
+    };
     let mut notes = Vec::new();
     let beside = path.with_extension("sym");
     let names = match &arguments.sym {
@@ -102,8 +125,7 @@ fn of_files(path: &Path, arguments: &Audit) -> Result<Report, CliError> {
 /// Returns the template of each wire, or `None` if `sym` or the witness program that circom writes
 /// beside `r1cs` cannot be read.
 fn templates(r1cs: &Path, sym: &Path) -> Option<BTreeMap<u32, String>> {
-    let name = r1cs.file_stem()?.to_str()?;
-    let wasm = paths::map(&r1cs.with_file_name(format!("{name}_js/{name}.wasm"))).ok()?;
+    let wasm = paths::map(&source::wasm_path(r1cs)).ok()?;
     let sym = paths::map(sym).ok()?;
     let templates = circom::template_names(&wasm);
     Some(read_templates(&String::from_utf8_lossy(&sym), &templates))

@@ -1,12 +1,39 @@
 //! `browser`: serves the page that proves with any key. The server gets none of the user's files.
 
-use web::{HTML, JAVASCRIPT, ListenArgs, Origin, Request, respond};
+use std::sync::LazyLock;
+
+use ark_std::rand::rngs::OsRng;
+use mixer::Withdraw;
+use proof::circuit::{constraints, witness};
+use proof::files::{wtns, zkey};
+use proof::setup::insecure_setup;
+use proof::statement::Statement;
+use web::{BINARY, HTML, JAVASCRIPT, ListenArgs, Origin, Request, respond};
 
 use super::Outcome;
 use crate::error::CliError;
 
 const PAGE: &str = include_str!("../../../lib/runtime/browser/page/index.html");
 const SCRIPT: &str = include_str!("../../../lib/runtime/browser/page/page.js");
+
+/// The files of the page's example: a withdrawal from an imaginary mixer.
+#[derive(Default)]
+struct Example {
+    zkey: Vec<u8>,
+    wtns: Vec<u8>,
+}
+
+static EXAMPLE: LazyLock<Example> =
+    LazyLock::new(|| example().expect("the mixer's own example is valid"));
+
+fn example() -> Result<Example, Box<dyn std::error::Error>> {
+    let (public, private) = Withdraw::example(&mut OsRng);
+    let key = insecure_setup(&constraints::<Withdraw>(&public, &private)?, &mut OsRng)?;
+    let mut files = Example::default();
+    zkey::write(&key, &mut files.zkey)?;
+    wtns::write(&witness::<Withdraw>(&public, &private)?, &mut files.wtns)?;
+    Ok(files)
+}
 
 /// Serves the page until the process ends.
 pub(super) fn serve(listen: &ListenArgs) -> Result<Outcome, CliError> {
@@ -19,9 +46,11 @@ pub(super) fn serve(listen: &ListenArgs) -> Result<Outcome, CliError> {
         server.address
     ));
     let handle = move |request: &Request| match request.uri().path() {
-        _ if !Origin(&url).admits(request) => Origin(&url).refusal(),
+        _ if !Origin(&url).admits(request) => Origin(&url).refusal(request),
         "/" => respond(HTML, PAGE),
         "/page.js" => respond(JAVASCRIPT, SCRIPT),
+        "/example/mixer.zkey" => respond(BINARY, EXAMPLE.zkey.as_slice()),
+        "/example/withdrawal.wtns" => respond(BINARY, EXAMPLE.wtns.as_slice()),
         path => web::shared_file(path),
     };
     match server.serve(handle).map_err(application::Error::from)? {}

@@ -22,7 +22,7 @@ use crate::paths;
 use crate::progress::Bar;
 
 /// The result of a command that creates or verifies a file of a ceremony.
-#[derive(Serialize)]
+#[derive(Default, Serialize)]
 struct Report {
     file: PathBuf,
     contributions: usize,
@@ -49,13 +49,8 @@ impl Report {
         Self {
             file: file.to_owned(),
             contributions,
-            contribution_hash: None,
-            circuit_hash: None,
-            challenge_hash: None,
-            history: Vec::new(),
             what,
-            accepted: None,
-            reason: None,
+            ..Self::default()
         }
     }
 
@@ -129,7 +124,9 @@ fn write_new(
 fn beacon_value(beacon: &BeaconValue) -> Result<Vec<u8>, CliError> {
     match alloy_primitives::hex::decode(&beacon.value) {
         Ok(value) if !value.is_empty() => Ok(value),
-        _ => Err(CliError::BeaconValue),
+        _ => Err(CliError::Misuse(
+            "the beacon's value is not an even number of hexadecimal digits",
+        )),
     }
 }
 

@@ -9,40 +9,25 @@ use proof::key::Origin;
 use proof::r1cs::R1cs;
 use proof::{setup, solidity};
 
-use super::{Outcome, read_proof, read_public};
+use super::Outcome;
+use crate::args::keys::Solidity;
 use crate::args::{Abi, Export};
 use crate::error::CliError;
+use crate::formats::{self, read_proof, read_public};
 use crate::output::{self, Output};
-use crate::{formats, paths, statements};
+use crate::paths;
+use crate::source::Source;
 
 pub(super) fn run(what: Export, output: Output) -> Result<Outcome, CliError> {
     match what {
-        Export::Solidity {
-            key,
-            contract,
-            statement,
-            insecure,
-            abi,
-        } => {
-            let contract = contract.as_deref().unwrap_or(match abi {
-                Abi::Reverting => "Verifier",
-                Abi::Snarkjs => "Groth16Verifier",
-            });
-            output::text(&verifier_source(
-                &key,
-                abi,
-                contract,
-                statement.as_deref(),
-                insecure,
-            )?)
-        }
-        Export::Calldata { proof, public, abi } => {
-            let data =
-                solidity::calldata_as(abi.into(), &read_proof(&proof)?, &read_public(&public)?);
+        Export::Solidity(arguments) => output::text(&verifier_source(&arguments)?),
+        Export::Calldata { files, abi } => {
+            let (proof, public) = (read_proof(&files.proof)?, read_public(&files.public)?);
+            let data = solidity::calldata_as(abi.into(), &proof, &public);
             output::text(&alloy_primitives::hex::encode_prefixed(data))
         }
-        Export::R1cs { app, out } => {
-            write_r1cs(&statements::find(&app)?.sampled()?.0, &out, output)
+        Export::R1cs { circuit, out } => {
+            write_r1cs(&Source::open(&circuit)?.circuit()?.r1cs, &out, output)
         }
         Export::VerificationKey { zkey } => output::text(&json::write_verifying_key(
             &formats::read_verifying_key(&zkey)?.0,
@@ -53,13 +38,11 @@ pub(super) fn run(what: Export, output: Output) -> Result<Outcome, CliError> {
 /// Returns the verifier contract for a key file or a key directory. The contract names a ceremony
 /// as the key's origin only if the key's records or its manifest say so. The records are not
 /// verified.
-fn verifier_source(
-    path: &Path,
-    abi: Abi,
-    contract: &str,
-    statement: Option<&str>,
-    insecure: bool,
-) -> Result<String, CliError> {
+fn verifier_source(arguments: &Solidity) -> Result<String, CliError> {
+    let (circuit, path) = match Source::detect(&arguments.circuit)? {
+        Some(source) => (Some(source.circuit()?), &arguments.keys),
+        None => (None, &arguments.circuit),
+    };
     let path = &formats::key_file(path)?;
     let (key, proving) = formats::read_verifying_key(path)?;
     let digest = Digest::of(json::write_verifying_key(&key)?.as_bytes());
@@ -68,16 +51,21 @@ fn verifier_source(
         .ok();
     let manifest = manifest.filter(|manifest| manifest.verification_key == digest);
     let origin = match (&manifest, &proving) {
-        _ if insecure || proving.as_ref().is_some_and(setup::is_insecure) => Origin::Insecure,
+        _ if arguments.insecure || proving.as_ref().is_some_and(setup::is_insecure) => {
+            Origin::Insecure
+        }
         (Some(manifest), _) => manifest.origin,
         (None, Some(_)) => Origin::Ceremony,
         (None, None) => Origin::Unknown,
     };
     let mut inputs = manifest.as_ref().map(|it| it.public_inputs.clone());
-    if let Some(statement) = statement {
-        let circuit = statements::find(statement)?.circuit()?;
+    if let Some(circuit) = circuit {
         if let Some(proving) = proving.as_ref().filter(|_| manifest.is_none()) {
             circuit.check_key(proving, path)?;
+        }
+        if circuit.public_inputs.len() != key.public() {
+            let problem = "the key has other public inputs than the circuit: check --keys";
+            return Err(application::Error::file(path)(problem).into());
         }
         if let Some(manifest) = manifest.filter(|it| it.circuit != circuit.r1cs.digest()) {
             return Err(CliError::OtherStatement {
@@ -88,55 +76,49 @@ fn verifier_source(
         }
         inputs = Some(circuit.public_inputs);
     }
+    let contract = arguments
+        .contract
+        .as_deref()
+        .unwrap_or(match arguments.abi {
+            Abi::Reverting => "Verifier",
+            Abi::Snarkjs => "Groth16Verifier",
+        });
     let export = |names: Vec<String>| {
         let names: Vec<&str> = names.iter().map(String::as_str).collect();
-        solidity::export_as(abi.into(), &key, origin, contract, &names)
+        solidity::export_as(arguments.abi.into(), &key, origin, contract, &names)
     };
-    let identifier = |input: &ManifestInput| input.name.replace(['[', '.'], "_").replace(']', "");
     let named = export(inputs.iter().flatten().map(identifier).collect());
     // Number the inputs if their names are unknown, or are not allowed in Solidity.
     let numbered = |_| export((0..key.public()).map(|at| format!("input{at}")).collect());
-    let source = match statement {
-        Some(_) => named?,
-        None => named.or_else(numbered)?,
-    };
-    Ok(with_warning(origin, source))
-}
-
-/// Puts a warning before the source of a verifier contract if its key is insecure.
-pub(super) fn with_warning(origin: Origin, source: String) -> String {
-    match origin {
+    let source = named.or_else(numbered)?;
+    Ok(match origin {
         Origin::Insecure => format!(
             "// WARNING: the key of this contract is insecure. Its creator can forge proofs.\n{source}"
         ),
         Origin::Ceremony | Origin::Unknown => source,
-    }
+    })
+}
+
+/// Turns a name such as `return.path[2]` into `returned_path_2`.
+fn identifier(input: &ManifestInput) -> String {
+    let parts = input
+        .name
+        .split(['.', '[', ']'])
+        .filter(|part| !part.is_empty());
+    let parts = parts.map(|part| if part == "return" { "returned" } else { part });
+    Vec::from_iter(parts).join("_")
 }
 
 /// Writes constraints into a new .r1cs file.
-pub(super) fn write_r1cs(circuit: &R1cs, out: &Path, output: Output) -> Result<Outcome, CliError> {
+fn write_r1cs(circuit: &R1cs, out: &Path, output: Output) -> Result<Outcome, CliError> {
     paths::refuse_existing(out)?;
     paths::write_with(out, |file| {
         r1cs::write(circuit, &r1cs::Labels::identity(circuit), file)
             .map_err(CliError::io("write", out))
     })?;
-    output.print(&Constraints {
-        file: out.display().to_string(),
-        constraints: circuit.constraints(),
-        wires: circuit.wires,
-    })
-}
-
-#[derive(serde::Serialize)]
-struct Constraints {
-    file: String,
-    constraints: usize,
-    wires: u32,
-}
-
-impl std::fmt::Display for Constraints {
-    fn fmt(&self, out: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        let (file, constraints, wires) = (&self.file, self.constraints, self.wires);
-        write!(out, "{file}: {constraints} constraints, {wires} wires")
-    }
+    let (file, constraints, wires) = (out.to_string_lossy(), circuit.constraints(), circuit.wires);
+    output.report(
+        &format!("{file}: {constraints} constraints, {wires} wires"),
+        &serde_json::json!({ "file": file, "constraints": constraints, "wires": wires }),
+    )
 }

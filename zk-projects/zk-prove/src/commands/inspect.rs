@@ -1,4 +1,4 @@
-//! `inspect`: shows the content of a file.
+//! `inspect`: describes a circuit or a file.
 
 use std::fmt;
 use std::path::Path;
@@ -18,7 +18,8 @@ use serde::Serialize;
 use super::Outcome;
 use crate::error::CliError;
 use crate::output::Output;
-use crate::paths;
+use crate::statements::{self, BuiltIn};
+use crate::{paths, source};
 
 /// The content of a file, in the order in which it is shown.
 #[derive(Serialize)]
@@ -147,9 +148,39 @@ fn write_lines(text: &str, out: &mut fmt::Formatter<'_>) -> fmt::Result {
         .try_for_each(|line| writeln!(out, "    {line}"))
 }
 
-pub(super) fn run(file: &Path, output: Output) -> Result<Outcome, CliError> {
-    let bytes = paths::map(file)?;
-    output.print(&contents(file, &bytes)?)
+pub(super) fn run(argument: Option<&Path>, output: Output) -> Result<Outcome, CliError> {
+    let Some(argument) = argument else {
+        let row = |it: &dyn BuiltIn| {
+            let json = serde_json::json!({ "name": it.name(), "about": it.about() });
+            (format!("{:<14} {}\n", it.name(), it.about()), json)
+        };
+        let (text, json): (String, Vec<_>) = statements::all().map(row).unzip();
+        return output.report(&text, &json.into());
+    };
+    match source::Source::detect(argument)? {
+        Some(source::Source::BuiltIn(statement)) => describe_statement(statement, output),
+        #[cfg(feature = "noir")]
+        Some(source::Source::Noir(program)) => super::noir::inspect::run(&program, output),
+        _ => output.print(&contents(argument, &paths::map(argument)?)?),
+    }
+}
+
+fn describe_statement(statement: &dyn BuiltIn, output: Output) -> Result<Outcome, CliError> {
+    let (name, about, inputs) = (
+        statement.name(),
+        statement.about(),
+        statement.public_inputs(),
+    );
+    let constraints = statement.circuit()?.r1cs.constraints();
+    let mut text = format!("{name}: {about}\n  constraints: {constraints}\n  public inputs:\n");
+    for input in inputs {
+        let (name, range, by) = (input.name, input.range, input.chosen_by);
+        text += &format!("    {name} ({range}), chosen by {by}\n");
+    }
+    let json = serde_json::json!({
+        "name": name, "about": about, "constraints": constraints, "public_inputs": inputs,
+    });
+    output.report(&text, &json)
 }
 
 fn contents(file: &Path, bytes: &[u8]) -> Result<Contents, CliError> {

@@ -1,11 +1,11 @@
 //! `new`: creates a project for the user's own statement, from the files in `template/`.
 
-use std::fmt;
 use std::path::{Path, PathBuf};
 
-use serde::Serialize;
+use clap::Subcommand;
 
 use super::Outcome;
+use crate::args::Command;
 use crate::error::CliError;
 use crate::output::Output;
 use crate::paths;
@@ -69,31 +69,18 @@ fn parse_name(text: &str) -> Result<String, &'static str> {
     }
 }
 
-#[derive(Serialize)]
-struct Created<'a> {
-    directory: &'a str,
-}
-
-impl fmt::Display for Created<'_> {
-    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let name = self.directory;
-        writeln!(
-            out,
-            "Created {name}. {name}/README.md says what to change. Try it first:"
-        )?;
-        writeln!(out, "  cd {name} && cargo test && cargo run -- demo")
-    }
-}
-
 /// Creates the project in a new directory.
 pub(super) fn run(arguments: &Arguments, output: Output) -> Result<Outcome, CliError> {
     let (name, project) = (&arguments.name, Path::new(&arguments.name));
     paths::refuse_existing(project)?;
     let sources = find_sources(arguments.sources.as_deref())?;
     let read = |path: PathBuf| application::read(&sources.join(path));
-    if read("Cargo.lock".into())?.contains(&format!("name = \"{name}\"\n")) {
+    if Command::has_subcommand(name)
+        || ["help", "completions"].contains(&&**name)
+        || read("Cargo.lock".into())?.contains(&format!("name = \"{name}\"\n"))
+    {
         return Err(application::Error::new(format!(
-            "the project uses a crate with the name `{name}`: choose another name"
+            "the project uses a crate or command with the name `{name}`: choose another name"
         ))
         .into());
     }
@@ -115,7 +102,10 @@ pub(super) fn run(arguments: &Arguments, output: Output) -> Result<Outcome, CliE
         paths::create_dir(path.parent().unwrap_or(project))?;
         paths::write(&path, text.as_bytes())?;
     }
-    output.print(&Created { directory: name })
+    let text = format!(
+        "Created {name}. {name}/README.md says what to change. Try it first:\n  cd {name} && cargo test && cargo run -- demo"
+    );
+    output.report(&text, &serde_json::json!({ "directory": name }))
 }
 
 /// Returns the absolute path of the sources of keyproof.

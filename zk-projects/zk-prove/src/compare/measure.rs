@@ -3,18 +3,16 @@
 use std::fmt::Display;
 use std::fs::{self, File};
 use std::io;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::process::Command;
 use std::thread;
 use std::time::{Duration, Instant};
 
-use alloy_primitives::{Address, U256};
 use program::KeyDirectory;
 use proof::files::json;
 use proof::solidity;
 use serde::Serialize;
 use serde_json::Value;
-use smart_contracts::chain::{Block, Chain};
 use tempfile::TempDir;
 
 use super::systems::{Contract, System};
@@ -25,7 +23,6 @@ use crate::paths;
 const REPEAT_FOR: Duration = Duration::from_secs(10);
 /// Time between two readings of a process's peak memory.
 const POLL: Duration = Duration::from_millis(2);
-const SENDER: Address = Address::repeat_byte(1);
 
 /// The costs of one system. A value is `None` if it was not measured.
 #[derive(Debug, Default, Serialize)]
@@ -76,8 +73,7 @@ pub(super) struct Runner<'a> {
 
 impl<'a> Runner<'a> {
     pub(super) fn new(system: &'a System, runs: u32) -> Result<Self, CliError> {
-        let directory =
-            tempfile::tempdir().map_err(CliError::io("create", Path::new("a directory")))?;
+        let directory = paths::temporary_directory()?;
         secrets::write_new(&directory.path().join("input"), system.input.as_bytes())?;
         paths::write(&directory.path().join("program.json"), system.compiled)?;
         Ok(Self {
@@ -161,19 +157,8 @@ impl<'a> Runner<'a> {
         // Uncompressed points: alpha and one for each input in G1; beta, gamma and delta in G2.
         costs.verifying_key_bytes = Some((64 * (1 + verifier.key().ic.len()) + 3 * 128) as f64);
 
-        let block = Block {
-            number: 1,
-            timestamp: 1,
-        };
-        let mut chain = Chain::new(1, block);
-        let code = smart_contracts::verifier::creation_code(verifier.key(), manifest.origin);
-        let code = code.map_err(|error| self.failure(error))?;
-        let deployed = chain.deploy(SENDER, &code, &[]);
-        let address = deployed.map_err(|error| self.failure(error))?.created;
-        let calldata = solidity::calldata(&proof, &public).into();
-        let receipt = chain.send(SENDER, address, U256::ZERO, calldata);
-        costs.gas = Some(receipt.map_err(|error| self.failure(error))?.gas as f64);
-        costs.contract_bytes = Some(chain.code(address).len() as f64);
+        let (gas, bytes) = crate::demo::call_verifier(verifier.key(), &proof, &public)?;
+        (costs.gas, costs.contract_bytes) = (Some(gas as f64), Some(bytes as f64));
         Ok(())
     }
 
@@ -221,7 +206,6 @@ impl<'a> Runner<'a> {
         let [result, errors] = ["result", "errors"].map(|name| self.path(name));
         let (began, processor_before) = (Instant::now(), children_processor_ms());
         let mut child = Command::new(&self.system.program)
-            .args(self.system.group.split_whitespace())
             .args(arguments.split_whitespace())
             .arg("--json")
             .current_dir(self.directory.path())

@@ -22,11 +22,11 @@ use systems::System;
 pub(crate) const EXAMPLES: &str = "\
 Examples:
   zk-prove compare                               # writes comparison.html
-  zk-prove compare --leaves 1,10 --out costs.md  # writes costs.md and plots/systems-*.svg
+  zk-prove compare --leaves 1,10 --out costs.md  # also plots/systems-*.svg
 
 To include Noir, Halo2, folding and the zkVM, run these commands in the repository first:
   cargo build --release --bin zk-prove --features noir
-  cargo build --release --manifest-path zk-projects/systems/Cargo.toml
+  cargo build --release -p zk-prove-halo2 -p zk-prove-fold
   (cd zk-projects/systems/zkvm && cargo build --release)";
 
 #[derive(Debug, Args)]

@@ -9,7 +9,7 @@ pub(super) const PLOTS: &str = "plots";
 
 const TITLE: &str = "Proof systems compared";
 
-const STATEMENT: &str = "Groth16, Noir and Halo2 prove the statement `merkle-proof` for the same random input: a member of a tree with 2^32 \
+const STATEMENT: &str = "Groth16, Noir and Halo2 prove the statement `merkle` for the same random input: a member of a tree with 2^32 \
     leaves sends a message without showing which member it is. Nova proves another statement about the same tree: a list of new leaves \
     leads from one root to another. Each of its leaves needs two paths, which is twice the work of a membership proof. \
     RISC Zero proves a much smaller statement: the prover knows 32 bytes with a certain SHA-256 digest. The tree's hash function, \

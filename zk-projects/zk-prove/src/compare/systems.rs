@@ -8,10 +8,10 @@ use ark_std::rand::rngs::OsRng;
 use serde::Serialize;
 
 use crate::error::CliError;
-use crate::outside;
+use crate::external;
 
 /// The statement that the systems prove.
-pub(super) const STATEMENT: &str = "merkle-proof";
+pub(super) const STATEMENT: &str = "merkle";
 
 /// The way in which a system's proofs are verified on a chain.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -34,9 +34,6 @@ pub(super) struct System {
     pub(super) lines: usize,
     #[serde(skip)]
     pub(super) program: PathBuf,
-    /// Argument before `setup`, `prove` and `verify`.
-    #[serde(skip)]
-    pub(super) group: &'static str,
     /// Content of the file `program.json`, for a system that reads a compiled program.
     #[serde(skip)]
     pub(super) compiled: &'static [u8],
@@ -66,7 +63,7 @@ pub(super) fn built(input: &str, leaves: &[u32]) -> Result<(Vec<System>, Vec<Str
     #[cfg(not(feature = "noir"))]
     missing.push(CliError::WithoutNoir.to_string());
     let mut find = |command| {
-        let found = outside::find(command);
+        let found = external::find(command);
         found.map_err(|error| missing.push(error.to_string())).ok()
     };
     systems.extend(find("halo2").map(|program| halo2(program, input)));
@@ -84,7 +81,6 @@ fn groth16(program: PathBuf, input: &str) -> System {
         library: "this toolkit",
         lines: lines(include_str!("../../../merkle-proof/src/circuit.rs")),
         program,
-        group: "",
         compiled: &[],
         statement: STATEMENT,
         input_option: "--input",
@@ -106,7 +102,6 @@ fn noir(program: PathBuf, input: &str) -> System {
         lines: lines(include_str!(
             "../../../lib/frontends/noir/samples/membership.nr"
         )),
-        group: "noir",
         compiled: noir::samples::MEMBERSHIP,
         statement: "program.json",
         input: serde_json::Value::Object(fields.flatten().collect()).to_string(),
@@ -122,7 +117,6 @@ fn halo2(program: PathBuf, input: &str) -> System {
         lines: lines(include_str!("../../../systems/halo2/src/circuit.rs"))
             + lines(include_str!("../../../systems/halo2/src/layout.rs")),
         program,
-        group: "",
         compiled: &[],
         statement: "",
         input_option: "--input",
@@ -143,7 +137,6 @@ fn folding(program: PathBuf, count: u32) -> System {
         library: "nova-snark",
         lines: lines(include_str!("../../../systems/folding/src/step.rs")),
         program,
-        group: "",
         compiled: &[],
         statement: "",
         input_option: "--leaves",
@@ -162,7 +155,6 @@ fn zkvm(program: PathBuf) -> System {
             "../../../systems/zkvm/guest/src/bin/preimage.rs"
         )),
         program,
-        group: "",
         compiled: &[],
         statement: "preimage",
         input_option: "--input",

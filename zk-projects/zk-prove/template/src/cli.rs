@@ -1,12 +1,11 @@
-//! The command `bounty`, which runs the contract on a local chain.
+//! The command `my-statement`, which runs the contract on a local chain.
 
-use std::fmt;
 use std::path::{Path, PathBuf};
 
 use alloy_primitives::{Address, U256};
 use application::{
-    Application, CheckedKeyCache, DemoReport, Devnet, DevnetArgs, Error, LoadedProver, OPERATOR,
-    Report, Result, TimedProof, parse_address, read_secret_text,
+    Amount, Application, DemoReport, Devnet, DevnetArgs, Error, LoadedProver, OPERATOR, Report,
+    Result, TimedProof, abbreviate, json, parse_address, read_secret_text,
 };
 use ark_bn254::Fr;
 use ark_std::UniformRand;
@@ -14,7 +13,6 @@ use ark_std::rand::rngs::OsRng;
 use clap::{ArgMatches, CommandFactory, FromArgMatches, Parser};
 use gadgets::context::{self, abi_encode_address, abi_encode_uint};
 use gadgets::poseidon::hash;
-use serde::Serialize;
 use smart_contracts::contracts::Artifact;
 use smart_contracts::words::{proof_argument, word};
 use zeroize::Zeroizing;
@@ -26,12 +24,14 @@ const CONTRACT: Artifact =
     Artifact::new(include_str!("../../../../smart-contracts/out/Bounty.json"));
 
 /// The reward in wei: one ether.
-const REWARD: u128 = 1_000_000_000_000_000_000;
+const REWARD: u128 = Amount::whole(1).0;
 
 /// Offer a reward for a secret, or claim it without showing the secret
 #[derive(Parser)]
-#[command(name = "bounty")]
+#[command(name = "my-statement")]
 enum Command {
+    /// Create a development key, and deploy the contract. The first use does this too
+    Deploy(DevnetArgs),
     /// Create a secret, and offer one ether for it
     Offer {
         #[command(flatten)]
@@ -53,17 +53,10 @@ enum Command {
     },
 }
 
-/// The result of a command. With `--json`, it is printed as JSON.
-#[derive(Serialize)]
-struct Done {
-    action: &'static str,
-    gas: u64,
-}
-
-impl fmt::Display for Done {
-    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(out, "{} 1 ether ({} gas)", self.action, self.gas)
-    }
+/// Returns the result of a command, as text and for `--json`.
+fn report(action: &str, gas: u64) -> Report {
+    let text = format!("{action} 1 ether ({gas} gas)");
+    Report::from_parts(text, &json!({ "action": action, "gas": gas }))
 }
 
 pub(crate) struct App;
@@ -73,15 +66,18 @@ impl Application for App {
         Command::command()
     }
 
-    fn run(&self, arguments: &ArgMatches, checked_keys: CheckedKeyCache) -> Result<Report> {
+    fn run(&self, arguments: &ArgMatches) -> Result<Report> {
         match Command::from_arg_matches(arguments)? {
-            Command::Offer { place, secret } => place.run(checked_keys, |devnet| {
-                Report::new(&Contract::open(devnet)?.offer(&secret)?)
-            }),
-            Command::Claim { place, secret, to } => place.run(checked_keys, |devnet| {
+            Command::Deploy(place) => {
+                place.run(|devnet| Ok(Report::deployed(Contract::open(devnet)?.address)))
+            }
+            Command::Offer { place, secret } => {
+                place.run(|devnet| Ok(report("Offered", Contract::open(devnet)?.offer(&secret)?)))
+            }
+            Command::Claim { place, secret, to } => place.run(|devnet| {
                 let mut contract = Contract::open(devnet)?;
                 let proved = contract.prove(&secret, to)?;
-                Report::new(&contract.claim(&proved, to)?)
+                Ok(report("Claimed", contract.claim(&proved, to)?))
             }),
         }
     }
@@ -89,23 +85,20 @@ impl Application for App {
     fn demo(&self, devnet: &mut Devnet, directory: &Path) -> Result<DemoReport> {
         let mut contract = Contract::open(devnet)?;
         let (secret, to) = (directory.join("secret"), Address::repeat_byte(0xb0));
-        let offered = contract.offer(&secret)?;
+        contract.offer(&secret)?;
         let proved = contract.prove(&secret, to)?;
-        let mut report = DemoReport::new(&contract.prover, &proved)?;
-        let stolen = contract.claim(&proved, Address::repeat_byte(0xee));
-        let claimed = contract.claim(&proved, to)?;
-        let again = contract.claim(&proved, to);
-        report.accepted = contract.devnet.chain().balance(to) == U256::from(REWARD);
-        report.attack("send a copied proof with another recipient", &stolen);
-        report.attack("claim the reward twice", &again);
-        report.gas("offer", offered.gas);
-        report.gas("claim", claimed.gas);
-        Ok(report)
+        Ok(DemoReport {
+            story: "Ann claims a reward of 1 ether for the secret behind a hash.".into(),
+            hidden: "Ann hides the secret.",
+            chain_sees: format!("the hash {}", abbreviate(proved.public[0])),
+            cost: proved.cost(contract.claim(&proved, to)?),
+            next: "my-statement offer --secret my.secret",
+        })
     }
 }
 
 /// The deployed contract, with the key for its proofs.
-struct Contract<'d> {
+pub(super) struct Contract<'d> {
     devnet: &'d mut Devnet,
     prover: LoadedProver<Preimage>,
     address: Address,
@@ -114,7 +107,7 @@ struct Contract<'d> {
 impl<'d> Contract<'d> {
     /// Opens the contract. The first call creates an insecure key, and deploys its verifier and the
     /// contract.
-    fn open(devnet: &'d mut Devnet) -> Result<Self> {
+    pub(super) fn open(devnet: &'d mut Devnet) -> Result<Self> {
         let prover = devnet.load_prover()?;
         let verifier = devnet.verifier(&prover)?;
         let address = devnet.contract("bounty", CONTRACT, &(verifier,))?;
@@ -127,7 +120,7 @@ impl<'d> Contract<'d> {
 
     /// Saves a new secret before it sends the reward, so that the reward is not lost if the program
     /// stops.
-    fn offer(&mut self, file: &Path) -> Result<Done> {
+    pub(super) fn offer(&mut self, file: &Path) -> Result<u64> {
         let secret = Zeroizing::new(Fr::rand(&mut OsRng));
         application::write_secret(file, &Zeroizing::new(secret.to_string()))?;
         let call = Bounty::offerCall {
@@ -136,13 +129,10 @@ impl<'d> Contract<'d> {
         let receipt = self
             .devnet
             .submit(OPERATOR, self.address, U256::from(REWARD), &call)?;
-        Ok(Done {
-            action: "Offered",
-            gas: receipt.gas,
-        })
+        Ok(receipt.gas)
     }
 
-    fn prove(&self, file: &Path, recipient: Address) -> Result<TimedProof> {
+    pub(super) fn prove(&self, file: &Path, recipient: Address) -> Result<TimedProof> {
         let secret = proof::field_text::parse(read_secret_text(file)?.trim());
         let private = Private {
             secret: secret.map_err(Error::file(file))?,
@@ -159,18 +149,12 @@ impl<'d> Contract<'d> {
         self.prover.prove(&public, &private)
     }
 
-    fn claim(&mut self, proved: &TimedProof, recipient: Address) -> Result<Done> {
+    pub(super) fn claim(&mut self, proved: &TimedProof, recipient: Address) -> Result<u64> {
         let call = Bounty::claimCall {
             proof: proof_argument(&proved.proof),
             hash: word(proved.public[0]),
             recipient,
         };
-        let receipt = self
-            .devnet
-            .submit(OPERATOR, self.address, U256::ZERO, &call)?;
-        Ok(Done {
-            action: "Claimed",
-            gas: receipt.gas,
-        })
+        self.devnet.send(self.address, &call)
     }
 }

@@ -45,8 +45,8 @@ impl Statement for Preimage {
     const NAME: &'static str = "my-statement";
 
     const PUBLIC_INPUTS: &'static [PublicInput] = &[
-        PublicInput::of_field("hash", "the account that offers the reward"),
-        PublicInput::of_field("context", "the contract, from the call"),
+        PublicInput::field_element("hash", "the account that offers the reward"),
+        PublicInput::field_element("context", "the contract, from the call"),
     ];
 
     type Public = Public;

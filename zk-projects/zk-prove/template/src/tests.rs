@@ -1,8 +1,10 @@
 //! Tests that try to cheat with the circuit and with the contract.
 
-use application::{CheckedKeyCache, Devnet};
+use alloy_primitives::Address;
+use application::{Amount, CheckedKeyCache, Devnet, ErrorKind};
 
 use super::APPLICATIONS;
+use super::cli::Contract;
 use super::statement::Preimage;
 
 // If you change the circuit, `circuit_still_fits_existing_keys` prints the new number and digest.
@@ -14,11 +16,6 @@ testkit::statement_tests! {
 }
 
 #[test]
-fn no_constraint_is_redundant() {
-    testkit::no_constraint_is_redundant::<Preimage>();
-}
-
-#[test]
 fn every_changed_private_input_is_refused() {
     testkit::changed_private_inputs_are_refused::<Preimage>(0, &[]);
 }
@@ -27,9 +24,22 @@ fn every_changed_private_input_is_refused() {
 fn contract_accepts_the_proof_and_refuses_the_attacks() {
     let directory = tempfile::tempdir().unwrap();
     let mut devnet = Devnet::open(directory.path(), CheckedKeyCache::disabled(), None).unwrap();
-    let report = APPLICATIONS[0]
-        .0
-        .demo(&mut devnet, directory.path())
-        .unwrap();
-    assert!(report.is_as_expected(), "{report:#?}");
+    let mut contract = Contract::open(&mut devnet).unwrap();
+    let secret = directory.path().join("secret");
+    let [ann, thief] = [0xb0, 0xee].map(Address::repeat_byte);
+    contract.offer(&secret).unwrap();
+    let proved = contract.prove(&secret, ann).unwrap();
+    let mut claim = |to| contract.claim(&proved, to).map_err(|error| error.kind());
+    assert_eq!(claim(thief), Err(ErrorKind::Rejected), "a copied proof");
+    claim(ann).unwrap();
+    assert_eq!(claim(ann), Err(ErrorKind::Rejected), "a second claim");
+    assert_eq!(devnet.chain().balance(ann).to::<u128>(), Amount::whole(1).0);
+}
+
+#[test]
+fn demo_runs() {
+    let directory = tempfile::tempdir().unwrap();
+    let mut devnet = Devnet::open(directory.path(), CheckedKeyCache::disabled(), None).unwrap();
+    let application = APPLICATIONS[0].0;
+    application.demo(&mut devnet, directory.path()).unwrap();
 }

@@ -6,9 +6,9 @@ use std::process::Command;
 
 use tempfile::TempDir;
 
-use crate::{command_in, done, ends_with, json};
+use crate::{command_in, done, ends_with, json, write_private};
 
-const PROVE: &str = "groth16 prove --wasm circuit.wasm --input input.json --keys keys";
+const PROVE: &str = "prove circuit.r1cs --input input.json";
 
 /// Returns a directory with a compiled circuit, an input, and snarkjs' keys and proof for them.
 fn circuit_files() -> TempDir {
@@ -17,6 +17,8 @@ fn circuit_files() -> TempDir {
     for file in fs::read_dir(golden).unwrap().map(Result::unwrap) {
         fs::copy(file.path(), place.path().join(file.file_name())).unwrap();
     }
+    let input = place.path().join("input.json");
+    write_private(&input, &fs::read_to_string(&input).unwrap());
     place
 }
 
@@ -24,14 +26,15 @@ fn circuit_files() -> TempDir {
 fn own_circuit_is_proved_with_two_commands() {
     let place = circuit_files();
     let at = place.path();
-    assert!(done(at, "setup --r1cs circuit.r1cs --out keys").contains("insecure"));
-    assert!(done(at, &format!("{PROVE} --out proof")).contains("insecure"));
+    assert!(done(at, "setup circuit.r1cs").contains("insecure"));
+    assert!(done(at, PROVE).contains("insecure"));
     let read = |name| fs::read_to_string(at.join(name)).unwrap();
     assert_eq!(read("proof/public.json"), read("public.json"));
     let verify = "verify --keys keys --public public.json --json --proof";
     let verdict = json(&done(at, &format!("{verify} proof/proof.json")));
     assert_eq!(verdict["key"], "demo");
     done(at, "groth16 verify keys public.json proof/proof.json");
+    done(at, "demo circuit.r1cs --input input.json");
     // This proof was created with another key.
     ends_with(1, at, &format!("{verify} proof.json"));
 }
@@ -44,16 +47,15 @@ fn names_come_from_the_sym_file() {
     fs::rename(at.join("circuit.wasm"), at.join("circuit_js/circuit.wasm")).unwrap();
     let sym = "1,1,1,main.total\n2,2,1,main.tag\n3,3,1,main.price\n4,4,1,main.amount\n";
     fs::write(at.join("circuit.sym"), sym).unwrap();
-    done(at, "setup --r1cs circuit.r1cs --out keys");
-    let prove = PROVE.replace("circuit.wasm", "circuit_js/circuit.wasm");
-    assert!(done(at, &prove).contains("  tag = "));
+    done(at, "setup circuit.r1cs");
+    assert!(done(at, PROVE).contains("  tag = "));
     assert!(done(at, "export solidity keys").contains("uint256 total, uint256 tag"));
     fs::write(at.join("input.json"), r#"{"price": 1}"#).unwrap();
-    let said = ends_with(1, at, &prove);
+    let said = ends_with(1, at, PROVE);
     assert!(said.contains("inputs are missing: tag, amount"), "{said}");
 
     fs::write(at.join("circuit.sym"), sym.replace("tag", "address")).unwrap();
-    done(at, "setup --r1cs circuit.r1cs --out reserved");
+    done(at, "setup circuit.r1cs --out reserved");
     assert!(done(at, "export solidity reserved").contains("uint256 input0, uint256 input1"));
 }
 
@@ -61,7 +63,7 @@ fn names_come_from_the_sym_file() {
 fn closed_output_does_not_change_the_verdict() {
     let place = circuit_files();
     let at = place.path();
-    done(at, "setup --r1cs circuit.r1cs --out keys");
+    done(at, "setup circuit.r1cs");
     for (key, code) in [("verification_key.json", 0), ("keys", 1)] {
         let (_, closed) = std::io::pipe().unwrap();
         let mut verify = command_in(at, &format!("groth16 verify {key} public.json proof.json"));
@@ -73,7 +75,7 @@ fn closed_output_does_not_change_the_verdict() {
 fn replaced_key_in_a_key_directory_is_refused() {
     let place = circuit_files();
     let at = place.path();
-    done(at, "setup --r1cs circuit.r1cs --out keys");
+    done(at, "setup circuit.r1cs");
     let name = "verification_key.json";
     fs::copy(at.join(name), at.join("keys").join(name)).unwrap();
     ends_with(1, at, "groth16 verify keys public.json proof.json");
@@ -81,75 +83,43 @@ fn replaced_key_in_a_key_directory_is_refused() {
 }
 
 #[test]
-fn other_circuit_with_the_name_of_a_statement_is_not_exported() {
+fn key_of_snarkjs_needs_a_contribution_and_its_own_powers() {
     let place = circuit_files();
-    let at = place.path();
-    fs::rename(at.join("circuit.r1cs"), at.join("password-verifier.r1cs")).unwrap();
-    done(at, "setup --r1cs password-verifier.r1cs --out keys");
-    let said = ends_with(1, at, "export solidity keys --statement password-verifier");
-    assert!(said.contains("other constraints"), "{said}");
-}
-
-#[test]
-fn key_of_snarkjs_proves_from_an_input_file() {
-    let place = circuit_files();
-    let at = place.path();
-    done(
-        at,
-        "groth16 prove --wasm circuit.wasm --input input.json final.zkey --out proof",
-    );
-    done(
-        at,
-        "groth16 verify verification_key.json public.json proof/proof.json",
-    );
-}
-
-#[test]
-fn prove_needs_exactly_one_key_and_one_witness() {
-    let place = circuit_files();
-    for arguments in [
-        "final.zkey",
-        "--keys keys",
-        "--keys keys witness.wtns",
-        "--wasm circuit.wasm --input input.json",
-        "--wasm circuit.wasm final.zkey",
-        "--wasm circuit.wasm --input input.json --keys keys final.zkey",
-        "--wasm circuit.wasm --input input.json final.zkey witness.wtns",
+    for (code, command) in [
+        (
+            0,
+            "groth16 prove final.zkey --wasm circuit.wasm --input input.json",
+        ),
+        (0, "groth16 verify final.zkey public.json proof.json"),
+        (2, "groth16 prove final.zkey"),
+        (1, "groth16 prove fresh.zkey witness.wtns"),
+        (0, "ptau new 5 0.ptau"),
+        (1, "ptau new 5 0.ptau"),
+        (0, "ptau contribute 0.ptau 1.ptau"),
+        (0, "ptau prepare 1.ptau other.ptau"),
+        (1, "zkey verify circuit.r1cs other.ptau final.zkey"),
     ] {
-        ends_with(2, place.path(), &format!("groth16 prove {arguments}"));
+        ends_with(code, place.path(), command);
     }
+    assert!(done(place.path(), "inspect fresh.zkey").contains("WARNING"));
 }
 
 #[test]
 fn file_of_the_wrong_kind_is_named_with_a_remedy() {
     let place = circuit_files();
     for (command, remedy) in [
-        (
-            "setup --r1cs circuit.circom --out keys",
-            "circom circuit.circom --r1cs",
-        ),
-        (
-            "groth16 witness circuit.circom input.json out",
-            "circom circuit.circom --r1cs",
-        ),
+        ("setup circuit.circom", "circom circuit.circom --r1cs"),
         (
             "groth16 verify final.zkey proof.json public.json",
             "swapped",
         ),
-        ("export calldata public.json proof.json", "swapped"),
         (
             "groth16 prove circuit.r1cs witness.wtns",
-            "setup --r1cs circuit.r1cs",
+            "setup circuit.r1cs",
         ),
         ("groth16 prove final.zkey input.json", "--input input.json"),
-        (
-            "verify --keys final.zkey --proof proof.json --public public.json",
-            "pass the directory",
-        ),
-        (
-            "audit --r1cs circuit.circom",
-            "circom circuit.circom --r1cs",
-        ),
+        ("verify --keys final.zkey", "pass the directory"),
+        ("audit circuit.circom", "circom circuit.circom --r1cs"),
         ("ptau verify final.zkey", "contains a proving key"),
     ] {
         let said = ends_with(1, place.path(), command);
@@ -181,7 +151,7 @@ fn origin(at: &Path, key: &str) -> String {
 fn contract_claims_a_ceremony_only_if_the_key_shows_one() {
     let place = circuit_files();
     let at = place.path();
-    done(at, "setup --r1cs circuit.r1cs --out keys");
+    done(at, "setup circuit.r1cs");
     done(at, "zkey contribute keys/circuit.zkey more.zkey");
     done(
         at,
@@ -207,14 +177,11 @@ fn contract_claims_a_ceremony_only_if_the_key_shows_one() {
 fn key_is_not_exported_with_the_names_of_another_statement() {
     let place = circuit_files();
     let at = place.path();
-    done(at, "setup --r1cs circuit.r1cs --out keys");
-    // Both circuits have two public inputs.
+    fs::rename(at.join("circuit.r1cs"), at.join("password.r1cs")).unwrap();
+    done(at, "setup password.r1cs");
+    // Both circuits have the same name, and two public inputs.
     for key in ["keys", "final.zkey"] {
-        ends_with(
-            1,
-            at,
-            &format!("export solidity {key} --statement password-verifier"),
-        );
+        ends_with(1, at, &format!("export solidity password --keys {key}"));
     }
 }
 

@@ -16,7 +16,7 @@ fn mixer_sends_a_proof_that_prove_has_created() {
     let place = TempDir::new().unwrap();
     let at = place.path();
     done(at, "mixer deposit --note note");
-    let payment = format!("--to {ACCOUNT} --relayer {ACCOUNT} --fee 5");
+    let payment = format!("--to {ACCOUNT} --relayer {ACCOUNT} --fee 0.01");
     let input = done(at, &format!("mixer input --note note {payment}"));
     write_private(&at.join("input.json"), &input);
     done(
@@ -31,6 +31,7 @@ fn mixer_sends_a_proof_that_prove_has_created() {
     assert!(said.contains("another recipient, relayer, fee"), "{said}");
     let send = format!("mixer withdraw --proof proof {payment}");
     let said = done(at, &send);
+    assert!(said.contains("Paid 0.99 ether"), "{said}");
     assert!(said.contains("everyone can see which deposit"), "{said}");
     assert!(ends_with(1, at, &send).contains("already withdrawn, to 0x"));
 
@@ -88,7 +89,7 @@ fn program_that_writes_to_the_store_cannot_add_a_member() {
         "merkle signal --secret intruder --scope a --message b",
     );
     assert!(
-        done(at, "merkle signal --secret ann --scope a --message b").contains("one of 1 members")
+        done(at, "merkle signal --secret ann --scope a --message b").contains("One of 1 members")
     );
 }
 
@@ -96,7 +97,7 @@ fn program_that_writes_to_the_store_cannot_add_a_member() {
 fn nothing_is_deposited_if_key_or_chain_do_not_fit() {
     let place = TempDir::new().unwrap();
     let at = place.path();
-    done(at, "merkle add --leaves /dev/null");
+    done(at, "password deploy");
     let keys = at.join("zk-devnet/keys/mixer");
     fs::create_dir(&keys).unwrap();
     fs::write(keys.join("mixer.zkey"), "of a ceremony").unwrap();
@@ -119,7 +120,7 @@ fn nothing_is_deposited_if_key_or_chain_do_not_fit() {
     let chain = fs::read_to_string(at.join(CHAIN)).unwrap();
     fs::write(
         at.join(CHAIN),
-        chain.replacen("\"version\":2", "\"version\":1", 1),
+        chain.replacen("\"version\":3", "\"version\":2", 1),
     )
     .unwrap();
     refused("Start again in a new directory");
@@ -279,32 +280,27 @@ fn each_directory_has_contracts_with_their_own_addresses() {
 fn trustee_refuses_a_second_total_and_another_verifier() {
     let place = TempDir::new().unwrap();
     let at = place.path();
-    fs::write(
-        at.join("voters"),
-        done(at, "merkle new-identity --secret ann"),
-    )
-    .unwrap();
-    done(
-        at,
-        "vote open --question q --option a --option b --voters voters --trustees 1 --threshold 1 --until 1h",
-    );
+    let options = "--option a --option b --voters 1 --trustees 1";
+    done(at, &format!("vote deploy --question q {options}"));
+    assert!(ends_with(1, at, "vote close").contains("still open"));
     let backup = fs::read(at.join(CHAIN)).unwrap();
     let (key, moved) = (
         at.join("zk-devnet/keys/vote-trustee/vote-trustee.zkey"),
         at.join("moved"),
     );
     fs::rename(&key, &moved).unwrap();
-    let mut without_key = command_in(at, "vote cast --member ann");
+    let mut without_key = command_in(at, "vote cast --member voter-1.secret");
     let output = without_key.env("ZK_PROVE_CHOICE", "a").output().unwrap();
     assert!(test_support::stderr(&output).contains("restore the key"));
     fs::rename(moved, key).unwrap();
     let cast = || {
-        let cast = command_in(at, "vote cast --member ann")
+        let cast = command_in(at, "vote cast --member voter-1.secret")
             .env("ZK_PROVE_CHOICE", "a")
             .output();
         assert!(cast.unwrap().status.success());
     };
     cast();
+    assert!(ends_with(1, at, "vote cast --member voter-1.secret").contains("already voted"));
     done(at, "vote tally --trustee trustee-1.key");
     fs::write(at.join(CHAIN), backup).unwrap();
     cast();
@@ -312,8 +308,11 @@ fn trustee_refuses_a_second_total_and_another_verifier() {
     assert!(said.contains("already decrypted"), "{said}");
 
     let mut chain = smart_contracts::chain::Chain::load(&at.join("zk-devnet")).unwrap();
-    let other = chain.named(&::devnet::verifier_name::<vote::Decryption>());
-    chain.set_name(&::devnet::verifier_name::<vote::Ballot>(), other.unwrap());
+    let other = chain.named(&application::verifier_name::<vote::Decryption>());
+    chain.set_name(
+        &application::verifier_name::<vote::Ballot>(),
+        other.unwrap(),
+    );
     chain.save(&at.join("zk-devnet")).unwrap();
     let said = ends_with(1, at, "vote audit");
     assert!(said.contains("do not take part"), "{said}");

@@ -29,11 +29,14 @@ fn run(directory: &TempDir, command: &str) -> Output {
 
 #[test]
 fn missing_system_says_how_to_build_it() {
-    for (command, directory) in [("halo2 demo", "systems "), ("zkvm demo", "systems/zkvm ")] {
+    for (command, build) in [
+        ("halo2 demo", "-p zk-prove-halo2"),
+        ("zkvm demo", "systems/zkvm "),
+    ] {
         let output = run(&installed(), command);
         let errors = String::from_utf8(output.stderr).unwrap();
         assert_eq!(output.status.code(), Some(1));
-        assert!(errors.contains(directory), "{errors}");
+        assert!(errors.contains(build), "{errors}");
     }
 }
 

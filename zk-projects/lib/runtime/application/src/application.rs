@@ -3,23 +3,25 @@
 use std::fmt::Display;
 use std::path::Path;
 
-use program::CheckedKeyCache;
+use alloy_primitives::Address;
 use serde::Serialize;
+use serde_json::{Value, json};
 use zeroize::Zeroizing;
 
-use crate::{DemoReport, Devnet, Error, Result, files};
+use crate::{DemoReport, Devnet, Result, TimedProof, files, milliseconds};
 
 /// The commands of an application.
 pub trait Application: Sync {
     /// Returns the application's command with its subcommands, usually from `clap::CommandFactory`.
+    /// `zk-prove` adds the subcommand `demo`, and shows the examples in each subcommand's help.
     fn command(&self) -> clap::Command;
 
-    /// Runs the command that the user entered. `checked_keys` is for [`crate::DevnetArgs::run`].
+    /// Runs the command that the user entered.
     ///
     /// # Errors
     ///
     /// If the command fails.
-    fn run(&self, arguments: &clap::ArgMatches, checked_keys: CheckedKeyCache) -> Result<Report>;
+    fn run(&self, arguments: &clap::ArgMatches) -> Result<Report>;
 
     /// Checks that the other programs that [`Self::demo`] needs are installed.
     ///
@@ -30,28 +32,13 @@ pub trait Application: Sync {
         Ok(())
     }
 
-    /// Runs the application from key to contract on a new devnet, and tries attacks. `directory` is
+    /// Runs the application from key to contract on a new devnet. `directory` is
     /// for temporary files.
     ///
     /// # Errors
     ///
-    /// If a step of an honest user fails.
+    /// If a step fails.
     fn demo(&self, devnet: &mut Devnet, directory: &Path) -> Result<DemoReport>;
-
-    /// Runs [`Self::demo`] in a temporary directory, for the application's own command `demo`.
-    ///
-    /// # Errors
-    ///
-    /// If a step of an honest user fails, or an attack succeeds.
-    fn demo_alone(&self) -> Result<Report> {
-        let directory = tempfile::tempdir()?;
-        let mut devnet = Devnet::open(directory.path(), CheckedKeyCache::disabled(), None)?;
-        let shown = self.demo(&mut devnet, directory.path())?;
-        match shown.is_as_expected() {
-            true => Report::new(&shown),
-            false => Err(Error::new(shown)),
-        }
-    }
 }
 
 /// The result of a command, ready to print. Wiped when dropped, because it may be the input of a
@@ -66,7 +53,37 @@ pub struct Report {
 }
 
 impl Report {
-    /// Creates the report of a command that sent no transaction.
+    /// Creates a report from its two forms.
+    pub fn from_parts(text: impl Into<String>, json: &Value) -> Self {
+        Self {
+            text: Zeroizing::new(text.into()),
+            json: format!("{json:#}").into(),
+            took_effect: false,
+        }
+    }
+
+    /// Like [`Self::from_parts`], and adds the times of a proof to the text and the JSON object.
+    #[must_use]
+    pub fn proved(text: &str, mut json: Value, timed: &TimedProof) -> Self {
+        let proving_ms = milliseconds(timed.proving);
+        json["witness_ms"] = milliseconds(timed.witness).into();
+        json["proving_ms"] = proving_ms.into();
+        Self::from_parts(format!("Proved in {proving_ms} ms.\n{text}"), &json)
+    }
+
+    /// Creates a report that is only `value`, for use in scripts. In JSON, it is the field `name`.
+    pub fn value(name: &str, value: impl Display) -> Self {
+        Self::from_parts(value.to_string(), &json!({ name: value.to_string() }))
+    }
+
+    /// Creates the report of the command `deploy`.
+    #[must_use]
+    pub fn deployed(contract: Address) -> Self {
+        let text = format!("The contract is deployed at {contract}.");
+        Self::from_parts(text, &json!({ "contract": contract }))
+    }
+
+    /// Creates a report from a value that has both forms.
     ///
     /// # Errors
     ///
@@ -79,28 +96,12 @@ impl Report {
         })
     }
 
-    /// Creates the report of a command that sent no transaction, with data that only the user may
-    /// see.
+    /// Checks that this report, which only the user may see, can be printed.
     ///
     /// # Errors
     ///
     /// If standard output is a file that other users may read.
-    pub fn secret(result: &(impl Serialize + Display)) -> Result<Self> {
-        files::refuse_exposed_output()?;
-        Self::new(result)
-    }
-
-    /// Creates a report that is a JSON document with secrets, with or without the option `--json`.
-    ///
-    /// # Errors
-    ///
-    /// If standard output is a file that other users may read.
-    pub fn secret_document(json: Zeroizing<String>) -> Result<Self> {
-        files::refuse_exposed_output()?;
-        Ok(Self {
-            text: json.clone(),
-            json,
-            took_effect: false,
-        })
+    pub fn secret(self) -> Result<Self> {
+        files::refuse_exposed_output().map(|()| self)
     }
 }

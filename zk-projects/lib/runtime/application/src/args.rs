@@ -2,7 +2,7 @@
 
 use std::ffi::OsStr;
 use std::fmt::Display;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::sync::Once;
 
 use alloy_primitives::Address;
@@ -15,24 +15,12 @@ use storage_tikv::Location;
 
 use crate::{Devnet, DevnetReader, Report, Result};
 
-/// Default of `--dir`.
-const DEFAULT_DIRECTORY: &str = "zk-devnet";
-/// Default of `--dir` in earlier versions. Still used if this directory exists and the new default
-/// does not.
-const EARLIER_DIRECTORY: &str = "zk-world";
-
 /// The directory with an application's local EVM.
 #[derive(Debug, Clone, Args)]
 pub struct DevnetArgs {
     /// Directory with the local EVM, the keys and the applications' data; created if it does not
-    /// exist, and closed to other users. If `zk-devnet` does not exist, an existing `zk-world`
-    /// is used, which was the default in earlier versions
-    #[arg(
-        long,
-        value_name = "DIR",
-        default_value = DEFAULT_DIRECTORY,
-        env = "ZK_PROVE_DIR"
-    )]
+    /// exist, and closed to other users
+    #[arg(long, value_name = "DIR", default_value = "zk-devnet")]
     dir: PathBuf,
 }
 
@@ -43,12 +31,8 @@ impl DevnetArgs {
     /// # Errors
     ///
     /// If the devnet cannot be opened, or `command` fails.
-    pub fn run(
-        &self,
-        checked_keys: CheckedKeyCache,
-        command: impl FnOnce(&mut Devnet) -> Result<Report>,
-    ) -> Result<Report> {
-        self.open(checked_keys, None)?.run(command)
+    pub fn run(&self, command: impl FnOnce(&mut Devnet) -> Result<Report>) -> Result<Report> {
+        self.open(None)?.run(command)
     }
 
     /// Returns a reader of the devnet, which does not lock the directory.
@@ -57,31 +41,20 @@ impl DevnetArgs {
     ///
     /// If the directory has no chain, or another user could change it.
     pub fn reader(&self) -> Result<DevnetReader> {
-        DevnetReader::open(self.directory())
+        DevnetReader::open(&self.dir)
     }
 
     /// Opens the devnet. From now on, the process creates only files that other users cannot
     /// access.
-    fn open(&self, checked_keys: CheckedKeyCache, store: Option<Location>) -> Result<Devnet> {
+    fn open(&self, store: Option<Location>) -> Result<Devnet> {
         rustix::process::umask(Mode::RWXG | Mode::RWXO);
-        let devnet = Devnet::open(self.directory(), checked_keys, store)?;
+        let devnet = Devnet::open(&self.dir, checked_keys(), store)?;
         if crate::is_ahead(devnet.chain(), crate::now()) {
             static WARNING: Once = Once::new();
             let text = "WARNING: the chain's time is ahead of this machine's clock. It stands still until the clock catches up, so deadlines on the chain do not pass.";
             WARNING.call_once(|| command_line::print_to_stderr(text));
         }
         Ok(devnet)
-    }
-
-    /// Returns the directory of the local EVM: `dir`, or the default of earlier versions if only
-    /// that directory exists.
-    fn directory(&self) -> &Path {
-        let earlier = Path::new(EARLIER_DIRECTORY);
-        let is_default = self.dir == Path::new(DEFAULT_DIRECTORY);
-        match is_default && !self.dir.exists() && earlier.exists() {
-            true => earlier,
-            false => &self.dir,
-        }
     }
 }
 
@@ -95,11 +68,7 @@ pub struct StoreArgs {
     /// Existing data is copied, and the choice is remembered. Chain, keys and wallets stay in
     /// --dir. A cluster sees when you run a command, and from which network address. Default:
     /// inside --dir
-    #[arg(
-        long,
-        value_name = "DIR|tikv://HOST:PORT[/NAMESPACE]",
-        env = "ZK_PROVE_STORE"
-    )]
+    #[arg(long, value_name = "DIR|tikv://HOST:PORT[/NAMESPACE]")]
     store: Option<Location>,
 }
 
@@ -109,12 +78,8 @@ impl StoreArgs {
     /// # Errors
     ///
     /// If the devnet cannot be opened, or `command` fails.
-    pub fn run(
-        &self,
-        checked_keys: CheckedKeyCache,
-        command: impl FnOnce(&mut Devnet) -> Result<Report>,
-    ) -> Result<Report> {
-        self.open(checked_keys)?.run(command)
+    pub fn run(&self, command: impl FnOnce(&mut Devnet) -> Result<Report>) -> Result<Report> {
+        self.open()?.run(command)
     }
 
     /// Opens the devnet for one step of a program that keeps running. Other commands wait until the
@@ -123,8 +88,22 @@ impl StoreArgs {
     /// # Errors
     ///
     /// If the devnet cannot be opened.
-    pub fn open(&self, checked_keys: CheckedKeyCache) -> Result<Devnet> {
-        self.place.open(checked_keys, self.store.clone())
+    pub fn open(&self) -> Result<Devnet> {
+        self.place.open(self.store.clone())
+    }
+}
+
+/// Returns the cache of checked keys in the user's cache directory. Returns a disabled cache if
+/// there is no such directory, or if another user could change it.
+#[must_use]
+pub fn checked_keys() -> CheckedKeyCache {
+    let in_home = || std::env::var_os("HOME").map(|home| PathBuf::from(home).join(".cache"));
+    let cache = std::env::var_os("XDG_CACHE_HOME").map(PathBuf::from);
+    let cache = cache.filter(|path| path.is_absolute()).or_else(in_home);
+    let folder = cache.map(|cache| cache.join("zk-prove/checked-keys"));
+    match folder.filter(|folder| crate::create_private_directory(folder).is_ok()) {
+        Some(folder) => CheckedKeyCache::in_directory(folder),
+        None => CheckedKeyCache::disabled(),
     }
 }
 

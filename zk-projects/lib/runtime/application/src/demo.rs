@@ -1,159 +1,70 @@
 //! The result of an application's demo.
 
 use std::fmt;
-use std::time::{Duration, Instant};
 
-use proof::circuit::R1csCircuit;
+use ark_bn254::Fr;
 use serde::Serialize;
+use smart_contracts::words::word;
 
-use crate::{ErrorKind, LoadedProver, Result, TimedProof};
+use crate::{TimedProof, milliseconds};
 
-/// The result of one application's demo.
-#[derive(Debug, Default, Serialize)]
+/// The story of one demo. Its texts have line breaks after at most 68 characters.
+#[derive(Debug, Serialize)]
 pub struct DemoReport {
-    /// Name of the statement that was proved.
-    pub application: &'static str,
-    /// Number of constraints of the circuit; 0 if the application needs no proof.
-    pub constraints: usize,
-    /// Time to create the key, in milliseconds.
-    pub setup_ms: f64,
-    /// Time to compute the witness, in milliseconds.
-    pub witness_ms: f64,
-    /// Time to create the proof, in milliseconds.
-    pub proving_ms: f64,
-    /// Time to verify the proof, in milliseconds.
-    pub verifying_ms: f64,
-    /// Gas of the honest transactions.
-    pub gas: Vec<Gas>,
-    /// True if the contract accepted the honest proof.
-    pub accepted: bool,
-    /// Attacks that the demo tried.
-    pub attacks: Vec<Attack>,
-    /// The steps of the demo as sentences.
-    pub story: Vec<String>,
+    /// The steps of the demo.
+    pub story: String,
+    /// The person who hides data, and the data.
+    pub hidden: &'static str,
+    /// The values that the chain has received.
+    pub chain_sees: String,
+    /// The cost of the main step.
+    #[serde(flatten)]
+    pub cost: DemoCost,
+    /// A command with which the user can start, without the program's name.
+    pub next: &'static str,
+}
+
+/// The cost of a contract call and its proof.
+#[derive(Debug, Serialize)]
+pub struct DemoCost {
+    /// Gas of the whole transaction.
+    pub gas: u64,
+    /// Milliseconds for witness and proof; `None` if the call needs no proof.
+    pub proving_ms: Option<f64>,
+}
+
+impl TimedProof {
+    /// Returns the cost of this proof and of a call that has used `gas`.
+    #[must_use]
+    pub fn cost(&self, gas: u64) -> DemoCost {
+        let proving_ms = Some(milliseconds(self.witness + self.proving));
+        DemoCost { gas, proving_ms }
+    }
 }
 
 impl fmt::Display for DemoReport {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
-        for line in &self.story {
-            writeln!(out, "{line}")?;
+        let cost = match self.cost.proving_ms {
+            Some(time) => format!("{time:.0} ms for the proof, {} gas", self.cost.gas),
+            None => format!("{} gas", self.cost.gas),
+        };
+        for (mut label, text) in [
+            ("Story", &*self.story),
+            ("Hidden", self.hidden),
+            ("On chain", &self.chain_sees),
+            ("Cost", &cost),
+        ] {
+            for line in text.lines() {
+                writeln!(out, "  {label:<10}{}", line.trim_start())?;
+                label = "";
+            }
         }
-        writeln!(out, "\nAttacks:")?;
-        for attack in &self.attacks {
-            let outcome = if attack.refused {
-                "refused"
-            } else {
-                "SUCCEEDED"
-            };
-            writeln!(
-                out,
-                "  {outcome}: {}\n      {}",
-                attack.attempt, attack.reason
-            )?;
-        }
-        let gas: Vec<String> = self.gas.iter().map(ToString::to_string).collect();
-        writeln!(out)?;
-        if self.constraints > 0 {
-            write!(
-                out,
-                "{} constraints, proved in {} ms. ",
-                self.constraints, self.proving_ms
-            )?;
-        }
-        writeln!(out, "Gas: {}", gas.join(", "))
+        writeln!(out, "  Try it    zk-prove {}", self.next)
     }
 }
 
-/// An attack on a contract, and whether the contract refused it.
-#[derive(Debug, Serialize)]
-pub struct Attack {
-    /// The attacker's goal.
-    pub attempt: &'static str,
-    /// True if the contract refused the attack.
-    pub refused: bool,
-    /// The error that the attacker got.
-    pub reason: String,
-}
-
-/// Gas of one transaction.
-#[derive(Debug, Serialize)]
-pub struct Gas {
-    /// Name of the call.
-    pub call: &'static str,
-    /// Gas that the sender pays for.
-    pub gas: u64,
-}
-
-impl fmt::Display for Gas {
-    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(out, "{} {}", self.call, self.gas)
-    }
-}
-
-impl DemoReport {
-    /// Creates the report of one proof. Verifies the proof again to measure how long this takes.
-    ///
-    /// # Errors
-    ///
-    /// If the proof is invalid.
-    pub fn new<S: R1csCircuit>(loaded: &LoadedProver<S>, timed: &TimedProof) -> Result<Self> {
-        let began = Instant::now();
-        let verifier = loaded.prover.verifier();
-        verifier.verify(&timed.public, &timed.proof)?;
-        Ok(Self {
-            constraints: loaded.r1cs.constraints(),
-            setup_ms: milliseconds(loaded.setup),
-            witness_ms: milliseconds(timed.witness),
-            proving_ms: milliseconds(timed.proving),
-            verifying_ms: milliseconds(began.elapsed()),
-            ..Self::without_proof(S::NAME)
-        })
-    }
-
-    /// Creates the report of an application that needs no proof.
-    #[must_use]
-    pub fn without_proof(application: &'static str) -> Self {
-        Self {
-            application,
-            ..Self::default()
-        }
-    }
-
-    /// Adds a step to the story.
-    pub fn tell(&mut self, sentence: impl Into<String>) {
-        self.story.push(sentence.into());
-    }
-
-    /// Adds the gas of a contract call.
-    pub fn gas(&mut self, call: &'static str, gas: u64) {
-        self.gas.push(Gas { call, gas });
-    }
-
-    /// Adds the outcome of an attack. Only a revert counts as a refusal, because after any other
-    /// error the attack may not have reached the contract.
-    pub fn attack<T>(&mut self, attempt: &'static str, outcome: &Result<T>) {
-        self.attacks.push(Attack {
-            attempt,
-            refused: outcome
-                .as_ref()
-                .is_err_and(|error| error.kind() == ErrorKind::Rejected),
-            reason: outcome
-                .as_ref()
-                .err()
-                .map(ToString::to_string)
-                .unwrap_or_default(),
-        });
-    }
-
-    /// Returns whether the contract accepted the honest proof and refused all attacks.
-    #[must_use]
-    pub fn is_as_expected(&self) -> bool {
-        self.accepted && self.attacks.iter().all(|attack| attack.refused)
-    }
-}
-
-/// Returns a duration in milliseconds, rounded to tenths.
+/// Returns the first and last digits of a field element, such as `0x1f3a…9c04`.
 #[must_use]
-pub fn milliseconds(duration: Duration) -> f64 {
-    (duration.as_secs_f64() * 1e4).round() / 10.0
+pub fn abbreviate(number: Fr) -> String {
+    format!("{:#}", alloy_primitives::B256::from(word(number)))
 }

@@ -1,7 +1,7 @@
 //! A directory with a local EVM, the contracts deployed in it, and the keys of their verifiers.
 //!
 //! ```text
-//! DIR/LOCK              locked while a command runs
+//! DIR/LOCK              shows that a command has locked the directory before
 //! DIR/chain.json        the chain, with the names of its contracts
 //! DIR/keys/mixer/...    insecure keys, created when they are first needed
 //! DIR/mixer/...         an application's store, unless it was moved: see `stores`
@@ -10,6 +10,7 @@
 
 use std::fs::{self, File, TryLockError};
 use std::io::{self, Write};
+use std::marker::PhantomData;
 use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
@@ -18,9 +19,10 @@ use alloy_primitives::{Address, B256, Bytes, U256, address};
 use alloy_sol_types::{SolCall, SolValue};
 use ark_std::rand::RngCore;
 use ark_std::rand::rngs::OsRng;
-use program::{CheckedKeyCache, Circuit, KeyDirectory, KeyDirectoryError};
+use program::{CheckedKeyCache, Circuit, KeyDirectory, KeyDirectoryError, Manifest};
 use proof::circuit::R1csCircuit;
 use proof::key::VerifyingKey;
+use proof::prove::Prover;
 use smart_contracts::abi::Verifier;
 use smart_contracts::chain::{Block, CallError, Chain, ChainFileError, Receipt};
 use smart_contracts::contracts::{Artifact, CREATOR, describe_revert};
@@ -55,7 +57,7 @@ pub struct Devnet {
     took_effect: bool,
     /// A lock that is held while the program runs. Without it, two programs could overwrite each
     /// other's chain.
-    _lock: [File; 2],
+    _lock: File,
 }
 
 impl Devnet {
@@ -213,6 +215,15 @@ impl Devnet {
         }
     }
 
+    /// Calls [`Self::submit`] as [`OPERATOR`] without ether, and returns the gas.
+    ///
+    /// # Errors
+    ///
+    /// As [`Self::submit`].
+    pub fn send(&mut self, to: Address, call: &impl SolCall) -> Result<u64> {
+        Ok(self.submit(OPERATOR, to, U256::ZERO, call)?.gas)
+    }
+
     /// Runs a step outside of the chain that the user must not repeat, such as passing on a signed
     /// payment.
     ///
@@ -289,14 +300,23 @@ impl Devnet {
     /// If the key is damaged, is for another circuit, or is missing although its verifier is
     /// deployed.
     pub fn load_prover<S: R1csCircuit>(&self) -> Result<LoadedProver<S>> {
-        files::entry(&self.directory, KEYS)?;
-        let path = self.keys_path::<S>();
+        let circuit = Circuit::from_statement::<S>()?;
+        let is_deployed = self.chain.named(&verifier_name::<S>()).is_some();
+        let (prover, manifest) = self.load_key(&circuit, is_deployed)?;
+        Ok(LoadedProver {
+            r1cs: circuit.r1cs,
+            prover,
+            origin: manifest.origin,
+            statement: PhantomData,
+        })
+    }
+
+    fn load_key(&self, circuit: &Circuit, is_deployed: bool) -> Result<(Prover, Manifest)> {
+        let path = files::entry(&self.directory, KEYS)?.join(&circuit.name);
         let keys = KeyDirectory::new(&path);
-        let circuit = Circuit::of_statement::<S>()?;
-        let mut setup = Duration::ZERO;
         if !files::exists(&keys.manifest_path())? {
-            if self.chain.named(&verifier_name::<S>()).is_some() {
-                return Err(self.wrong_key::<S>());
+            if is_deployed {
+                return Err(wrong_key(&path));
             }
             if files::exists(&path)? {
                 return Err(Error::file(&path)(
@@ -309,21 +329,14 @@ impl Devnet {
             if files::exists(&unfinished)? {
                 fs::remove_dir_all(&unfinished).map_err(Error::file(&unfinished))?;
             }
-            let began = Instant::now();
-            KeyDirectory::new(&unfinished).create_insecure(&circuit)?;
+            KeyDirectory::new(&unfinished).create_insecure(circuit)?;
             files::rename(&unfinished, &path)?;
-            setup = began.elapsed();
         }
-        let is_deployed = self.chain.named(&verifier_name::<S>()).is_some();
-        let mut loaded = match LoadedProver::load(&keys, circuit, &self.checked_keys) {
+        match keys.load_prover(Some(circuit), &self.checked_keys) {
             // This error would advise a new key, with which no deposit can be withdrawn.
-            Err(KeyDirectoryError::Differs { .. }) if is_deployed => {
-                return Err(self.wrong_key::<S>());
-            }
-            loaded => loaded?,
-        };
-        loaded.setup = setup;
-        Ok(loaded)
+            Err(KeyDirectoryError::Differs { .. }) if is_deployed => Err(wrong_key(&path)),
+            loaded => Ok(loaded?),
+        }
     }
 
     /// Returns the address of the verifier contract of a key. The first call deploys the contract.
@@ -354,7 +367,7 @@ impl Devnet {
             {
                 self.check_verifier::<S>(address, verifier.key())
             }
-            _ => Err(self.wrong_key::<S>()),
+            _ => Err(wrong_key(&self.keys_path::<S>())),
         }
     }
 
@@ -364,14 +377,8 @@ impl Devnet {
             .view(OPERATOR, address, &Verifier::keyHashCall {})?;
         match deployed == proof::solidity::key_hash(key)? {
             true => Ok(()),
-            false => Err(self.wrong_key::<S>()),
+            false => Err(wrong_key(&self.keys_path::<S>())),
         }
-    }
-
-    fn wrong_key<S: R1csCircuit>(&self) -> Error {
-        Error::file(&self.keys_path::<S>())(
-            "the key of the deployed verifier is missing, damaged or replaced, so nothing was sent: restore the key, or start again in a new directory with --dir",
-        )
     }
 
     /// Returns the address of the contract `name`. The first call deploys `artifact` with the
@@ -426,6 +433,12 @@ impl Devnet {
     }
 }
 
+fn wrong_key(keys: &Path) -> Error {
+    Error::file(keys)(
+        "the key of the deployed verifier is missing, damaged or replaced, so nothing was sent: restore the key, or start again in a new directory with --dir",
+    )
+}
+
 fn creator_name(name: &str) -> String {
     format!("creator of {name}")
 }
@@ -446,24 +459,22 @@ pub fn verifier_name<S: R1csCircuit>() -> String {
     format!("{}-verifier", S::NAME)
 }
 
-/// Locks the directory and the file `LOCK`. A user may remove the file, and earlier versions lock
-/// only the file.
-fn lock(directory: &Path) -> Result<[File; 2]> {
+/// Locks the directory itself, because a user may remove a file. Creates the file `LOCK`.
+fn lock(directory: &Path) -> Result<File> {
     let path = files::entry(directory, LOCK)?;
     let file = File::options()
         .append(true)
         .create(true)
         .mode(0o600)
         .open(&path);
-    let file = file.map_err(Error::file(&path))?;
+    file.map_err(Error::file(&path))?;
     let itself = File::open(directory).map_err(Error::file(directory))?;
-    let try_lock = || file.try_lock().and_then(|()| itself.try_lock());
     let deadline = Instant::now() + LOCK_WAIT;
-    while matches!(try_lock(), Err(TryLockError::WouldBlock)) && Instant::now() < deadline {
+    while matches!(itself.try_lock(), Err(TryLockError::WouldBlock)) && Instant::now() < deadline {
         std::thread::sleep(Duration::from_millis(20));
     }
-    match try_lock() {
-        Ok(()) => Ok([file, itself]),
+    match itself.try_lock() {
+        Ok(()) => Ok(itself),
         Err(TryLockError::WouldBlock) => Err(Error::in_use(directory)),
         Err(TryLockError::Error(error)) => Err(Error::file(&path)(error)),
     }

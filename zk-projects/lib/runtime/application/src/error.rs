@@ -20,7 +20,7 @@ pub enum ErrorKind {
     Failed,
     /// Another command uses the directory. The command can be repeated.
     InUse,
-    /// A contract reverted the transaction, or a verifier refused the proof.
+    /// A contract reverted the transaction.
     Rejected,
     /// The command's transaction is on the chain, or may be, and a later step failed. Repeating the
     /// command could pay twice.
@@ -41,14 +41,6 @@ impl Error {
         Self {
             kind: ErrorKind::InUse,
             ..Self::file(directory)(problem)
-        }
-    }
-
-    /// Creates the error for an attempt that a verifier outside of the chain refused.
-    pub fn refused(reason: impl fmt::Display) -> Self {
-        Self {
-            kind: ErrorKind::Rejected,
-            message: reason.to_string(),
         }
     }
 

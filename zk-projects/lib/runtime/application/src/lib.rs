@@ -29,6 +29,7 @@
 //! 3. trees and wallets, from the chain's events; repeated by the next command
 //! ```
 
+mod amount;
 mod application;
 mod args;
 mod demo;
@@ -41,17 +42,19 @@ mod prover;
 mod reader;
 mod stores;
 
+pub use amount::Amount;
 pub use application::{Application, Report};
-pub use args::{DevnetArgs, StoreArgs, Unechoed, parse_address, parse_duration};
-pub use demo::{Attack, DemoReport, Gas, milliseconds};
+pub use args::{DevnetArgs, StoreArgs, Unechoed, checked_keys, parse_address, parse_duration};
+pub use demo::{DemoCost, DemoReport, abbreviate};
 pub use devnet::{Devnet, OPERATOR, created_from, is_ahead, now, verifier_name};
 pub use error::{Error, ErrorKind, Result};
 pub use files::{create_private_directory, read, read_secret, read_secret_text, write_secret};
 pub use program::CheckedKeyCache;
 pub use programs::find_program;
 pub use prompt::ask_secret;
-pub use prover::{LoadedProver, TimedProof};
+pub use prover::{LoadedProver, TimedProof, milliseconds};
 pub use reader::DevnetReader;
+pub use serde_json::json;
 
 /// Number of deposits or members below which a command warns that an observer can guess the user.
 pub const SMALL_ANONYMITY_SET: u64 = 10;

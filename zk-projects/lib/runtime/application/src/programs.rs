@@ -3,17 +3,14 @@
 use std::env;
 use std::path::{Path, PathBuf};
 
-/// Returns the path of the program with this name. Looks beside this program, then in the
-/// repository in which this program was built, then in `PATH`.
+/// Returns the path of the program with this name. Looks beside this program, then in `PATH`.
 #[must_use]
 pub fn find_program(name: &str) -> Option<PathBuf> {
     let own = env::current_exe().unwrap_or_default();
     let beside = own.parent().map(Path::to_owned);
-    let target = own.ancestors().nth(2).filter(|dir| dir.ends_with("target"));
-    let built = target.map(|dir| dir.with_file_name("zk-projects/systems/target/release"));
     let path = env::var_os("PATH").unwrap_or_default();
     let installed = env::split_paths(&path).filter(|dir| dir.is_absolute());
-    let directories = beside.into_iter().chain(built).chain(installed);
+    let directories = beside.into_iter().chain(installed);
     directories
         .map(|dir| dir.join(name))
         .find(|program| program.is_file())

@@ -5,7 +5,6 @@ use std::time::{Duration, Instant};
 
 use ark_bn254::Fr;
 use ark_std::rand::rngs::OsRng;
-use program::{CheckedKeyCache, Circuit, KeyDirectory, KeyDirectoryError};
 use proof::circuit::{R1csCircuit, witness};
 use proof::key::Origin;
 use proof::prove::Prover;
@@ -20,9 +19,7 @@ pub struct LoadedProver<S> {
     pub(crate) r1cs: R1cs,
     pub(crate) prover: Prover,
     pub(crate) origin: Origin,
-    /// Duration of the setup. Zero if the key already existed.
-    pub setup: Duration,
-    statement: PhantomData<fn() -> S>,
+    pub(crate) statement: PhantomData<fn() -> S>,
 }
 
 /// A proof, and the time that was needed to create it.
@@ -38,22 +35,6 @@ pub struct TimedProof {
 }
 
 impl<S: R1csCircuit> LoadedProver<S> {
-    /// Loads the proving key from a directory.
-    pub(crate) fn load(
-        folder: &KeyDirectory,
-        circuit: Circuit,
-        remembered: &CheckedKeyCache,
-    ) -> std::result::Result<Self, KeyDirectoryError> {
-        let (prover, manifest) = folder.load_prover(Some(&circuit), remembered)?;
-        Ok(Self {
-            r1cs: circuit.r1cs,
-            prover,
-            origin: manifest.origin,
-            setup: Duration::ZERO,
-            statement: PhantomData,
-        })
-    }
-
     /// Returns whether the key is not known to come from a ceremony.
     #[must_use]
     pub fn is_insecure(&self) -> bool {
@@ -76,15 +57,28 @@ impl<S: R1csCircuit> LoadedProver<S> {
         S::check(public, private)?;
         let began = Instant::now();
         let wires = Zeroizing::new(witness::<S>(public, private)?);
-        let calculated = Instant::now();
-        let proof = self
-            .prover
-            .prove_constraints(&self.r1cs, &wires, &mut OsRng)?;
-        Ok(TimedProof {
-            proof,
-            public: self.prover.public(&wires).to_vec(),
-            witness: calculated - began,
-            proving: calculated.elapsed(),
-        })
+        prove_wires(&self.prover, &self.r1cs, &wires, began.elapsed())
     }
+}
+
+/// Has no type parameter, so that the prover is not compiled again for each application.
+fn prove_wires(
+    prover: &Prover,
+    r1cs: &R1cs,
+    wires: &[Fr],
+    witness: Duration,
+) -> Result<TimedProof> {
+    let began = Instant::now();
+    Ok(TimedProof {
+        proof: prover.prove_constraints(r1cs, wires, &mut OsRng)?,
+        public: prover.public(wires).to_vec(),
+        witness,
+        proving: began.elapsed(),
+    })
+}
+
+/// Returns a duration in milliseconds, rounded to tenths.
+#[must_use]
+pub fn milliseconds(duration: Duration) -> f64 {
+    (duration.as_secs_f64() * 1e4).round() / 10.0
 }

@@ -133,7 +133,7 @@ impl DevnetReader {
     ///
     /// If the key is missing, damaged, or for another circuit.
     pub fn verifier<S: R1csCircuit>(&self) -> Result<Verifier> {
-        let circuit = Circuit::of_statement::<S>()?;
+        let circuit = Circuit::from_statement::<S>()?;
         Ok(self.keys::<S>().load_verifier(Some(&circuit))?.0)
     }
 
@@ -157,7 +157,7 @@ impl DevnetReader {
     pub fn zkey<S: R1csCircuit>(&self) -> Result<(Vec<u8>, String)> {
         let manifest = self
             .keys::<S>()
-            .load_manifest(Some(&Circuit::of_statement::<S>()?))?;
+            .load_manifest(Some(&Circuit::from_statement::<S>()?))?;
         Ok((self.read_zkey::<S>(&manifest)?, manifest.zkey.to_string()))
     }
 

@@ -4,7 +4,7 @@
 //! ```text
 //! DIR/NAME              an application's store, unless it was moved
 //! DIR/stores.json       NAME -> current location (an absolute path or an address), for stores that were moved
-//! DIR/world-id          a random number that marks this devnet's stores in other locations
+//! DIR/devnet-id         a random number that marks this devnet's stores in other locations
 //! STORE/NAME            a store that was moved to STORE, a directory or a cluster's namespace
 //! ```
 //!
@@ -32,10 +32,10 @@ use storage_tikv::Location;
 use crate::{Error, Result, files};
 
 const PLACES: &str = "stores.json";
-const ID: &str = "world-id";
+const ID: &str = "devnet-id";
 /// Storage key of the record that marks a store as part of this devnet. No key of an application
 /// begins like this.
-const MARK: &[u8] = b"zk-prove/world";
+const MARK: &[u8] = b"zk-prove/devnet";
 const MOVING: &[u8] = b"moving ";
 /// Maximum number of key-value pairs in one batch when a store is copied.
 const COPY_PAIRS: usize = 1000;
@@ -320,9 +320,9 @@ mod tests {
 
     #[test]
     fn store_used_by_another_devnet_directory_is_refused() {
-        let worlds = [(); 2].map(|()| tempfile::tempdir().unwrap());
+        let devnets = [(); 2].map(|()| tempfile::tempdir().unwrap());
         let elsewhere = tempfile::tempdir().unwrap();
-        let open = |devnet: usize, wanted| Stores::new(worlds[devnet].path(), wanted).open("app");
+        let open = |devnet: usize, wanted| Stores::new(devnets[devnet].path(), wanted).open("app");
         open(0, at(elsewhere.path()))
             .unwrap()
             .put(b"a", b"1")
@@ -334,7 +334,7 @@ mod tests {
         open(1, None).unwrap().put(b"b", b"2").unwrap();
         // The store in another devnet's own directory has no record that marks it as part of that
         // devnet, but must be refused too.
-        let error = open(0, at(worlds[1].path())).err().unwrap();
+        let error = open(0, at(devnets[1].path())).err().unwrap();
         assert!(error.to_string().contains("other data"), "{error}");
         let kept = open(0, None).unwrap();
         assert_eq!(kept.scan(&KeyRange::all(), Direction::Forward).count(), 2);

@@ -1,6 +1,7 @@
-//! `noir audit`: searches for hints that a prover can forge, and proves the forged statement.
+//! `audit` for Noir: searches for hints that a prover can forge, and proves the forged statement.
 
 use std::fmt;
+use std::path::Path;
 
 use ark_bn254::Fr;
 use ark_std::rand::rngs::OsRng;
@@ -12,6 +13,7 @@ use serde::Serialize;
 use crate::commands::Outcome;
 use crate::error::CliError;
 use crate::output::Output;
+use crate::paths;
 use crate::progress::Bar;
 
 /// Maximum number of hints, names or values in a list of the text.
@@ -45,12 +47,17 @@ struct PublicInput<'a> {
     honest: Option<String>,
 }
 
-pub(super) fn run(
+pub(crate) fn run(
     program: &NoirProgram,
-    execution: Option<&Execution>,
+    input: Option<&Path>,
     output: Output,
 ) -> Result<Outcome, CliError> {
-    let audit = audit(program, execution);
+    let execute = |path| {
+        program
+            .execute(&paths::read_private(path)?)
+            .map_err(CliError::file(path))
+    };
+    let audit = audit(program, input.map(execute).transpose()?.as_ref());
     let answer = audit.second_answer.as_ref();
     output.print(&Report {
         verdict: audit.verdict,
@@ -65,7 +72,7 @@ pub(super) fn run(
 
 /// Audits a program without inputs, and prints a warning to standard error unless the inputs
 /// determine all results.
-pub(super) fn warn(program: &NoirProgram) {
+pub(crate) fn warn(program: &NoirProgram) {
     let problem = match audit(program, None).verdict {
         Verdict::Determined => return,
         Verdict::Undecided => {
@@ -74,7 +81,7 @@ pub(super) fn warn(program: &NoirProgram) {
         Verdict::Underconstrained => "a prover can choose what this program returns",
     };
     eprintln!(
-        "WARNING: {problem}. `zk-prove noir audit` with --input shows whether you must review anything."
+        "WARNING: {problem}. `zk-prove audit` with --input shows whether you must review anything."
     );
 }
 
@@ -148,16 +155,9 @@ impl fmt::Display for Forgery<'_> {
             out,
             "A forged proof was created, and the verifier accepted it with these public inputs:"
         )?;
-        for (
-            index,
-            PublicInput {
-                name,
-                forged,
-                honest,
-            },
-        ) in self.public_inputs.iter().enumerate()
-        {
-            match honest.as_ref().filter(|honest| *honest != forged) {
+        for (index, input) in self.public_inputs.iter().enumerate() {
+            let (name, forged) = (&input.name, &input.forged);
+            match input.honest.as_ref().filter(|honest| *honest != forged) {
                 Some(honest) => {
                     writeln!(out, "  {name} = {forged} (an honest run returns {honest})")?;
                 }
@@ -242,24 +242,12 @@ impl fmt::Display for Report<'_> {
                 list(self.unused_inputs)
             )?;
         }
-        match self.search {
-            SearchEnd::NotTried => writeln!(
-                out,
-                "To search for a forged proof too, pass --input Prover.toml."
-            ),
-            SearchEnd::NoneFound => writeln!(
-                out,
-                "The search near the given inputs found no forged proof."
-            ),
-            SearchEnd::NoneInOwnHints => writeln!(
-                out,
-                "The search found no forged proof. It tried all of your own hints, but only some of those that Noir adds."
-            ),
-            SearchEnd::Stopped => writeln!(
-                out,
-                "The search for a forged proof stopped at its limit of a few seconds, or at an oracle. Review your own hints yourself."
-            ),
-            SearchEnd::Found => Ok(()),
-        }
+        out.write_str(match self.search {
+            SearchEnd::NotTried => "To search for a forged proof too, pass --input Prover.toml.",
+            SearchEnd::NoneFound => "The search near the given inputs found no forged proof.",
+            SearchEnd::NoneInOwnHints => "The search found no forged proof. It tried all of your own hints, but only some of those that Noir adds.",
+            SearchEnd::Stopped => "The search for a forged proof stopped at its limit of a few seconds, or at an oracle. Review your own hints yourself.",
+            SearchEnd::Found => "",
+        })
     }
 }

@@ -1,4 +1,4 @@
-//! `noir describe`: the parameters and the costs of a program.
+//! `inspect` for Noir: the parameters and the costs of a program.
 
 use std::fmt;
 
@@ -30,7 +30,7 @@ struct Description<'a> {
     lines: Vec<Cost>,
 }
 
-pub(super) fn run(program: &NoirProgram, output: Output) -> Result<Outcome, CliError> {
+pub(crate) fn run(program: &NoirProgram, output: Output) -> Result<Outcome, CliError> {
     let circuit = program.circuit();
     output.print(&Description {
         name: &circuit.name,

@@ -1,12 +1,9 @@
 //! The commands that prepare a vote, and the lists of voters and trustees.
 
 use std::collections::BTreeSet;
-use std::fmt;
 use std::path::{Path, PathBuf};
 
-use application::{
-    CheckedKeyCache, Devnet, Error, Report, Result, parse_duration, read_secret, write_secret,
-};
+use application::{Devnet, Error, Report, Result, parse_duration, read_secret, write_secret};
 use ark_bn254::Fr;
 use ark_ff::AdditiveGroup;
 use ark_std::rand::rngs::OsRng;
@@ -14,7 +11,7 @@ use clap::{Args, value_parser};
 use command_line::print_to_stderr;
 use gadgets::babyjubjub::subgroup_point;
 use gadgets::encoding::{decode_checksummed, encode_checksummed, number_bytes, read_number};
-use serde::Serialize;
+use gadgets::identity::Identity;
 use smart_contracts::abi::Vote;
 
 use super::election::{self, Election, Plan};
@@ -28,7 +25,7 @@ use crate::trustee::TrusteeKey;
 const PUBLIC_KEY: &str = "vote-trustee-1-";
 
 #[derive(Debug, Args)]
-pub(super) struct Open {
+pub(super) struct Deploy {
     #[command(flatten)]
     vote: VoteArgs,
     /// The question
@@ -39,8 +36,11 @@ pub(super) struct Open {
     #[arg(long = "option", value_name = "TEXT", required = true)]
     options: Vec<String>,
     /// File with the voters' leaves from `zk-prove merkle new-identity`, one on each line
-    #[arg(long, value_name = "FILE")]
-    voters: PathBuf,
+    #[arg(long, value_name = "FILE", required_unless_present = "voters")]
+    voter_list: Option<PathBuf>,
+    /// Instead of --voter-list, for trying it out: create voter-1.secret to voter-N.secret here
+    #[arg(long, value_name = "N", conflicts_with = "voter_list")]
+    voters: Option<u8>,
     /// File with the public keys of 1 to 16 trustees from `new-trustee`, one on each line
     #[arg(long, value_name = "FILE", required_unless_present = "trustees")]
     trustee_list: Option<PathBuf>,
@@ -48,17 +48,22 @@ pub(super) struct Open {
     /// and join with them. You can then decrypt every ballot
     #[arg(long, value_name = "N", value_parser = value_parser!(u8).range(1..=16), conflicts_with = "trustee_list")]
     trustees: Option<u8>,
-    /// Number of trustees that can decrypt together
+    /// Number of trustees that can decrypt together. Default: more than half of them
     #[arg(long, value_name = "T", value_parser = value_parser!(u8).range(1..=16))]
-    threshold: u8,
+    threshold: Option<u8>,
     /// Duration of the vote, such as 20m or 3d
-    #[arg(long, value_name = "DURATION", value_parser = parse_duration)]
+    #[arg(long, value_name = "DURATION", default_value = "1h", value_parser = parse_duration)]
     until: u32,
 }
 
-impl Open {
-    pub(super) fn run(self, checked_keys: CheckedKeyCache) -> Result<Report> {
-        let leaves = read_leaves(&self.voters)?;
+impl Deploy {
+    pub(super) fn run(self) -> Result<Report> {
+        let leaves = match &self.voter_list {
+            Some(path) => read_leaves(path)?,
+            None => (1..=self.voters.unwrap_or_default())
+                .map(create_voter)
+                .collect::<Result<_>>()?,
+        };
         let listed = self
             .trustee_list
             .as_deref()
@@ -70,7 +75,7 @@ impl Open {
                 .as_ref()
                 .map_or(self.trustees.unwrap_or_default().into(), Vec::len),
         )?;
-        self.vote.place.run(checked_keys, |devnet| {
+        self.vote.place.run(|devnet| {
             let existing = election::locate(devnet.chain(), &self.vote.name).ok();
             let opened = existing
                 .map(|(_, vote)| vote)
@@ -84,15 +89,16 @@ impl Open {
                     (keys, public)
                 }
             };
+            let majority = (trustees.len() / 2 + 1).try_into()?;
             let plan = Plan {
                 question: self.question.clone(),
                 options: self.options.clone(),
                 leaves,
                 trustees,
-                threshold: self.threshold,
+                threshold: self.threshold.unwrap_or(majority),
                 duration: self.until,
             };
-            let mut election = Election::open(devnet, &self.vote.name, &plan)?;
+            let mut election = Election::deploy(devnet, &self.vote.name, &plan)?;
             own_keys.iter().try_for_each(|key| election.join(key))?;
             own_keys.iter().try_for_each(|key| election.confirm(key))?;
             Report::new(&Status::of(&election))
@@ -106,14 +112,11 @@ impl Open {
         let (options, voters) = (self.options.len(), leaves.len());
         let problem = match max_voters(options) {
             None => "a vote needs 2 to 9 options".to_owned(),
-            _ if usize::from(self.threshold) > trustees => {
+            _ if usize::from(self.threshold.unwrap_or(1)) > trustees => {
                 "--threshold is larger than the number of trustees".to_owned()
             }
             _ if voters == 0 || different.len() != voters => {
-                format!(
-                    "{}: expected at least one voter, and a different number other than 0 on each line",
-                    self.voters.display()
-                )
+                "a vote needs at least one voter, and each line of --voter-list needs a different number other than 0".to_owned()
             }
             Some(most) if voters as u64 > most => {
                 format!("{options} options allow at most {most} voters, but there are {voters}")
@@ -155,6 +158,15 @@ impl Open {
         );
         Ok(keys)
     }
+}
+
+/// Creates the file with a voter's secret unless it exists, and returns the voter's leaf.
+fn create_voter(number: u8) -> Result<Fr> {
+    let path = PathBuf::from(format!("voter-{number}.secret"));
+    if !path.try_exists().map_err(Error::file(&path))? {
+        write_secret(&path, &Identity::random(&mut OsRng).to_text())?;
+    }
+    Ok(read_secret::<Identity>(&path)?.leaf())
 }
 
 /// Returns a trustee's public key as text.
@@ -201,23 +213,10 @@ pub(super) fn check_voters(path: &Path, record: &Record) -> Result<()> {
     }
 }
 
-#[derive(Serialize)]
-struct NewTrustee<'a> {
-    public_key: &'a str,
-}
-
-impl fmt::Display for NewTrustee<'_> {
-    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
-        writeln!(out, "{}", self.public_key)
-    }
-}
-
 /// Creates a trustee's key in a new file, and returns its public part.
 pub(super) fn new_trustee(path: &Path) -> Result<Report> {
     let key = TrusteeKey::random(&mut OsRng);
     write_secret(path, &key.to_text())?;
     let public_key = public_key_text(key.encryption_key());
-    Report::new(&NewTrustee {
-        public_key: &public_key,
-    })
+    Ok(Report::value("public_key", public_key))
 }

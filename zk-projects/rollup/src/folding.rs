@@ -16,8 +16,8 @@ use ark_ff::AdditiveGroup;
 use gadgets::circuit::{CircuitBuilder, SynthesisError};
 use gadgets::poseidon::{hash, hash_variables};
 use proof::circuit::{constraints_of, witness_of};
+use proof::folded::Run;
 use proof::r1cs::R1cs;
-use proof::run::Run;
 use smart_contracts::words::number;
 
 use crate::ledger::Ledger;

@@ -18,11 +18,11 @@ pub(crate) struct Forwarded {
     arguments: Vec<OsString>,
 }
 
-/// Returns the directory of the repository in which the program for `zk-prove COMMAND` is built.
-pub(crate) fn workspace(command: &str) -> &'static str {
+/// Returns the shell command that builds the program for `zk-prove COMMAND`.
+pub(crate) fn build_command(command: &str) -> String {
     match command {
-        "zkvm" => "zk-projects/systems/zkvm",
-        _ => "zk-projects/systems",
+        "zkvm" => "cd zk-projects/systems/zkvm && cargo build --release".to_owned(),
+        _ => format!("cargo build --release -p zk-prove-{command}"),
     }
 }
 

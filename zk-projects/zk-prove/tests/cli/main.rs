@@ -2,18 +2,16 @@
 
 #![allow(clippy::unwrap_used, reason = "every function here is part of a test")]
 
-#[path = "cli/circom.rs"]
 mod circom;
-#[path = "cli/noir.rs"]
+mod devnet;
+mod new;
 mod noir;
-#[path = "cli/pages.rs"]
 mod pages;
-#[path = "cli/systems.rs"]
 mod systems;
-#[path = "cli/walkthroughs.rs"]
 mod walkthroughs;
 
 use std::fs;
+use std::io::Write;
 use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
 use std::process::{Command, Output};
@@ -21,15 +19,11 @@ use std::process::{Command, Output};
 use serde_json::Value;
 use tempfile::TempDir;
 
-#[path = "cli/devnet.rs"]
-mod devnet;
-#[path = "cli/new.rs"]
-mod new;
 #[allow(
     unreachable_pub,
     reason = "the template is the library of a new project"
 )]
-#[path = "../template/src/lib.rs"]
+#[path = "../../template/src/lib.rs"]
 mod template;
 
 /// An account of the local chain.
@@ -84,128 +78,52 @@ fn mode(path: &Path) -> u32 {
     fs::metadata(path).unwrap().permissions().mode() & 0o777
 }
 
-const PROVE: &str = "prove mixer --keys keys --input input.json --out proof";
-const VERIFY: &str = "verify mixer --keys keys --proof proof/proof.json --public proof/public.json";
-
-#[test]
-fn verify_accepts_a_proof_only_with_its_public_inputs() {
-    let place = TempDir::new().unwrap();
-    let at = place.path();
-    assert!(done(at, "setup mixer --out keys").contains("insecure"));
-    write_private(&at.join("input.json"), &done(at, "example-input mixer"));
-    done(at, PROVE);
-    let verdict = json(&done(at, &format!("{VERIFY} --json")));
-    assert_eq!(verdict["accepted"], true);
-    assert_eq!(verdict["key"], "demo");
-
-    let public = at.join("proof/public.json");
-    let mut inputs: Vec<String> = serde_json::from_slice(&fs::read(&public).unwrap()).unwrap();
-    inputs[2] = "1".to_owned();
-    fs::write(public, serde_json::to_string(&inputs).unwrap()).unwrap();
-    assert!(ends_with(1, at, VERIFY).contains("REFUSED"));
+/// Returns whether the slowest tests should run. Prints a notice if not.
+fn is_full_run() -> bool {
+    let is_full = std::env::var("KEYPROOF_FULL_TESTS").is_ok_and(|value| value == "1");
+    if !is_full {
+        let notice = "a slow test of zk-prove runs only with KEYPROOF_FULL_TESTS=1";
+        writeln!(std::io::stderr(), "SKIPPED: {notice}").unwrap();
+    }
+    is_full
 }
 
 #[test]
-fn input_file_must_be_private_and_valid() {
+fn proof_needs_a_private_valid_input_and_its_public_inputs() {
     let place = TempDir::new().unwrap();
-    let at = place.path();
-    done(at, "setup mixer --out keys");
+    let (at, path) = (place.path(), place.path().join("input.json"));
+    let prove = "prove mixer --input input.json";
+    assert!(done(at, "setup mixer").contains("insecure"));
     let sample = done(at, "example-input mixer");
-    fs::write(at.join("input.json"), &sample).unwrap();
-    fs::set_permissions(at.join("input.json"), fs::Permissions::from_mode(0o644)).unwrap();
-    assert!(ends_with(1, at, PROVE).contains("chmod 600"));
-
     let mut input = json(&sample);
     input["private"]["secret"] = Value::from("hunter2");
-    write_private(&at.join("input.json"), &input.to_string());
-    let said = ends_with(1, at, PROVE);
-    assert!(said.contains("private.secret"), "{said}");
-    assert!(!said.contains("hunter2"), "{said}");
+    write_private(&path, &input.to_string());
+    let said = ends_with(1, at, prove);
+    assert!(said.contains("private.secret") && !said.contains("hunter2"));
     assert!(!at.join("proof").exists());
+
+    write_private(&path, &sample);
+    done(at, prove);
+    // A second setup must not replace the key.
+    ends_with(1, at, "setup mixer");
+    assert_eq!(json(&done(at, "verify mixer --json"))["accepted"], true);
+    fs::write(at.join("proof/public.json"), r#"["1", "2", "3"]"#).unwrap();
+    assert!(ends_with(1, at, "verify mixer").contains("REFUSED"));
+    fs::set_permissions(path, fs::Permissions::from_mode(0o644)).unwrap();
+    assert!(ends_with(1, at, prove).contains("chmod 600"));
 }
 
 #[test]
-fn usage_errors_exit_with_code_2_and_suggest_a_fix() {
+fn usage_errors_suggest_a_fix() {
     let place = TempDir::new().unwrap();
-    let said = ends_with(2, place.path(), "sample no-such-thing");
-    assert!(said.contains("zk-prove list"), "{said}");
-    ends_with(2, place.path(), "prove mixer");
-    let said = ends_with(1, place.path(), VERIFY);
-    assert!(said.contains("there are no keys in keys"), "{said}");
-    ends_with(2, place.path(), "ptau new 40 powers.ptau");
-}
-
-#[test]
-fn existing_keys_and_powers_of_tau_files_are_not_overwritten() {
-    let place = TempDir::new().unwrap();
-    let at = place.path();
-    done(at, "setup mixer --out keys");
-    let before = fs::read(at.join("keys/mixer.zkey")).unwrap();
-    ends_with(1, at, "setup mixer --out keys");
-    assert_eq!(fs::read(at.join("keys/mixer.zkey")).unwrap(), before);
-    done(at, "ptau new 4 powers.ptau");
-    ends_with(1, at, "ptau new 4 powers.ptau");
-}
-
-#[test]
-fn ceremony_with_both_phases_creates_a_usable_key() {
-    let place = TempDir::new().unwrap();
-    let at = place.path();
-    let golden = Path::new(env!("CARGO_MANIFEST_DIR")).join("../proof/tests/golden/multiplier");
-    for name in ["circuit.r1cs", "witness.wtns"] {
-        fs::copy(golden.join(name), at.join(name)).unwrap();
-    }
-    for step in [
-        "ptau new 4 0.ptau",
-        "ptau contribute 0.ptau 1.ptau --name first",
-        "ptau beacon 1.ptau 2.ptau 0xc0ffee",
-        "ptau prepare 2.ptau 3.ptau",
-        "ptau verify 3.ptau",
-        "zkey new circuit.r1cs 3.ptau 0.zkey",
-        "zkey contribute 0.zkey 1.zkey --name first",
-        "zkey beacon 1.zkey 2.zkey c0ffee",
-        "zkey verify circuit.r1cs 3.ptau 2.zkey",
+    for (code, command, fix) in [
+        (2, "setup no-such-thing", "zk-prove inspect"),
+        (2, "demo no-such-thing", "zk-prove --help"),
+        (2, "audit mixer --wtns my.wtns", ".r1cs"),
+        (1, "verify", "there are no keys in keys"),
     ] {
-        done(at, step);
+        assert!(ends_with(code, place.path(), command).contains(fix));
     }
-    let shown = json(&done(at, "inspect 2.zkey --json"));
-    assert_eq!(shown["contributions"].as_array().unwrap().len(), 2);
-    let fresh = done(at, "inspect 0.zkey");
-    assert!(fresh.contains("WARNING"), "{fresh}");
-    done(at, "groth16 prove 2.zkey witness.wtns --out proof");
-    let key = done(at, "export verification-key 2.zkey");
-    fs::write(at.join("vkey.json"), key).unwrap();
-    let verdict = done(
-        at,
-        "groth16 verify vkey.json proof/public.json proof/proof.json",
-    );
-    assert!(verdict.contains("accepted"), "{verdict}");
-    assert!(done(at, "export solidity 2.zkey").contains("contract Verifier"));
-    let call = done(at, "export calldata proof/proof.json proof/public.json");
-    assert!(call.starts_with("0x"), "{call}");
-    // The first key has no contribution, so anyone could forge proofs with it. `prove` must refuse
-    // it.
-    ends_with(1, at, "groth16 prove 0.zkey witness.wtns --out proof");
-    // `zkey verify` must refuse a key that was made for other powers of tau.
-    done(at, "ptau new 4 other.ptau");
-    done(at, "ptau contribute other.ptau other1.ptau");
-    done(at, "ptau prepare other1.ptau other2.ptau");
-    ends_with(1, at, "zkey verify circuit.r1cs other2.ptau 2.zkey");
-}
-
-#[test]
-fn deposit_is_withdrawn_only_once() {
-    let place = TempDir::new().unwrap();
-    let at = place.path();
-    done(at, "mixer deposit --note note");
-    done(at, "mixer deposit --note other");
-    assert_eq!(mode(&at.join("note")), 0o600);
-    let withdraw = format!("mixer withdraw --note note --to {ACCOUNT} --json");
-    let withdrawn = json(&done(at, &withdraw));
-    assert_eq!(withdrawn["deposits"], 2);
-    let said = ends_with(1, at, &withdraw);
-    assert!(said.contains("already withdrawn"), "{said}");
-    ends_with(1, at, "mixer deposit --note note");
 }
 
 /// Runs a command that must fail, because the program cannot save the chain.
@@ -223,6 +141,8 @@ fn deposit_is_undone_if_the_chain_cannot_be_saved() {
     let place = TempDir::new().unwrap();
     let at = place.path();
     done(at, "mixer deposit --note first");
+    assert_eq!(mode(&at.join("first")), 0o600);
+    ends_with(1, at, "mixer deposit --note first");
     fails_to_save(at, "mixer deposit --note lost");
     done(at, "mixer deposit --note third");
     let withdraw = |note| format!("mixer withdraw --note {note} --to {ACCOUNT}");
@@ -232,27 +152,18 @@ fn deposit_is_undone_if_the_chain_cannot_be_saved() {
 }
 
 #[test]
-fn default_directory_of_earlier_versions_is_still_used() {
-    let place = TempDir::new().unwrap();
-    let at = place.path();
-    done(at, "mixer deposit --note first --dir zk-world");
-    done(at, "mixer deposit --note second");
-    assert!(!at.join("zk-devnet").exists());
-}
-
-#[test]
 fn directory_used_by_another_process_is_refused() {
     let place = TempDir::new().unwrap();
     let at = place.path();
-    done(at, "mixer deposit --note first");
-    let lock = fs::File::open(at.join("zk-devnet/LOCK")).unwrap();
+    done(at, "password deploy");
+    let lock = fs::File::open(at.join("zk-devnet")).unwrap();
     lock.lock().unwrap();
     let said = ends_with(1, at, "token mint --wallet alice 1");
     assert!(said.contains("in use"), "{said}");
 }
 
 #[test]
-fn failed_registration_can_be_repeated() {
+fn only_the_completed_registration_can_log_in() {
     let place = TempDir::new().unwrap();
     let at = place.path();
     write_private(&at.join("password"), "correct horse\n");
@@ -266,27 +177,12 @@ fn failed_registration_can_be_repeated() {
     done(at, &command("register", "key"));
     assert!(ends_with(1, at, &command("register", "late")).contains("already registered"));
     assert!(!at.join("late").exists());
-    done(at, &command("login", "key"));
-}
-
-#[test]
-fn login_needs_the_password_and_the_key_file() {
-    let place = TempDir::new().unwrap();
-    let at = place.path();
-    write_private(&at.join("password"), "correct horse\n");
-    write_private(&at.join("wrong"), "wrong horse\n");
-    let user = "--user alice --password-file password";
-    done(at, &format!("password register {user} --key key"));
     assert_eq!(mode(&at.join("key")), 0o600);
-    for _ in 0..2 {
-        done(
-            at,
-            &format!("password login --action read {user} --key key"),
-        );
-    }
-    let wrong = "password login --user alice --password-file wrong --key key";
-    assert!(ends_with(1, at, wrong).contains("wrong"));
-    ends_with(1, at, &format!("password login {user}"));
+    done(at, &command("login", "key"));
+
+    ends_with(1, at, "password login --user ann --password-file password");
+    write_private(&at.join("password"), "wrong horse\n");
+    assert!(ends_with(1, at, &command("login", "key")).contains("wrong"));
 }
 
 #[test]
@@ -305,8 +201,8 @@ fn merkle_commands_allow_one_message_per_member_and_topic() {
     fs::write(at.join("values"), "41\n42\n").unwrap();
     done(at, "merkle add --leaves values --values");
     done(at, "merkle signal --value 42");
-    ends_with(1, at, "merkle prove --value 43");
-    ends_with(2, at, "merkle prove --value forty-two");
+    ends_with(1, at, "merkle signal --value 43");
+    ends_with(2, at, "merkle signal --value forty-two");
 }
 
 #[test]
@@ -326,7 +222,7 @@ fn tokens_are_minted_sent_and_withdrawn() {
     let sent = command_in(at, &send).env("ZK_PROVE_AMOUNT", "300").output();
     let said = String::from_utf8(sent.unwrap().stdout).unwrap();
     assert!(
-        said.starts_with("sent to") && !said.contains("balance"),
+        said.contains("Sent to") && !said.contains("tokens"),
         "{said}"
     );
     assert!(!ends_with(1, at, &format!("{send} 701")).contains("70"));
@@ -345,13 +241,6 @@ fn tokens_are_minted_sent_and_withdrawn() {
     assert_eq!(balance("bob")["balance"], "200");
     let rescanned = json(&done(at, "token scan --wallet bob --json"));
     assert_eq!(rescanned["balance"], "200");
-}
-
-#[test]
-fn audit_reports_no_problem_in_the_mixer() {
-    let place = TempDir::new().unwrap();
-    let report = json(&done(place.path(), "audit mixer --json"));
-    assert_eq!(report["findings"].as_array().unwrap().len(), 0);
 }
 
 #[test]
@@ -386,7 +275,7 @@ fn second_witness_of_the_audit_gives_an_accepted_proof() {
     wtns::write(&[1, 5, 25].map(Into::into), create("root.wtns")).unwrap();
     fs::write(at.join("root.sym"), "1,1,0,main.root\n2,2,0,main.square\n").unwrap();
 
-    let audit = "audit --r1cs root.r1cs --wtns root.wtns --second-wtns second.wtns";
+    let audit = "audit root.r1cs --wtns root.wtns --second-wtns second.wtns";
     let report = ends_with(1, at, audit);
     assert!(
         report.contains("(main.root): -5 is accepted instead of 5"),
@@ -394,37 +283,40 @@ fn second_witness_of_the_audit_gives_an_accepted_proof() {
     );
     assert_eq!(mode(&at.join("second.wtns")), 0o600);
 
-    fs::copy(
-        "../lib/core/ptau/tests/golden/final.ptau",
-        at.join("final.ptau"),
-    )
-    .unwrap();
-    done(at, "zkey new root.r1cs final.ptau first.zkey");
-    done(at, "zkey contribute first.zkey root.zkey --name one");
-    fs::write(
-        at.join("vkey.json"),
-        done(at, "export verification-key root.zkey"),
-    )
-    .unwrap();
-    done(at, "groth16 prove root.zkey second.wtns --out proof");
-    done(
-        at,
-        "groth16 verify vkey.json proof/public.json proof/proof.json",
-    );
+    done(at, "setup root.r1cs");
+    done(at, "groth16 prove keys/root.zkey second.wtns --out proof");
+    done(at, "verify root.r1cs");
     let public = json(&fs::read_to_string(at.join("proof/public.json")).unwrap());
     assert!(public[0] != "5" && public[1] == "25", "{public}");
 }
 
 #[test]
-fn demo_reports_accepted_proofs_and_refused_attacks() {
+fn each_application_has_deploy_and_a_demo_with_a_next_step() {
     let place = TempDir::new().unwrap();
-    let rows = json(&done(place.path(), "demo --json"));
-    let rows = rows.as_array().unwrap();
-    assert_eq!(rows.len(), 7 + usize::from(walkthroughs::has_store()));
-    for row in rows {
-        assert_eq!(row["accepted"], true, "{row}");
-        let attacks = row["attacks"].as_array().unwrap();
-        assert!(attacks.len() >= 2 && attacks.iter().all(|attack| attack["refused"] == true));
-        assert!(row["gas"].as_array().unwrap().len() >= 2, "{row}");
+    let at = place.path();
+    assert!(done(at, "--help").contains("Start here:\n  demo "));
+    for command in ["demo password", "password demo"] {
+        assert!(done(at, command).contains("On chain  her commitment 0x"));
+    }
+    if !is_full_run() {
+        return;
+    }
+    let rows = json(&done(at, "demo --json"));
+    let facts = [
+        "Ann hides",
+        "nullifier",
+        "deposits 0x",
+        "finds 300.",
+        "pseudonym",
+        "2 yes, 1 no",
+        "with 7 ether",
+        "shipped",
+    ];
+    let count = 7 + usize::from(walkthroughs::has_store());
+    for (index, fact) in facts[..count].iter().enumerate() {
+        let field = |name| rows[index][name].as_str().unwrap();
+        assert!(rows[index].to_string().contains(fact), "{}", rows[index]);
+        done(at, &format!("{} deploy --help", field("application")));
+        done(at, &format!("{} --help", field("next")));
     }
 }

@@ -1,0 +1,113 @@
+//! The argument CIRCUIT: a built-in statement, a Circom circuit or a Noir program.
+
+use std::path::{Path, PathBuf};
+
+use ark_bn254::Fr;
+use circom::Calculator;
+use program::{Circuit, Program, WitnessError};
+use zeroize::Zeroizing;
+
+use crate::error::CliError;
+use crate::formats::{Kind, read_calculator, read_labelled_r1cs, read_names};
+use crate::paths;
+use crate::statements::{self, BuiltIn};
+
+/// The help of the argument.
+pub(crate) const HELP: &str =
+    "A built-in name (see `zk-prove inspect`), circom's FILE.r1cs, or Noir's target/NAME.json";
+
+/// The source of a circuit.
+pub(crate) enum Source {
+    BuiltIn(&'static dyn BuiltIn),
+    R1cs(PathBuf),
+    #[cfg(feature = "noir")]
+    Noir(Box<noir::NoirProgram>),
+}
+
+impl Source {
+    /// Returns the circuit that `argument` names, or `None` if it is the path of something else. A
+    /// built-in name takes precedence over a file.
+    pub(crate) fn detect(argument: &Path) -> Result<Option<Self>, CliError> {
+        match statements::find(&argument.to_string_lossy()) {
+            Ok(statement) => return Ok(Some(Self::BuiltIn(statement))),
+            Err(_) if argument == Path::new("-") => return Ok(None),
+            Err(unknown) if argument.extension().is_none() && !argument.exists() => {
+                return Err(unknown);
+            }
+            Err(_) if !argument.is_file() => return Ok(None),
+            Err(_) => {}
+        }
+        match Kind::detect(&paths::map(argument)?) {
+            Some(Kind::Constraints) => Ok(Some(Self::R1cs(argument.to_owned()))),
+            #[cfg(feature = "noir")]
+            Some(Kind::Noir) => Ok(Some(Self::Noir(crate::commands::noir::load(argument)?))),
+            #[cfg(not(feature = "noir"))]
+            Some(Kind::Noir) => Err(CliError::WithoutNoir),
+            _ => Ok(None),
+        }
+    }
+
+    /// Like [`Self::detect`]. Any other file counts as `.r1cs`, whose reader says what is wrong.
+    pub(crate) fn open(argument: &Path) -> Result<Self, CliError> {
+        Ok(Self::detect(argument)?.unwrap_or_else(|| Self::R1cs(argument.to_owned())))
+    }
+
+    /// Returns the constraints, with the names of the public inputs.
+    pub(crate) fn circuit(self) -> Result<Circuit, CliError> {
+        match self {
+            Self::BuiltIn(statement) => Ok(statement.circuit()?),
+            Self::R1cs(path) => read_circuit(&path),
+            #[cfg(feature = "noir")]
+            Self::Noir(program) => Ok(noir::NoirProgram::circuit(&program).clone()),
+        }
+    }
+
+    /// Returns the program that computes witnesses. It always contains its circuit.
+    pub(crate) fn program(self) -> Result<Box<dyn Program>, CliError> {
+        match self {
+            Self::BuiltIn(statement) => Ok(statement.program()?),
+            Self::R1cs(path) => Ok(Box::new(Circom(
+                read_circuit(&path)?,
+                read_calculator(&wasm_path(&path))?,
+            ))),
+            #[cfg(feature = "noir")]
+            Self::Noir(program) => Ok(program),
+        }
+    }
+}
+
+struct Circom(Circuit, Calculator);
+
+impl Program for Circom {
+    fn circuit(&self) -> Option<&Circuit> {
+        Some(&self.0)
+    }
+
+    fn witness(&self, input: &[u8]) -> Result<Zeroizing<Vec<Fr>>, WitnessError> {
+        Program::witness(&self.1, input)
+    }
+}
+
+/// Returns the witness program of `NAME.r1cs`: circom's `NAME_js/NAME.wasm`, or else `NAME.wasm`.
+pub(crate) fn wasm_path(r1cs: &Path) -> PathBuf {
+    let name = r1cs.file_stem().unwrap_or_default().display();
+    let usual = r1cs.with_file_name(format!("{name}_js/{name}.wasm"));
+    let beside = Some(r1cs.with_extension("wasm"));
+    beside
+        .filter(|path| path.exists() && !usual.exists())
+        .unwrap_or(usual)
+}
+
+/// Reads a `.r1cs` file. Takes the names of the public inputs from the `.sym` file beside it, if
+/// that belongs to the circuit.
+fn read_circuit(path: &Path) -> Result<Circuit, CliError> {
+    let (r1cs, labels) = read_labelled_r1cs(path)?;
+    let names = read_names(&path.with_extension("sym"), &labels).unwrap_or_default();
+    let mut circuit = Circuit::new(path.file_stem().unwrap_or_default().to_string_lossy(), r1cs);
+    for (wire, input) in (1..).zip(&mut circuit.public_inputs) {
+        if let Some(name) = names.get(&wire).and_then(|name| name.strip_prefix("main.")) {
+            name.clone_into(&mut input.name);
+        }
+    }
+    Ok(circuit)
+}
