@@ -84,7 +84,7 @@ impl Core {
         };
         match self.log.configuration().1.tally(votes) {
             VoteResult::Won if matches!(self.part, RoleState::PreCandidate(_)) => {
-                self.start_election(false)
+                self.start_election(false);
             }
             VoteResult::Won => self.become_leader(),
             VoteResult::Lost => self.part = RoleState::Follower,
