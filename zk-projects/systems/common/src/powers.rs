@@ -30,7 +30,7 @@ pub struct Powers {
 
 impl Powers {
     /// Reads 2^`log2` powers from the file `ptau`. Without a file, creates insecure powers.
-    pub fn of_file_or_insecure(ptau: Option<&Path>, log2: u32) -> Result<Self> {
+    pub fn from_file_or_insecure(ptau: Option<&Path>, log2: u32) -> Result<Self> {
         let Some(path) = ptau else {
             return Ok(Self::insecure(log2));
         };

@@ -24,7 +24,7 @@ use nova_snark::spartan::snark::RelaxedR1CSSNARK;
 use nova_snark::traits::snark::RelaxedR1CSSNARKTrait;
 use proof::key::Origin;
 use proof::r1cs::R1cs;
-use proof::run::Run;
+use proof::folded::Run;
 use serde::Serialize;
 use systems_common::files;
 use systems_common::keys::KeyDirectory;
@@ -62,10 +62,10 @@ impl Keys {
     /// Computes the keys for the circuit `step` from 2^[`POWER`] powers of tau. This step has no
     /// secret: it gives the same keys on every machine.
     pub fn new(powers: &Powers, step: R1cs) -> Result<Self> {
-        Self::of_file(nova_file(powers)?, powers.origin(), step)
+        Self::from_file(nova_file(powers)?, powers.origin(), step)
     }
 
-    fn of_file(powers: Vec<u8>, origin: Origin, step: R1cs) -> Result<Self> {
+    fn from_file(powers: Vec<u8>, origin: Origin, step: R1cs) -> Result<Self> {
         ensure!(
             step.public() > 0 && step.public().is_multiple_of(2),
             "the public inputs of a step must be two states of the same size"
@@ -104,7 +104,7 @@ impl Keys {
     /// Reads a directory that [`Self::save`] wrote for the circuit `step`.
     pub fn load(directory: &Path, step: R1cs) -> Result<Self> {
         let directory = KeyDirectory::open(directory, PROTOCOL)?;
-        let keys = Self::of_file(directory.powers().to_vec(), directory.origin(), step)?;
+        let keys = Self::from_file(directory.powers().to_vec(), directory.origin(), step)?;
         directory.check_verifying_key(&keys.id())?;
         Ok(keys)
     }

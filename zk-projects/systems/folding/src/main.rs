@@ -14,7 +14,7 @@ use merkle_proof::statement::TREE;
 use proof::files::json::read_document;
 use proof::files::{r1cs, wtns};
 use proof::r1cs::R1cs;
-use proof::run::Run;
+use proof::folded::Run;
 use rand::Rng;
 use rand::rngs::OsRng;
 use serde_json::json;
@@ -180,7 +180,7 @@ fn read_leaves(path: &Path) -> Result<Vec<Fr>> {
 
 fn setup(ptau: Option<&Path>, out: &Path, step: R1cs) -> Result<Report> {
     KeyDirectory::refuse_existing(out)?;
-    let powers = Powers::of_file_or_insecure(ptau, POWER)?;
+    let powers = Powers::from_file_or_insecure(ptau, POWER)?;
     let keys = silently(|| Keys::new(&powers, step))?;
     keys.save(out)?;
     let ((own, all), (proving, verifying)) = (keys.constraints(), keys.sizes()?);

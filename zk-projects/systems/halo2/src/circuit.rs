@@ -1,4 +1,4 @@
-//! The constraints of the statement `merkle-proof`: the same tree, hashes and public inputs as
+//! The constraints of the statement `merkle`: the same tree, hashes and public inputs as
 //! under Groth16.
 //!
 //! | constraint | meaning |

@@ -73,10 +73,10 @@ impl Keys {
     /// Computes the keys from 2^[`K`] powers of tau. This step has no secret: it gives the same
     /// keys on every machine.
     pub fn new(powers: &Powers) -> Result<Self> {
-        Self::of_parameters(parameters(powers), powers.origin())
+        Self::from_parameters(parameters(powers), powers.origin())
     }
 
-    fn of_parameters(parameters: ParamsKZG<Bn256>, origin: Origin) -> Result<Self> {
+    fn from_parameters(parameters: ParamsKZG<Bn256>, origin: Origin) -> Result<Self> {
         let verifying = keygen_vk(&parameters, &circuit(None))?;
         Ok(Self {
             parameters,
@@ -103,7 +103,7 @@ impl Keys {
         );
         let parameters = ParamsKZG::read_custom(&mut powers, SerdeFormat::RawBytes)
             .context("the keys are damaged")?;
-        let keys = Self::of_parameters(parameters, directory.origin())?;
+        let keys = Self::from_parameters(parameters, directory.origin())?;
         directory.check_verifying_key(&keys.id())?;
         Ok(keys)
     }

@@ -1,4 +1,4 @@
-//! The statement `merkle-proof` in Halo2, with KZG commitments over BN254.
+//! The statement `merkle` in Halo2, with KZG commitments over BN254.
 //!
 //! | module | content |
 //! |---|---|

@@ -24,7 +24,7 @@ const EXAMPLES: &str = "\
 Examples:
   zk-prove halo2 demo
   zk-prove halo2 setup --ptau final.ptau --out keys
-  zk-prove example-input merkle-proof | zk-prove halo2 prove --keys keys --input - --out proof
+  zk-prove example-input merkle | zk-prove halo2 prove --keys keys --input - --out proof
   zk-prove halo2 verify --keys keys --proof proof/proof.json --public proof/public.json
 
 Exit codes: 0 done or accepted, 1 failed or refused, 2 wrong command line.";
@@ -62,7 +62,7 @@ enum Command {
         /// Directory that `setup` wrote
         #[arg(long, value_name = "DIR")]
         keys: PathBuf,
-        /// Input file, in the format of `zk-prove example-input merkle-proof`; - for standard
+        /// Input file, in the format of `zk-prove example-input merkle`; - for standard
         /// input
         #[arg(long, value_name = "FILE")]
         input: PathBuf,
@@ -145,7 +145,7 @@ fn main() -> ExitCode {
 
 fn setup(ptau: Option<&Path>, out: &Path) -> Result<Report> {
     KeyDirectory::refuse_existing(out)?;
-    let powers = Powers::of_file_or_insecure(ptau, K)?;
+    let powers = Powers::from_file_or_insecure(ptau, K)?;
     progress("computing the keys");
     let keys = Keys::new(&powers)?;
     keys.save(out)?;

@@ -83,7 +83,7 @@ fn is_full_run() -> bool {
     let is_full = std::env::var("KEYPROOF_FULL_TESTS").is_ok_and(|value| value == "1");
     if !is_full {
         let notice = "a slow test of zk-prove runs only with KEYPROOF_FULL_TESTS=1";
-        writeln!(std::io::stderr(), "SKIPPED: {notice}").unwrap();
+        let _ = writeln!(std::io::stderr(), "SKIPPED: {notice}");
     }
     is_full
 }
