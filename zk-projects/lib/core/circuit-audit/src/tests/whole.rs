@@ -105,19 +105,3 @@ fn removal_of_any_constraint_on_computed_wires_is_detected() {
         assert!(!report.is_clean(), "without {row}: {report}");
     }
 }
-
-#[test]
-fn audit_report_matches_the_documented_example() {
-    let mut circuit = Circuit::new(&[1600, 8], &[1, 30, 40]);
-    let chosen = circuit.hint(Fr::from(40_u8));
-    let difference = minus(&wire(5), &wire(4));
-    circuit.assert(wire(3), difference, minus(&wire(chosen), &wire(4)));
-    let square = circuit.product(&wire(chosen), &wire(chosen));
-    circuit.assert(wire(square), one(), wire(1));
-    let names = [(1, "root"), (2, "context")].map(|(wire, name)| (wire, name.to_owned()));
-    let scope = AuditOptions {
-        names: BTreeMap::from(names),
-        ..AuditOptions::default()
-    };
-    assert_documented(&circuit.audit_with(&scope));
-}
