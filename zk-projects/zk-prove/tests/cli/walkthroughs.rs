@@ -170,7 +170,7 @@ fn walkthrough_of_the_light_client_works() {
             refused 'attests only' zk-prove light-client import salaries/ann
             refused sign kvs-admin cluster remove 4 $admin
             kvs-admin cluster attest --off $admin
-            refused attest zk-prove light-client deploy --dir other";
+            refused attest zk-prove light-client import orders/17";
         run_page("zk-projects/light-client/README.md", more);
     }
 }
