@@ -1,9 +1,4 @@
 //! Developer commands, one module each: `cargo xtask <command>`.
-//!
-//! `check` runs the same checks as CI and changes nothing. `edges` and `tidy` are the steps that
-//! need more than cargo. `fix` formats the code and applies clippy's suggestions. `book` builds the
-//! course with mdbook. `planted` adds known bugs to a copy of the code and checks that tests fail.
-//! The rules are pure functions over the output of cargo and git, so their tests need neither.
 
 mod book;
 mod edges;
@@ -23,7 +18,7 @@ use crate::run::Error;
 
 const EXAMPLES: &str = "\
 Examples:
-  cargo xtask check           what CI runs
+  cargo xtask fix             format the code and its comments
   cargo xtask planted s6      add the known bugs of row S6 and check that tests fail";
 
 /// Developer commands of the workspace.
@@ -36,13 +31,11 @@ struct Arguments {
 
 #[derive(Subcommand)]
 enum Verb {
-    /// Run all checks without changing files, as CI does (`.ci/run`)
-    Check,
     /// Format the code and apply clippy's safe suggestions
     Fix,
     /// Check the dependencies between crates against the table in `xtask/src/edges.rs`
     Edges,
-    /// Check links in Markdown, and that planted bugs still apply
+    /// Check the format, links in Markdown, and that planted bugs still apply
     Tidy,
     /// Plant each bug of `xtask/planted/` in a copy of the workspace and check that its tests fail
     Planted(planted::Arguments),
@@ -58,7 +51,6 @@ enum Verb {
 
 fn main() -> ExitCode {
     let outcome = match Arguments::parse().verb {
-        Verb::Check => run::check(),
         Verb::Fix => run::fix(),
         Verb::Edges => edges::run(),
         Verb::Tidy => tidy::run(),

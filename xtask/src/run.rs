@@ -25,9 +25,15 @@ pub(crate) fn root() -> &'static Path {
         .expect("xtask lies in a folder of the workspace")
 }
 
-/// Runs all checks with the script `.ci/run`, which contains the list of steps.
-pub(crate) fn check() -> Result<(), Error> {
-    run(".ci/run", &[])
+/// Runs rustfmt with these `options` on both workspaces, and lets it wrap comments.
+pub(crate) fn rustfmt(options: &[&str]) -> Result<(), Error> {
+    // Stable rustfmt accepts these settings only on its command line, not in `rustfmt.toml`.
+    let settings = ["--", "--config=wrap_comments=true,comment_width=100"];
+    let zkvm = "--manifest-path=zk-projects/systems/zkvm/Cargo.toml";
+    for crates in ["--all", zkvm] {
+        run("cargo", &[&["fmt", crates], options, &settings].concat())?;
+    }
+    Ok(())
 }
 
 /// Formats the code and applies clippy's safe suggestions, even if the working tree has uncommitted
@@ -36,7 +42,7 @@ pub(crate) fn fix() -> Result<(), Error> {
     let everything = ["clippy", "--workspace", "--all-targets"];
     let changes = ["--fix", "--allow-dirty", "--allow-staged"];
     run("cargo", &[everything, changes].concat())?;
-    run("cargo", &["fmt", "--all"])
+    rustfmt(&[])
 }
 
 /// Runs a program in the workspace's root directory. Its output goes to the terminal.
@@ -73,12 +79,7 @@ pub(crate) fn report(findings: Vec<String>) -> Result<(), Error> {
 }
 
 fn command(program: &str, arguments: &[&str]) -> Command {
-    // A path is relative to the workspace's root. A name without `/` is searched in PATH.
-    let mut command = if program.contains('/') {
-        Command::new(root().join(program))
-    } else {
-        Command::new(program)
-    };
+    let mut command = Command::new(program);
     command.args(arguments).current_dir(root());
     command
 }

@@ -1,13 +1,12 @@
-//! `cargo xtask tidy`: checks links in Markdown, and that planted bugs still apply.
+//! `cargo xtask tidy`: checks the format, links in Markdown, and that planted bugs still apply.
 
 use std::path::{Path, PathBuf};
 
 use crate::metadata::Metadata;
-use crate::run::{Error, output, read, report, root};
+use crate::run::{Error, output, read, report, root, rustfmt};
 use crate::{links, planted};
 
-/// Checks the links in all Markdown files that git does not ignore, and checks that the patches of
-/// planted bugs still apply.
+/// Checks all files that git does not ignore.
 pub(crate) fn run() -> Result<(), Error> {
     let metadata = Metadata::read()?;
     let mut findings = planted::findings(&metadata)?;
@@ -16,7 +15,8 @@ pub(crate) fn run() -> Result<(), Error> {
             findings.extend(links::findings(&file, &read(&file)?, content));
         }
     }
-    report(findings)
+    report(findings)?;
+    rustfmt(&["--check"])
 }
 
 /// Returns the paths of all files in the working tree that git does not ignore, relative to the

@@ -9,7 +9,7 @@
 //! # What it guarantees
 //!
 //! The working tree is not changed. If a patch does not apply, does not compile or names a missing
-//! test, the command fails. A test that runs longer than [`scratch::PATIENCE`] counts as failed.
+//! test, the command fails. A test that runs longer than [`scratch::TIMEOUT`] counts as failed.
 //!
 //! # Limits
 //!
@@ -37,24 +37,17 @@ const STATEMENT_TESTS: &str = "zk-projects/lib/runtime/testkit/src/lib.rs";
 #[derive(clap::Args)]
 #[command(after_help = "Examples:
   cargo xtask planted            every bug
-  cargo xtask planted S3         only the bugs of row S3 in docs/security.md
-  cargo xtask planted --check    only check that the patches still apply")]
+  cargo xtask planted S3         only the bugs of row S3 in docs/security.md")]
 pub(crate) struct Arguments {
     /// Plant only bugs whose patch file name, or row in docs/security.md such as S3, contains this
     /// text
     filter: Option<String>,
-    /// Only check that every patch applies and names existing tests; builds nothing
-    #[arg(long)]
-    check: bool,
 }
 
 /// Plants the selected bugs one after another. Fails if a bug was not noticed by its tests.
 pub(crate) fn run(arguments: &Arguments) -> Result<(), Error> {
     let metadata = Metadata::read()?;
     report(findings(&metadata)?)?;
-    if arguments.check {
-        return Ok(());
-    }
     let filter = arguments.filter.as_deref().unwrap_or_default();
     let mut bugs = Vec::new();
     for path in patches()? {

@@ -18,10 +18,10 @@ use crate::tidy;
 
 /// Maximum duration of a test. A test that exceeds it counts as failed, because some bugs cause
 /// endless waits.
-pub(crate) const PATIENCE: Duration = Duration::from_secs(180);
+pub(crate) const TIMEOUT: Duration = Duration::from_secs(180);
 
 /// Maximum duration of a simulation with many seeds.
-const PATIENCE_WITH_SEEDS: Duration = Duration::from_secs(900);
+const TIMEOUT_WITH_SEEDS: Duration = Duration::from_secs(900);
 
 /// The result of a test.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -152,14 +152,14 @@ impl Scratch {
             .envs(seeds.map(|seeds| (SEEDS_VARIABLE, seeds.to_string())))
             .spawn()
             .map_err(doing(format!("run {}", program.executable.display())))?;
-        let patience = seeds.map_or(PATIENCE, |_| PATIENCE_WITH_SEEDS);
+        let timeout = seeds.map_or(TIMEOUT, |_| TIMEOUT_WITH_SEEDS);
         let began = Instant::now();
         let status = loop {
             let ended = child.try_wait();
             if let Some(status) = ended.map_err(doing("wait for a test"))? {
                 break status;
             }
-            if began.elapsed() > patience {
+            if began.elapsed() > timeout {
                 // Ignore an error: the test may have ended in the meantime.
                 let _ = child.kill();
                 let _ = child.wait();
