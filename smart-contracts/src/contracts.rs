@@ -61,9 +61,10 @@ pub fn describe_revert(data: &[u8], own: &[Artifact]) -> String {
     if !arguments.is_empty() {
         text = format!("{text}({})", arguments.join(", "));
     }
-    match meaning.is_empty() {
-        true => text,
-        false => format!("{text}: {meaning}"),
+    if meaning.is_empty() {
+        text
+    } else {
+        format!("{text}: {meaning}")
     }
 }
 

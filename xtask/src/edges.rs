@@ -91,10 +91,7 @@ const TABLE: &[(&str, &str)] = &[
         "zk-prove",
         "storage storage-tikv secrets command-line merkle-store gadgets circuit-audit circom noir program ptau proof smart-contracts testkit application web mixer token-transfer merkle-proof password-verifier login vote rollup light-client",
     ),
-    (
-        "bench",
-        "storage resp test-support gadgets proof mixer",
-    ),
+    ("bench", "storage resp test-support gadgets proof mixer"),
     (
         "benchmarks",
         "project-3 project-4 project-5 raft raft-log percolator proof password-verifier merkle-proof mixer token-transfer",
@@ -115,7 +112,17 @@ const FREE_FOR_TESTS: &[&str] = &["storage", "resp", "test-support", "lesson"];
 
 /// The modules of `kvstore-raft` from the bottom up. Each module may import only itself and the
 /// modules before it.
-const LAYERS: &[&str] = &["system", "auth", "metrics", "config", "transport", "data_dir", "bootstrap", "node", "services"];
+const LAYERS: &[&str] = &[
+    "system",
+    "auth",
+    "metrics",
+    "config",
+    "transport",
+    "data_dir",
+    "bootstrap",
+    "node",
+    "services",
+];
 const LAYERED: &str = "rust-projects/kvstore-raft/src";
 
 /// Checks the dependencies between the crates, and the imports between the modules of

@@ -85,8 +85,9 @@ fn command(program: &str, arguments: &[&str]) -> Command {
 }
 
 fn succeeded(program: &str, status: ExitStatus) -> Result<(), Error> {
-    match status.success() {
-        true => Ok(()),
-        false => Err(Error::Failed(format!("`{program}` failed: {status}"))),
+    if status.success() {
+        Ok(())
+    } else {
+        Err(Error::Failed(format!("`{program}` failed: {status}")))
     }
 }

@@ -93,9 +93,10 @@ pub(crate) fn put_singles(order: &Order, engine: Name, buffered: bool) -> Result
     let last = count - 1;
     let right = lookup.holds(pairs.key(last), pairs.value(last, 0))?;
     all_right(engine, usize::from(right), 1)?;
-    let name = match buffered {
-        true => "put_buffered_per_s",
-        false => "put_single_per_s",
+    let name = if buffered {
+        "put_buffered_per_s"
+    } else {
+        "put_single_per_s"
     };
     Ok(figures([(name, count as f64 / seconds)]))
 }

@@ -45,12 +45,13 @@ pub(crate) struct Sample {
 pub(crate) fn median(mut values: Vec<f64>) -> Option<f64> {
     values.sort_by(f64::total_cmp);
     let middle = values.len() / 2;
-    match values.len().is_multiple_of(2) {
-        true => Some(f64::midpoint(
+    if values.len().is_multiple_of(2) {
+        Some(f64::midpoint(
             *values.get(middle.wrapping_sub(1))?,
             values[middle],
-        )),
-        false => values.get(middle).copied(),
+        ))
+    } else {
+        values.get(middle).copied()
     }
 }
 

@@ -81,9 +81,10 @@ pub(crate) fn drive(
         .arg(format!("--seed={}", run + 1))
         .output()
         .map_err(doing("run the load"))?;
-    match output.status.success() {
-        true => serde_json::from_slice(&output.stdout)
-            .map_err(doing("parse the results of the load program")),
-        false => Err(format!("`load`: {}", String::from_utf8_lossy(&output.stderr).trim()).into()),
+    if output.status.success() {
+        serde_json::from_slice(&output.stdout)
+            .map_err(doing("parse the results of the load program"))
+    } else {
+        Err(format!("`load`: {}", String::from_utf8_lossy(&output.stderr).trim()).into())
     }
 }

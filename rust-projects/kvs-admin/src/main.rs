@@ -43,9 +43,10 @@ fn main() -> ExitCode {
         Err(failure) if failure.is_closed_pipe() => ExitCode::SUCCESS,
         Err(failure) => {
             command_line::print_to_stderr(format_args!("kvs-admin: {failure}"));
-            match failure.is_misuse() {
-                true => ExitCode::from(MISUSE),
-                false => ExitCode::FAILURE,
+            if failure.is_misuse() {
+                ExitCode::from(MISUSE)
+            } else {
+                ExitCode::FAILURE
             }
         }
     }

@@ -13,9 +13,10 @@ use crate::failure::Failure;
 
 /// Prints a result to standard output, as text or as JSON.
 pub(crate) fn print(report: &(impl Serialize + fmt::Display), json: bool) -> Result<(), Failure> {
-    let text = match json {
-        true => serde_json::to_string_pretty(report).expect("all paths were converted to text"),
-        false => report.to_string(),
+    let text = if json {
+        serde_json::to_string_pretty(report).expect("all paths were converted to text")
+    } else {
+        report.to_string()
     };
     let mut out = command_line::stdout();
     let written = writeln!(out, "{}", text.trim_end()).and_then(|()| out.flush());
@@ -151,13 +152,14 @@ impl fmt::Display for Verified {
         for finding in &self.findings {
             writeln!(f, "{finding}")?;
         }
-        match self.sound {
-            true => writeln!(f, "sound"),
-            false => writeln!(
+        if self.sound {
+            writeln!(f, "sound")
+        } else {
+            writeln!(
                 f,
                 "damaged: restore a backup, or see what `kvs-admin repair --dry-run {}` would salvage",
                 self.dir
-            ),
+            )
         }
     }
 }

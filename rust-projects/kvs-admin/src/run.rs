@@ -105,9 +105,10 @@ fn repair(dir: &Path, plan: bool, json: bool) -> Result<ExitCode, Failure> {
     let files: Arc<dyn FileSystem> = Arc::new(RealFs);
     let mut line = Line::new("repair: checking");
     let mut show = |at: kvs::Progress| line.show(at.done, at.total);
-    let done = match plan {
-        true => kvs::plan_repair(dir, &files, &mut show)?,
-        false => kvs::repair(dir, &files, &mut show)?,
+    let done = if plan {
+        kvs::plan_repair(dir, &files, &mut show)?
+    } else {
+        kvs::repair(dir, &files, &mut show)?
     };
     drop(line);
     // Also check the keys of a sound directory, because an earlier repair may have been interrupted
@@ -129,9 +130,10 @@ fn repair_keys(dir: &Path) -> commands::Result<keyspace::Repair> {
 }
 
 fn exit_code(is_sound: bool) -> ExitCode {
-    match is_sound {
-        true => ExitCode::SUCCESS,
-        false => ExitCode::FAILURE,
+    if is_sound {
+        ExitCode::SUCCESS
+    } else {
+        ExitCode::FAILURE
     }
 }
 
@@ -200,8 +202,9 @@ pub(crate) fn require_owner(file: &Path) -> Result<(), Failure> {
 
 /// Refuses the data of a node. After a repair or restore, the node would serve old values.
 pub(crate) fn refuse_node_state(dir: &Path) -> Result<(), Failure> {
-    match storage::belongs_to_node(dir) {
-        true => Err(Failure::NodeState(dir.to_owned())),
-        false => Ok(()),
+    if storage::belongs_to_node(dir) {
+        Err(Failure::NodeState(dir.to_owned()))
+    } else {
+        Ok(())
     }
 }

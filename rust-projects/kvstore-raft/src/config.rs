@@ -124,9 +124,10 @@ fn peer(text: &str) -> Result<(NodeId, String), String> {
 /// # Errors
 /// The name is empty, is too long, or contains a control character.
 pub fn cluster_name(name: &str) -> Result<String, String> {
-    match (1..=255).contains(&name.len()) && !name.contains(char::is_control) {
-        true => Ok(name.to_owned()),
-        false => Err("expected 1 to 255 bytes without control characters".to_owned()),
+    if (1..=255).contains(&name.len()) && !name.contains(char::is_control) {
+        Ok(name.to_owned())
+    } else {
+        Err("expected 1 to 255 bytes without control characters".to_owned())
     }
 }
 

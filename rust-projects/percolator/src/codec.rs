@@ -58,9 +58,10 @@ impl<'a> Parts<'a> {
         present: bool,
         take: impl FnOnce(&mut Self) -> Option<T>,
     ) -> Option<Option<T>> {
-        match present {
-            true => take(self).map(Some),
-            false => Some(None),
+        if present {
+            take(self).map(Some)
+        } else {
+            Some(None)
         }
     }
 

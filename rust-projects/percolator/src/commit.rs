@@ -141,14 +141,15 @@ fn as_primary(
         && columns.lock(&lock.primary)?.is_some_and(|primary| {
             primary.start_ts == lock.start_ts && primary.kind != LockKind::Pessimistic
         });
-    match is_with_them || is_prewritten {
-        true => Ok(None),
-        false => Err(Refusal::PrimaryNotCommitted {
+    if is_with_them || is_prewritten {
+        Ok(None)
+    } else {
+        Err(Refusal::PrimaryNotCommitted {
             start_ts: lock.start_ts,
             primary: lock.primary.clone(),
             key: key.clone(),
         }
-        .into()),
+        .into())
     }
 }
 

@@ -86,9 +86,10 @@ impl Request for Acquire {
                 Err(lock) => locks.push(lock),
             }
         }
-        match locks.is_empty() {
-            true => Ok(draft.finish(values)),
-            false => Err(Refusal::Locked(locks).into()),
+        if locks.is_empty() {
+            Ok(draft.finish(values))
+        } else {
+            Err(Refusal::Locked(locks).into())
         }
     }
 

@@ -138,12 +138,13 @@ impl SafePoints {
     /// # Errors
     /// [`Refusal::BelowSafePoint`].
     pub fn check(&self, ts: Timestamp) -> Result<(), Refusal> {
-        match ts < self.safe_point {
-            true => Err(Refusal::BelowSafePoint {
+        if ts < self.safe_point {
+            Err(Refusal::BelowSafePoint {
                 ts,
                 safe_point: self.safe_point,
-            }),
-            false => Ok(()),
+            })
+        } else {
+            Ok(())
         }
     }
 }

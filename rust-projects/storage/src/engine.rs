@@ -200,12 +200,13 @@ impl Limits {
     }
 
     fn check_total(&self, total: usize) -> Result<()> {
-        match total > self.batch_bytes {
-            true => Err(Error::BatchTooLarge {
+        if total > self.batch_bytes {
+            Err(Error::BatchTooLarge {
                 len: total,
                 max: self.batch_bytes,
-            }),
-            false => Ok(()),
+            })
+        } else {
+            Ok(())
         }
     }
 }

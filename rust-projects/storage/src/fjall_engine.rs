@@ -178,13 +178,15 @@ fn short_range(span: &Span) -> KeyRange {
     let longest = KEY_BYTES + 1;
     let cut = |key: &[u8]| Bytes::copy_from_slice(&key[..key.len().min(longest)]);
     KeyRange {
-        start: match span.start.len() > longest {
-            true => Bound::Excluded(cut(&span.start)),
-            false => Bound::Included(cut(&span.start)),
+        start: if span.start.len() > longest {
+            Bound::Excluded(cut(&span.start))
+        } else {
+            Bound::Included(cut(&span.start))
         },
-        end: match span.end.len() > longest {
-            true => Bound::Included(cut(&span.end)),
-            false => Bound::Excluded(cut(&span.end)),
+        end: if span.end.len() > longest {
+            Bound::Included(cut(&span.end))
+        } else {
+            Bound::Excluded(cut(&span.end))
         },
     }
 }

@@ -33,9 +33,10 @@ pub(crate) fn check_space(files: &dyn FileSystem, dir: &Path, batch: &Batch) -> 
     });
     let space = files.space(dir);
     // A library may write a value twice: to its log, and to its tree.
-    match space.available < SPARE_BYTES.min(space.total / 4) + 2 * bytes.sum::<u64>() {
-        true => Err(Error::DiskFull { path: dir.into() }),
-        false => Ok(()),
+    if space.available < SPARE_BYTES.min(space.total / 4) + 2 * bytes.sum::<u64>() {
+        Err(Error::DiskFull { path: dir.into() })
+    } else {
+        Ok(())
     }
 }
 

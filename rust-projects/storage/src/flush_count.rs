@@ -29,9 +29,10 @@ impl FlushCount {
     /// [`Error::LostWrites`]; I/O errors.
     pub(crate) fn open(files: &dyn FileSystem, dir: &Path, stored: Option<&[u8]>) -> Result<Self> {
         let path = dir.join(FILE_NAME);
-        let file = match files.exists(&path)? {
-            true => files.open(&path)?,
-            false => files.create(&path)?,
+        let file = if files.exists(&path)? {
+            files.open(&path)?
+        } else {
+            files.create(&path)?
         };
         let count = stored.and_then(decode).unwrap_or(0);
         if decode(&files.read(&path)?).is_some_and(|flushed| flushed > count) {

@@ -246,9 +246,10 @@ impl Durability for SledEngine {
     fn submit(&self, batch: &Batch) -> Result<Seq> {
         self.limits().check(batch)?;
         check_space(&RealFs, &self.store().dir, batch)?;
-        match batch.is_empty() {
-            true => Ok(self.applied()),
-            false => self.0.apply(|| self.store().apply(batch)),
+        if batch.is_empty() {
+            Ok(self.applied())
+        } else {
+            self.0.apply(|| self.store().apply(batch))
         }
     }
 

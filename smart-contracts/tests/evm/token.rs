@@ -133,9 +133,10 @@ impl Scene {
 
     /// Calls `deposit` if the transaction brings tokens in, and otherwise `transact`.
     pub(crate) fn transact(&mut self, t: &Transaction) -> Result<Receipt, CallError> {
-        let data = match t.amountIn.is_zero() {
-            true => self.call(t).abi_encode(),
-            false => self.deposit_call(t).abi_encode(),
+        let data = if t.amountIn.is_zero() {
+            self.call(t).abi_encode()
+        } else {
+            self.deposit_call(t).abi_encode()
         };
         self.chain.send(ALICE, self.pool, U256::ZERO, data.into())
     }

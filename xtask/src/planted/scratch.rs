@@ -120,12 +120,13 @@ impl Scratch {
             )
             .status();
         let status = status.map_err(doing("run `git apply`"))?;
-        match status.success() {
-            true => Ok(()),
-            false => Err(Error::Failed(format!(
+        if status.success() {
+            Ok(())
+        } else {
+            Err(Error::Failed(format!(
                 "`git apply {}` failed: {status}",
                 patch.display()
-            ))),
+            )))
         }
     }
 

@@ -89,9 +89,10 @@ impl Application for App {
                 let mut client = LightClient::open(devnet, cluster)?;
                 let current = cluster.settled_committee()?;
                 client.follow(devnet, cluster, current.committee.epoch)?;
-                match current.is_changing {
-                    false => Report::new(&client.status()),
-                    true => Err(Error::new(format_args!("{STUCK}\n{}", client.status()))),
+                if current.is_changing {
+                    Err(Error::new(format_args!("{STUCK}\n{}", client.status())))
+                } else {
+                    Report::new(&client.status())
                 }
             }),
             Command::Import { place, key } => place.run(|devnet, cluster| {
@@ -152,12 +153,13 @@ impl LightClient {
             committee: calls::current_committee(chain, contract).ok_or_else(missing)?,
             handover_gas: Vec::new(),
         };
-        match cluster.committee()?.cluster == client.cluster {
-            true => Ok(client),
-            false => Err(Error::new(format_args!(
+        if cluster.committee()?.cluster == client.cluster {
+            Ok(client)
+        } else {
+            Err(Error::new(format_args!(
                 "{node} does not belong to the contract's cluster {:032x}: check --node. A restored cluster needs a new contract",
                 client.cluster
-            ))),
+            )))
         }
     }
 

@@ -330,9 +330,10 @@ impl<E: Engine> Group<E> {
         let members = known.ok_or(GroupError::UnknownRoot)?;
         // A member's nullifier is different in each scope, so one set of used nullifiers is enough
         // for all scopes.
-        match self.used_nullifiers.claim(&self.engine, public.nullifier)? {
-            true => Ok(members),
-            false => Err(GroupError::NullifierUsed),
+        if self.used_nullifiers.claim(&self.engine, public.nullifier)? {
+            Ok(members)
+        } else {
+            Err(GroupError::NullifierUsed)
         }
     }
 }

@@ -181,9 +181,10 @@ impl<'w> GroupContract<'w> {
     /// Adds leaves to the tree, and stores the new root in the contract.
     fn add(&mut self, leaves: &[Fr], are_values: bool) -> Result<Report> {
         let before = self.group.leaves()?;
-        let root = match are_values {
-            true => self.group.add_values(leaves)?,
-            false => self.group.add(leaves)?,
+        let root = if are_values {
+            self.group.add_values(leaves)?
+        } else {
+            self.group.add(leaves)?
         };
         let after = self.group.leaves()?;
         let call = contract::setRootCall { root_: word(root) };

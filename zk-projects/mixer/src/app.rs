@@ -97,11 +97,12 @@ impl<E: Engine> Mixer<E> {
         let tree = DEPOSITS.load(&self.engine, self.root)?;
         let path = tree.path_of(note.commitment());
         // A note with another chain id can be in the tree, because a fork may change the id.
-        let path = path.ok_or(match note.chain_id == call.chain_id {
-            true => MixerError::NotDeposited {
+        let path = path.ok_or(if note.chain_id == call.chain_id {
+            MixerError::NotDeposited {
                 known: tree.leaves(),
-            },
-            false => MixerError::ForeignNote,
+            }
+        } else {
+            MixerError::ForeignNote
         })?;
         Ok((note.public(self.root, call), note.private(path)))
     }

@@ -262,9 +262,10 @@ impl<E: Engine> Registry<E> {
             &record.nonce.to_be_bytes(),
         ]
         .concat();
-        match claim(&self.engine, &key).map_err(StoreError::from)? {
-            true => Ok(()),
-            false => Err(LoginError::Used),
+        if claim(&self.engine, &key).map_err(StoreError::from)? {
+            Ok(())
+        } else {
+            Err(LoginError::Used)
         }
     }
 }

@@ -1,6 +1,7 @@
 //! Hostile files: every reader refuses or accepts them without a panic, and without allocating more
 //! than a small multiple of the input's size, whatever sizes the headers claim.
 
+#![allow(unsafe_code, reason = "an allocator that counts")]
 #![allow(clippy::unwrap_used, reason = "every function here is part of a test")]
 
 #[path = "../fuzz/checks.rs"]

@@ -90,12 +90,13 @@ pub fn witnesses(
                 .accounts()
                 .get(operation.from)
                 .map_or(0, |sender| sender.nonce);
-            let order = match operation.queued {
-                true => Some(Order::Queued(operation, key)),
-                false => signed
+            let order = if operation.queued {
+                Some(Order::Queued(operation, key))
+            } else {
+                signed
                     .get(&(operation.word(), nonce))
                     .copied()
-                    .map(Order::Signed),
+                    .map(Order::Signed)
             };
             let step = order.and_then(|order| state.apply(&order, ledger.domain).ok());
             let step = step.ok_or(HistoryError::Unsigned(count))?;

@@ -106,9 +106,10 @@ impl Operation {
     /// Returns the number by which the operation raises the sender's nonce.
     #[must_use]
     pub fn nonce_step(&self) -> u64 {
-        match self.is_forced_exit() {
-            true => EXIT_NONCE_STEP,
-            false => (!self.queued).into(),
+        if self.is_forced_exit() {
+            EXIT_NONCE_STEP
+        } else {
+            (!self.queued).into()
         }
     }
 

@@ -161,9 +161,10 @@ impl State {
             balance: credited.balance - operation.amount,
             ..credited
         };
-        let debited = match operation.from == operation.to {
-            true => receiver,
-            false => self.accounts.get(operation.from)?,
+        let debited = if operation.from == operation.to {
+            receiver
+        } else {
+            self.accounts.get(operation.from)?
         };
         let sender = Account {
             balance: debited.balance + operation.amount,

@@ -99,12 +99,13 @@ impl Steps {
             .steps
             .iter()
             .try_fold(self.old_root, |root, step| step.apply(root, self.domain))?;
-        match root == self.new_root {
-            true => Ok(()),
-            false => Err(InputError::new(
+        if root == self.new_root {
+            Ok(())
+        } else {
+            Err(InputError::new(
                 "private.new_root",
                 "is not the result of the steps",
-            )),
+            ))
         }
     }
 
@@ -212,12 +213,13 @@ impl Statement for HiddenTransfer {
     fn check(public: &Roots, private: &Steps) -> Result<(), InputError> {
         private.check(1)?;
         let operation = private.steps[0].operation;
-        match *public == Roots::of(private) && !operation.queued && operation.to != 0 {
-            true => Ok(()),
-            false => Err(InputError::new(
+        if *public == Roots::of(private) && !operation.queued && operation.to != 0 {
+            Ok(())
+        } else {
+            Err(InputError::new(
                 "private.steps",
                 "is not a transfer between users with these roots",
-            )),
+            ))
         }
     }
 

@@ -129,9 +129,10 @@ impl Step {
         let Some(balance) = self.sender.balance.checked_sub(operation.amount) else {
             return refuse("operation.amount", "is more than the sender's balance");
         };
-        let key = match operation.queued {
-            true => queue_key().public_key(),
-            false => self.sender.key,
+        let key = if operation.queued {
+            queue_key().public_key()
+        } else {
+            self.sender.key
         };
         let nonce = self.sender.nonce.wrapping_add(operation.nonce_step());
         let paid = Account {

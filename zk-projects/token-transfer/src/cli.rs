@@ -115,11 +115,12 @@ fn deploy(devnet: &mut Devnet) -> Result<(LoadedProver<JoinSplit>, Address, Addr
 
 /// Parses the recipient of a transfer: the address of a wallet, or an account of the chain.
 fn parse_recipient(text: &str) -> std::result::Result<To, String> {
-    match text.starts_with("0x") {
-        true => Ok(To::Public(parse_address(text)?)),
-        false => text.parse().map(To::Private).map_err(|error| {
+    if text.starts_with("0x") {
+        Ok(To::Public(parse_address(text)?))
+    } else {
+        text.parse().map(To::Private).map_err(|error| {
             format!("expected an account (0x and 40 hexadecimal digits), or the address that `zk-prove token address` prints: {error}")
-        }),
+        })
     }
 }
 

@@ -17,11 +17,10 @@ pub(crate) struct Output {
 impl Output {
     /// Prints a result as text or as JSON, and returns [`Outcome::Done`].
     pub(crate) fn print(self, result: &(impl Serialize + Display)) -> Result<Outcome, CliError> {
-        match self.json {
-            true => text(
-                &serde_json::to_string_pretty(result).expect("the result can be written as JSON"),
-            ),
-            false => text(&result.to_string()),
+        if self.json {
+            text(&serde_json::to_string_pretty(result).expect("the result can be written as JSON"))
+        } else {
+            text(&result.to_string())
         }
     }
 

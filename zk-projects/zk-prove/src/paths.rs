@@ -1,6 +1,8 @@
 //! Reading and writing whole files. To write a file with secrets, use the crate [`secrets`]
 //! instead.
 
+#![allow(unsafe_code, reason = "maps files into memory")]
+
 use std::fs::{self, File, OpenOptions};
 use std::io::{self, Read, Write};
 use std::path::{Path, PathBuf};

@@ -1,5 +1,7 @@
 //! Measures the running time and the peak memory use of other programs.
 
+#![allow(unsafe_code, reason = "only libc has wait4")]
+
 use std::fs::File;
 use std::io;
 use std::path::Path;

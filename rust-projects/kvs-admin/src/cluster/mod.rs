@@ -305,9 +305,10 @@ async fn status(mut asked: Operator) -> Result<report::Status, Failure> {
     }
     let mut members = Vec::new();
     for member in &view.members {
-        let own = match member.node == view.node {
-            true => Some(view.clone()),
-            false => status_of(&asked.at(member.peer_addr.clone()), member.node, &view).await,
+        let own = if member.node == view.node {
+            Some(view.clone())
+        } else {
+            status_of(&asked.at(member.peer_addr.clone()), member.node, &view).await
         };
         members.push(report::Member::new(&view, member, own.as_ref()));
     }

@@ -161,8 +161,9 @@ fn remove_leftovers(data_dir: &Path) -> Result<()> {
 }
 
 fn remove(dir: &Path) -> Result<()> {
-    match RealFs.exists(dir)? {
-        true => fs::remove_dir_all(dir).map_err(|source| Error::io("remove", dir, source)),
-        false => Ok(()),
+    if RealFs.exists(dir)? {
+        fs::remove_dir_all(dir).map_err(|source| Error::io("remove", dir, source))
+    } else {
+        Ok(())
     }
 }

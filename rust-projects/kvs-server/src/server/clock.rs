@@ -96,9 +96,10 @@ impl ClockUpdater {
         // Save the wall clock as the Unix time, even if its jump is not permanent yet, because the
         // next start compares the two. But if an expired key is still stored, do not save
         // an earlier time than now: the key must stay expired.
-        let now = now.with_unix_ms(match has_expired {
-            true => wall_ms.max(now.unix_ms()),
-            false => wall_ms,
+        let now = now.with_unix_ms(if has_expired {
+            wall_ms.max(now.unix_ms())
+        } else {
+            wall_ms
         });
         let is_due = next.is_some() && now.steady_ms >= self.saved.steady_ms + SAVE_INTERVAL_MS;
         if has_expired || is_due || now.offset_ms.abs_diff(self.saved.offset_ms) > MAX_SKEW_MS {

@@ -125,9 +125,10 @@ impl Committer {
         }
         if self.thread.is_none() {
             tokio::task::yield_now().await;
-            return match self.has_acknowledged(position) {
-                true => Ok(()),
-                false => self.commit(),
+            return if self.has_acknowledged(position) {
+                Ok(())
+            } else {
+                self.commit()
             };
         }
         self.wanted.notify_one();

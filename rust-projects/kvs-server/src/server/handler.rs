@@ -144,9 +144,10 @@ impl Handler for ClientHandler {
             return Next::Read;
         };
         let (queue, arrived) = (&self.shared.queue, coarse_time());
-        let turn = match queue.is_used(arrived) {
-            true => queue.wait().await,
-            false => None,
+        let turn = if queue.is_used(arrived) {
+            queue.wait().await
+        } else {
+            None
         };
         let executed = loop {
             match self

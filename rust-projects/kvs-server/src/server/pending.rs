@@ -97,9 +97,10 @@ impl Pending {
             if own.is_empty() {
                 continue;
             }
-            let result = match leaves_engine_as_it_was(error) {
-                true => engine.submit(&own.iter().cloned().collect()),
-                false => Err(error.clone()),
+            let result = if leaves_engine_as_it_was(error) {
+                engine.submit(&own.iter().cloned().collect())
+            } else {
+                Err(error.clone())
             };
             if let Err(error) = result {
                 *reply = refusal(&error, has_failed);
@@ -156,9 +157,10 @@ impl<'a> View<'a> {
         self.pending
             .borrow_mut()
             .submit(self.engine, self.has_failed);
-        match self.has_failed {
-            true => self.engine,
-            false => self.engine.latest(),
+        if self.has_failed {
+            self.engine
+        } else {
+            self.engine.latest()
         }
     }
 }

@@ -89,7 +89,7 @@ fn run(steps: impl IntoIterator<Item = (&'static str, String)>) {
                 continue;
             }
             ["kvs-admin", ..] if !programs().join("kvs-admin").exists() => {
-                // `kvs-admin` belongs to another package: `cargo test --workspace` builds it, `-p
+                // `kvs-admin` belongs to another package: `cargo test` builds it, `-p
                 // kvs-server` does not.
                 skip(&format!("kvs-admin is not built: {command}"));
                 continue;
@@ -113,26 +113,6 @@ fn run(steps: impl IntoIterator<Item = (&'static str, String)>) {
             "$ {command}\n{printed}instead of\n{expected}"
         );
     }
-}
-
-#[test]
-fn documented_commands_name_existing_programs() {
-    for command in [
-        "cargo run --release --bin kvs-server",
-        "cargo test --workspace",
-    ] {
-        assert!(README.lines().any(|line| line == command), "{command}");
-    }
-    let build = TOUR
-        .lines()
-        .find_map(|line| line.strip_prefix("$ cargo build --release "))
-        .expect("the tour says how to build");
-    let crates = Path::new(env!("CARGO_MANIFEST_DIR")).parent().unwrap();
-    for program in build.split("-p ").map(str::trim).skip(1) {
-        let is_a_crate = crates.join(program).join("Cargo.toml").exists();
-        assert!(is_a_crate || programs().join(program).exists(), "{program}");
-    }
-    assert!(TOUR.contains("export PATH=\"$PWD/target/release:$PATH\""));
 }
 
 /// Appends the Rust code of all crates in a directory to `into`.

@@ -20,11 +20,12 @@ pub(super) struct ShortChains<V: ?Sized>(pub(super) Arc<V>);
 
 /// Fails if a chain with `intermediates` is too long.
 pub(super) fn check_length(intermediates: &[CertificateDer<'_>]) -> Result<(), String> {
-    match intermediates.len() < MAX_CERTIFICATES {
-        true => Ok(()),
-        false => Err(format!(
+    if intermediates.len() < MAX_CERTIFICATES {
+        Ok(())
+    } else {
+        Err(format!(
             "the chain has more than {MAX_CERTIFICATES} certificates: leave out the root and all unneeded ones"
-        )),
+        ))
     }
 }
 

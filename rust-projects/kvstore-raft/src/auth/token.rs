@@ -38,9 +38,10 @@ impl Token {
     /// [`TokenError`].
     pub fn read(path: &Path) -> Result<Self, TokenError> {
         let secret = Secret::read(path)?;
-        match secret.as_bytes().iter().all(u8::is_ascii_graphic) {
-            true => Ok(Self(secret)),
-            false => Err(TokenError::Unusable(path.to_owned())),
+        if secret.as_bytes().iter().all(u8::is_ascii_graphic) {
+            Ok(Self(secret))
+        } else {
+            Err(TokenError::Unusable(path.to_owned()))
         }
     }
 

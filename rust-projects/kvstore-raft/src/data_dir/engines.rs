@@ -188,11 +188,12 @@ impl StateDirs {
         };
         // The reserve cannot pay for a new file. A deletion that needs one would block all reads,
         // so deletions must fit into the current files.
-        let max_deleted_bytes = match available == 0 && RealFs.lacks_inodes(dir) {
-            true => unused_bytes
+        let max_deleted_bytes = if available == 0 && RealFs.lacks_inodes(dir) {
+            unused_bytes
                 .min(log.unused_bytes)
-                .saturating_sub(KEPT_FILE_BYTES),
-            false => u64::MAX,
+                .saturating_sub(KEPT_FILE_BYTES)
+        } else {
+            u64::MAX
         };
         Space {
             available,
@@ -292,9 +293,10 @@ impl Inner {
             }
             self.release(number);
         };
-        match is_background {
-            true => crate::system::run_in_background(work),
-            false => work(),
+        if is_background {
+            crate::system::run_in_background(work)
+        } else {
+            work()
         }
     }
 }

@@ -179,14 +179,15 @@ fn recovered(identity: &Identity, mut found: raft_log::Recovered) -> Recovered {
 /// distinguishes the requests of this run from those of earlier runs.
 fn next_boot(data_dir: &Path) -> Result<u64, DataDirError> {
     let path = data_dir.join("BOOT");
-    let before = match RealFs.exists(&path)? {
-        true => String::from_utf8_lossy(&RealFs.read(&path)?)
+    let before = if RealFs.exists(&path)? {
+        String::from_utf8_lossy(&RealFs.read(&path)?)
             .trim()
             .parse()
             .ok()
             .filter(|boot: &u64| *boot < replica::MAX_BOOT - 1)
-            .ok_or_else(|| DataDirError::UnknownIdentity(path.clone()))?,
-        false => 0,
+            .ok_or_else(|| DataDirError::UnknownIdentity(path.clone()))?
+    } else {
+        0
     };
     let boot: u64 = before + 1;
     let line = format!("{boot}\n");

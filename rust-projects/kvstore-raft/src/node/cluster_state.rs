@@ -148,9 +148,12 @@ impl Shared {
     /// Shows no leader to the services, or shows the last one again. [`Shared::set_leadership`]
     /// replaces a hidden leader.
     pub(super) fn hide_leader(&self, is_hidden: bool) {
-        self.0.send_modify(|view| match is_hidden {
-            true => view.hidden_leader = view.leadership.leader.take(),
-            false => view.leadership.leader = view.hidden_leader.take().or(view.leadership.leader),
+        self.0.send_modify(|view| {
+            if is_hidden {
+                view.hidden_leader = view.leadership.leader.take()
+            } else {
+                view.leadership.leader = view.hidden_leader.take().or(view.leadership.leader)
+            }
         });
     }
 

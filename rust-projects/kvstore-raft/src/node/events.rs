@@ -102,9 +102,10 @@ impl Observer {
     /// Counts a snapshot transfer to a peer that has ended. `delivered` is true if the transfer
     /// succeeded.
     pub(crate) fn snapshot_sent(&self, delivered: bool) {
-        let counter = match delivered {
-            true => &self.metrics.snapshots_delivered,
-            false => &self.metrics.snapshots_failed,
+        let counter = if delivered {
+            &self.metrics.snapshots_delivered
+        } else {
+            &self.metrics.snapshots_failed
         };
         counter.inc();
     }

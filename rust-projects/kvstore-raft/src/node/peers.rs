@@ -379,11 +379,12 @@ impl Service {
     /// Refuses a request unless it comes from a member of this cluster.
     fn check_member(&self, cluster: &str, from: NodeId) -> Result<(), Status> {
         let view = self.shared.look();
-        match cluster == view.cluster && !view.registry.is_removed(from) {
-            true => Ok(()),
-            false => Err(Status::permission_denied(format!(
+        if cluster == view.cluster && !view.registry.is_removed(from) {
+            Ok(())
+        } else {
+            Err(Status::permission_denied(format!(
                 "node {from} is not a member of this cluster"
-            ))),
+            )))
         }
     }
 
@@ -573,9 +574,10 @@ impl Peer for Service {
                     .send(NodeRequest::NoSpaceForSnapshot(snapshot.last.index));
             }
         })?;
-        match self.inbox.send(NodeRequest::Snapshot(envelope, staged)) {
-            true => Ok(Response::new(pb::End {})),
-            false => Err(stopped()),
+        if self.inbox.send(NodeRequest::Snapshot(envelope, staged)) {
+            Ok(Response::new(pb::End {}))
+        } else {
+            Err(stopped())
         }
     }
 }

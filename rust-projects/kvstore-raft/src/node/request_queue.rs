@@ -333,9 +333,10 @@ struct Queues {
 impl Queues {
     fn take(&mut self) -> Option<NodeRequest> {
         self.turn = self.turn.wrapping_add(1);
-        let item = match self.turn.is_multiple_of(CLIENTS_TURN) {
-            true => self.clients.pop_front().or_else(|| self.others.pop_front()),
-            false => self.others.pop_front().or_else(|| self.clients.pop_front()),
+        let item = if self.turn.is_multiple_of(CLIENTS_TURN) {
+            self.clients.pop_front().or_else(|| self.others.pop_front())
+        } else {
+            self.others.pop_front().or_else(|| self.clients.pop_front())
         };
         item.map(|(input, _)| input)
     }
@@ -614,9 +615,10 @@ impl NodeHandle {
     pub(crate) async fn permits(&self, bytes: usize) -> [Permit; 2] {
         // Wait for the smaller quota first. While a change waits for the clients' quota, all Redis
         // requests are refused.
-        let changes = match bytes >= LARGE_CHANGE_BYTES {
-            true => &self.large_changes,
-            false => &self.small_changes,
+        let changes = if bytes >= LARGE_CHANGE_BYTES {
+            &self.large_changes
+        } else {
+            &self.small_changes
         };
         [changes.enter(bytes).await, self.clients.enter(bytes).await]
     }

@@ -66,11 +66,12 @@ fn load(path: &Path, registered: Option<Address>) -> io::Result<SigningKey> {
         std::fs::File::open(dir)?.sync_all()?;
     }
     let key = SigningKey::derive(Secret::read(path).map_err(io::Error::other)?.as_bytes());
-    match registered.is_none_or(|address| address == key.address()) {
-        true => Ok(key),
-        false => Err(io::Error::other(
+    if registered.is_none_or(|address| address == key.address()) {
+        Ok(key)
+    } else {
+        Err(io::Error::other(
             "the file is not the one that this node has registered",
-        )),
+        ))
     }
 }
 

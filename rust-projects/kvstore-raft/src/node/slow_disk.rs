@@ -109,9 +109,10 @@ impl DiskSpeeds {
 
     /// Records a peer's report about its disk.
     pub(super) fn record_report(&self, peer: NodeId, is_fast: bool, now: Instant) {
-        match is_fast {
-            true => self.state().fast_peers.insert(peer, now),
-            false => self.state().fast_peers.remove(&peer),
+        if is_fast {
+            self.state().fast_peers.insert(peer, now)
+        } else {
+            self.state().fast_peers.remove(&peer)
         };
     }
 

@@ -236,9 +236,10 @@ impl Node {
             }
             self.measure_disk()?;
             let now = self.now();
-            let deadline = match self.actions.is_empty() {
-                true => self.replica.deadline(),
-                false => Some(now.time),
+            let deadline = if self.actions.is_empty() {
+                self.replica.deadline()
+            } else {
+                Some(now.time)
             };
             let wait = deadline.map_or(MAX_WAIT, |deadline| {
                 deadline.saturating_sub(now.time).min(MAX_WAIT)
@@ -383,9 +384,10 @@ impl Node {
 
     /// Stops the replica for a repair if it still needs the snapshot that ends at `index`.
     fn require_entry(&self, index: Index) -> Result<(), NodeError> {
-        match self.replica.core().committed() < index {
-            true => Err(NodeError::NoSpaceForSnapshot),
-            false => Ok(()),
+        if self.replica.core().committed() < index {
+            Err(NodeError::NoSpaceForSnapshot)
+        } else {
+            Ok(())
         }
     }
 
@@ -701,15 +703,17 @@ impl Node {
         let core = self.replica.core();
         let now = self.now().time;
         let progress = core.progress().map(|peer| {
-            let silent = match peer.node == core.id() {
-                true => Duration::ZERO,
-                false => now.saturating_sub(peer.heard),
+            let silent = if peer.node == core.id() {
+                Duration::ZERO
+            } else {
+                now.saturating_sub(peer.heard)
             };
             (peer.node, (peer.matched, silent))
         });
-        let leader_silent = match self.replica.is_leader() {
-            true => Duration::ZERO,
-            false => now.saturating_sub(core.heard_from_leader()),
+        let leader_silent = if self.replica.is_leader() {
+            Duration::ZERO
+        } else {
+            now.saturating_sub(core.heard_from_leader())
         };
         let safe_points = safe_points::read(self.replica.machine().engine().latest());
         Report {

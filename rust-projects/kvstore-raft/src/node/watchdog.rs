@@ -24,9 +24,10 @@ pub(super) async fn watch_thread(shared: Shared, inbox: NodeHandle, election_tim
     let mut hang = Duration::ZERO;
     loop {
         tokio::time::sleep(CHECK_INTERVAL).await;
-        hang = match inbox.disk_speeds().has_old_operation() {
-            true => hang + CHECK_INTERVAL,
-            false => Duration::ZERO,
+        hang = if inbox.disk_speeds().has_old_operation() {
+            hang + CHECK_INTERVAL
+        } else {
+            Duration::ZERO
         };
         if hang >= max_pause {
             inbox.disk_speeds().record_hang(Instant::now());
@@ -36,9 +37,10 @@ pub(super) async fn watch_thread(shared: Shared, inbox: NodeHandle, election_tim
         let has_peers = shared.look().registry.members().count() > 1;
         // Add up the checks instead of reading the clock, so that a pause of the whole process does
         // not count.
-        pause = match turn == previous && has_peers && inbox.is_taken_from() {
-            true => pause + CHECK_INTERVAL,
-            false => Duration::ZERO,
+        pause = if turn == previous && has_peers && inbox.is_taken_from() {
+            pause + CHECK_INTERVAL
+        } else {
+            Duration::ZERO
         };
         if is_stuck == (pause >= max_pause) {
             continue;
@@ -46,12 +48,13 @@ pub(super) async fn watch_thread(shared: Shared, inbox: NodeHandle, election_tim
         is_stuck = !is_stuck;
         shared.hide_leader(is_stuck);
         inbox.set_stuck(is_stuck);
-        match is_stuck {
-            true => tracing::warn!(
+        if is_stuck {
+            tracing::warn!(
                 seconds = pause.as_secs(),
                 "this node has stopped processing requests, and refuses clients until it continues: check its disk"
-            ),
-            false => tracing::info!("this node processes requests again"),
+            )
+        } else {
+            tracing::info!("this node processes requests again")
         }
     }
 }

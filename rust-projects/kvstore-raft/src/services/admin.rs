@@ -142,9 +142,10 @@ impl AdminService {
 
 fn role(report: &Report) -> String {
     let node = report.status.id;
-    match report.configuration.is_voter(node) {
-        true => format!("{:?}", report.status.role).to_lowercase(),
-        false => "learner".to_owned(),
+    if report.configuration.is_voter(node) {
+        format!("{:?}", report.status.role).to_lowercase()
+    } else {
+        "learner".to_owned()
     }
 }
 

@@ -326,9 +326,12 @@ impl Connection {
         request: impl Future<Output = T>,
     ) -> Option<T> {
         let mut request = pin!(request);
-        let steps = std::future::poll_fn(|context| match self.has_ended() {
-            true => Poll::Ready(None),
-            false => request.as_mut().poll(context).map(Some),
+        let steps = std::future::poll_fn(|context| {
+            if self.has_ended() {
+                Poll::Ready(None)
+            } else {
+                request.as_mut().poll(context).map(Some)
+            }
         });
         CURRENT.scope(Arc::clone(self), steps).await
     }

@@ -202,9 +202,10 @@ impl Gate {
         if hello[0] != TLS_HANDSHAKE && !credentials.are_there() {
             return Some(Box::new(socket));
         }
-        let (turns, runtime) = match has_priority {
-            true => (turns.members, Handle::current()),
-            false => (turns.unauthenticated, self.client_runtime.clone()),
+        let (turns, runtime) = if has_priority {
+            (turns.members, Handle::current())
+        } else {
+            (turns.unauthenticated, self.client_runtime.clone())
         };
         let stream = handshake::handshake(credentials.acceptor(), socket, turns, runtime).await;
         let mut stream = stream

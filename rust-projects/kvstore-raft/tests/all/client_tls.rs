@@ -46,16 +46,15 @@ fn client_config(files: &Files, shows: bool) -> Arc<ClientConfig> {
         .with_safe_default_protocol_versions()
         .unwrap()
         .with_root_certificates(roots);
-    Arc::new(match shows {
-        false => builder.with_no_client_auth(),
-        true => {
-            let chain = CertificateDer::pem_file_iter(&files.cert)
-                .unwrap()
-                .flatten()
-                .collect();
-            let key = PrivateKeyDer::from_pem_file(&files.key).unwrap();
-            builder.with_client_auth_cert(chain, key).unwrap()
-        }
+    Arc::new(if shows {
+        let chain = CertificateDer::pem_file_iter(&files.cert)
+            .unwrap()
+            .flatten()
+            .collect();
+        let key = PrivateKeyDer::from_pem_file(&files.key).unwrap();
+        builder.with_client_auth_cert(chain, key).unwrap()
+    } else {
+        builder.with_no_client_auth()
     })
 }
 

@@ -184,9 +184,10 @@ impl<S: Store> Client<S> {
                 }
             };
             if !backoff.wait() {
-                return match was_lost {
-                    true => Outcome::Undetermined,
-                    false => Outcome::Aborted(error),
+                return if was_lost {
+                    Outcome::Undetermined
+                } else {
+                    Outcome::Aborted(error)
                 };
             }
         }

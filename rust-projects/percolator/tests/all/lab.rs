@@ -26,9 +26,12 @@ fn timestamps_rise_across_a_network_failure() {
     assert_eq!(world.now_ms() - before_ms, 100 + 200 + 400);
 
     let recovers_at_ms = world.now_ms() + 250;
-    world.network(move |message| match message.now_ms < recovers_at_ms {
-        true => Fate::DropReply,
-        false => Fate::Deliver,
+    world.network(move |message| {
+        if message.now_ms < recovers_at_ms {
+            Fate::DropReply
+        } else {
+            Fate::Deliver
+        }
     });
     let third = client.begin().unwrap().start_ts();
     assert!(second < third);
@@ -197,12 +200,13 @@ fn assert_all_there(world: &World) {
 #[test]
 fn next_reader_commits_secondary_keys_that_stayed_locked() {
     let world = World::new();
-    world.network(
-        |message| match message.name == "commit" && !message.commits("3") {
-            true => Fate::DropRequest,
-            false => Fate::Deliver,
-        },
-    );
+    world.network(|message| {
+        if message.name == "commit" && !message.commits("3") {
+            Fate::DropRequest
+        } else {
+            Fate::Deliver
+        }
+    });
     assert!(three_keys(&world).is_committed());
     assert_eq!(world.locks(), 2);
 
@@ -214,9 +218,12 @@ fn next_reader_commits_secondary_keys_that_stayed_locked() {
 #[test]
 fn commit_is_undetermined_if_the_primary_never_replies() {
     let world = World::new();
-    world.network(|message| match message.commits("3") {
-        true => Fate::DropReply,
-        false => Fate::Deliver,
+    world.network(|message| {
+        if message.commits("3") {
+            Fate::DropReply
+        } else {
+            Fate::Deliver
+        }
     });
     let outcome = three_keys(&world);
     assert!(matches!(outcome, Outcome::Undetermined), "{outcome:?}");
@@ -229,12 +236,13 @@ fn commit_is_undetermined_if_the_primary_never_replies() {
 fn commit_is_confirmed_after_the_first_reply_was_lost() {
     let world = World::new();
     let start_ms = world.now_ms();
-    world.network(
-        move |message| match message.commits("3") && message.now_ms == start_ms {
-            true => Fate::DropReply,
-            false => Fate::Deliver,
-        },
-    );
+    world.network(move |message| {
+        if message.commits("3") && message.now_ms == start_ms {
+            Fate::DropReply
+        } else {
+            Fate::Deliver
+        }
+    });
     assert!(three_keys(&world).is_committed());
     assert!(world.now_ms() > start_ms, "the client did not retry");
     assert_all_there(&world);
@@ -243,9 +251,12 @@ fn commit_is_confirmed_after_the_first_reply_was_lost() {
 #[test]
 fn transaction_is_invisible_if_the_primary_commit_is_lost() {
     let world = World::new();
-    world.network(|message| match message.name == "commit" {
-        true => Fate::DropRequest,
-        false => Fate::Deliver,
+    world.network(|message| {
+        if message.name == "commit" {
+            Fate::DropRequest
+        } else {
+            Fate::Deliver
+        }
     });
     // The store never got the requests, but the client cannot know this.
     let outcome = three_keys(&world);

@@ -55,9 +55,10 @@ impl PartialDir {
         let target =
             std::path::absolute(target).map_err(|source| Error::io("find", target, source))?;
         let exists = RealFs.exists(&target)?;
-        let path = match exists {
-            true => target.join(INNER_NAME),
-            false => partial_path(&target),
+        let path = if exists {
+            target.join(INNER_NAME)
+        } else {
+            partial_path(&target)
         };
         if RealFs.exists(&path)? {
             let why = "it is left from an interrupted copy, or belongs to a copy in progress; delete it if no other kvs-admin is running";

@@ -203,9 +203,10 @@ fn lacks_inodes(disk: &rustix::fs::StatVfs) -> bool {
 /// Returns the free bytes of a disk. A disk without free inodes counts as full, because a log soon
 /// needs a new file.
 fn available_bytes(disk: &rustix::fs::StatVfs) -> u64 {
-    match lacks_inodes(disk) {
-        true => 0,
-        false => disk.f_bavail.saturating_mul(disk.f_frsize),
+    if lacks_inodes(disk) {
+        0
+    } else {
+        disk.f_bavail.saturating_mul(disk.f_frsize)
     }
 }
 
@@ -418,6 +419,7 @@ impl FileSystem for RealFs {
 }
 
 #[cfg(test)]
+#[allow(unsafe_code, reason = "only libc has setfsuid")]
 mod tests {
     use super::*;
 

@@ -50,9 +50,10 @@ pub(super) fn inspect(
     // another owner's directory.
     let mut findings = Vec::new();
     let identity_is_sound = check_identity(files, dir, &mut findings)?;
-    let lock = match will_write {
-        true => files.lock_dir(dir)?,
-        false => files.lock_dir_to_read(dir)?,
+    let lock = if will_write {
+        files.lock_dir(dir)?
+    } else {
+        files.lock_dir_to_read(dir)?
     };
     let mut found = Vec::new();
     for path in files.list(dir)? {

@@ -464,9 +464,10 @@ impl Engine for LogEngine {
     }
 
     fn write(&self, batch: &Batch) -> Result<()> {
-        match batch.is_empty() {
-            true => Ok(()),
-            false => self.shared.write(WriteInput::Batch(batch)),
+        if batch.is_empty() {
+            Ok(())
+        } else {
+            self.shared.write(WriteInput::Batch(batch))
         }
     }
 

@@ -158,9 +158,10 @@ impl KeyMemory {
     }
 
     fn counter(&mut self, version: Version) -> &mut u64 {
-        match version.is_put() {
-            true => &mut self.live,
-            false => &mut self.deleted,
+        if version.is_put() {
+            &mut self.live
+        } else {
+            &mut self.deleted
         }
     }
 }

@@ -276,9 +276,10 @@ impl EngineInner {
             resized?;
         }
         let (active, end) = self.active_end();
-        match end + len <= active.capacity {
-            true => self.reserve.retry(purpose, || active.allocate(end + len)),
-            false => self.rotate(&rotation, purpose, len),
+        if end + len <= active.capacity {
+            self.reserve.retry(purpose, || active.allocate(end + len))
+        } else {
+            self.rotate(&rotation, purpose, len)
         }
     }
 

@@ -174,9 +174,12 @@ mod tests {
 
     /// Returns kind, offset and length of each piece.
     fn pieces(bytes: &[u8], refused: &[u8]) -> Vec<(char, u64, u64)> {
-        let accept = |raw: RawFrame<'_>| match raw.payload == refused {
-            true => Err("it is refused".to_owned()),
-            false => Ok(raw.head.kind),
+        let accept = |raw: RawFrame<'_>| {
+            if raw.payload == refused {
+                Err("it is refused".to_owned())
+            } else {
+                Ok(raw.head.kind)
+            }
         };
         let pieces = Pieces::new(bytes, &LAYOUT, SALT, accept);
         pieces

@@ -158,9 +158,10 @@ fn may_be_torn(bytes: &[u8], offset: u64) -> bool {
     let mut durable = 0;
     segment::scan(bytes, &header(bytes), false, |frame| {
         let end = frame.offset + frame.frame_len() as u64;
-        match (frame.offset..end).contains(&offset) {
-            true => hit = Some(frame.offset),
-            false => durable = durable.max(frame.durable),
+        if (frame.offset..end).contains(&offset) {
+            hit = Some(frame.offset)
+        } else {
+            durable = durable.max(frame.durable)
         }
     });
     hit.is_some_and(|start| durable <= start)
@@ -618,9 +619,10 @@ fn engine_reports_the_damage_that_a_read_finds() {
         let engine = open(&fs).unwrap();
         assert!(engine.damage().is_none());
         let mut scan = engine.scan(&KeyRange::all(), storage::Direction::Forward);
-        match is_scan {
-            true => assert!(scan.next().unwrap().is_err()),
-            false => assert!(engine.get(b"key").is_err()),
+        if is_scan {
+            assert!(scan.next().unwrap().is_err())
+        } else {
+            assert!(engine.get(b"key").is_err())
         }
         assert!(matches!(engine.damage(), Some(Error::Corrupt { .. })));
     }

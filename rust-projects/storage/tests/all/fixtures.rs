@@ -200,9 +200,12 @@ fn hex_dump(bytes: &[u8]) -> String {
         let hex: Vec<_> = chunk.iter().map(|byte| format!("{byte:02x}")).collect();
         let text: String = chunk
             .iter()
-            .map(|&byte| match byte.is_ascii_graphic() {
-                true => char::from(byte),
-                false => '.',
+            .map(|&byte| {
+                if byte.is_ascii_graphic() {
+                    char::from(byte)
+                } else {
+                    '.'
+                }
             })
             .collect();
         format!("{:04x}  {:47}  {text}", at * 16, hex.join(" "))

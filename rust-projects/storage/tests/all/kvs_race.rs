@@ -68,9 +68,10 @@ fn write(engine: &LogEngine, writer: u64, done: &AtomicU64, stop: &AtomicBool) -
             batch.delete_range(KeyRange::prefix(format!("{writer}/").as_bytes()));
         }
         for at in 0..KEYS {
-            match round % 3 == 0 && at % 4 == 1 {
-                true => batch.delete(key(writer, at)),
-                false => batch.put(key(writer, at), value(round)),
+            if round % 3 == 0 && at % 4 == 1 {
+                batch.delete(key(writer, at))
+            } else {
+                batch.put(key(writer, at), value(round))
             };
         }
         engine.write(&batch).unwrap();

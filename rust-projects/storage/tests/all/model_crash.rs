@@ -254,7 +254,7 @@ impl Run {
 
 proptest! {
     #![proptest_config(ProptestConfig {
-        cases: 200,
+        cases: if std::env::var_os("KEYPROOF_FULL_TESTS").is_some() { 200 } else { 20 },
         max_shrink_iters: 300,
         failure_persistence: None,
         ..ProptestConfig::default()

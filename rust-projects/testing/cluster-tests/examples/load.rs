@@ -327,9 +327,10 @@ impl Worker {
 
     async fn write(&mut self) -> Result<bool> {
         let pairs = self.pairs();
-        let options = match self.arguments.pessimistic {
-            true => TransactionOptions::new_pessimistic(),
-            false => TransactionOptions::new_optimistic(),
+        let options = if self.arguments.pessimistic {
+            TransactionOptions::new_pessimistic()
+        } else {
+            TransactionOptions::new_optimistic()
         };
         let options = match self.arguments.commit {
             Commit::TwoPhase => options,

@@ -110,14 +110,16 @@ impl Search {
                 }
                 Next::GoBack => {
                     let Some(taken) = self.put_back() else {
-                        return match self.events.all_answered_are_taken() {
-                            true => Verdict::Linearizable,
-                            false => Verdict::Impossible,
+                        return if self.events.all_answered_are_taken() {
+                            Verdict::Linearizable
+                        } else {
+                            Verdict::Impossible
                         };
                     };
-                    next = match taken.only_choice {
-                        true => Next::GoBack,
-                        false => self.choice(self.events.call_of(taken.number)),
+                    next = if taken.only_choice {
+                        Next::GoBack
+                    } else {
+                        self.choice(self.events.call_of(taken.number))
                     };
                 }
             }

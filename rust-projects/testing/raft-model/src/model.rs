@@ -155,9 +155,12 @@ impl RaftModel {
             // Use the configuration at the last committed entry. The leader may already have
             // appended the next configuration in the same step.
             let configuration = core.configuration_at(last.index);
-            let holds_last = |node| match node == core.id() {
-                true => holds(&server.disk, last),
-                false => holds(&state.server(node).disk, last),
+            let holds_last = |node| {
+                if node == core.id() {
+                    holds(&server.disk, last)
+                } else {
+                    holds(&state.server(node).disk, last)
+                }
             };
             if !majority(configuration, holds_last) {
                 state.breaks(Rule::CommittedIsDurable);

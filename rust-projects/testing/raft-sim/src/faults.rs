@@ -314,9 +314,10 @@ impl Faults {
             .pick(&[50, 5000, 3_600_000, 86_400_000])
             .unwrap_or(50);
         let by = i64::try_from(self.random.between(1, most)).unwrap_or(1);
-        let (by, direction) = match self.random.chance(500) {
-            true => (by, Sometimes::WallJumpedAhead),
-            false => (-by, Sometimes::WallJumpedBack),
+        let (by, direction) = if self.random.chance(500) {
+            (by, Sometimes::WallJumpedAhead)
+        } else {
+            (-by, Sometimes::WallJumpedBack)
         };
         cluster.counters.add(direction);
         let all = self.random.chance(300);

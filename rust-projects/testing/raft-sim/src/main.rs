@@ -75,9 +75,10 @@ fn main() -> ExitCode {
     for finding in &findings {
         eprintln!("{finding}");
     }
-    match findings.is_empty() {
-        true => ExitCode::SUCCESS,
-        false => ExitCode::FAILURE,
+    if findings.is_empty() {
+        ExitCode::SUCCESS
+    } else {
+        ExitCode::FAILURE
     }
 }
 

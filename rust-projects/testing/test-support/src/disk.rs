@@ -29,11 +29,12 @@ impl SmallDisk {
             .stdin(Stdio::null())
             .output()
             .map_err(|error| format!("`mount`: {error}"))?;
-        match output.status.success() {
-            true => Ok(Self {
+        if output.status.success() {
+            Ok(Self {
                 dir: dir.to_owned(),
-            }),
-            false => Err(String::from_utf8_lossy(&output.stderr).trim().to_owned()),
+            })
+        } else {
+            Err(String::from_utf8_lossy(&output.stderr).trim().to_owned())
         }
     }
 
@@ -73,9 +74,10 @@ impl SmallDisk {
         let options = format!("remount,nr_inodes={}", disk.f_files - disk.f_ffree);
         let mut mount = Command::new("mount");
         let status = mount.args(["-o", &options]).arg(&self.dir).status()?;
-        match status.success() {
-            true => Ok(()),
-            false => Err(io::Error::other(format!("`mount`: {status}"))),
+        if status.success() {
+            Ok(())
+        } else {
+            Err(io::Error::other(format!("`mount`: {status}")))
         }
     }
 

@@ -76,9 +76,10 @@ pub fn doing(action: impl Into<String>) -> impl FnOnce(io::Error) -> Error {
 /// # Errors
 /// [`Error::Findings`] with all `findings`.
 pub fn check(findings: Vec<String>) -> Result<()> {
-    match findings.is_empty() {
-        true => Ok(()),
-        false => Err(Error::Findings(findings)),
+    if findings.is_empty() {
+        Ok(())
+    } else {
+        Err(Error::Findings(findings))
     }
 }
 

@@ -114,9 +114,10 @@ pub(super) fn is_valid_root(chain: &Chain, root: Fr) -> Result<bool> {
 /// Like [`is_valid_root`], for a service whose clock shows `now`. A chain that is ahead of the
 /// clock stands still, so a replaced root would not expire. Then only the current root counts.
 pub(super) fn is_valid_root_at(chain: &Chain, candidate: Fr, now: u64) -> Result<bool> {
-    match application::is_ahead(chain, now) {
-        true => Ok(candidate == root(chain)?),
-        false => is_valid_root(chain, candidate),
+    if application::is_ahead(chain, now) {
+        Ok(candidate == root(chain)?)
+    } else {
+        is_valid_root(chain, candidate)
     }
 }
 

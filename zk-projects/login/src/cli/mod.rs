@@ -225,11 +225,12 @@ impl Attributes {
 
     /// Refuses an enrolment with other attributes than those that the issuer has checked.
     fn check(self, enrolment: Enrolment, path: &Path) -> Result<Enrolment> {
-        match enrolment.attributes() == (self.born, self.region) {
-            true => Ok(enrolment),
-            false => Err(Error::file(path)(
+        if enrolment.attributes() == (self.born, self.region) {
+            Ok(enrolment)
+        } else {
+            Err(Error::file(path)(
                 "the file contains another date of birth or region than --born and --region",
-            )),
+            ))
         }
     }
 }

@@ -222,10 +222,11 @@ fn store(devnet: &Devnet, ledger: &Ledger) -> Result<Store<Box<dyn Engine>>> {
 }
 
 fn refuse_frozen(ledger: &Ledger) -> Result<()> {
-    match ledger.frozen {
-        true => Err(Error::new(
+    if ledger.frozen {
+        Err(Error::new(
             "the rollup is frozen for good: users take their ether out with `zk-prove rollup exit`",
-        )),
-        false => Ok(()),
+        ))
+    } else {
+        Ok(())
     }
 }

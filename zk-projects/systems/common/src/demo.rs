@@ -131,9 +131,10 @@ impl Demo {
     pub fn finish(self) -> Report {
         let text = "The valid proof was accepted, and every changed proof or input was refused.";
         let report = Report::new(text, json!({ "steps": self.steps }));
-        match self.has_keys {
-            true => report.with_key(proof::key::Origin::Insecure),
-            false => report,
+        if self.has_keys {
+            report.with_key(proof::key::Origin::Insecure)
+        } else {
+            report
         }
     }
 }

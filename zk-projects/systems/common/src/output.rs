@@ -95,9 +95,10 @@ impl Report {
     }
 
     fn print(&self, json: bool) -> io::Result<()> {
-        let written = match json {
-            true => writeln!(io::stdout(), "{:#}", self.json),
-            false => writeln!(io::stdout(), "{}", self.text),
+        let written = if json {
+            writeln!(io::stdout(), "{:#}", self.json)
+        } else {
+            writeln!(io::stdout(), "{}", self.text)
         };
         match written {
             Err(error) if error.kind() == io::ErrorKind::BrokenPipe => Ok(()),

@@ -1,5 +1,7 @@
 //! The reference string of KZG commitments: the part of a `.ptau` file that Halo2 and Nova need.
 
+#![allow(unsafe_code, reason = "maps a file into memory")]
+
 use std::fs::File;
 use std::path::Path;
 

@@ -22,9 +22,9 @@ use nova_snark::nova::{CompressedSNARK, ProverKey, PublicParams, RecursiveSNARK,
 use nova_snark::provider::{Bn256EngineKZG, GrumpkinEngine, hyperkzg, ipa_pc, ptau};
 use nova_snark::spartan::snark::RelaxedR1CSSNARK;
 use nova_snark::traits::snark::RelaxedR1CSSNARKTrait;
+use proof::folded::Run;
 use proof::key::Origin;
 use proof::r1cs::R1cs;
-use proof::folded::Run;
 use serde::Serialize;
 use systems_common::files;
 use systems_common::keys::KeyDirectory;

@@ -46,9 +46,10 @@ impl Event {
         bytes.extend(self.amount_in.to_be_bytes());
         bytes.extend(self.amount_out.to_be_bytes());
         for ciphertext in &self.ciphertexts {
-            let ciphertext = match ciphertext.len() > CIPHERTEXT_BYTES {
-                true => &[],
-                false => &ciphertext[..],
+            let ciphertext = if ciphertext.len() > CIPHERTEXT_BYTES {
+                &[]
+            } else {
+                &ciphertext[..]
             };
             let length = u32::try_from(ciphertext.len()).expect("the ciphertext is short");
             bytes.extend(length.to_be_bytes());

@@ -343,9 +343,10 @@ impl<E: Engine> Wallet<E> {
             self.rescan()?;
         }
         new.iter().try_for_each(|event| self.scan(event))?;
-        match self.root()? == root {
-            true => Ok(()),
-            false => Err(StoreError::WrongRoot { tree: TREE_NAME }.into()),
+        if self.root()? == root {
+            Ok(())
+        } else {
+            Err(StoreError::WrongRoot { tree: TREE_NAME }.into())
         }
     }
 
@@ -504,9 +505,10 @@ impl<E: Engine> Wallet<E> {
     }
 
     fn refuse_during_rescan(&self) -> Result<(), WalletError> {
-        match self.engine.contains(RESCAN)? {
-            true => Err(WalletError::RescanUnfinished),
-            false => Ok(()),
+        if self.engine.contains(RESCAN)? {
+            Err(WalletError::RescanUnfinished)
+        } else {
+            Ok(())
         }
     }
 

@@ -140,9 +140,10 @@ impl<E: Engine> Wallet<E> {
     fn check_pool(&self, order: &TransferRequest) -> Result<(), WalletError> {
         // The chain's current id may differ from the pool's, because of a fork.
         let pool = self.keys.address().pool;
-        match order.contract == pool.contract && order.pay.is_none_or(|(to, _)| to.pool == pool) {
-            true => Ok(()),
-            false => Err(WalletError::ForeignPool),
+        if order.contract == pool.contract && order.pay.is_none_or(|(to, _)| to.pool == pool) {
+            Ok(())
+        } else {
+            Err(WalletError::ForeignPool)
         }
     }
 

@@ -32,11 +32,12 @@ pub(super) fn remember_totals(key: &TrusteeKey, record: &Record) -> Result<()> {
             .and_then(|it| it.sync_all())
             .map_err(Error::file(&directory))?,
     }
-    match fs::read_link(&path).map_err(Error::file(&path))? == Path::new(&totals) {
-        true => Ok(()),
-        false => Err(Error::new(
+    if fs::read_link(&path).map_err(Error::file(&path))? == Path::new(&totals) {
+        Ok(())
+    } else {
+        Err(Error::new(
             "you have already decrypted this vote with other ballots, and a second result would reveal the ballots that differ; nothing was sent",
-        )),
+        ))
     }
 }
 

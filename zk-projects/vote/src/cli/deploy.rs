@@ -176,11 +176,12 @@ pub(super) fn public_key_text(key: [Fr; 2]) -> String {
 
 /// Checks that a vote has exactly the trustees in a file.
 pub(super) fn check_trustees(path: &Path, actual: &[[Fr; 2]]) -> Result<()> {
-    match read_trustees(path)? == actual {
-        true => Ok(()),
-        false => Err(Error::file(path)(
+    if read_trustees(path)? == actual {
+        Ok(())
+    } else {
+        Err(Error::file(path)(
             "the vote has other trustees, or has them in another order",
-        )),
+        ))
     }
 }
 
@@ -205,11 +206,12 @@ fn read_trustees(path: &Path) -> Result<Vec<[Fr; 2]>> {
 /// Checks that a vote was opened with the voters in a file.
 pub(super) fn check_voters(path: &Path, record: &Record) -> Result<()> {
     let tree = election::tree_of(&read_leaves(path)?)?;
-    match (tree.root(), tree.leaves()) == (record.root, record.voters.into()) {
-        true => Ok(()),
-        false => Err(Error::file(path)(
+    if (tree.root(), tree.leaves()) == (record.root, record.voters.into()) {
+        Ok(())
+    } else {
+        Err(Error::file(path)(
             "the vote was opened with other voters, or with another order of them",
-        )),
+        ))
     }
 }
 

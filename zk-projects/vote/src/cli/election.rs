@@ -165,11 +165,12 @@ impl<'d> Election<'d> {
             trustee_prover: Some(trustees),
             ..Self::find(devnet, name)?
         };
-        match election.published.setup == setup {
-            true => Ok(election),
-            false => Err(Error::new(format_args!(
+        if election.published.setup == setup {
+            Ok(election)
+        } else {
+            Err(Error::new(format_args!(
                 "this directory already has another vote with the name {name:?}: pass a new name with --vote"
-            ))),
+            )))
         }
     }
 
@@ -232,11 +233,10 @@ impl<'d> Election<'d> {
         else {
             let tree = tree_of(stored.all_leaves())?;
             return Err(Error::new(
-                match tree.root() == rules.root && tree.to_bytes() == bytes {
-                    true => "this member is not on the list of voters",
-                    false => {
-                        "the stored list of voters is missing or damaged: the organiser must repeat `zk-prove vote deploy` with the same arguments"
-                    }
+                if tree.root() == rules.root && tree.to_bytes() == bytes {
+                    "this member is not on the list of voters"
+                } else {
+                    "the stored list of voters is missing or damaged: the organiser must repeat `zk-prove vote deploy` with the same arguments"
                 },
             ));
         };

@@ -22,9 +22,10 @@ pub(super) fn check(question: &str, options: &[String]) -> Result<()> {
         }
     }
     let names: BTreeSet<String> = options.iter().map(|name| name.to_lowercase()).collect();
-    match names.len() == options.len() {
-        true => Ok(()),
-        false => Err(Error::new("two options have the same name")),
+    if names.len() == options.len() {
+        Ok(())
+    } else {
+        Err(Error::new("two options have the same name"))
     }
 }
 

@@ -28,10 +28,7 @@ pub(crate) enum Outcome {
 impl Outcome {
     /// Returns the outcome of a command that checks a file or a proof.
     pub(crate) fn of(accepted: bool) -> Self {
-        match accepted {
-            true => Self::Done,
-            false => Self::Rejected,
-        }
+        if accepted { Self::Done } else { Self::Rejected }
     }
 }
 

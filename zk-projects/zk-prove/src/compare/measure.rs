@@ -87,12 +87,13 @@ impl<'a> Runner<'a> {
     /// a changed public input.
     pub(super) fn measure(&self) -> Result<Costs, CliError> {
         let (statement, input) = (self.system.statement, self.system.input_option);
-        let (setup, keys) = match self.system.has_keys {
-            true => (
+        let (setup, keys) = if self.system.has_keys {
+            (
                 Some(self.succeed(&format!("setup {statement} --out keys"))?),
                 "--keys keys",
-            ),
-            false => (None, ""),
+            )
+        } else {
+            (None, "")
         };
         let of_setup = |field| setup.as_ref()?.number(field);
         let prove = format!("prove {statement} {keys} {input} input --out .");
@@ -191,9 +192,10 @@ impl<'a> Runner<'a> {
     fn succeed(&self, arguments: &str) -> Result<Run, CliError> {
         let run = self.run(arguments)?;
         let reason = run.result["reason"].as_str().unwrap_or(run.errors.trim());
-        match run.success {
-            true => Ok(run),
-            false => Err(self.failure(format!("`{arguments}` failed: {reason}"))),
+        if run.success {
+            Ok(run)
+        } else {
+            Err(self.failure(format!("`{arguments}` failed: {reason}")))
         }
     }
 

@@ -25,7 +25,7 @@ Examples:
   zk-prove compare --leaves 1,10 --out costs.md  # also plots/systems-*.svg
 
 To include Noir, Halo2, folding and the zkVM, run these commands in the repository first:
-  cargo build --release --bin zk-prove --features noir
+  cargo build --release -p zk-prove --features noir
   cargo build --release -p zk-prove-halo2 -p zk-prove-fold
   (cd zk-projects/systems/zkvm && cargo build --release)";
 
@@ -93,15 +93,14 @@ pub(crate) fn run(arguments: &Compare, output: Output) -> Result<Outcome, CliErr
         missing,
     };
     let blocks = page::blocks(&comparison);
-    let text = match arguments.out.extension().is_some_and(|end| end == "md") {
-        true => {
-            paths::create_dir(&directory.join(page::PLOTS))?;
-            for (name, svg) in page::plot_files(&blocks) {
-                paths::write(&directory.join(name), svg.as_bytes())?;
-            }
-            page::markdown(&blocks)
+    let text = if arguments.out.extension().is_some_and(|end| end == "md") {
+        paths::create_dir(&directory.join(page::PLOTS))?;
+        for (name, svg) in page::plot_files(&blocks) {
+            paths::write(&directory.join(name), svg.as_bytes())?;
         }
-        false => page::html(&blocks),
+        page::markdown(&blocks)
+    } else {
+        page::html(&blocks)
     };
     paths::write(&arguments.out, text.as_bytes())?;
     output.print(&comparison)

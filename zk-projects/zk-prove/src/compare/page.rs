@@ -90,9 +90,10 @@ fn cell(value: Option<f64>, format: fn(f64) -> String) -> String {
 }
 
 fn of_key(row: &Row, value: Option<f64>, format: fn(f64) -> String) -> String {
-    match row.system.has_keys {
-        true => cell(value, format),
-        false => "no keys".to_owned(),
+    if row.system.has_keys {
+        cell(value, format)
+    } else {
+        "no keys".to_owned()
     }
 }
 

@@ -57,12 +57,13 @@ impl Statement for Preimage {
     }
 
     fn check(public: &Public, private: &Private) -> Result<(), InputError> {
-        match hash(&[private.secret]) == public.hash {
-            true => Ok(()),
-            false => Err(InputError::new(
+        if hash(&[private.secret]) == public.hash {
+            Ok(())
+        } else {
+            Err(InputError::new(
                 "public.hash",
                 "is not the hash of private.secret",
-            )),
+            ))
         }
     }
 

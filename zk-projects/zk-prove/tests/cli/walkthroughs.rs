@@ -156,9 +156,7 @@ pub(crate) fn has_store() -> bool {
         .iter()
         .all(|name| own.with_file_name(name).exists());
     if !is_built {
-        test_support::skip(
-            "the light client needs the store's programs: run `cargo test --workspace`",
-        );
+        test_support::skip("the light client needs the store's programs: run `cargo test`");
     }
     is_built
 }

@@ -66,9 +66,10 @@ impl RemoteHandler {
         {
             let command = Command::parse(&request.args).ok();
             let is_last = command.is_some_and(|command| command.flow() == CommandKind::Connection);
-            let action = match command.is_some_and(is_slow_locally) {
-                true => self.admit_slow(&request.args).await,
-                false => self.admit(&request.args, false),
+            let action = if command.is_some_and(is_slow_locally) {
+                self.admit_slow(&request.args).await
+            } else {
+                self.admit(&request.args, false)
             };
             self.steps.push_back(Step {
                 action,

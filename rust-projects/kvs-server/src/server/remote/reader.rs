@@ -106,9 +106,10 @@ struct Requests {
 impl Requests {
     fn new(now: Instant, max_time: Duration) -> Self {
         Self {
-            max_short: match max_time.is_zero() {
-                true => CHEAP_REQUESTS,
-                false => SHORT_REQUESTS,
+            max_short: if max_time.is_zero() {
+                CHEAP_REQUESTS
+            } else {
+                SHORT_REQUESTS
             },
             deadline: Some(now + max_time),
             short_deadline: Some(now + TIMEOUT),
@@ -136,9 +137,10 @@ impl Requests {
 
     /// Fails if the task has reached its deadline at the time `now`.
     fn check(&self, now: Instant) -> Result<()> {
-        let deadline = match self.is_long() {
-            true => self.deadline,
-            false => self.short_deadline,
+        let deadline = if self.is_long() {
+            self.deadline
+        } else {
+            self.short_deadline
         };
         if deadline.is_some_and(|deadline| now >= deadline) {
             return Err(Error::TooSlow);

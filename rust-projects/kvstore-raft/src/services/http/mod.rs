@@ -86,11 +86,10 @@ async fn show_metrics(State(watched): State<Arc<Watched>>) -> Response {
 }
 
 async fn show_health(State(watched): State<Arc<Watched>>) -> (StatusCode, String) {
-    let health = match watched.inbox.is_taken_from() {
-        false => {
-            Err("this node does not belong to a cluster yet: it waits for the other initial members, or for the cluster to accept it".to_owned())
-        }
-        true => watched.pages().await.health,
+    let health = if watched.inbox.is_taken_from() {
+        watched.pages().await.health
+    } else {
+        Err("this node does not belong to a cluster yet: it waits for the other initial members, or for the cluster to accept it".to_owned())
     };
     match health {
         Ok(()) => (StatusCode::OK, "ok\n".to_owned()),

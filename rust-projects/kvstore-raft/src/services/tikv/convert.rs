@@ -113,27 +113,26 @@ pub(super) fn range(mut start: Bytes, mut end: Bytes) -> KeyRange {
     end.truncate(MAX_KEY_BYTES + 1);
     KeyRange {
         start: Bound::Included(start),
-        end: match end.is_empty() {
-            true => Bound::Unbounded,
-            false => Bound::Excluded(end),
+        end: if end.is_empty() {
+            Bound::Unbounded
+        } else {
+            Bound::Excluded(end)
         },
     }
 }
 
 pub(super) fn direction(reverse: bool) -> Direction {
-    match reverse {
-        false => Direction::Forward,
-        true => Direction::Reverse,
+    if reverse {
+        Direction::Reverse
+    } else {
+        Direction::Forward
     }
 }
 
 /// Returns the lower and the upper bound of a scan. In a request for a reverse scan, the upper
 /// bound comes first.
 pub(super) fn ascending(start: Bytes, end: Bytes, reverse: bool) -> (Bytes, Bytes) {
-    match reverse {
-        false => (start, end),
-        true => (end, start),
-    }
+    if reverse { (end, start) } else { (start, end) }
 }
 
 /// Returns the timestamp of a read, and the locks whose transactions the client has checked.

@@ -57,12 +57,13 @@ impl FakeLeader {
                 NodeRequest::Stop => return,
                 NodeRequest::Lead(asker) => {
                     self.questions.fetch_add(1, Ordering::Relaxed);
-                    asker.tell(match leads {
-                        true => Answer::Leads(Lead {
+                    asker.tell(if leads {
+                        Answer::Leads(Lead {
                             term: 1,
                             engine: Arc::clone(&self.engine) as _,
-                        }),
-                        false => Answer::Refused(Refused::NotLeader(None)),
+                        })
+                    } else {
+                        Answer::Refused(Refused::NotLeader(None))
                     });
                 }
                 NodeRequest::Changes(changes, asker) => asker.tell(match leads {

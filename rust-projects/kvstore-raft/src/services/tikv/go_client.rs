@@ -57,9 +57,10 @@ impl Kv for PlacementService {
 #[tonic::async_trait]
 impl Health for PlacementService {
     async fn check(&self, _: Request<HealthCheckRequest>) -> Done<HealthCheckResponse> {
-        let status = match self.store.is_stuck() {
-            true => ServingStatus::NotServing.into(),
-            false => ServingStatus::Serving.into(),
+        let status = if self.store.is_stuck() {
+            ServingStatus::NotServing.into()
+        } else {
+            ServingStatus::Serving.into()
         };
         Ok(Response::new(HealthCheckResponse { status }))
     }

@@ -577,12 +577,11 @@ impl Keyspace for PlacementService {
     ) -> Done<keyspacepb::LoadKeyspaceResponse> {
         let name = request.into_inner().name;
         let found = name == KEYSPACE;
-        let header = match found {
-            true => self.header(),
-            false => {
-                let message = format!("there is no keyspace `{name}`, only `{KEYSPACE}`");
-                self.header_with(ErrorType::EntryNotFound, message)
-            }
+        let header = if found {
+            self.header()
+        } else {
+            let message = format!("there is no keyspace `{name}`, only `{KEYSPACE}`");
+            self.header_with(ErrorType::EntryNotFound, message)
         };
         Ok(Response::new(keyspacepb::LoadKeyspaceResponse {
             header: Some(header),

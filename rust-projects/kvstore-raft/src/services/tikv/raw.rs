@@ -261,9 +261,10 @@ impl Pairs {
             let (key, envelope) = entry?;
             let key = key.slice(1..);
             if let Some(value) = living(&key, &envelope, now_ms)? {
-                let value = match key_only {
-                    true => Bytes::new(),
-                    false => value.payload,
+                let value = if key_only {
+                    Bytes::new()
+                } else {
+                    value.payload
                 };
                 self.add(key, value)?;
                 left -= 1;

@@ -68,9 +68,10 @@ pub(super) async fn check_status(
         TxnStatus::Alive { lock, pushed } => {
             response.lock_ttl = lock.ttl_ms;
             response.lock_info = Some(lock_info(&lock));
-            match pushed {
-                true => Action::MinCommitTsPushed,
-                false => Action::NoAction,
+            if pushed {
+                Action::MinCommitTsPushed
+            } else {
+                Action::NoAction
             }
         }
         TxnStatus::Committed(commit_ts) => {
@@ -329,26 +330,26 @@ pub(super) async fn resolve(
 ) -> Result<pb::ResolveLockResponse> {
     check_count(request.txn_infos.len())?;
     let fate = |commit_ts: u64| (commit_ts > 0).then_some(Timestamp(commit_ts));
-    let fates: BTreeMap<_, _> = match request.txn_infos.is_empty() {
-        true => [(
+    let fates: BTreeMap<_, _> = if request.txn_infos.is_empty() {
+        [(
             Timestamp(request.start_version),
             fate(request.commit_version),
         )]
-        .into(),
-        false => {
-            let infos = request.txn_infos.iter();
-            infos
-                .map(|info| (Timestamp(info.txn), fate(info.status)))
-                .collect()
-        }
+        .into()
+    } else {
+        let infos = request.txn_infos.iter();
+        infos
+            .map(|info| (Timestamp(info.txn), fate(info.status)))
+            .collect()
     };
     let epoch = admit(store, request.context.as_ref(), &request.keys)?;
     let timestamps = fates.keys().chain(fates.values().flatten());
     let highest = timestamps.max().copied().unwrap_or_default();
     store.check_not_in_future(highest).await?;
-    match request.keys.is_empty() {
-        true => resolve_all(store, &fates, epoch).await?,
-        false => resolve_keys(store, distinct(request.keys), &fates, epoch).await?,
+    if request.keys.is_empty() {
+        resolve_all(store, &fates, epoch).await?
+    } else {
+        resolve_keys(store, distinct(request.keys), &fates, epoch).await?
     }
     Ok(pb::ResolveLockResponse::default())
 }

@@ -216,18 +216,20 @@ impl Admission {
     /// Returns `[start, end)` if the region contains the whole range.
     pub(super) fn whole_range(&self, start: Bytes, end: Bytes) -> Result<KeyRange> {
         self.check_key(&start)?;
-        match self.contains_end(&end) {
-            true => Ok(range(start, end)),
-            false => Err(self.not_in_region(&end)),
+        if self.contains_end(&end) {
+            Ok(range(start, end))
+        } else {
+            Err(self.not_in_region(&end))
         }
     }
 
     /// Checks that a key has the right kind and length and is in the region.
     fn check_key(&self, key: &Bytes) -> Result<()> {
         self.check_key_of_any_region(key)?;
-        match self.region.contains(&self.encode(key)) {
-            true => Ok(()),
-            false => Err(self.not_in_region(key)),
+        if self.region.contains(&self.encode(key)) {
+            Ok(())
+        } else {
+            Err(self.not_in_region(key))
         }
     }
 
@@ -257,20 +259,22 @@ impl Admission {
 
     /// Encodes a key so that it can be compared with the bounds of the region.
     fn encode(&self, key: &[u8]) -> Vec<u8> {
-        match self.encodes_keys() {
-            true => percolator::memcomparable_key(key),
-            false => key.to_vec(),
+        if self.encodes_keys() {
+            percolator::memcomparable_key(key)
+        } else {
+            key.to_vec()
         }
     }
 
     /// Decodes a bound of the region, so that it can be compared with the keys in the request. An
     /// empty bound stays empty.
     fn decode(&self, bound: &Bytes) -> Bytes {
-        match self.encodes_keys() {
-            true => percolator::memcomparable_decoded(bound)
+        if self.encodes_keys() {
+            percolator::memcomparable_decoded(bound)
                 .unwrap_or_default()
-                .into(),
-            false => bound.clone(),
+                .into()
+        } else {
+            bound.clone()
         }
     }
 

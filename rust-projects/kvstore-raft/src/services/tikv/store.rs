@@ -327,9 +327,10 @@ impl Store {
     /// # Errors
     /// [`Failure::NotLeader`].
     async fn confirm(&self, term: Term) -> Result<(), Failure> {
-        match self.lead().await?.term == term {
-            true => Ok(()),
-            false => Err(Failure::NotLeader),
+        if self.lead().await?.term == term {
+            Ok(())
+        } else {
+            Err(Failure::NotLeader)
         }
     }
 
@@ -404,9 +405,10 @@ impl Store {
     /// [`Failure::TimestampNotIssued`].
     pub(super) async fn check_issued(&self, ts: Timestamp) -> Result<(), Failure> {
         let now = self.timestamps(&[1]).await?;
-        match now.iter().any(|now| ts > now.last()) {
-            true => Err(Failure::TimestampNotIssued(ts)),
-            false => Ok(()),
+        if now.iter().any(|now| ts > now.last()) {
+            Err(Failure::TimestampNotIssued(ts))
+        } else {
+            Ok(())
         }
     }
 
@@ -440,9 +442,10 @@ impl Store {
     }
 
     fn still_at(&self, epoch: Epoch) -> Result<(), Failure> {
-        match self.leadership().epoch == epoch {
-            true => Ok(()),
-            false => Err(Failure::Stale),
+        if self.leadership().epoch == epoch {
+            Ok(())
+        } else {
+            Err(Failure::Stale)
         }
     }
 

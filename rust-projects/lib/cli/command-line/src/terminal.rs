@@ -15,9 +15,10 @@ pub fn print_to_stderr(line: impl Display) {
 #[must_use]
 pub fn stdout() -> Box<dyn Write> {
     let stdout = BufWriter::new(io::stdout().lock());
-    match io::stdout().is_terminal() {
-        true => Box::new(Escaping(stdout)),
-        false => Box::new(stdout),
+    if io::stdout().is_terminal() {
+        Box::new(Escaping(stdout))
+    } else {
+        Box::new(stdout)
     }
 }
 

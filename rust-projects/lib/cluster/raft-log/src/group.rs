@@ -89,9 +89,10 @@ impl Extent {
             }),
             Change::Moved(entries) => {
                 let fits = |index| self.base < index && index <= self.last;
-                match entries.iter().all(|entry| fits(entry.id.index)) {
-                    true => Ok(self),
-                    false => Err("the moved entries are not in the log"),
+                if entries.iter().all(|entry| fits(entry.id.index)) {
+                    Ok(self)
+                } else {
+                    Err("the moved entries are not in the log")
                 }
             }
         }

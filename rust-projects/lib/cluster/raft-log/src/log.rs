@@ -333,9 +333,10 @@ impl RaftLog {
     /// changing to the next segment. `grows` is true if the frame adds entries. On a full disk,
     /// only frames without entries may use the spare segment.
     pub(crate) fn make_room(&mut self, len: usize, grows: bool) -> Result<()> {
-        match self.extend(len)? {
-            true => Ok(()),
-            false => self.rotate(len, grows),
+        if self.extend(len)? {
+            Ok(())
+        } else {
+            self.rotate(len, grows)
         }
     }
 

@@ -194,9 +194,10 @@ impl Reader<'_> {
         }
         let segment = self.reopen(found, header, end)?;
         let segment = segment.with_footer(has_footer && !lacks_next);
-        match is_damaged || lacks_next {
-            true => self.damaged_tail = Some((segment, has_state)),
-            false => self.writable.push(segment),
+        if is_damaged || lacks_next {
+            self.damaged_tail = Some((segment, has_state))
+        } else {
+            self.writable.push(segment)
         }
         Ok(())
     }

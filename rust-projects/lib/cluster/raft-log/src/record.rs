@@ -157,17 +157,20 @@ fn take_change(cursor: &mut Cursor<'_>) -> Option<Change<'static>> {
                 return None;
             }
             let is_set = |flag| flags & flag != 0;
-            let hard_state = match is_set(HARD_STATE) {
-                true => Some(take_hard_state(cursor)?),
-                false => None,
+            let hard_state = if is_set(HARD_STATE) {
+                Some(take_hard_state(cursor)?)
+            } else {
+                None
             };
-            let base = match is_set(SNAPSHOT) {
-                true => Some(take_base(cursor)?),
-                false => None,
+            let base = if is_set(SNAPSHOT) {
+                Some(take_base(cursor)?)
+            } else {
+                None
             };
-            let entries = match is_set(ENTRIES) {
-                true => take_entries(cursor)?,
-                false => Vec::new(),
+            let entries = if is_set(ENTRIES) {
+                take_entries(cursor)?
+            } else {
+                Vec::new()
             };
             Change::Write {
                 hard_state,

@@ -113,9 +113,10 @@ impl Replica {
         if clients.is_empty() {
             return Ok(());
         }
-        let proposed = match self.is_behind() {
-            true => Err(Refused::Busy),
-            false => self.propose_records(bodies)?,
+        let proposed = if self.is_behind() {
+            Err(Refused::Busy)
+        } else {
+            self.propose_records(bodies)?
         };
         match proposed {
             Err(why) => clients
@@ -138,9 +139,10 @@ impl Replica {
             return;
         }
         if let Some(client) = self.changes.pending.remove(&id.index) {
-            let answer = match were_applied {
-                true => Answer::Done(id),
-                false => Answer::Stale,
+            let answer = if were_applied {
+                Answer::Done(id)
+            } else {
+                Answer::Stale
             };
             self.actions.answers.push((client, answer));
         }

@@ -197,9 +197,12 @@ impl Replica {
     /// voters' clocks. With an even number of clocks, the leader's clock breaks the tie.
     fn follow_steady_clocks(&mut self, own: SteadyClock) {
         let (id, now) = (self.core.id(), self.now.time);
-        let bounds = |node| match node == id {
-            true => Some([own; 2]),
-            false => self.clocks.reports.get(&node)?.steady,
+        let bounds = |node| {
+            if node == id {
+                Some([own; 2])
+            } else {
+                self.clocks.reports.get(&node)?.steady
+            }
         };
         let mut all: Vec<_> = self
             .core

@@ -301,9 +301,10 @@ impl Replica {
                 Question::Request(ref request) => {
                     let steady_ms = waiting.executed_ms.unwrap_or(now.steady_ms).max(applied_ms);
                     let now = StoreTime { steady_ms, ..now };
-                    let effects = match is_paused {
-                        true => self.machine.read_if_cheap(request, now)?,
-                        false => Some(self.machine.read(request, now)?),
+                    let effects = if is_paused {
+                        self.machine.read_if_cheap(request, now)?
+                    } else {
+                        Some(self.machine.read(request, now)?)
                     };
                     let Some(effects) = effects else {
                         read_bytes.update(|before| before + backlog::allowance(0));

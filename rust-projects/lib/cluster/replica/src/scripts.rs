@@ -145,9 +145,10 @@ impl Replica {
         for (attempt, request) in requests.extract_if(.., |(_, request)| {
             holds_log || needs_leader(request, has_little_headroom)
         }) {
-            let queue = match needs_leader(&request, has_little_headroom) {
-                true => &mut self.scripts.waiting,
-                false => &mut self.scripts.writes,
+            let queue = if needs_leader(&request, has_little_headroom) {
+                &mut self.scripts.waiting
+            } else {
+                &mut self.scripts.writes
             };
             if queue.bytes >= MAX_QUEUE_BYTES {
                 self.refuse_attempts([attempt], Refused::Busy);

@@ -310,9 +310,10 @@ impl Replica {
     }
 
     fn cluster_headroom(&self) -> u64 {
-        match self.disks.reports.is_empty() || !self.is_leader() {
-            true => self.headroom(),
-            false => self.headroom().min(self.headroom_of_majority()),
+        if self.disks.reports.is_empty() || !self.is_leader() {
+            self.headroom()
+        } else {
+            self.headroom().min(self.headroom_of_majority())
         }
     }
 

@@ -552,9 +552,10 @@ impl StateMachine {
             results.refused.extend(awaited.map(|id| id.sequence));
             return Ok(());
         }
-        let mut bounds = match is_limited {
-            true => self.bounds.within(allowance),
-            false => self.bounds,
+        let mut bounds = if is_limited {
+            self.bounds.within(allowance)
+        } else {
+            self.bounds
         };
         // Only this server executes the reading commands, so they are not part of the backlog, and
         // need a limit of their own.

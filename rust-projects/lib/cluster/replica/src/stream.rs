@@ -309,9 +309,10 @@ impl Decoder {
     /// # Errors
     /// Returns a [`StreamError`] if the snapshot is incomplete.
     pub(crate) fn finish(self) -> Result<(), StreamError> {
-        match self.has_ended {
-            true => Ok(()),
-            false => Err(StreamError::Short(self.next)),
+        if self.has_ended {
+            Ok(())
+        } else {
+            Err(StreamError::Short(self.next))
         }
     }
 }

@@ -134,9 +134,10 @@ impl Pattern {
     /// Returns the number of steps beyond [`FREE_STEPS`] that are needed to match a text of `len`
     /// bytes.
     pub(crate) fn extra_steps(&self, len: usize) -> usize {
-        match len < self.items {
-            true => 0,
-            false => (len * (self.words - 1)).saturating_sub(FREE_STEPS),
+        if len < self.items {
+            0
+        } else {
+            (len * (self.words - 1)).saturating_sub(FREE_STEPS)
         }
     }
 }

@@ -132,9 +132,10 @@ pub(crate) fn mget(args: &[Bytes], context: &Context<'_>, _: &mut Batch) -> Outc
     // An expired value does not count towards the limit on the reply, so read it only once.
     let mut missing = BTreeSet::new();
     for key in &args[1..] {
-        let metadata = match missing.contains(key) {
-            true => None,
-            false => context.use_key(key)?,
+        let metadata = if missing.contains(key) {
+            None
+        } else {
+            context.use_key(key)?
         };
         match &metadata {
             Some(metadata) => items.check_fits(metadata.len())?,
@@ -293,9 +294,10 @@ fn store(
         None => None,
     };
     context.check(key, payload)?;
-    let entry = match options.needs_old() {
-        true => KeyEntry::read(context, key)?,
-        false => KeyEntry::blind(context, key)?,
+    let entry = if options.needs_old() {
+        KeyEntry::read(context, key)?
+    } else {
+        KeyEntry::blind(context, key)?
     };
     let old = entry.metadata();
     let holds = holds(options.condition, context, key, old)?;
@@ -382,9 +384,10 @@ fn set_all(
             reader: &overlay,
             ..*context
         };
-        let entry = match always_reads {
-            true => KeyEntry::read(&context, key)?,
-            false => KeyEntry::blind(&context, key)?,
+        let entry = if always_reads {
+            KeyEntry::read(&context, key)?
+        } else {
+            KeyEntry::blind(&context, key)?
         };
         entry.set(batch, payload, None)?;
         // Later pairs must see the new chunks, and a repeated key must not read the old value

@@ -91,9 +91,10 @@ fn kill(
         _ => return Err(SYNTAX),
     };
     for client in clients {
-        match client.id() == own.id() {
-            true => own.closes_after_reply.store(true, Ordering::Relaxed),
-            false => own.clients.close(client.id()),
+        if client.id() == own.id() {
+            own.closes_after_reply.store(true, Ordering::Relaxed)
+        } else {
+            own.clients.close(client.id())
         }
     }
     Ok(reply)

@@ -1,5 +1,7 @@
 //! A clock that is cheap enough to read after each command.
 
+#![allow(unsafe_code, reason = "reads the clock through libc")]
+
 use std::time::Duration;
 
 #[cfg(target_os = "linux")]

@@ -129,9 +129,10 @@ impl Requests {
 
     /// Returns the maximum number of bytes for one read.
     fn read_limit(&self) -> usize {
-        match self.is_restricted {
-            true => UNAUTHENTICATED_READ_BYTES,
-            false => usize::MAX,
+        if self.is_restricted {
+            UNAUTHENTICATED_READ_BYTES
+        } else {
+            usize::MAX
         }
     }
 
@@ -339,9 +340,10 @@ impl<'a, S: AsyncRead + AsyncWrite + Unpin, H: Handler> Connection<'a, S, H> {
                         return Ok(());
                     } else if self.requests.is_restricted {
                         self.restricted_turns += 1;
-                        match self.restricted_turns > UNQUEUED_TURNS {
-                            true => self.server.turns.wait().await,
-                            false => tokio::task::yield_now().await,
+                        if self.restricted_turns > UNQUEUED_TURNS {
+                            self.server.turns.wait().await
+                        } else {
+                            tokio::task::yield_now().await
                         }
                     }
                 }
@@ -395,9 +397,10 @@ impl<'a, S: AsyncRead + AsyncWrite + Unpin, H: Handler> Connection<'a, S, H> {
             self.time_after_close += excess;
         }
         count(&self.server.clients.stats.bytes_in, input.len() - before);
-        match self.time_after_close > MAX_TIME_AFTER_CLOSE {
-            true => Err(ConnectionError::Abandoned),
-            false => Ok(()),
+        if self.time_after_close > MAX_TIME_AFTER_CLOSE {
+            Err(ConnectionError::Abandoned)
+        } else {
+            Ok(())
         }
     }
 

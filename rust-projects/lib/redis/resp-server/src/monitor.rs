@@ -105,9 +105,10 @@ impl Client {
             unsent.bytes -= line.len() + LINE_OVERHEAD_BYTES;
             output.extend_from_slice(&line);
         }
-        match unsent.lines.is_empty() {
-            true => *unsent = Unsent::default(),
-            false => self.monitor.line_added.notify_one(),
+        if unsent.lines.is_empty() {
+            *unsent = Unsent::default()
+        } else {
+            self.monitor.line_added.notify_one()
         }
         self.set_memory(Memory::Monitor, unsent.bytes);
     }

@@ -73,9 +73,10 @@ impl Reply {
     /// Returns `text` as a big number if it is a decimal integer, and otherwise as a byte string.
     pub fn big_number(text: Bytes) -> Self {
         let digits = text.strip_prefix(b"-").unwrap_or(&text);
-        match !digits.is_empty() && digits.iter().all(u8::is_ascii_digit) {
-            true => Self::BigNumber(text),
-            false => Self::Bulk(text),
+        if !digits.is_empty() && digits.iter().all(u8::is_ascii_digit) {
+            Self::BigNumber(text)
+        } else {
+            Self::Bulk(text)
         }
     }
 

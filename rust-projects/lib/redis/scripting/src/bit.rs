@@ -56,9 +56,10 @@ fn to_bits(number: f64) -> i32 {
 /// Returns the last `digits` hexadecimal digits of `x`, in capitals if `digits` is negative.
 fn to_hex(_: &Lua, (x, digits): (f64, Option<f64>)) -> Result<String> {
     let (x, digits) = (to_bits(x), digits.map_or(8, to_bits));
-    let mut text = match digits < 0 {
-        true => format!("{x:08X}"),
-        false => format!("{x:08x}"),
+    let mut text = if digits < 0 {
+        format!("{x:08X}")
+    } else {
+        format!("{x:08x}")
     };
     Ok(text.split_off(8 - digits.unsigned_abs().min(8) as usize))
 }

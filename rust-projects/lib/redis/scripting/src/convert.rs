@@ -79,9 +79,10 @@ impl ReplyBuilder<'_> {
             Reply::Simple(text) | Reply::Error(text) => ITEM_BYTES + text.len(),
             _ => ITEM_BYTES,
         };
-        match self.bytes > MAX_DATA_BYTES {
-            true => Err(self.guard.stop(Limit::Reply)),
-            false => Ok(reply),
+        if self.bytes > MAX_DATA_BYTES {
+            Err(self.guard.stop(Limit::Reply))
+        } else {
+            Ok(reply)
         }
     }
 

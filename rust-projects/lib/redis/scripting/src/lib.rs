@@ -152,12 +152,13 @@ impl Interpreter {
     ) -> Result<Reply> {
         let (keys, values) = split_keys(&args[1], &args[2..])?;
         let is_cached = name.starts_with(b"EVALSHA");
-        let script = match is_cached {
-            false => Script::parse(args[0].clone())?,
-            true => match cache::get(context.reader, &args[0])? {
+        let script = if is_cached {
+            match cache::get(context.reader, &args[0])? {
                 Some(text) => Script::parse(text)?,
                 None => return refuse("NOSCRIPT No matching script. Please use EVAL."),
-            },
+            }
+        } else {
+            Script::parse(args[0].clone())?
         };
         let flags = script.flags.unwrap_or_default();
         let (is_read_only, is_full) = (

@@ -68,17 +68,19 @@ fn node(text: &str) -> Result<String, AddressError> {
     let (host, port) = text.rsplit_once(':').ok_or_else(wrong)?;
     let is_bracketed = host.starts_with('[') && host.ends_with(']') && host.len() > 2;
     let is_name = |byte: u8| byte.is_ascii_alphanumeric() || b".-_".contains(&byte);
-    let is_host = match is_bracketed {
-        true => host[1..host.len() - 1]
+    let is_host = if is_bracketed {
+        host[1..host.len() - 1]
             .bytes()
-            .all(|byte| is_name(byte) || byte == b':'),
-        false => !host.is_empty() && host.bytes().all(is_name),
+            .all(|byte| is_name(byte) || byte == b':')
+    } else {
+        !host.is_empty() && host.bytes().all(is_name)
     };
     let is_port = port.bytes().all(|byte| byte.is_ascii_digit())
         && port.parse::<u16>().is_ok_and(|port| port > 0);
-    match is_host && is_port {
-        true => Ok(text.to_owned()),
-        false => Err(wrong()),
+    if is_host && is_port {
+        Ok(text.to_owned())
+    } else {
+        Err(wrong())
     }
 }
 
@@ -87,9 +89,10 @@ fn namespace(text: &str) -> Result<String, AddressError> {
         let is_fine = |byte: u8| byte.is_ascii_alphanumeric() || b"._-".contains(&byte);
         !part.is_empty() && part.bytes().all(is_fine)
     };
-    match text.len() <= MAX_NAMESPACE_BYTES && text.split('/').all(is_part) {
-        true => Ok(text.to_owned()),
-        false => Err(AddressError::Namespace(text.to_owned())),
+    if text.len() <= MAX_NAMESPACE_BYTES && text.split('/').all(is_part) {
+        Ok(text.to_owned())
+    } else {
+        Err(AddressError::Namespace(text.to_owned()))
     }
 }
 

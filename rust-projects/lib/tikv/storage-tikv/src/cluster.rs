@@ -361,16 +361,19 @@ impl Cluster {
                     store.address
                 }
             };
-            let decode = |bound: &Bytes| match bound.is_empty() {
-                true => Ok(Bytes::new()),
-                false => memcomparable_decoded(bound)
-                    .map(Bytes::from)
-                    .ok_or_else(|| {
-                        Failure::Permanent(
-                            "the cluster stores raw keys, and cannot be used for transactions"
-                                .into(),
-                        )
-                    }),
+            let decode = |bound: &Bytes| {
+                if bound.is_empty() {
+                    Ok(Bytes::new())
+                } else {
+                    memcomparable_decoded(bound)
+                        .map(Bytes::from)
+                        .ok_or_else(|| {
+                            Failure::Permanent(
+                                "the cluster stores raw keys, and cannot be used for transactions"
+                                    .into(),
+                            )
+                        })
+                }
             };
             Ok(Route {
                 start: decode(&region.start_key)?,

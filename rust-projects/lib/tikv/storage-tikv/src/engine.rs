@@ -315,9 +315,10 @@ impl Reader for TikvEngine {
     }
 
     fn multi_get(&self, keys: &[&[u8]]) -> Result<Vec<Option<Bytes>>> {
-        match keys.is_empty() {
-            true => Ok(Vec::new()),
-            false => self.view()?.multi_get(keys),
+        if keys.is_empty() {
+            Ok(Vec::new())
+        } else {
+            self.view()?.multi_get(keys)
         }
     }
 
@@ -366,15 +367,12 @@ impl Engine for TikvEngine {
             return Ok(());
         }
         let deletes_range = |op: &Op| matches!(op, Op::DeleteRange { .. });
-        let (_alone, _beside) = match batch.ops().iter().any(deletes_range) {
-            true => {
-                let alone = self.ranges.write();
-                (Some(alone.unwrap_or_else(PoisonError::into_inner)), None)
-            }
-            false => {
-                let beside = self.ranges.read();
-                (None, Some(beside.unwrap_or_else(PoisonError::into_inner)))
-            }
+        let (_alone, _beside) = if batch.ops().iter().any(deletes_range) {
+            let alone = self.ranges.write();
+            (Some(alone.unwrap_or_else(PoisonError::into_inner)), None)
+        } else {
+            let beside = self.ranges.read();
+            (None, Some(beside.unwrap_or_else(PoisonError::into_inner)))
         };
         self.transact(|view, _| Ok(((), Changes::of(batch, view)?)))
     }

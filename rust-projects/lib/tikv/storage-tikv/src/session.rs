@@ -50,9 +50,10 @@ pub(crate) struct Scan {
 
 /// Converts the refusal of a request to an error.
 pub(crate) fn refused(error: &kv::KeyError) -> Error {
-    match error.abort.is_empty() {
-        true => backend(&format!("unexpected reply of the cluster: {error:?}")),
-        false => backend(&error.abort),
+    if error.abort.is_empty() {
+        backend(&format!("unexpected reply of the cluster: {error:?}"))
+    } else {
+        backend(&error.abort)
     }
 }
 
@@ -181,9 +182,10 @@ impl Session {
     pub(crate) async fn scan(&self, mut scan: Scan) -> Result<Page> {
         let (reverse, mut waits) = (scan.direction == Direction::Reverse, Waits::default());
         loop {
-            let first = match reverse {
-                true => self.last_region_start(&scan.start, &scan.end).await?,
-                false => scan.start.clone(),
+            let first = if reverse {
+                self.last_region_start(&scan.start, &scan.end).await?
+            } else {
+                scan.start.clone()
             };
             let asked = &scan;
             let bounds = move |route: &Route| {
@@ -228,12 +230,13 @@ impl Session {
                     .pairs
                     .last()
                     .filter(|_| reply.pairs.len() >= scan.limit as usize);
-                let (start, end) = match reverse {
-                    true => (scan.start, last.map_or(low, |pair| pair.key.clone())),
-                    false => (
+                let (start, end) = if reverse {
+                    (scan.start, last.map_or(low, |pair| pair.key.clone()))
+                } else {
+                    (
                         last.map_or(high, |pair| storage::successor(&pair.key).into()),
                         scan.end,
-                    ),
+                    )
                 };
                 let rest = (start < end).then_some((start, end));
                 return Ok(Page {
@@ -271,9 +274,10 @@ impl Session {
         if waits.max_lock_age.is_some_and(|max| age > max) {
             return Err(Error::KeyLocked { key });
         }
-        match waits.pauses.wait(self.until).await {
-            true => Ok(()),
-            false => Err(self.contended(waits.attempts)),
+        if waits.pauses.wait(self.until).await {
+            Ok(())
+        } else {
+            Err(self.contended(waits.attempts))
         }
     }
 

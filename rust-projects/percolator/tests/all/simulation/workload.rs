@@ -162,8 +162,8 @@ fn append(
         let key = list(number);
         let is_read_only = others > 0 && number == first;
         // Read each key only once: a locked key is read at a later timestamp than other keys.
-        let value = match is_pessimistic {
-            true => match transaction.lock(key.clone()) {
+        let value = if is_pessimistic {
+            match transaction.lock(key.clone()) {
                 Ok(value) => {
                     seen.locked.insert(key.clone(), value.clone());
                     value
@@ -172,12 +172,11 @@ fn append(
                     let _ = transaction.rollback();
                     return None;
                 }
-            },
-            false => {
-                let value = transaction.get(&key).ok()?;
-                seen.reads.insert(key.clone(), value.clone());
-                value
             }
+        } else {
+            let value = transaction.get(&key).ok()?;
+            seen.reads.insert(key.clone(), value.clone());
+            value
         };
         if !is_read_only {
             let value = appended(value.as_ref(), writer);
@@ -261,9 +260,10 @@ fn transfer(
 
 fn commit(link: &Link<'_>, transaction: Transaction<'_, &Link<'_>>, seen: &Seen) -> Outcome {
     let mode_change = link.world.state().faults.mode_change;
-    match seen.locked.is_empty() && link.world.state().chance(mode_change) {
-        true => unusual::commit_with_mode_change(link, seen).unwrap_or(Outcome::Undetermined),
-        false => transaction.commit(),
+    if seen.locked.is_empty() && link.world.state().chance(mode_change) {
+        unusual::commit_with_mode_change(link, seen).unwrap_or(Outcome::Undetermined)
+    } else {
+        transaction.commit()
     }
 }
 

@@ -326,9 +326,10 @@ impl State {
         match stage {
             Stage::Sent => {
                 let keys_to_latch = message.keys_to_latch.clone();
-                match self.latches.acquire(id, keys_to_latch) {
-                    true => message.stage = Stage::Granted,
-                    false => self.counters.count("waits for latches"),
+                if self.latches.acquire(id, keys_to_latch) {
+                    message.stage = Stage::Granted
+                } else {
+                    self.counters.count("waits for latches")
                 }
             }
             Stage::Queued => {}
@@ -371,9 +372,10 @@ impl State {
         let id = self.next_message;
         self.next_message += 1;
         let delay = self.faults.delay;
-        let delay_ms = match self.chance(delay) {
-            true => self.random.below(200),
-            false => 0,
+        let delay_ms = if self.chance(delay) {
+            self.random.below(200)
+        } else {
+            0
         };
         let message = Message {
             keys_to_latch,
@@ -552,9 +554,10 @@ impl Store for Link<'_> {
         let mut state = self.world.state();
         let timestamp = state.timestamp();
         let lost = state.faults.reply_lost;
-        match state.chance(lost) {
-            true => Err(AskError::Lost),
-            false => Ok(timestamp),
+        if state.chance(lost) {
+            Err(AskError::Lost)
+        } else {
+            Ok(timestamp)
         }
     }
 

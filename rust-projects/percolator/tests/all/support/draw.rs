@@ -13,9 +13,10 @@ pub(crate) fn columns(reader: &dyn Reader) -> String {
             out += &format!("  {}\n", self::entry(&key, Some(&value)));
         }
     }
-    match out.is_empty() {
-        true => "  (nothing)\n".to_owned(),
-        false => out,
+    if out.is_empty() {
+        "  (nothing)\n".to_owned()
+    } else {
+        out
     }
 }
 
@@ -104,8 +105,9 @@ fn write(write: &Write) -> String {
 
 /// Formats bytes as text. Long byte strings are replaced by their length.
 pub(crate) fn text(bytes: &[u8]) -> String {
-    match bytes.len() > 40 {
-        true => format!("({} bytes)", bytes.len()),
-        false => String::from_utf8_lossy(bytes).into_owned(),
+    if bytes.len() > 40 {
+        format!("({} bytes)", bytes.len())
+    } else {
+        String::from_utf8_lossy(bytes).into_owned()
     }
 }

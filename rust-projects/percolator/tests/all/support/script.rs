@@ -115,9 +115,10 @@ fn run(engine: &MemoryEngine, command: &str) -> String {
 }
 
 fn read(columns: MvccReader<'_>, name: &str, mut words: Words<'_>) -> String {
-    let direction = match words.flag("reverse") {
-        true => Direction::Reverse,
-        false => Direction::Forward,
+    let direction = if words.flag("reverse") {
+        Direction::Reverse
+    } else {
+        Direction::Forward
     };
     let limit = usize::try_from(words.number("limit", 100)).unwrap();
     let plain = &words.plain;

@@ -276,9 +276,12 @@ impl Inode {
                 .iter()
                 .rposition(|&at| at < from && self.pending[at].shrinks())
                 .map_or(0, |at| at + 1);
-            let mut pick = || match random.below(100) < keep_percent {
-                true => changes.len(),
-                false => least + random.below((changes.len() - least + 1) as u64) as usize,
+            let mut pick = || {
+                if random.below(100) < keep_percent {
+                    changes.len()
+                } else {
+                    least + random.below((changes.len() - least + 1) as u64) as usize
+                }
             };
             let mut bytes = self.granule(number, granule, &changes[..pick()]);
             if tearing == Tearing::Byte {

@@ -178,14 +178,15 @@ impl FileSystem for FaultFs {
             }
             Ok(state.locks.insert(dir.to_owned()))
         })?;
-        match free {
-            true => Ok(Box::new(FaultLock {
+        if free {
+            Ok(Box::new(FaultLock {
                 fs: self.clone(),
                 dir: dir.to_owned(),
-            })),
-            false => Err(Error::Locked {
+            }))
+        } else {
+            Err(Error::Locked {
                 dir: dir.to_owned(),
-            }),
+            })
         }
     }
 }
@@ -210,9 +211,10 @@ impl File for FaultFile {
             }
             complete
         })?;
-        match complete {
-            true => Ok(()),
-            false => Err(operation.fail(io::ErrorKind::UnexpectedEof.into())),
+        if complete {
+            Ok(())
+        } else {
+            Err(operation.fail(io::ErrorKind::UnexpectedEof.into()))
         }
     }
 

@@ -118,18 +118,20 @@ impl State {
             .saturating_sub(offset);
         let fits = data.len().min(usize::try_from(room).unwrap_or(usize::MAX));
         self.disk.inode_mut(id).write(offset, &data[..fits]);
-        match fits == data.len() {
-            true => Ok(()),
-            false => Err(Fault::NoSpace.error()),
+        if fits == data.len() {
+            Ok(())
+        } else {
+            Err(Fault::NoSpace.error())
         }
     }
 
     /// Returns file `id` if the disk has room for its first `len` bytes.
     pub(super) fn with_room(&mut self, id: InodeId, len: u64) -> io::Result<&mut Inode> {
         let used = self.disk.inode(id).used_bytes();
-        match len.saturating_sub(used) > self.free_bytes() {
-            true => Err(Fault::NoSpace.error()),
-            false => Ok(self.disk.inode_mut(id)),
+        if len.saturating_sub(used) > self.free_bytes() {
+            Err(Fault::NoSpace.error())
+        } else {
+            Ok(self.disk.inode_mut(id))
         }
     }
 

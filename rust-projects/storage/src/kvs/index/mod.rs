@@ -370,9 +370,10 @@ impl Index {
         let leaf_at = mid.child_for(key);
         let leaf = mid.children[leaf_at].load();
         let listed = leaf.listed();
-        let positions = match listed.has_chains() {
-            true => positions(),
-            false => Positions::default(),
+        let positions = if listed.has_chains() {
+            positions()
+        } else {
+            Positions::default()
         };
         let len = listed.len();
         if len < SPLIT_AT {

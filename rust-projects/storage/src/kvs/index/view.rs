@@ -21,9 +21,10 @@ impl LeafView {
     /// Creates the view for a reader at `seq`. It is empty if this reader finds no value in the
     /// leaf.
     pub(super) fn new(leaf: Arc<Leaf>, range: &KeyRange, seq: Seq) -> Self {
-        let records = match leaf.shows_nothing(seq) {
-            true => Vec::new(),
-            false => leaf.records_within(range),
+        let records = if leaf.shows_nothing(seq) {
+            Vec::new()
+        } else {
+            leaf.records_within(range)
         };
         Self { leaf, records }
     }

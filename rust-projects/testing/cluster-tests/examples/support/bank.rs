@@ -276,9 +276,10 @@ impl Bank {
         let mut balances = [0; 2];
         for (balance, number) in balances.iter_mut().zip(numbers) {
             let key = account(number);
-            let value = match lock {
-                true => transaction.get_for_update(key).await?,
-                false => transaction.get(key).await?,
+            let value = if lock {
+                transaction.get_for_update(key).await?
+            } else {
+                transaction.get(key).await?
             };
             let value = value.as_deref().and_then(parse);
             let (found, before) =
@@ -338,9 +339,10 @@ impl Bank {
         let mut transaction = self.client.begin_with_options(options).await?;
         let range = account(0)..account(self.accounts);
         let limit = u32::try_from(2 * self.accounts).expect("a small bank");
-        let pairs: Vec<_> = match backwards {
-            false => transaction.scan(range, limit).await?.collect(),
-            true => transaction.scan_reverse(range, limit).await?.collect(),
+        let pairs: Vec<_> = if backwards {
+            transaction.scan_reverse(range, limit).await?.collect()
+        } else {
+            transaction.scan(range, limit).await?.collect()
         };
         abort(transaction).await;
         let values = pairs.into_iter().map(tikv_client::KvPair::into_value);

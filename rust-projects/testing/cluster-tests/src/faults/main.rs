@@ -120,9 +120,10 @@ impl Arguments {
 
 fn minutes(text: &str) -> Result<f64, String> {
     let minutes: f64 = text.parse().map_err(|_| "not a number".to_owned())?;
-    match (0.2..=10_000.0).contains(&minutes) {
-        true => Ok(minutes),
-        false => Err("expected 0.2 to 10000".to_owned()),
+    if (0.2..=10_000.0).contains(&minutes) {
+        Ok(minutes)
+    } else {
+        Err("expected 0.2 to 10000".to_owned())
     }
 }
 

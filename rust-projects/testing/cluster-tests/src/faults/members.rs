@@ -129,9 +129,10 @@ impl Members {
             .output()
             .await
             .map_err(doing("run kvs-admin"))?;
-        Ok(match output.status.success() {
-            true => Ok(()),
-            false => Err(String::from_utf8_lossy(&output.stderr).trim().to_owned()),
+        Ok(if output.status.success() {
+            Ok(())
+        } else {
+            Err(String::from_utf8_lossy(&output.stderr).trim().to_owned())
         })
     }
 }

@@ -294,9 +294,10 @@ fn add(
 fn fault(rng: &mut SmallRng, kind: Kind, node: Node, nodes: Node) -> Fault {
     let others: Vec<_> = (1..=nodes).filter(|&other| other != node).collect();
     let other = others[rng.random_range(0..others.len())];
-    let cut = match rng.random_bool(0.5) {
-        true => Cut::Silent,
-        false => Cut::Refused,
+    let cut = if rng.random_bool(0.5) {
+        Cut::Silent
+    } else {
+        Cut::Refused
     };
     let out = || others.iter().map(|&other| (node, other));
     let back = || others.iter().map(|&other| (other, node));

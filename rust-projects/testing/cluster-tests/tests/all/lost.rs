@@ -60,9 +60,10 @@ impl Lost {
         lock_ttl: u64,
         is_locked: bool,
     ) {
-        let action = match is_locked {
-            true => PessimisticAction::DoPessimisticCheck,
-            false => PessimisticAction::SkipPessimisticCheck,
+        let action = if is_locked {
+            PessimisticAction::DoPessimisticCheck
+        } else {
+            PessimisticAction::SkipPessimisticCheck
         };
         let prewritten = self.store.kv_prewrite(kvrpcpb::PrewriteRequest {
             context: Some(self.context.clone()),

@@ -98,9 +98,10 @@ pub(crate) fn run(arguments: &Arguments) -> Result<ExitCode, Error> {
         })
     };
     let results = [("yours", measure(&yours)?), (name, measure(&other)?)];
-    let text = match arguments.json {
-        true => load.to_json(&results).to_string(),
-        false => load.describe() + &plot(&results),
+    let text = if arguments.json {
+        load.to_json(&results).to_string()
+    } else {
+        load.describe() + &plot(&results)
     };
     writeln!(command_line::stdout(), "{text}")?;
     Ok(ExitCode::SUCCESS)
@@ -259,9 +260,10 @@ impl<'a> Store<'a> {
         let (keys, clients) = (self.load.operations / 4, self.connections.len());
         let key = |number: usize| format!("key{}", number % keys);
         let value = "x".repeat(self.load.value_bytes);
-        let (name, value, reply, printed) = match is_write {
-            true => ("set", Some(&*value), "+OK\r\n".into(), ""),
-            false => ("get", None, bulk(&value), &*value),
+        let (name, value, reply, printed) = if is_write {
+            ("set", Some(&*value), "+OK\r\n".into(), "")
+        } else {
+            ("get", None, bulk(&value), &*value)
         };
         let start = Instant::now();
         for number in 0..count + clients {

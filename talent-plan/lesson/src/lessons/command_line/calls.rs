@@ -101,9 +101,12 @@ impl Kernel {
     pub(super) fn change(&mut self, call: &Call, disk: &Disk) -> Option<Change> {
         let argument = |index: usize| call.arguments.get(index).map(String::as_str);
         // The calls whose names end with `at` have a directory before each path.
-        let name = |index: usize| match call.name.trim_end_matches('2').ends_with("at") {
-            true => self.name(&path(argument(2 * index)?).join(path(argument(2 * index + 1)?))),
-            false => self.name(&path(argument(index)?)),
+        let name = |index: usize| {
+            if call.name.trim_end_matches('2').ends_with("at") {
+                self.name(&path(argument(2 * index)?).join(path(argument(2 * index + 1)?)))
+            } else {
+                self.name(&path(argument(index)?))
+            }
         };
         match call.name.as_str() {
             "open" | "creat" | "openat" => self.open(call, disk),

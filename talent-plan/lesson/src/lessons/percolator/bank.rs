@@ -135,9 +135,10 @@ impl<'a> Bank<'a> {
     fn begin(&mut self, client: String, must_audit: bool) -> Outcome<Running> {
         let (random, count) = (&mut self.cluster.random, ACCOUNTS.len() as u64);
         let (first, distance) = (random.below(count), random.between(1, count - 1));
-        let offsets = match must_audit || random.chance(250) {
-            true => (0..count).collect(),
-            false => vec![0, distance],
+        let offsets = if must_audit || random.chance(250) {
+            (0..count).collect()
+        } else {
+            vec![0, distance]
         };
         let accounts = offsets
             .iter()

@@ -223,9 +223,12 @@ impl<'a> Script<'a> {
         got: &Value,
         rule: &Rule,
     ) -> Outcome<()> {
-        let describe = |value: &Value| match value.is_null() || *value == json!([]) {
-            true => format!("nothing in `{name}`"),
-            false => format!("\"{name}\": {value}"),
+        let describe = |value: &Value| {
+            if value.is_null() || *value == json!([]) {
+                format!("nothing in `{name}`")
+            } else {
+                format!("\"{name}\": {value}")
+            }
         };
         self.expect(wanted == got, &describe(wanted), &describe(got), rule)
     }

@@ -184,10 +184,7 @@ impl Circuit {
     pub(super) fn json(&self, arguments: &[&str]) -> Outcome<Value> {
         let output = self.run(&[arguments, &["--json"]].concat())?;
         serde_json::from_str(&output.stdout).map_err(|_| {
-            match output.stderr.contains("without Noir") {
-                true => Stop::NotInstalled("zk-prove was built without Noir; install it with `cargo install --path zk-projects/zk-prove --features noir` in your clone of keyproof".to_owned()),
-                false => Stop::CannotTest(output.stderr.trim().to_owned()),
-            }
+            if output.stderr.contains("without Noir") { Stop::NotInstalled("zk-prove was built without Noir; install it with `cargo install --path zk-projects/zk-prove --features noir` in your clone of keyproof".to_owned()) } else { Stop::CannotTest(output.stderr.trim().to_owned()) }
         })
     }
 

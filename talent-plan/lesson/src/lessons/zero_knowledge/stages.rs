@@ -54,9 +54,10 @@ pub(super) fn inputs(trial: &Trial, lesson: &str, hint: Hint) -> Outcome {
     if public == wanted {
         return Ok(None);
     }
-    let why = match public.is_subset(&wanted) {
-        true => "the verifier can check only public inputs. The prover chooses all others.",
-        false => "everyone can read the public inputs and the outputs of a proof.",
+    let why = if public.is_subset(&wanted) {
+        "the verifier can check only public inputs. The prover chooses all others."
+    } else {
+        "everyone can read the public inputs and the outputs of a proof."
     };
     let command = match circuit.wasm {
         Some(_) => vec!["inspect", &circuit.file],
@@ -291,9 +292,10 @@ fn refuses(circuit: &Circuit, user: &User, changes: &Input, rule: &Rule) -> Outc
     if circuit.refusal(&user.with(changes))?.is_some() {
         return Ok(());
     }
-    let kept = match changes.contains_key(rule.input) {
-        true => "nothing else".to_owned(),
-        false => format!("not `{}`", rule.input),
+    let kept = if changes.contains_key(rule.input) {
+        "nothing else".to_owned()
+    } else {
+        format!("not `{}`", rule.input)
     };
     Err(Stop::from(Failure {
         timeline: vec![format!(
@@ -311,8 +313,9 @@ fn refuses(circuit: &Circuit, user: &User, changes: &Input, rule: &Rule) -> Outc
 
 fn list<'a>(names: impl IntoIterator<Item = &'a String>) -> String {
     let names: Vec<_> = names.into_iter().map(|name| format!("`{name}`")).collect();
-    match names.is_empty() {
-        true => "nothing".to_owned(),
-        false => names.join(", "),
+    if names.is_empty() {
+        "nothing".to_owned()
+    } else {
+        names.join(", ")
     }
 }

@@ -272,9 +272,10 @@ impl CircuitBuilder {
     fn variable(&self, value: Fr, variable: gr1cs::Variable) -> Variable {
         Variable {
             value,
-            form: match self.records {
-                true => Form::Sum(vec![(Fr::ONE, variable)]),
-                false => Form::Unrecorded,
+            form: if self.records {
+                Form::Sum(vec![(Fr::ONE, variable)])
+            } else {
+                Form::Unrecorded
             },
         }
     }

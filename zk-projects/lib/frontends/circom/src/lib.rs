@@ -280,9 +280,10 @@ fn check_inputs(program: &mut Run, inputs: &Inputs, signals: &[String]) -> Resul
             missing.push(signal.clone());
         }
     }
-    match missing.is_empty() {
-        true => Err(CircomError::Missing { expected, found }),
-        false => Err(CircomError::MissingSignals(missing)),
+    if missing.is_empty() {
+        Err(CircomError::Missing { expected, found })
+    } else {
+        Err(CircomError::MissingSignals(missing))
     }
 }
 

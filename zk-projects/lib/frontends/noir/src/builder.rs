@@ -20,9 +20,10 @@ impl Sum {
     pub(crate) fn weighted<'a>(parts: impl IntoIterator<Item = (Fr, &'a Self)>) -> Self {
         let mut terms = Vec::new();
         for (weight, part) in parts {
-            match weight.is_one() {
-                true => terms.extend(&part.0),
-                false => terms.extend(part.0.iter().map(|(wire, k)| (*wire, weight * k))),
+            if weight.is_one() {
+                terms.extend(&part.0)
+            } else {
+                terms.extend(part.0.iter().map(|(wire, k)| (*wire, weight * k)))
             }
         }
         terms.sort_by_key(|(wire, _): &(u32, Fr)| *wire);

@@ -149,11 +149,12 @@ pub fn parse_address(text: &str) -> std::result::Result<Address, &'static str> {
         return Err("this is the address of a precompile, where a payment would be lost");
     }
     let has_checksum = digits != digits.to_lowercase() && digits != digits.to_uppercase();
-    match has_checksum && address.to_checksum(None) != text {
-        true => Err(
+    if has_checksum && address.to_checksum(None) != text {
+        Err(
             "the capital letters are not the address's checksum (EIP-55), so a digit is probably wrong: copy the address again",
-        ),
-        false => Ok(address),
+        )
+    } else {
+        Ok(address)
     }
 }
 

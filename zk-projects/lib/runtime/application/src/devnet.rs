@@ -375,9 +375,10 @@ impl Devnet {
         let deployed = self
             .chain
             .view(OPERATOR, address, &Verifier::keyHashCall {})?;
-        match deployed == proof::solidity::key_hash(key)? {
-            true => Ok(()),
-            false => Err(wrong_key(&self.keys_path::<S>())),
+        if deployed == proof::solidity::key_hash(key)? {
+            Ok(())
+        } else {
+            Err(wrong_key(&self.keys_path::<S>()))
         }
     }
 

@@ -27,9 +27,10 @@ const STICKY: u32 = 0o1000;
 ///
 /// If the file cannot be read, or is not UTF-8.
 pub fn read(path: &Path) -> Result<String> {
-    let text = match path == Path::new("-") {
-        true => io::read_to_string(io::stdin()),
-        false => fs::read_to_string(path),
+    let text = if path == Path::new("-") {
+        io::read_to_string(io::stdin())
+    } else {
+        fs::read_to_string(path)
     };
     text.map_err(Error::file(path))
 }
@@ -95,11 +96,12 @@ pub fn write_secret(path: &Path, text: &str) -> Result<()> {
 fn refuse_mistaken_name(path: &Path) -> Result<()> {
     let name = path.file_name().unwrap_or_default().as_encoded_bytes();
     let mut numbers = name.split(|byte| !byte.is_ascii_hexdigit());
-    match name == b"-" || numbers.any(|digits| digits.len() >= 64) {
-        true => Err(Error::new(
+    if name == b"-" || numbers.any(|digits| digits.len() >= 64) {
+        Err(Error::new(
             "expected the name of a file, but got `-`, a secret or an address: pass the file that contains the secret",
-        )),
-        false => Ok(()),
+        ))
+    } else {
+        Ok(())
     }
 }
 
@@ -151,9 +153,10 @@ pub(crate) fn create_own_directory(path: &Path) -> Result<()> {
     let found = create_synced(path)
         .and_then(|()| path.metadata())
         .map_err(Error::file(path))?;
-    match found.uid() == geteuid().as_raw() && !others_may_write(path, &found) {
-        true => refuse_foreign_path(path),
-        false => Err(Error::file(path)(FOREIGN)),
+    if found.uid() == geteuid().as_raw() && !others_may_write(path, &found) {
+        refuse_foreign_path(path)
+    } else {
+        Err(Error::file(path)(FOREIGN))
     }
 }
 
@@ -176,9 +179,10 @@ fn create_synced(path: &Path) -> io::Result<()> {
 /// share it; its ACLs are not checked.
 fn others_may_write(path: &Path, found: &Metadata) -> bool {
     let has_acl = || rustix::fs::getxattr(path, "system.posix_acl_access", &mut [0_u8; 0]).is_ok();
-    match cfg!(target_os = "linux") && found.gid() == getegid().as_raw() && !has_acl() {
-        true => found.mode() & 0o002 != 0,
-        false => found.mode() & 0o022 != 0,
+    if cfg!(target_os = "linux") && found.gid() == getegid().as_raw() && !has_acl() {
+        found.mode() & 0o002 != 0
+    } else {
+        found.mode() & 0o022 != 0
     }
 }
 
@@ -232,16 +236,18 @@ pub(crate) fn refuse_exposed_output() -> Result<()> {
     let is_foreign = ![0, geteuid().as_raw()].contains(&output.uid());
     // On macOS, the pipe of `|` has mode 0660, but no name by which others could open it.
     let is_unnamed_pipe = cfg!(target_os = "macos") && !output.is_file() && output.nlink() == 0;
-    let is_exposed = match output.is_file() || output.file_type().is_fifo() {
-        true => is_foreign || (output.mode() & 0o044 != 0 && !is_unnamed_pipe),
-        false => is_foreign && io::stdout().is_terminal(),
+    let is_exposed = if output.is_file() || output.file_type().is_fifo() {
+        is_foreign || (output.mode() & 0o044 != 0 && !is_unnamed_pipe)
+    } else {
+        is_foreign && io::stdout().is_terminal()
     };
     let id = format!("{}:{}", output.dev(), output.ino());
-    match is_exposed || std::env::var("JOURNAL_STREAM") == Ok(id) {
-        true => Err(Error::new(
+    if is_exposed || std::env::var("JOURNAL_STREAM") == Ok(id) {
+        Err(Error::new(
             "the output contains secrets, and another user may read the file or terminal that receives it: pass it on with `|`, or remove the file and run `umask 077` first",
-        )),
-        false => Ok(()),
+        ))
+    } else {
+        Ok(())
     }
 }
 

@@ -64,11 +64,12 @@ impl DevnetReader {
             .opened
             .metadata()
             .map_err(Error::file(&self.directory))?;
-        match self.directory.metadata().map(id).ok() == Some(id(opened)) {
-            true => Ok(()),
-            false => Err(Error::file(&self.directory)(
+        if self.directory.metadata().map(id).ok() == Some(id(opened)) {
+            Ok(())
+        } else {
+            Err(Error::file(&self.directory)(
                 "the directory was removed or replaced while this command was running: start the command again",
-            )),
+            ))
         }
     }
 
@@ -166,11 +167,12 @@ impl DevnetReader {
     pub(crate) fn read_zkey<S: R1csCircuit>(&self, manifest: &Manifest) -> Result<Vec<u8>> {
         let path = self.keys::<S>().zkey_path(S::NAME);
         let bytes = fs::read(&path).map_err(Error::file(&path))?;
-        match Digest::of(&bytes) == manifest.zkey {
-            true => Ok(bytes),
-            false => Err(Error::file(&path)(
+        if Digest::of(&bytes) == manifest.zkey {
+            Ok(bytes)
+        } else {
+            Err(Error::file(&path)(
                 "the file is damaged: restore it from a backup",
-            )),
+            ))
         }
     }
 

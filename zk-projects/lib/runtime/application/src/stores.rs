@@ -114,9 +114,10 @@ impl Stores {
 
     fn places(&self) -> Result<BTreeMap<String, String>> {
         let path = files::entry(&self.directory, PLACES)?;
-        match files::exists(&path)? {
-            true => serde_json::from_str(&files::read(&path)?).map_err(|_| self.damaged()),
-            false => Ok(BTreeMap::new()),
+        if files::exists(&path)? {
+            serde_json::from_str(&files::read(&path)?).map_err(|_| self.damaged())
+        } else {
+            Ok(BTreeMap::new())
         }
     }
 

@@ -8,6 +8,8 @@
 //! 2. The caller calls [`run`].
 //! 3. The caller reads a text at [`result`]: a JSON document, or an error message.
 
+#![allow(unsafe_code, reason = "exports functions to JavaScript")]
+
 mod operations;
 
 use std::cell::RefCell;

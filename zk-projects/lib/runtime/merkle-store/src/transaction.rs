@@ -48,9 +48,10 @@ impl<'e> Transaction<'e> {
                 None => batch.delete(key),
             };
         }
-        match batch.is_empty() {
-            true => Ok(()),
-            false => self.engine.write(&batch),
+        if batch.is_empty() {
+            Ok(())
+        } else {
+            self.engine.write(&batch)
         }
     }
 }

@@ -151,13 +151,15 @@ impl<const SIBLINGS: usize> TreeStore<SIBLINGS> {
             }
             transaction.commit()?;
             // Leaves that are all 0 have the root of the empty tree, whose count is always 0.
-            let count = match root == self.empty_root() {
-                true => Some(self.leaves(engine)?),
-                false => self.leaf_count_at_root(engine, root)?,
+            let count = if root == self.empty_root() {
+                Some(self.leaves(engine)?)
+            } else {
+                self.leaf_count_at_root(engine, root)?
             };
-            match self.root(engine)? == root && count == Some(leaves.len() as u64) {
-                true => Ok(()),
-                false => Err(StoreError::WrongRoot { tree: self.name }),
+            if self.root(engine)? == root && count == Some(leaves.len() as u64) {
+                Ok(())
+            } else {
+                Err(StoreError::WrongRoot { tree: self.name })
             }
         };
         let stored = self
@@ -190,9 +192,10 @@ impl<const SIBLINGS: usize> TreeStore<SIBLINGS> {
         let count = self.leaf_count_at_root(reader, root)?.unwrap_or(0);
         let mut local = Tree::new(self.shape);
         local.append(&self.first_leaves(reader, count)?)?;
-        match local.root() == root {
-            true => Ok(local),
-            false => Err(StoreError::WrongRoot { tree: self.name }),
+        if local.root() == root {
+            Ok(local)
+        } else {
+            Err(StoreError::WrongRoot { tree: self.name })
         }
     }
 

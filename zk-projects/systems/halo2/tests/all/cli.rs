@@ -38,7 +38,11 @@ fn powers_of_a_ceremony_give_working_keys() {
     let directory = directory.path();
     let mut powers = ptau::powers::new(K).unwrap();
     ptau::powers::contribute(&mut powers, None, &mut OsRng, &Quiet).unwrap();
-    ptau::write(&powers, &mut fs::File::create(directory.join("a.ptau")).unwrap()).unwrap();
+    ptau::write(
+        &powers,
+        &mut fs::File::create(directory.join("a.ptau")).unwrap(),
+    )
+    .unwrap();
     let (public, private) = Membership::example(&mut OsRng);
     let input = proof::input::write::<Membership>(&public, &private, true);
     secrets::write_new(&directory.join("input.json"), input.as_bytes()).unwrap();

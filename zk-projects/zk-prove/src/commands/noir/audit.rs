@@ -126,9 +126,10 @@ fn prove<'a>(program: &'a NoirProgram, answer: &'a SecondAnswer) -> Result<Forge
 /// Formats a field element. Writes r - 42 as -42.
 fn signed(number: Fr) -> String {
     let negated = (-number).to_string();
-    match negated.len() < 40 && negated != "0" {
-        true => format!("-{negated}"),
-        false => number.to_string(),
+    if negated.len() < 40 && negated != "0" {
+        format!("-{negated}")
+    } else {
+        number.to_string()
     }
 }
 

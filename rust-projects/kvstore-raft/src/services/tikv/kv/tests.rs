@@ -240,9 +240,10 @@ async fn keys_outside_the_region_are_refused() {
         ] {
             for (reverse, taken) in [(false, forward), (true, backward)] {
                 let told = scans(&service, mode, context(2), range, reverse).await;
-                match taken {
-                    true => assert_taken(told),
-                    false => assert_outside(told),
+                if taken {
+                    assert_taken(told)
+                } else {
+                    assert_outside(told)
                 }
             }
         }

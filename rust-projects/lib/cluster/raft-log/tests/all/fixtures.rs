@@ -77,9 +77,12 @@ fn stored_log_can_be_read() {
 fn hex_dump(bytes: &[u8]) -> String {
     let line = |(at, chunk): (usize, &[u8])| {
         let hex: Vec<_> = chunk.iter().map(|byte| format!("{byte:02x}")).collect();
-        let text = chunk.iter().map(|&byte| match byte.is_ascii_graphic() {
-            true => char::from(byte),
-            false => '.',
+        let text = chunk.iter().map(|&byte| {
+            if byte.is_ascii_graphic() {
+                char::from(byte)
+            } else {
+                '.'
+            }
         });
         let text: String = text.collect();
         format!("{:04x}  {:47}  {text}", at * 16, hex.join(" "))

@@ -108,9 +108,10 @@ impl Session {
     pub fn handle(&mut self, args: &[Bytes], env: &mut SessionContext<'_>) -> Result<Decision> {
         env.context.database = self.database;
         let admitted = self.admit(args, env.host, env.context.limits.batch_bytes);
-        match env.host.is_overloaded() {
-            true => self.execute_if_cheap(args, admitted, env),
-            false => self.execute(admitted, env, None),
+        if env.host.is_overloaded() {
+            self.execute_if_cheap(args, admitted, env)
+        } else {
+            self.execute(admitted, env, None)
         }
     }
 
@@ -126,9 +127,10 @@ impl Session {
             _ => Allowance::new(args),
         };
         let result = self.execute(admitted, env, Some(&allowance));
-        match result.is_err() && allowance.is_exceeded() {
-            true => Ok(Decision::Reply(overload::refusal())),
-            false => result,
+        if result.is_err() && allowance.is_exceeded() {
+            Ok(Decision::Reply(overload::refusal()))
+        } else {
+            result
         }
     }
 

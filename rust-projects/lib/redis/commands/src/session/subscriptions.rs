@@ -33,9 +33,10 @@ impl Subscription {
     }
 
     fn message(&self, channel: &'static str, text: &str) -> Reply {
-        let mut parts = match self.is_pattern {
-            true => vec![Reply::bulk("pmessage"), Reply::Bulk(self.name.clone())],
-            false => vec![Reply::bulk("message")],
+        let mut parts = if self.is_pattern {
+            vec![Reply::bulk("pmessage"), Reply::Bulk(self.name.clone())]
+        } else {
+            vec![Reply::bulk("message")]
         };
         parts.extend([Reply::bulk(channel), Reply::bulk(text.to_owned())]);
         Reply::Push(parts)
@@ -95,9 +96,10 @@ impl Session {
             return self.confirmation(command, Reply::Null);
         }
         let confirmations = chosen.into_iter().map(|subscription| {
-            match adds {
-                true => self.subscriptions.insert(subscription.clone()),
-                false => self.subscriptions.remove(&subscription),
+            if adds {
+                self.subscriptions.insert(subscription.clone())
+            } else {
+                self.subscriptions.remove(&subscription)
             };
             self.confirmation(command, Reply::Bulk(subscription.name))
         });

@@ -370,9 +370,10 @@ impl Leaf {
         let links = self.links(old);
         let stale = self.stale(old) + u32::from(before.is_put());
         // If a batch changes a key twice, readers must not see the first change.
-        let older = match before.seq == version.seq {
-            true => links.older,
-            false => Some(old),
+        let older = if before.seq == version.seq {
+            links.older
+        } else {
+            Some(old)
         };
         let record = self.append(RECORD)?;
         self.write(record, version, stale, Links { older, ..links });

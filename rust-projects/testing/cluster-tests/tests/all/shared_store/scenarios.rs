@@ -177,11 +177,12 @@ impl<'a> Player<'a> {
         let expected = expected
             .replace("\"7.0.15\"", &format!("\"{REDIS_VERSION}\""))
             .replace("\"appendonly\"\n    \"no\"", "\"appendonly\"\n    \"yes\"");
-        match request.starts_with("CLUSTER") || request.starts_with("SENTINEL") {
-            true => expected
+        if request.starts_with("CLUSTER") || request.starts_with("SENTINEL") {
+            expected
                 .replace("4000", &self.port().to_string())
-                .replace("10.0.0.1", "127.0.0.1"),
-            false => expected,
+                .replace("10.0.0.1", "127.0.0.1")
+        } else {
+            expected
         }
     }
 }

@@ -5,6 +5,7 @@
 //! none of the functions has a section on safety. An [`Ifma`] proves that the processor has them.
 //! Accesses to memory are in separate `unsafe` blocks.
 
+#![allow(unsafe_code, reason = "vector instructions")]
 #![allow(
     unsafe_op_in_unsafe_fn,
     reason = "each unsafe function needs the same instructions as the functions that it calls"

@@ -1,6 +1,8 @@
 //! The prime fields in assembly for x86-64. A number has four words, the lowest first, and is below
 //! the modulus.
 
+#![allow(unsafe_code, reason = "inline assembly")]
+
 use std::arch::asm;
 
 use ark_ff::{BigInt, Fp256, MontBackend, MontConfig};

@@ -84,11 +84,14 @@ fn products_with<C: Split>(backend: Backend, pairs: &[(Factor, Affine<C>)]) -> V
         _ => in_parts(&left, portable::TOGETHER, portable::products),
     };
     let mut products = products.into_iter();
-    let product = |pair: &(Factor, Affine<C>)| match is_left(&pair) {
-        true => products
-            .next()
-            .expect("one product for each remaining pair"),
-        false => pair.1,
+    let product = |pair: &(Factor, Affine<C>)| {
+        if is_left(&pair) {
+            products
+                .next()
+                .expect("one product for each remaining pair")
+        } else {
+            pair.1
+        }
     };
     pairs.iter().map(product).collect()
 }

@@ -286,11 +286,10 @@ impl<const SIBLINGS: usize> MerkleParams<SIBLINGS> {
             let others = (family..family + Self::ARITY).filter(|position| *position != own);
             let mut row = [Fr::ZERO; SIBLINGS];
             for (sibling, position) in row.iter_mut().zip(others) {
-                *sibling = match position < end {
-                    true => {
-                        node(level, position)?.ok_or(MerkleError::Missing { level, position })?
-                    }
-                    false => zero,
+                *sibling = if position < end {
+                    node(level, position)?.ok_or(MerkleError::Missing { level, position })?
+                } else {
+                    zero
                 };
             }
             siblings.push(row);

@@ -117,9 +117,10 @@ fn permute<E: Element, Error>(
     let half = FULL_ROUNDS / 2;
     for (round, constants) in parameters.full[..half].iter().enumerate() {
         state = power_of_all(state, constants, &mut power)?;
-        state = match round + 1 == half {
-            true => mixed(&state, &parameters.before_partial),
-            false => mixed(&state, &parameters.matrix),
+        state = if round + 1 == half {
+            mixed(&state, &parameters.before_partial)
+        } else {
+            mixed(&state, &parameters.matrix)
         };
     }
     for (constant, matrix) in parameters.partial.iter().zip(&parameters.sparse) {

@@ -454,9 +454,10 @@ fn next_power(
             .collect();
     let next = msm(&points, &values).into_affine();
     let by_tau = (G2Affine::generator(), last.tau_g2);
-    match next.is_zero() || same_ratio((powers[powers.len() - 1], next), by_tau) {
-        true => Ok(next),
-        false => Err(InvalidPowers::Lagrange { list }),
+    if next.is_zero() || same_ratio((powers[powers.len() - 1], next), by_tau) {
+        Ok(next)
+    } else {
+        Err(InvalidPowers::Lagrange { list })
     }
 }
 
