@@ -14,6 +14,8 @@
 //!
 //! # Limits
 //!
+//! The engine `sled` can lose answered writes in a power failure: see [`storage::sled_engine`].
+//!
 //! Reads wait in the same queue as writes. A connection has one request in progress, so the writes
 //! of one pipeline do not share a sync. There is no password, so the server listens on loopback
 //! only. It supports the Redis commands PING, SET, GET, DEL and INCR. `kvs-server` removes these

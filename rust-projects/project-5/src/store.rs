@@ -97,8 +97,13 @@ fn apply(engine: &dyn Durability, request: &Request) -> Result<Reply, Error> {
             Reply::Integer(removed)
         }
         Request::Increment(key) => {
-            let old = plain::get(latest, key, now_ms())?.map_or(Ok(0), |text| text.parse::<i64>());
-            let Some(new) = old.ok().and_then(|old| old.checked_add(1)) else {
+            let text = plain::get(latest, key, now_ms())?.unwrap_or_else(|| "0".into());
+            // Unlike Rust, Redis does not accept `+5` or `007`.
+            let old = text
+                .parse()
+                .ok()
+                .filter(|old: &i64| old.to_string() == text);
+            let Some(new) = old.and_then(|old| old.checked_add(1)) else {
                 return Ok(Reply::error("ERR value is not an integer or out of range"));
             };
             engine.submit(&plain::set_batch(key, &new.to_string()))?;

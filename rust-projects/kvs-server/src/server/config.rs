@@ -15,7 +15,7 @@ pub const DEFAULT_ADDR: &str = "127.0.0.1:4000";
 
 const EXAMPLES: &str = "\
 Examples:
-  kvs-server                                 durable store in ./kvs-data, on port 4000 of this machine
+  kvs-server                                 durable store in ./kvs-data, on port 4000
   kvs-server --data-dir data --sync interval faster; a power cut may lose the last second
   kvs-server --addr 0.0.0.0:4000 --password-file password
   kvs-server --port 6379 --engine sled --data-dir sled-data

@@ -294,9 +294,9 @@ impl Inner {
             self.release(number);
         };
         if is_background {
-            crate::system::run_in_background(work)
+            crate::system::run_in_background(work);
         } else {
-            work()
+            work();
         }
     }
 }

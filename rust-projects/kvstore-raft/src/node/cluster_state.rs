@@ -150,9 +150,9 @@ impl Shared {
     pub(super) fn hide_leader(&self, is_hidden: bool) {
         self.0.send_modify(|view| {
             if is_hidden {
-                view.hidden_leader = view.leadership.leader.take()
+                view.hidden_leader = view.leadership.leader.take();
             } else {
-                view.leadership.leader = view.hidden_leader.take().or(view.leadership.leader)
+                view.leadership.leader = view.hidden_leader.take().or(view.leadership.leader);
             }
         });
     }

@@ -52,9 +52,9 @@ pub(super) async fn watch_thread(shared: Shared, inbox: NodeHandle, election_tim
             tracing::warn!(
                 seconds = pause.as_secs(),
                 "this node has stopped processing requests, and refuses clients until it continues: check its disk"
-            )
+            );
         } else {
-            tracing::info!("this node processes requests again")
+            tracing::info!("this node processes requests again");
         }
     }
 }

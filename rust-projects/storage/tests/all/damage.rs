@@ -159,9 +159,9 @@ fn may_be_torn(bytes: &[u8], offset: u64) -> bool {
     segment::scan(bytes, &header(bytes), false, |frame| {
         let end = frame.offset + frame.frame_len() as u64;
         if (frame.offset..end).contains(&offset) {
-            hit = Some(frame.offset)
+            hit = Some(frame.offset);
         } else {
-            durable = durable.max(frame.durable)
+            durable = durable.max(frame.durable);
         }
     });
     hit.is_some_and(|start| durable <= start)
@@ -620,9 +620,9 @@ fn engine_reports_the_damage_that_a_read_finds() {
         assert!(engine.damage().is_none());
         let mut scan = engine.scan(&KeyRange::all(), storage::Direction::Forward);
         if is_scan {
-            assert!(scan.next().unwrap().is_err())
+            assert!(scan.next().unwrap().is_err());
         } else {
-            assert!(engine.get(b"key").is_err())
+            assert!(engine.get(b"key").is_err());
         }
         assert!(matches!(engine.damage(), Some(Error::Corrupt { .. })));
     }

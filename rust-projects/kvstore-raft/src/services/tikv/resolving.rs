@@ -347,9 +347,9 @@ pub(super) async fn resolve(
     let highest = timestamps.max().copied().unwrap_or_default();
     store.check_not_in_future(highest).await?;
     if request.keys.is_empty() {
-        resolve_all(store, &fates, epoch).await?
+        resolve_all(store, &fates, epoch).await?;
     } else {
-        resolve_keys(store, distinct(request.keys), &fates, epoch).await?
+        resolve_keys(store, distinct(request.keys), &fates, epoch).await?;
     }
     Ok(pb::ResolveLockResponse::default())
 }

@@ -195,9 +195,9 @@ impl Reader<'_> {
         let segment = self.reopen(found, header, end)?;
         let segment = segment.with_footer(has_footer && !lacks_next);
         if is_damaged || lacks_next {
-            self.damaged_tail = Some((segment, has_state))
+            self.damaged_tail = Some((segment, has_state));
         } else {
-            self.writable.push(segment)
+            self.writable.push(segment);
         }
         Ok(())
     }

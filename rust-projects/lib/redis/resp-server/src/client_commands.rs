@@ -92,9 +92,9 @@ fn kill(
     };
     for client in clients {
         if client.id() == own.id() {
-            own.closes_after_reply.store(true, Ordering::Relaxed)
+            own.closes_after_reply.store(true, Ordering::Relaxed);
         } else {
-            own.clients.close(client.id())
+            own.clients.close(client.id());
         }
     }
     Ok(reply)

@@ -341,9 +341,9 @@ impl<'a, S: AsyncRead + AsyncWrite + Unpin, H: Handler> Connection<'a, S, H> {
                     } else if self.requests.is_restricted {
                         self.restricted_turns += 1;
                         if self.restricted_turns > UNQUEUED_TURNS {
-                            self.server.turns.wait().await
+                            self.server.turns.wait().await;
                         } else {
-                            tokio::task::yield_now().await
+                            tokio::task::yield_now().await;
                         }
                     }
                 }

@@ -106,9 +106,9 @@ impl Client {
             output.extend_from_slice(&line);
         }
         if unsent.lines.is_empty() {
-            *unsent = Unsent::default()
+            *unsent = Unsent::default();
         } else {
-            self.monitor.line_added.notify_one()
+            self.monitor.line_added.notify_one();
         }
         self.set_memory(Memory::Monitor, unsent.bytes);
     }

@@ -17,9 +17,6 @@
 //! The result of a script can depend on the speed of the machine and on memory addresses. So only
 //! one server of a cluster may execute it.
 //!
-//! The time limit cannot interrupt a single operation of Lua. A hostile script can make one take
-//! minutes, for example with keys that collide in a hash table.
-//!
 //! # How it works
 //!
 //! - `cache` stores the scripts for EVALSHA.
@@ -29,6 +26,7 @@
 //!   Lua values.
 //! - `pattern` replaces Lua's pattern matching, which cannot be interrupted. `json` is
 //!   `cjson.decode`, and `bit` is the library `bit`.
+//! - `lua_changes.h` limits the time of Lua's own operations: table lookups and garbage collection.
 
 mod bit;
 mod cache;

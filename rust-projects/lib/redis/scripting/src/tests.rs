@@ -142,6 +142,39 @@ fn time_is_checked_between_metamethods_of_one_instruction() {
     Store::new(fast_clock).expect_stop(&code, Limit::Time);
 }
 
+/// Keys that collide in a large table could make one resize take minutes. Lua gives such keys the
+/// last free places, so `pairs` would return them one after another.
+#[test]
+fn script_cannot_choose_keys_that_collide_in_a_large_table() {
+    // With Lua's own hash functions, all keys of each kind have the same hash.
+    for key in ["2 ^ 52 + i * (2 ^ 32 - 1)", "1000 + i .. ('a'):rep(252)"] {
+        let code = format!(
+            "local t, neighbours, previous = {{}}, 0, 0
+            for i = 1, 1100 do t[{key}] = i end
+            for _, i in pairs(t) do
+                if math.abs(i - previous) == 1 then neighbours = neighbours + 1 end
+                previous = i
+            end
+            return neighbours < 550"
+        );
+        assert_eq!(Store::new(stopped_clock).eval(&code), ":1", "{key}");
+    }
+}
+
+#[test]
+fn garbage_collector_reads_only_the_start_of_a_long_mode() {
+    let store = Store::new(stopped_clock);
+    let is_collected = |mode: &str| {
+        store.eval(&format!(
+            "local weak = setmetatable({{ {{}} }}, {{ __mode = '{mode}' }})
+            for _ = 1, 100000 do local garbage = {{}} end
+            return weak[1] and 0 or 1"
+        ))
+    };
+    assert_eq!(is_collected("kv"), ":1");
+    assert_eq!(is_collected("........v"), ":0");
+}
+
 #[test]
 fn invalid_big_number_becomes_a_string() {
     // The other nodes of a cluster must be able to parse the reply in RESP3.

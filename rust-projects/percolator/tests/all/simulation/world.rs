@@ -327,9 +327,9 @@ impl State {
             Stage::Sent => {
                 let keys_to_latch = message.keys_to_latch.clone();
                 if self.latches.acquire(id, keys_to_latch) {
-                    message.stage = Stage::Granted
+                    message.stage = Stage::Granted;
                 } else {
-                    self.counters.count("waits for latches")
+                    self.counters.count("waits for latches");
                 }
             }
             Stage::Queued => {}

@@ -1,5 +1,5 @@
 //! Lab 3A of the course: a key-value service on top of Raft, which executes each request exactly
-//! once. Run it with `cargo test -p raft-sim --test lab_3a`.
+//! once. Run it with `cargo test -p raft-sim lab_3a`.
 //!
 //! Some clients share keys, and their operations must be linearizable. Others append to a key of
 //! their own, whose value must contain each acknowledged append once. `raft_sim::lab::Service` runs

@@ -101,7 +101,7 @@ pub enum KeyDirectoryError {
         source: InvalidFile,
     },
     /// The key belongs to another statement, or to an earlier version of the circuit.
-    #[error("{}: the key is for another statement, or for an earlier version of it ({what}: found {found}, expected {expected}). Pass the keys of this circuit, or create new ones with `zk-prove setup` or `zk-prove setup`", path.display())]
+    #[error("{}: the key is for another statement, or for an earlier version of it ({what}: found {found}, expected {expected}). Pass the keys of this circuit, or create new ones with `zk-prove setup`", path.display())]
     Differs {
         /// The file.
         path: PathBuf,

@@ -21,9 +21,9 @@ impl Sum {
         let mut terms = Vec::new();
         for (weight, part) in parts {
             if weight.is_one() {
-                terms.extend(&part.0)
+                terms.extend(&part.0);
             } else {
-                terms.extend(part.0.iter().map(|(wire, k)| (*wire, weight * k)))
+                terms.extend(part.0.iter().map(|(wire, k)| (*wire, weight * k)));
             }
         }
         terms.sort_by_key(|(wire, _): &(u32, Fr)| *wire);

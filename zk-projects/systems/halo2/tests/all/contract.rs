@@ -104,6 +104,7 @@ fn membership_contract_counts_a_member_once() {
         let prover = PROVED.keys.prover().unwrap();
         let mut call = signalCall {
             proof: prover.prove(&public, &private).unwrap().into(),
+            provedRoot: word(public.root),
             nullifier: word(public.nullifier),
             topic,
             message: Bytes::from_static(b"yes"),

@@ -241,9 +241,9 @@ async fn keys_outside_the_region_are_refused() {
             for (reverse, taken) in [(false, forward), (true, backward)] {
                 let told = scans(&service, mode, context(2), range, reverse).await;
                 if taken {
-                    assert_taken(told)
+                    assert_taken(told);
                 } else {
-                    assert_outside(told)
+                    assert_outside(told);
                 }
             }
         }
