@@ -60,9 +60,11 @@ async fn write_with_a_failed_sync_is_not_acknowledged_or_read() {
 }
 
 #[tokio::test]
-async fn increment_does_not_overflow() {
+async fn increment_refuses_the_same_values_as_redis() {
     let store = start(&FaultFs::new());
-    store.execute(Set("n".into(), i64::MAX.to_string())).await;
-    let reply = store.execute(Increment("n".into())).await;
-    assert!(matches!(reply, Reply::Error(_)));
+    for value in [&i64::MAX.to_string(), "+5", "007"] {
+        store.execute(Set("n".into(), value.into())).await;
+        let reply = store.execute(Increment("n".into())).await;
+        assert!(matches!(reply, Reply::Error(_)));
+    }
 }

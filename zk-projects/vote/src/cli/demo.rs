@@ -42,6 +42,6 @@ pub(super) fn run(devnet: &mut Devnet) -> Result<DemoReport> {
             "the encrypted ballots {ann}, {ben}, {cy}\nthe result: {yes} yes, {no} no"
         ),
         cost,
-        next: "vote --help",
+        next: "vote deploy --question Lunch --option yes --option no --voters 3 --trustees 1",
     })
 }

@@ -93,8 +93,10 @@ fn run_page(page: &str, more: &str) {
 
 #[test]
 fn walkthroughs_of_the_toolkit_work() {
-    run_page("docs/zk-architecture.md", "");
-    run_page("docs/zk-setup.md", "");
+    if crate::is_full_run() {
+        run_page("docs/zk-architecture.md", "");
+        run_page("docs/zk-setup.md", "");
+    }
 }
 
 #[test]
