@@ -100,6 +100,12 @@ const TABLE: &[(&str, &str)] = &[
         "cluster-tests",
         "storage storage-tikv resp commands resp-server command-line kvs-server kvstore-raft proto history test-support zk-prove",
     ),
+    ("systems-common", "secrets ptau proof"),
+    ("zk-prove-fold", "gadgets proof merkle-proof systems-common"),
+    (
+        "zk-prove-halo2",
+        "secrets gadgets ptau proof smart-contracts merkle-proof systems-common",
+    ),
     ("xtask", "planted-bugs"),
 ];
 
