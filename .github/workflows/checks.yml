@@ -1,4 +1,4 @@
-# Untested on GitHub: this file passes actionlint, and `.ci/run` passes on Debian 12.
+# Untested on GitHub: this file passes actionlint.
 name: Checks
 
 on:

@@ -82,8 +82,8 @@ fn mode(path: &Path) -> u32 {
 fn is_full_run() -> bool {
     let is_full = std::env::var("KEYPROOF_FULL_TESTS").is_ok_and(|value| value == "1");
     if !is_full {
-        let notice = "a slow test of zk-prove runs only with KEYPROOF_FULL_TESTS=1";
-        let _ = writeln!(std::io::stderr(), "SKIPPED: {notice}");
+        let line = b"SKIPPED: a slow test of zk-prove runs only with KEYPROOF_FULL_TESTS=1\n";
+        let _ = std::io::stderr().write_all(line);
     }
     is_full
 }
