@@ -24,7 +24,7 @@ const SELECTOR: usize = 4;
 
 static CODE: LazyLock<Option<Vec<u8>>> = LazyLock::new(|| {
     // The test runner would hide the output of `eprintln!`.
-    let skipped = |reason: &_| writeln!(std::io::stderr(), "SKIPPED: {reason}").unwrap();
+    let skipped = |reason: &_| _ = writeln!(std::io::stderr(), "SKIPPED: {reason}");
     let compiler = contract::compiler().inspect_err(skipped);
     let source = contract::source(&PROVED.keys).unwrap();
     Some(contract::compile(compiler.ok()?, &source).unwrap())

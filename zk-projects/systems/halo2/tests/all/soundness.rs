@@ -142,7 +142,11 @@ fn root_and_nullifier_must_be_the_public_ones() {
 fn no_gate_exceeds_the_degree_of_the_prover() {
     let mut system = ConstraintSystem::default();
     MembershipCircuit::configure(&mut system);
-    for constraint in system.gates().iter().flat_map(|gate| gate.polynomials()) {
+    for constraint in system
+        .gates()
+        .iter()
+        .flat_map(halo2_axiom::plonk::Gate::polynomials)
+    {
         assert!(constraint.degree() <= system.degree());
     }
 }
