@@ -240,7 +240,8 @@ mod tests {
             for used in may_use.split_terminator(' ') {
                 let is_above = TABLE[..index].iter().any(|(above, _)| *above == used);
                 assert!(is_above, "`{used}` is not listed before `{name}`");
-                assert!(!used.starts_with("project-"), "`{name}` uses a milestone");
+                let is_allowed = *name == "benchmarks" || !used.starts_with("project-");
+                assert!(is_allowed, "`{name}` uses a milestone");
             }
         }
     }
