@@ -1,5 +1,5 @@
 //! Calls, errors and events of the contracts, as Rust types that `sol!` makes from solc's output in
-//! `out/`.
+//! `artifacts/`.
 //!
 //! [`Verifier`] has the errors and functions of every verifier. For a call of `verify` with
 //! separate arguments, see [`proof::solidity::calldata`].
@@ -8,31 +8,31 @@
 
 use alloy_sol_types::sol;
 
-sol! { #[sol(all_derives)] Mixer, "out/Mixer.json" }
-sol! { #[sol(all_derives)] ShieldedToken, "out/ShieldedToken.json" }
-sol! { #[sol(all_derives)] Registry, "out/Registry.json" }
-sol! { #[sol(all_derives)] Membership, "out/Membership.json" }
-sol! { #[sol(all_derives)] Roots, "out/Roots.json" }
-sol! { #[sol(all_derives)] Pass, "out/Pass.json" }
-sol! { #[sol(all_derives)] Vote, "out/Vote.json" }
-sol! { #[sol(all_derives)] Rollup, "out/Rollup.json" }
+sol! { #[sol(all_derives)] Mixer, "artifacts/Mixer.json" }
+sol! { #[sol(all_derives)] ShieldedToken, "artifacts/ShieldedToken.json" }
+sol! { #[sol(all_derives)] Registry, "artifacts/Registry.json" }
+sol! { #[sol(all_derives)] Membership, "artifacts/Membership.json" }
+sol! { #[sol(all_derives)] Roots, "artifacts/Roots.json" }
+sol! { #[sol(all_derives)] Pass, "artifacts/Pass.json" }
+sol! { #[sol(all_derives)] Vote, "artifacts/Vote.json" }
+sol! { #[sol(all_derives)] Rollup, "artifacts/Rollup.json" }
 sol! {
     interface Validium {
         function submitWithoutData(bytes calldata proof, uint256 newRoot) external;
     }
 }
-sol! { #[sol(all_derives)] LightClient, "out/LightClient.json" }
-sol! { #[sol(all_derives)] RootImporter, "out/RootImporter.json" }
-sol! { #[sol(all_derives)] Verifier, "out/Verifier1.json" }
+sol! { #[sol(all_derives)] LightClient, "artifacts/LightClient.json" }
+sol! { #[sol(all_derives)] RootImporter, "artifacts/RootImporter.json" }
+sol! { #[sol(all_derives)] Verifier, "artifacts/Verifier1.json" }
 sol! {
     #[sol(all_derives)]
     interface IVerifier {
         function verify(bytes calldata proof, uint256[] calldata publicInputs) external view;
     }
 }
-sol! { #[sol(all_derives)] DemoToken, "out/DemoToken.json" }
-sol! { #[sol(all_derives)] HostileToken, "out/HostileToken.json" }
-sol! { #[sol(all_derives)] HostileRecipient, "out/HostileRecipient.json" }
-sol! { #[sol(all_derives)] Batch, "out/Batch.json" }
-sol! { #[sol(all_derives)] Hashes, "out/Hashes.json" }
-sol! { #[sol(all_derives)] Tree, "out/Tree.json" }
+sol! { #[sol(all_derives)] DemoToken, "artifacts/DemoToken.json" }
+sol! { #[sol(all_derives)] HostileToken, "artifacts/HostileToken.json" }
+sol! { #[sol(all_derives)] HostileRecipient, "artifacts/HostileRecipient.json" }
+sol! { #[sol(all_derives)] Batch, "artifacts/Batch.json" }
+sol! { #[sol(all_derives)] Hashes, "artifacts/Hashes.json" }
+sol! { #[sol(all_derives)] Tree, "artifacts/Tree.json" }

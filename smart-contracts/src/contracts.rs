@@ -1,7 +1,7 @@
-//! The compiled contracts from the directory `out/`.
+//! The compiled contracts from the directory `artifacts/`.
 //!
 //! `cargo xtask sol` rebuilds them from `contracts/`; a test without Node compares the hashes of
-//! sources and outputs with `out/manifest.json`.
+//! sources and outputs with `artifacts/manifest.json`.
 
 use std::collections::BTreeMap;
 
@@ -72,9 +72,9 @@ macro_rules! artifacts {
     ($($name:ident = $file:literal: $what:literal;)*) => {
         $(
             #[doc = $what]
-            pub const $name: Artifact = Artifact::new(include_str!(concat!("../out/", $file, ".json")));
+            pub const $name: Artifact = Artifact::new(include_str!(concat!("../artifacts/", $file, ".json")));
         )*
-        /// All compiled contracts, each with its name in `out/`.
+        /// All compiled contracts, each with its name in `artifacts/`.
         pub const ALL: &[(&str, Artifact)] = &[$(($file, $name)),*];
     };
 }

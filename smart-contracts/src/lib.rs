@@ -5,13 +5,13 @@
 //! | [`contracts`] | the compiled contracts |
 //! | [`abi`] | their calls, errors and events |
 //! | [`verifier`] | verifier contracts for new keys, created without a compiler |
-//! | [`chain`] | the local EVM |
+//! | [`evm`] | the local EVM |
 //! | [`words`] | conversion of field elements and proofs to arguments of the contracts |
 //!
 //! The README lists what each contract guarantees, and what it does not.
 
 pub mod abi;
-pub mod chain;
+pub mod evm;
 pub mod contracts;
 pub mod verifier;
 pub mod words;

@@ -4,7 +4,7 @@ use std::fs;
 
 use alloy_primitives::{Address, Bytes, U256};
 use smart_contracts::abi::{DemoToken, Mixer};
-use smart_contracts::chain::{Block, CallError, Chain, ChainFileError};
+use smart_contracts::evm::{Block, CallError, Evm, ChainFileError};
 use smart_contracts::contracts;
 
 use crate::mixer::{NOBODY, scene};
@@ -15,13 +15,13 @@ use crate::support::{
 #[test]
 fn chain_state_survives_reopening() {
     let directory = tempfile::tempdir().unwrap();
-    assert!(!Chain::exists(directory.path()));
+    assert!(!Evm::exists(directory.path()));
     let mut before = scene();
     let withdrawal = before.withdrawal(arbitrary(2), BOB, NOBODY, U256::ZERO);
     before.chain.save(directory.path()).unwrap();
-    assert!(Chain::exists(directory.path()));
+    assert!(Evm::exists(directory.path()));
     let first = fs::read(directory.path().join("chain.json")).unwrap();
-    let mut chain = Chain::load(directory.path()).unwrap();
+    let mut chain = Evm::load(directory.path()).unwrap();
     assert_eq!(chain.chain_id(), CHAIN_ID);
     assert_eq!(chain.block(), before.chain.block());
     assert_eq!(chain.events(), before.chain.events());
@@ -48,7 +48,7 @@ fn damaged_chain_file_is_refused_with_reason() {
     let directory = tempfile::tempdir().unwrap();
     let path = directory.path().join("chain.json");
     assert!(matches!(
-        Chain::load(directory.path()),
+        Evm::load(directory.path()),
         Err(ChainFileError::Io { .. })
     ));
     scene().chain.save(directory.path()).unwrap();
@@ -72,7 +72,7 @@ fn damaged_chain_file_is_refused_with_reason() {
     for (damaged, named) in damages {
         assert_ne!(damaged, good, "{named}");
         fs::write(&path, damaged).unwrap();
-        let error = Chain::load(directory.path()).unwrap_err().to_string();
+        let error = Evm::load(directory.path()).unwrap_err().to_string();
         assert!(error.contains(named), "{error}");
     }
 }

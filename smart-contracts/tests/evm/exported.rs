@@ -10,7 +10,7 @@ use alloy_sol_types::SolCall;
 use proof::key::{Origin, VerifyingKey};
 use proof::solidity::{self, Abi, ExportError};
 use smart_contracts::abi::Verifier;
-use smart_contracts::chain::CallError;
+use smart_contracts::evm::CallError;
 use smart_contracts::verifier::{MAX_INPUTS, creation_code};
 
 use crate::support::{ALICE, Prover, arbitrary_inputs, new_chain};

@@ -4,7 +4,7 @@ use std::fmt::Display;
 
 use alloy_primitives::{Address, B256, U256};
 use smart_contracts::abi::{DemoToken, Hashes, Membership, Registry};
-use smart_contracts::chain::Receipt;
+use smart_contracts::evm::Receipt;
 use smart_contracts::contracts;
 
 use crate::support::{

@@ -3,7 +3,7 @@
 use alloy_primitives::{Address, B256, Bytes, U256};
 use alloy_sol_types::SolValue;
 use smart_contracts::abi::Membership;
-use smart_contracts::chain::{CallError, Chain, Receipt};
+use smart_contracts::evm::{CallError, Evm, Receipt};
 use smart_contracts::contracts;
 
 use crate::support::{
@@ -14,7 +14,7 @@ use crate::support::{
 const TOPIC: B256 = B256::repeat_byte(0x31);
 
 pub(crate) struct Scene {
-    pub(crate) chain: Chain,
+    pub(crate) chain: Evm,
     pub(crate) group: Address,
 }
 

@@ -3,7 +3,7 @@
 use alloy_primitives::{Address, Bytes, U256};
 use alloy_sol_types::{SolCall, SolError, SolValue};
 use smart_contracts::abi::{HostileRecipient, Mixer, Verifier};
-use smart_contracts::chain::{CallError, Chain, Receipt};
+use smart_contracts::evm::{CallError, Evm, Receipt};
 use smart_contracts::contracts;
 
 use crate::support::{
@@ -15,7 +15,7 @@ pub(crate) const NOBODY: Address = Address::ZERO;
 
 /// A mixer with deposits of 1 ether, after its first deposit.
 pub(crate) struct Scene {
-    pub(crate) chain: Chain,
+    pub(crate) chain: Evm,
     pub(crate) mixer: Address,
     /// The root after the first deposit. Withdrawals are proved for this root.
     root: U256,

@@ -3,7 +3,7 @@
 use alloy_primitives::{Address, B256, Bytes, U256};
 use alloy_sol_types::SolValue;
 use smart_contracts::abi::{Registry, Verifier};
-use smart_contracts::chain::Chain;
+use smart_contracts::evm::Evm;
 use smart_contracts::contracts;
 
 use crate::support::{
@@ -19,7 +19,7 @@ pub(crate) const CHANGE: u8 = 1;
 const EXPIRY: u64 = 1_700_000_060;
 
 pub(crate) struct Scene {
-    pub(crate) chain: Chain,
+    pub(crate) chain: Evm,
     pub(crate) registry: Address,
 }
 

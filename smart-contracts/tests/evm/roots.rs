@@ -3,14 +3,14 @@
 use alloy_primitives::{Address, U256};
 use alloy_sol_types::SolValue;
 use smart_contracts::abi::Roots;
-use smart_contracts::chain::Chain;
+use smart_contracts::evm::Evm;
 use smart_contracts::contracts::ROOTS;
 
 use crate::support::{ALICE, arbitrary, assert_reverts, call, deploy, new_chain};
 
 const GRACE: u64 = 600;
 
-fn is_valid(chain: &Chain, roots: Address, candidate: U256) -> bool {
+fn is_valid(chain: &Evm, roots: Address, candidate: U256) -> bool {
     chain
         .view(ALICE, roots, &Roots::requireValidCall { candidate })
         .is_ok()
@@ -25,7 +25,7 @@ fn grace_counts_from_the_replacement_of_a_root() {
     chain.skip_time(GRACE - 1);
     assert!(!is_valid(&chain, roots, third));
     call(&mut chain, roots, &Roots::setRootCall { root_: third });
-    let valid = |chain: &Chain| [first, second, third].map(|root| is_valid(chain, roots, root));
+    let valid = |chain: &Evm| [first, second, third].map(|root| is_valid(chain, roots, root));
     assert_eq!(valid(&chain), [true, true, true]);
     chain.skip_time(1);
     assert_eq!(valid(&chain), [false, true, true]);

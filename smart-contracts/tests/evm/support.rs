@@ -17,8 +17,8 @@ use proof::key::{Origin, VerifyingKey};
 use proof::verify::Proof;
 use rand_chacha::ChaCha20Rng;
 use smart_contracts::abi::Batch;
-pub(crate) use smart_contracts::chain::assert_reverts;
-use smart_contracts::chain::{Block, CallError, Chain, Receipt};
+pub(crate) use smart_contracts::evm::assert_reverts;
+use smart_contracts::evm::{Block, CallError, Evm, Receipt};
 use smart_contracts::contracts::Artifact;
 use smart_contracts::verifier;
 pub(crate) use smart_contracts::words::{number, proof_argument, word};
@@ -32,31 +32,31 @@ pub(crate) fn ether(amount: u64) -> U256 {
     U256::from(amount) * U256::from(10).pow(U256::from(18))
 }
 
-pub(crate) fn new_chain() -> Chain {
+pub(crate) fn new_chain() -> Evm {
     let block = Block {
         number: 7,
         timestamp: 1_700_000_000,
     };
-    let mut chain = Chain::new(CHAIN_ID, block);
+    let mut chain = Evm::new(CHAIN_ID, block);
     for person in [ALICE, BOB, CAROL] {
         chain.fund(person, ether(1000));
     }
     chain
 }
 
-pub(crate) fn deploy(chain: &mut Chain, artifact: Artifact, arguments: &impl SolValue) -> Address {
+pub(crate) fn deploy(chain: &mut Evm, artifact: Artifact, arguments: &impl SolValue) -> Address {
     let code = artifact.creation_code();
     let receipt = chain.deploy(ALICE, &code, &arguments.abi_encode());
     receipt.unwrap().created
 }
 
 /// Sends a call from Alice's account without ether. The call must succeed.
-pub(crate) fn call<C: SolCall>(chain: &mut Chain, to: Address, call: &C) -> Receipt<C::Return> {
+pub(crate) fn call<C: SolCall>(chain: &mut Evm, to: Address, call: &C) -> Receipt<C::Return> {
     chain.call(ALICE, to, U256::ZERO, call).unwrap()
 }
 
 /// Returns the result of a call from Alice's account, without changing the state.
-pub(crate) fn view<C: SolCall>(chain: &Chain, to: Address, call: &C) -> C::Return {
+pub(crate) fn view<C: SolCall>(chain: &Evm, to: Address, call: &C) -> C::Return {
     chain.view(ALICE, to, call).unwrap()
 }
 
@@ -137,7 +137,7 @@ impl Prover {
         proof_argument(&self.prove(inputs))
     }
 
-    pub(crate) fn deploy(&self, chain: &mut Chain) -> Address {
+    pub(crate) fn deploy(&self, chain: &mut Evm) -> Address {
         let code = verifier::creation_code(&self.verifying_key(), Origin::Insecure).unwrap();
         chain.deploy(ALICE, &code, &[]).unwrap().created
     }
@@ -146,7 +146,7 @@ impl Prover {
 /// Calls `target` several times in one transaction: Alice calls the contract `batch`, which makes
 /// the calls.
 pub(crate) fn through_a_contract(
-    chain: &mut Chain,
+    chain: &mut Evm,
     batch: Address,
     target: Address,
     calls: &[&impl SolCall],

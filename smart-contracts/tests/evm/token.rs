@@ -7,7 +7,7 @@ use ark_bn254::Fr;
 use gadgets::poseidon;
 use smart_contracts::abi::ShieldedToken::{Transaction, depositCall, transactCall};
 use smart_contracts::abi::{DemoToken, HostileToken, ShieldedToken};
-use smart_contracts::chain::{CallError, Chain, Receipt};
+use smart_contracts::evm::{CallError, Evm, Receipt};
 use smart_contracts::contracts;
 
 use crate::support::{
@@ -17,7 +17,7 @@ use crate::support::{
 use crate::tree::empty_root;
 
 pub(crate) struct Scene {
-    pub(crate) chain: Chain,
+    pub(crate) chain: Evm,
     pub(crate) pool: Address,
     pub(crate) token: Address,
 }

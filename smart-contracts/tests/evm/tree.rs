@@ -3,7 +3,7 @@
 use alloy_primitives::U256;
 use gadgets::merkle::{self, Quaternary};
 use smart_contracts::abi::Tree;
-use smart_contracts::chain::Chain;
+use smart_contracts::evm::Evm;
 use smart_contracts::contracts;
 
 use crate::support::{
@@ -45,7 +45,7 @@ fn tree_refuses_leaves_outside_the_field_or_beyond_capacity() {
     let mut chain = new_chain();
     let tree = deploy(&mut chain, contracts::TREE, &());
     let add =
-        |chain: &mut Chain, leaf| chain.call(ALICE, tree, U256::ZERO, &Tree::addCall { leaf });
+        |chain: &mut Evm, leaf| chain.call(ALICE, tree, U256::ZERO, &Tree::addCall { leaf });
     for leaf in [order(), order() + U256::ONE, U256::MAX] {
         assert_reverts(add(&mut chain, leaf), &Tree::LeafNotInField);
     }

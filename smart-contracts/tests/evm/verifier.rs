@@ -8,7 +8,7 @@ use proof::key::{Element, KeyError, Origin};
 use proof::solidity::{self, ExportError};
 use proof::verify::Proof;
 use smart_contracts::abi::{IVerifier, Verifier};
-use smart_contracts::chain::{CallError, Chain, Receipt};
+use smart_contracts::evm::{CallError, Evm, Receipt};
 use smart_contracts::verifier::{MAX_INPUTS, VerifierError, creation_code};
 
 use crate::support::{
@@ -17,7 +17,7 @@ use crate::support::{
 
 /// Calls `verify` with the words of `proof` and `inputs`, which may be invalid.
 fn call(
-    chain: &mut Chain,
+    chain: &mut Evm,
     verifier: Address,
     proof: &[U256],
     inputs: &[U256],

@@ -4,7 +4,7 @@ use alloy_primitives::{Address, B256};
 use alloy_sol_types::SolValue;
 use attestation::{Claim, Committee, Handover, Signature};
 use smart_contracts::abi::LightClient as Contract;
-use smart_contracts::chain::Chain;
+use smart_contracts::evm::Evm;
 
 /// Signatures, each with the address of its signer.
 pub type Signatures = [(attestation::Address, Signature)];
@@ -43,7 +43,7 @@ pub fn follow(handover: &Handover, current: &Committee) -> Contract::followCall 
 
 /// Returns the current committee of a contract, or `None` if the contract is not a light client.
 #[must_use]
-pub fn current_committee(chain: &Chain, contract: Address) -> Option<Committee> {
+pub fn current_committee(chain: &Evm, contract: Address) -> Option<Committee> {
     let last = chain
         .events_of::<Contract::CommitteeChanged>(contract)
         .last()?

@@ -4,7 +4,7 @@ use std::fmt;
 use std::path::{Path, PathBuf};
 
 use alloy_primitives::{Address, Bytes};
-use application::{Application, DemoReport, Devnet, DevnetArgs, Error, OPERATOR, Report, Result};
+use application::{Application, DemoReport, Profile, ProfileArgs, Error, OPERATOR, Report, Result};
 use attestation::{Committee, quorum};
 use clap::{ArgMatches, Args, CommandFactory, FromArgMatches, Parser};
 use secrets::Secret;
@@ -48,7 +48,7 @@ enum Command {
 #[derive(Debug, Args)]
 struct Place {
     #[command(flatten)]
-    devnet: DevnetArgs,
+    profile: ProfileArgs,
     /// Address of any node for Redis clients (its --addr)
     #[arg(long, value_name = "HOST:PORT", default_value = "127.0.0.1:4000")]
     node: String,
@@ -58,7 +58,7 @@ struct Place {
 }
 
 impl Place {
-    fn run(self, command: impl FnOnce(&mut Devnet, &Cluster) -> Result<Report>) -> Result<Report> {
+    fn run(self, command: impl FnOnce(&mut Profile, &Cluster) -> Result<Report>) -> Result<Report> {
         let cluster = Cluster {
             node: self.node,
             password: self
@@ -67,7 +67,7 @@ impl Place {
                 .map(Secret::read)
                 .transpose()?,
         };
-        self.devnet.run(|devnet| command(devnet, &cluster))
+        self.profile.run(|profile| command(profile, &cluster))
     }
 }
 
@@ -82,21 +82,21 @@ impl Application for App {
 
     fn run(&self, arguments: &ArgMatches) -> Result<Report> {
         match Command::from_arg_matches(arguments)? {
-            Command::Deploy(place) => place.run(|devnet, cluster| {
-                Report::new(&LightClient::deploy(devnet, cluster)?.status())
+            Command::Deploy(place) => place.run(|profile, cluster| {
+                Report::new(&LightClient::deploy(profile, cluster)?.status())
             }),
-            Command::Follow(place) => place.run(|devnet, cluster| {
-                let mut client = LightClient::open(devnet, cluster)?;
+            Command::Follow(place) => place.run(|profile, cluster| {
+                let mut client = LightClient::open(profile, cluster)?;
                 let current = cluster.settled_committee()?;
-                client.follow(devnet, cluster, current.committee.epoch)?;
+                client.follow(profile, cluster, current.committee.epoch)?;
                 if current.is_changing {
                     Err(Error::new(format_args!("{STUCK}\n{}", client.status())))
                 } else {
                     Report::new(&client.status())
                 }
             }),
-            Command::Import { place, key } => place.run(|devnet, cluster| {
-                Report::new(&LightClient::open(devnet, cluster)?.import(devnet, cluster, &key)?)
+            Command::Import { place, key } => place.run(|profile, cluster| {
+                Report::new(&LightClient::open(profile, cluster)?.import(profile, cluster, &key)?)
             }),
         }
     }
@@ -105,12 +105,12 @@ impl Application for App {
         demo::programs().map(drop)
     }
 
-    fn demo(&self, devnet: &mut Devnet, directory: &Path) -> Result<DemoReport> {
-        demo::run(devnet, directory)
+    fn demo(&self, profile: &mut Profile, directory: &Path) -> Result<DemoReport> {
+        demo::run(profile, directory)
     }
 }
 
-/// The devnet's contract.
+/// The profile's contract.
 pub(crate) struct LightClient {
     contract: Address,
     cluster: u128,
@@ -120,8 +120,8 @@ pub(crate) struct LightClient {
 }
 
 impl LightClient {
-    pub(crate) fn deploy(devnet: &mut Devnet, cluster: &Cluster) -> Result<Self> {
-        if devnet.chain().named(NAME).is_some() {
+    pub(crate) fn deploy(profile: &mut Profile, cluster: &Cluster) -> Result<Self> {
+        if profile.chain().named(NAME).is_some() {
             return Err(Error::new(
                 "this directory already has a light client: choose another directory with --dir",
             ));
@@ -130,22 +130,22 @@ impl LightClient {
         if first.is_changing {
             return Err(Error::new(STUCK));
         }
-        devnet.deploy(
+        profile.deploy(
             NAME,
             &LIGHT_CLIENT.creation_code(),
             &calls::creation(first.cluster, &first.committee),
         )?;
-        Self::open(devnet, cluster)
+        Self::open(profile, cluster)
     }
 
     /// Reads the state of the contract, and checks that it belongs to `cluster`.
-    fn open(devnet: &Devnet, cluster: &Cluster) -> Result<Self> {
+    fn open(profile: &Profile, cluster: &Cluster) -> Result<Self> {
         let missing = || {
             Error::new(
                 "there is no light client: run `zk-prove light-client deploy` first, with the same --dir",
             )
         };
-        let (chain, node) = (devnet.chain(), &cluster.node);
+        let (chain, node) = (profile.chain(), &cluster.node);
         let contract = chain.named(NAME).ok_or_else(missing)?;
         let client = Self {
             contract,
@@ -164,12 +164,12 @@ impl LightClient {
     }
 
     /// Sends the handovers until the contract has the committee with this epoch.
-    fn follow(&mut self, devnet: &mut Devnet, cluster: &Cluster, epoch: u64) -> Result<()> {
+    fn follow(&mut self, profile: &mut Profile, cluster: &Cluster, epoch: u64) -> Result<()> {
         while self.committee.epoch < epoch {
             let handover = cluster.handover(self.committee.epoch)?.ok_or_else(|| {
                 Error::new("the contract's committee has lost too many members to sign a successor: deploy a new contract, with another --dir")
             })?;
-            let receipt = devnet.call(
+            let receipt = profile.call(
                 OPERATOR,
                 self.contract,
                 &calls::follow(&handover, &self.committee),
@@ -184,13 +184,13 @@ impl LightClient {
     /// the result for each node.
     fn prepare(
         &mut self,
-        devnet: &mut Devnet,
+        profile: &mut Profile,
         cluster: &Cluster,
         key: &str,
     ) -> Result<(Contract::storeCall, Vec<NodeRow>)> {
         let claim = cluster.claim(key.as_bytes())?;
         let answers = cluster.signatures(&claim)?;
-        self.follow(devnet, cluster, claim.epoch)?;
+        self.follow(profile, cluster, claim.epoch)?;
         let (message, members) = (claim.message(&self.committee), &self.committee.members);
         let (mut signed, mut rows) = (Vec::new(), Vec::new());
         for answer in answers {
@@ -233,12 +233,12 @@ impl LightClient {
 
     pub(crate) fn import(
         &mut self,
-        devnet: &mut Devnet,
+        profile: &mut Profile,
         cluster: &Cluster,
         key: &str,
     ) -> Result<Stored> {
-        let (call, nodes) = self.prepare(devnet, cluster, key)?;
-        let gas = devnet.call(OPERATOR, self.contract, &call)?.gas;
+        let (call, nodes) = self.prepare(profile, cluster, key)?;
+        let gas = profile.call(OPERATOR, self.contract, &call)?.gas;
         Ok(Stored {
             key: key.to_owned(),
             value: call.claim.exists.then_some(call.claim.value),

@@ -7,7 +7,7 @@ use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
 use std::{env, thread};
 
-use application::{DemoCost, DemoReport, Devnet, Error, Result, find_program, write_secret};
+use application::{DemoCost, DemoReport, Profile, Error, Result, find_program, write_secret};
 use ark_std::rand::Rng;
 use ark_std::rand::rngs::OsRng;
 
@@ -19,19 +19,19 @@ const KEY: &str = "orders/17";
 /// Time for which the demo repeats an operator's command, for example while a new node catches up.
 const PATIENCE: Duration = Duration::from_secs(60);
 
-pub(crate) fn run(devnet: &mut Devnet, directory: &Path) -> Result<DemoReport> {
+pub(crate) fn run(profile: &mut Profile, directory: &Path) -> Result<DemoReport> {
     let mut nodes = Nodes::new(directory)?;
     (0..NODES).try_for_each(|_| nodes.add())?;
     nodes.admin(&["attest", "--prefix=orders/"])?;
-    let mut client = LightClient::deploy(devnet, &nodes.cluster())?;
+    let mut client = LightClient::deploy(profile, &nodes.cluster())?;
     nodes.set("paid")?;
-    let paid = client.import(devnet, &nodes.cluster(), KEY)?;
+    let paid = client.import(profile, &nodes.cluster(), KEY)?;
     for old in 1..=NODES {
         nodes.add()?;
         nodes.admin(&["remove", &old.to_string()])?;
     }
     nodes.set("shipped")?;
-    let shipped = client.import(devnet, &nodes.cluster(), KEY)?;
+    let shipped = client.import(profile, &nodes.cluster(), KEY)?;
     let (first, second, handovers) = (paid.index, shipped.index, client.handover_gas.len());
     Ok(DemoReport {
         story: "Five nodes sign a value. Five others replace them, and sign again.".into(),

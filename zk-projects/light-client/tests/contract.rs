@@ -7,14 +7,14 @@ use alloy_sol_types::{SolCall, SolValue};
 use attestation::{Claim, Committee, Handover, Hash, Signature, SigningKey, quorum};
 use light_client::calls;
 use smart_contracts::abi::{LightClient, RootImporter, Roots};
-use smart_contracts::chain::{Block, CallError, Chain, assert_reverts};
+use smart_contracts::evm::{Block, CallError, Evm, assert_reverts};
 use smart_contracts::contracts::{LIGHT_CLIENT, ROOT_IMPORTER};
 
 const CLUSTER: u128 = 0x9c0f_77b1_03d2_5e6a_1234_5678_9abc_def0;
 const SENDER: Address = Address::repeat_byte(7);
 
 struct Fixture {
-    chain: Chain,
+    chain: Evm,
     contract: Address,
     committee: Committee,
 }
@@ -45,7 +45,7 @@ impl Fixture {
     fn new(nodes: u8) -> Self {
         let committee =
             Committee::default().next((0..nodes).map(|node| key(node).address()).collect());
-        let mut chain = Chain::new(
+        let mut chain = Evm::new(
             1,
             Block {
                 number: 1,

@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 
 use alloy_primitives::{Address, B256, Bytes};
 use application::{
-    Application, DemoReport, Devnet, Error, LoadedProver, OPERATOR, Report, Result,
+    Application, DemoReport, Profile, Error, LoadedProver, OPERATOR, Report, Result,
     SMALL_ANONYMITY_SET, StoreArgs, TimedProof, abbreviate, json, read_secret,
 };
 use ark_bn254::Fr;
@@ -90,7 +90,7 @@ impl Application for App {
     fn run(&self, arguments: &ArgMatches) -> Result<Report> {
         match Command::from_arg_matches(arguments)? {
             Command::Deploy(place) => {
-                place.run(|devnet| Ok(Report::deployed(GroupContract::open(devnet)?.address)))
+                place.run(|profile| Ok(Report::deployed(GroupContract::open(profile)?.address)))
             }
             Command::NewIdentity { secret } => {
                 let member = Identity::random(&mut OsRng);
@@ -103,7 +103,7 @@ impl Application for App {
                 values,
             } => {
                 let leaves = leaves_of(&leaves)?;
-                place.run(|devnet| GroupContract::open(devnet)?.add(&leaves, values))
+                place.run(|profile| GroupContract::open(profile)?.add(&leaves, values))
             }
             Command::Signal {
                 place,
@@ -114,8 +114,8 @@ impl Application for App {
             } => {
                 let (scope, message) = (scope.unwrap_or_default(), message.unwrap_or_default());
                 let member = secret.as_deref().map(read_secret).transpose()?;
-                place.run(|devnet| {
-                    let mut list = GroupContract::open(devnet)?;
+                place.run(|profile| {
+                    let mut list = GroupContract::open(profile)?;
                     match member {
                         Some(member) => list.signal(&member, &scope, &message),
                         None => list.prove_value(value.unwrap_or_default(), &message),
@@ -125,9 +125,9 @@ impl Application for App {
         }
     }
 
-    fn demo(&self, devnet: &mut Devnet, _: &Path) -> Result<DemoReport> {
+    fn demo(&self, profile: &mut Profile, _: &Path) -> Result<DemoReport> {
         let members = [(); 10].map(|()| Identity::random(&mut OsRng));
-        let mut group = GroupContract::open(devnet)?;
+        let mut group = GroupContract::open(profile)?;
         group.add(&members.each_ref().map(Identity::leaf), false)?;
         let (timed, public, gas) = group.send(&members[7], "budget", "yes")?;
         let [root, nullifier] = [public.root, public.nullifier].map(abbreviate);
@@ -144,10 +144,10 @@ impl Application for App {
     }
 }
 
-/// A group of members on the devnet: the members' tree, and the contract that stores the tree's
+/// A group of members on the profile: the members' tree, and the contract that stores the tree's
 /// root.
 struct GroupContract<'w> {
-    devnet: &'w mut Devnet,
+    profile: &'w mut Profile,
     loaded: LoadedProver<Membership>,
     address: Address,
     group: Group<Box<dyn Engine>>,
@@ -155,24 +155,24 @@ struct GroupContract<'w> {
 
 impl<'w> GroupContract<'w> {
     /// Opens the group. The first call creates the proving key and deploys the contracts.
-    fn open(devnet: &'w mut Devnet) -> Result<Self> {
-        let loaded = devnet.load_prover()?;
+    fn open(profile: &'w mut Profile) -> Result<Self> {
+        let loaded = profile.load_prover()?;
         let arguments = (
-            devnet.verifier(&loaded)?,
+            profile.verifier(&loaded)?,
             OPERATOR,
             word(Tree::new(TREE).root()),
         );
-        let address = devnet.contract("membership", MEMBERSHIP, &arguments)?;
+        let address = profile.contract("membership", MEMBERSHIP, &arguments)?;
         // The contract's root decides who is a member. Other stored leaves come from an intruder,
         // or from an `add` that did not finish.
-        let root = devnet
+        let root = profile
             .chain()
             .view(OPERATOR, address, &contract::rootCall {})?;
-        let changes = devnet.chain().events_of::<contract::RootChanged>(address);
-        let group = Group::at_root(devnet.shared_store("merkle")?, number(root));
+        let changes = profile.chain().events_of::<contract::RootChanged>(address);
+        let group = Group::at_root(profile.shared_store("merkle")?, number(root));
         Ok(Self {
             group: group.with_earlier_roots(changes.map(|change| number(change.root))),
-            devnet,
+            profile,
             loaded,
             address,
         })
@@ -188,7 +188,7 @@ impl<'w> GroupContract<'w> {
         };
         let after = self.group.leaves()?;
         let call = contract::setRootCall { root_: word(root) };
-        let gas = self.devnet.send(self.address, &call)?;
+        let gas = self.profile.send(self.address, &call)?;
         let added = after.saturating_sub(before);
         Ok(Report::from_parts(
             format!("Leaves added: {added}, in all: {after} ({gas} gas).\nRoot: {root}"),
@@ -205,7 +205,7 @@ impl<'w> GroupContract<'w> {
         message: &str,
     ) -> Result<(TimedProof, Public, u64)> {
         let topic = keccak(topic.as_bytes());
-        let chain_id = self.devnet.chain().chain_id();
+        let chain_id = self.profile.chain().chain_id();
         let scope = scope_of(chain_id, self.address.into_array(), topic);
         let signal = number_of(message.as_bytes());
         let (public, private) = self.group.prepare_signal(member, scope, signal)?;
@@ -217,7 +217,7 @@ impl<'w> GroupContract<'w> {
             topic: B256::from(topic),
             message: Bytes::copy_from_slice(message.as_bytes()),
         };
-        Ok((timed, public, self.devnet.send(self.address, &call)?))
+        Ok((timed, public, self.profile.send(self.address, &call)?))
     }
 
     fn signal(&mut self, member: &Identity, scope: &str, message: &str) -> Result<Report> {
@@ -236,7 +236,7 @@ impl<'w> GroupContract<'w> {
 
     /// Proves that a public value is in the tree. Only the position of the value is hidden.
     fn prove_value(&mut self, value: Fr, message: &str) -> Result<Report> {
-        let loaded = self.devnet.load_prover::<PublicMembership>()?;
+        let loaded = self.profile.load_prover::<PublicMembership>()?;
         let signal = number_of(message.as_bytes());
         let (public, private) = self.group.prepare_value_proof(value, signal)?;
         let (timed, leaves) = (loaded.prove(&public, &private)?, self.group.leaves()?);

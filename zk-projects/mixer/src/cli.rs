@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 
 use alloy_primitives::{Address, U256};
 use application::{
-    Amount, Application, DemoReport, Devnet, DevnetArgs, Error, LoadedProver, OPERATOR, Report,
+    Amount, Application, DemoReport, Profile, ProfileArgs, Error, LoadedProver, OPERATOR, Report,
     Result, SMALL_ANONYMITY_SET, StoreArgs, TimedProof, Unechoed, abbreviate, json, parse_address,
     read_secret,
 };
@@ -32,7 +32,7 @@ Examples:
 
 The same withdrawal in two steps. The second step needs no secret, so a relayer can do it:
   zk-prove mixer input --note my.note --to $to |
-    zk-prove prove mixer --keys zk-devnet/keys/mixer --input - --out proof
+    zk-prove prove mixer --keys zk-profile/keys/mixer --input - --out proof
   zk-prove mixer withdraw --proof proof --to $to
 
 Other users of this machine can see arguments. To hide note and recipient, pass them in ZK_PROVE_NOTE and ZK_PROVE_TO.";
@@ -42,11 +42,11 @@ Other users of this machine can see arguments. To hide note and recipient, pass 
 #[command(name = "mixer", after_help = EXAMPLES)]
 enum Command {
     /// Create a development key, and deploy the contract. The first use does this too
-    Deploy(DevnetArgs),
+    Deploy(ProfileArgs),
     /// Deposit one ether of the local chain, and save the note that you need to withdraw it
     Deposit {
         #[command(flatten)]
-        place: DevnetArgs,
+        place: ProfileArgs,
         /// File to create for the note; only you can read it
         #[arg(long, value_name = "FILE")]
         note: PathBuf,
@@ -104,18 +104,18 @@ impl Application for App {
     fn run(&self, arguments: &ArgMatches) -> Result<Report> {
         match Command::from_arg_matches(arguments)? {
             Command::Deploy(place) => {
-                place.run(|devnet| Ok(Report::deployed(Pool::open(devnet)?.address)))
+                place.run(|profile| Ok(Report::deployed(Pool::open(profile)?.address)))
             }
             Command::Deposit { place, note } => {
-                place.run(|devnet| Pool::open(devnet)?.deposit(&note))
+                place.run(|profile| Pool::open(profile)?.deposit(&note))
             }
             Command::Input {
                 place,
                 note,
                 payment,
-            } => place.run(|devnet| {
+            } => place.run(|profile| {
                 let (public, private) =
-                    Pool::open(devnet)?.input(&read_secret(&note)?, &payment)?;
+                    Pool::open(profile)?.input(&read_secret(&note)?, &payment)?;
                 let json = proof::input::write::<Withdraw>(&public, &private, false);
                 Report {
                     text: json.clone(),
@@ -129,8 +129,8 @@ impl Application for App {
                 note,
                 proof,
                 payment,
-            } => place.run(|devnet| {
-                let mut pool = Pool::open(devnet)?;
+            } => place.run(|profile| {
+                let mut pool = Pool::open(profile)?;
                 if let Some(note) = note {
                     let (timed, public) = pool.prove(&read_secret(&note)?, &payment)?;
                     return pool.withdraw(&timed.proof, &public, &payment, Some(&timed));
@@ -141,8 +141,8 @@ impl Application for App {
         }
     }
 
-    fn demo(&self, devnet: &mut Devnet, directory: &Path) -> Result<DemoReport> {
-        let mut pool = Pool::open(devnet)?;
+    fn demo(&self, profile: &mut Profile, directory: &Path) -> Result<DemoReport> {
+        let mut pool = Pool::open(profile)?;
         for name in ["ann.note", "ben.note", "cy.note"] {
             pool.deposit(&directory.join(name))?;
         }
@@ -167,9 +167,9 @@ impl Application for App {
     }
 }
 
-/// The mixer contract of a devnet, with its proving key.
+/// The mixer contract of a profile, with its proving key.
 struct Pool<'w> {
-    devnet: &'w mut Devnet,
+    profile: &'w mut Profile,
     loaded: LoadedProver<Withdraw>,
     address: Address,
 }
@@ -177,24 +177,24 @@ struct Pool<'w> {
 impl<'w> Pool<'w> {
     /// Opens the mixer. The first call creates the proving key and deploys the contracts. Loads the
     /// key even for a deposit, because a deposit without a usable key would be lost.
-    fn open(devnet: &'w mut Devnet) -> Result<Self> {
-        let loaded = devnet.load_prover()?;
-        let arguments = (devnet.verifier(&loaded)?, U256::from(DENOMINATION));
+    fn open(profile: &'w mut Profile) -> Result<Self> {
+        let loaded = profile.load_prover()?;
+        let arguments = (profile.verifier(&loaded)?, U256::from(DENOMINATION));
         Ok(Self {
-            address: devnet.contract("mixer", MIXER, &arguments)?,
-            devnet,
+            address: profile.contract("mixer", MIXER, &arguments)?,
+            profile,
             loaded,
         })
     }
 
     fn deposits(&self) -> impl Iterator<Item = contract::Deposited> {
-        self.devnet.chain().events_of(self.address)
+        self.profile.chain().events_of(self.address)
     }
 
     /// Opens the stored tree, and updates it from the contract's events. A deposit must not call
     /// this: see [`Mixer::follow`].
     fn tree(&self) -> Result<Mixer<Box<dyn Engine>>> {
-        let mut tree = Mixer::new(self.devnet.shared_store("mixer")?);
+        let mut tree = Mixer::new(self.profile.shared_store("mixer")?);
         let deposits = self
             .deposits()
             .map(|event| (number(event.commitment), number(event.root)));
@@ -206,7 +206,7 @@ impl<'w> Pool<'w> {
     /// Deposits ether with a new note. Saves the note first, in a new file of mode 0600, so that no
     /// deposit is lost if the program stops.
     fn deposit(&mut self, note_file: &Path) -> Result<Report> {
-        let chain_id = self.devnet.chain().chain_id();
+        let chain_id = self.profile.chain().chain_id();
         let note = Note::random(chain_id, self.address.into_array(), &mut OsRng);
         application::write_secret(note_file, &note.to_text())?;
         let call = contract::depositCall {
@@ -214,7 +214,7 @@ impl<'w> Pool<'w> {
         };
         let (index, value) = (self.deposits().count(), U256::from(DENOMINATION));
         let gas = self
-            .devnet
+            .profile
             .submit(OPERATOR, self.address, value, &call)?
             .gas;
         let note = note_file.to_string_lossy();
@@ -228,7 +228,7 @@ impl<'w> Pool<'w> {
 
     fn ext_data(&self, payment: &Payment) -> ExtData {
         ExtData {
-            chain_id: self.devnet.chain().chain_id(),
+            chain_id: self.profile.chain().chain_id(),
             contract: self.address.into_array(),
             recipient: payment.to.into_array(),
             relayer: payment.relayer.unwrap_or_default().into_array(),
@@ -240,7 +240,7 @@ impl<'w> Pool<'w> {
     /// because another account may have sent a copy of the user's own proof.
     fn refuse_spent(&self, nullifier_hash: Fr) -> Result<()> {
         let mut withdrawals = self
-            .devnet
+            .profile
             .chain()
             .events_of::<contract::Withdrawn>(self.address);
         match withdrawals.find(|event| event.nullifierHash == word(nullifier_hash)) {
@@ -290,7 +290,7 @@ impl<'w> Pool<'w> {
             .verifier()
             .verify(&inputs, &proof)
             .map_err(|_| {
-                let keys = self.devnet.keys_path::<Withdraw>();
+                let keys = self.profile.keys_path::<Withdraw>();
                 Error::file(directory)(format!(
                     "the proof is not valid for the contract's key: create it with `--keys {}`",
                     keys.display()
@@ -311,7 +311,7 @@ impl<'w> Pool<'w> {
     /// root, since the mixer was last empty.
     fn anonymity_set(&self, root: Fr) -> u64 {
         let (mut candidates, mut held, mut is_in_root) = (0, 0, true);
-        for event in self.devnet.chain().events() {
+        for event in self.profile.chain().events() {
             if let Some(deposit) = event.decode::<contract::Deposited>(self.address) {
                 held += 1;
                 candidates += u64::from(is_in_root);
@@ -339,7 +339,7 @@ impl<'w> Pool<'w> {
         };
         let sender = payment.relayer.unwrap_or(OPERATOR);
         let receipt = self
-            .devnet
+            .profile
             .submit(sender, self.address, U256::ZERO, &call)?;
         Ok(receipt.gas)
     }

@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 
 use alloy_primitives::{Address, B256, U256};
 use application::{
-    Application, DemoReport, Devnet, Error, LoadedProver, OPERATOR, Report, Result, StoreArgs,
+    Application, DemoReport, Profile, Error, LoadedProver, OPERATOR, Report, Result, StoreArgs,
     TimedProof, abbreviate, ask_secret, json, read_secret, read_secret_text,
 };
 use ark_std::rand::rngs::OsRng;
@@ -90,9 +90,9 @@ impl Application for App {
 
     fn run(&self, arguments: &ArgMatches) -> Result<Report> {
         match Command::from_arg_matches(arguments)? {
-            Command::Deploy(place) => place.run(|devnet| {
-                let store = devnet.shared_store(STORE)?;
-                Ok(Report::deployed(Service::open(devnet, store)?.address))
+            Command::Deploy(place) => place.run(|profile| {
+                let store = profile.shared_store(STORE)?;
+                Ok(Report::deployed(Service::open(profile, store)?.address))
             }),
             Command::Register { user, key, .. } => {
                 let password = read_password(user.password_file.as_deref(), "password: ")?;
@@ -102,23 +102,23 @@ impl Application for App {
                     return Err(Error::new("the two passwords differ; nothing was sent"));
                 }
                 let mut credentials = Credentials::new(&user.name, &password);
-                user.place.run(|devnet| {
-                    let store = devnet.shared_store(STORE)?;
-                    Service::open(devnet, store)?.register(&mut credentials, key.as_deref())
+                user.place.run(|profile| {
+                    let store = profile.shared_store(STORE)?;
+                    Service::open(profile, store)?.register(&mut credentials, key.as_deref())
                 })
             }
             Command::Login { user, key, action } => {
                 let password = read_password(user.password_file.as_deref(), "password: ")?;
                 let mut credentials = Credentials::new(&user.name, &password);
                 credentials.key = key.as_deref().map(read_secret).transpose()?;
-                user.place.run(|devnet| {
-                    let store = devnet.shared_store(STORE).unwrap_or_else(|error| {
+                user.place.run(|profile| {
+                    let store = profile.shared_store(STORE).unwrap_or_else(|error| {
                         let _ =
                             writeln!(io::stderr(), "warning: {error}; using the salts in --dir");
                         Box::new(MemoryEngine::new())
                     });
                     let (timed, gas) =
-                        Service::open(devnet, store)?.login(&credentials, &action)?;
+                        Service::open(profile, store)?.login(&credentials, &action)?;
                     let name = user.name.escape_debug();
                     let text = format!("{name} is logged in for {action:?} ({gas} gas).");
                     let json = json!({ "user": user.name, "action": action, "gas": gas });
@@ -128,9 +128,9 @@ impl Application for App {
         }
     }
 
-    fn demo(&self, devnet: &mut Devnet, directory: &Path) -> Result<DemoReport> {
-        let store = devnet.shared_store(STORE)?;
-        let mut service = Service::open(devnet, store)?;
+    fn demo(&self, profile: &mut Profile, directory: &Path) -> Result<DemoReport> {
+        let store = profile.shared_store(STORE)?;
+        let mut service = Service::open(profile, store)?;
         let mut ann = Credentials::new("ann", "correct horse battery staple");
         service.register(&mut ann, Some(&directory.join("ann.key")))?;
         let (timed, gas) = service.login(&ann, "read mail")?;
@@ -170,13 +170,13 @@ fn read_password(file: Option<&Path>, prompt: &str) -> Result<Zeroizing<String>>
     }
 }
 
-/// The registry of users on the devnet: the contract, and the stored salts.
+/// The registry of users on the profile: the contract, and the stored salts.
 struct Service<'w> {
-    devnet: &'w mut Devnet,
+    profile: &'w mut Profile,
     loaded: LoadedProver<Login>,
     address: Address,
     records: Registry<Box<dyn Engine>>,
-    /// A copy of the records in the devnet's directory. Other programs can change `records`, and
+    /// A copy of the records in the profile's directory. Other programs can change `records`, and
     /// an account is lost without its salt.
     own_records: Registry<LogEngine>,
 }
@@ -200,14 +200,14 @@ impl<'a> Credentials<'a> {
 
 impl<'w> Service<'w> {
     /// Opens the registry. The first call creates the proving key and deploys the contracts.
-    fn open(devnet: &'w mut Devnet, store: Box<dyn Engine>) -> Result<Self> {
-        let loaded = devnet.load_prover()?;
-        let verifier = devnet.verifier(&loaded)?;
-        let address = devnet.contract("registry", REGISTRY, &(verifier,))?;
+    fn open(profile: &'w mut Profile, store: Box<dyn Engine>) -> Result<Self> {
+        let loaded = profile.load_prover()?;
+        let verifier = profile.verifier(&loaded)?;
+        let address = profile.contract("registry", REGISTRY, &(verifier,))?;
         Ok(Self {
             records: Registry::new(store, SERVICE),
-            own_records: Registry::new(devnet.private_store("password-salts")?, SERVICE),
-            devnet,
+            own_records: Registry::new(profile.private_store("password-salts")?, SERVICE),
+            profile,
             loaded,
             address,
         })
@@ -217,7 +217,7 @@ impl<'w> Service<'w> {
     fn on_chain(&self, user: &str) -> Result<contract::usersReturn> {
         let name = B256::from(user_word(SERVICE, user));
         Ok(self
-            .devnet
+            .profile
             .chain()
             .view(OPERATOR, self.address, &contract::usersCall { name })?)
     }
@@ -233,7 +233,7 @@ impl<'w> Service<'w> {
         }
         of.key = key_file.map(new_key_file).transpose()?;
         let gas = self.send_registration(of).inspect_err(|_| {
-            if let Some(path) = key_file.filter(|_| !self.devnet.took_effect()) {
+            if let Some(path) = key_file.filter(|_| !self.profile.took_effect()) {
                 // Ignore an error here: the first error is more useful for the user.
                 let _ = std::fs::remove_file(path);
             }
@@ -274,7 +274,7 @@ impl<'w> Service<'w> {
             user: B256::from(user_word(SERVICE, of.user)),
             commitment: word(registration.commitment),
         };
-        self.devnet.send(self.address, &call)
+        self.profile.send(self.address, &call)
     }
 
     /// Logs in for one action. Returns the proof, and the gas of the call.
@@ -298,9 +298,9 @@ impl<'w> Service<'w> {
         let nonce = on_chain.nonce.saturating_to();
         // The contract compares the expiry with the chain's time, which can be ahead of this
         // machine's clock.
-        let now_s = self.devnet.chain().block().timestamp;
+        let now_s = self.profile.chain().block().timestamp;
         let intent = Intent {
-            chain_id: self.devnet.chain().chain_id(),
+            chain_id: self.profile.chain().chain_id(),
             contract: self.address.into_array(),
             action: Action::Login(keccak(action.as_bytes())),
             session: abi_encode_address(OPERATOR.into_array()),
@@ -327,7 +327,7 @@ impl<'w> Service<'w> {
             action: B256::from(keccak(action.as_bytes())),
             expiry: U256::from(challenge.expiry_s),
         };
-        Ok((timed, self.devnet.send(self.address, &call)?))
+        Ok((timed, self.profile.send(self.address, &call)?))
     }
 }
 
@@ -348,10 +348,10 @@ mod tests {
     #[test]
     fn no_account_is_lost_if_the_store_refuses_or_loses_its_salt() {
         let directory = tempfile::tempdir().expect("a temporary directory");
-        let mut devnet = Devnet::open(directory.path(), CheckedKeyCache::disabled(), None)
+        let mut profile = Profile::open(directory.path(), CheckedKeyCache::disabled(), None)
             .expect("the directory is new");
         let store = Box::new(LimitedEngine::new(0));
-        let mut service = Service::open(&mut devnet, store).expect("the registry is created");
+        let mut service = Service::open(&mut profile, store).expect("the registry is created");
         let mut credentials = Credentials::new("ann", "correct horse");
         let key = directory.path().join("ann.key");
         let lost = service.register(&mut credentials, Some(&key));
@@ -361,9 +361,9 @@ mod tests {
         registered.expect("the name is still free");
         service.records = Registry::new(Box::new(LimitedEngine::new(0)), SERVICE);
         let login = service.login(&credentials, "log in");
-        login.expect("the devnet has its own copy of the salt");
+        login.expect("the profile has its own copy of the salt");
 
-        let empty = service.devnet.private_store("empty").expect("a new store");
+        let empty = service.profile.private_store("empty").expect("a new store");
         let commitment = service.on_chain("ann").expect("registered").commitment;
         let salt = service.own_records.registration("ann", number(commitment));
         service.own_records = Registry::new(empty, SERVICE);
@@ -377,6 +377,6 @@ mod tests {
         login.expect("the store has the salt");
         service.records = Registry::new(Box::new(LimitedEngine::new(0)), SERVICE);
         let login = service.login(&credentials, "log in");
-        login.expect("the previous login has restored the devnet's copy");
+        login.expect("the previous login has restored the profile's copy");
     }
 }

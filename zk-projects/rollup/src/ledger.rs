@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 use alloy_primitives::{Address, Bytes};
 use ark_bn254::Fr;
 use smart_contracts::abi::Rollup::{self, Request};
-use smart_contracts::chain::{CallError, Chain};
+use smart_contracts::evm::{CallError, Evm};
 use smart_contracts::words::{number, word};
 
 use crate::operation::{Operation, Order};
@@ -52,7 +52,7 @@ impl Ledger {
     /// # Errors
     ///
     /// If the contract is not a rollup.
-    pub fn read(chain: &Chain, contract: Address) -> Result<Self, CallError> {
+    pub fn read(chain: &Evm, contract: Address) -> Result<Self, CallError> {
         let anyone = Address::ZERO;
         let operations = |event: Rollup::Batch| {
             event

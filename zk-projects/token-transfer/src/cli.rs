@@ -7,7 +7,7 @@ use std::str::FromStr;
 
 use alloy_primitives::{Address, Bytes, U256, hex};
 use application::{
-    Amount, Application, DemoReport, Devnet, DevnetArgs, Error, LoadedProver, OPERATOR, Report,
+    Amount, Application, DemoReport, Profile, ProfileArgs, Error, LoadedProver, OPERATOR, Report,
     Result, TimedProof, Unechoed, abbreviate, json, parse_address, read_secret_text,
 };
 use ark_bn254::Fr;
@@ -42,7 +42,7 @@ Other users of this machine can see arguments, but not environment variables. Th
 #[command(name = "token", after_help = EXAMPLES)]
 enum Command {
     /// Create a development key, and deploy the contract. The first use does this too
-    Deploy(DevnetArgs),
+    Deploy(ProfileArgs),
     /// Mint tokens on the local chain, and deposit them into a wallet, which is created if it does
     /// not exist
     Mint {
@@ -75,7 +75,7 @@ enum Command {
 #[derive(Debug, Args)]
 struct WalletFile {
     #[command(flatten)]
-    place: DevnetArgs,
+    place: ProfileArgs,
     /// File with the wallet's seed, which only you can read
     #[arg(long, value_name = "FILE")]
     wallet: PathBuf,
@@ -88,9 +88,9 @@ impl WalletFile {
         create: bool,
         command: impl FnOnce(&mut Account<'_>) -> Result<Report>,
     ) -> Result<Report> {
-        self.place.run(|devnet| {
+        self.place.run(|profile| {
             let (is_new, path) = (!self.wallet.exists(), self.wallet.display());
-            let account = Account::open(devnet, &self.wallet, create);
+            let account = Account::open(profile, &self.wallet, create);
             if is_new && self.wallet.exists() {
                 let _ = writeln!(io::stderr(), "Created the wallet {path}. Keep a safe copy.");
             }
@@ -105,11 +105,11 @@ fn receipt(what: &str, (timed, gas): &(TimedProof, u64)) -> Report {
 }
 
 /// Returns the key, the token and the pool. The first call creates them.
-fn deploy(devnet: &mut Devnet) -> Result<(LoadedProver<JoinSplit>, Address, Address)> {
-    let loaded = devnet.load_prover()?;
-    let verifier = devnet.verifier(&loaded)?;
-    let token = devnet.contract("token", DEMO_TOKEN, &())?;
-    let pool = devnet.contract("shielded-token", SHIELDED_TOKEN, &(verifier, token))?;
+fn deploy(profile: &mut Profile) -> Result<(LoadedProver<JoinSplit>, Address, Address)> {
+    let loaded = profile.load_prover()?;
+    let verifier = profile.verifier(&loaded)?;
+    let token = profile.contract("token", DEMO_TOKEN, &())?;
+    let pool = profile.contract("shielded-token", SHIELDED_TOKEN, &(verifier, token))?;
     Ok((loaded, token, pool))
 }
 
@@ -135,8 +135,8 @@ impl Application for App {
 
     fn run(&self, arguments: &ArgMatches) -> Result<Report> {
         match Command::from_arg_matches(arguments)? {
-            Command::Deploy(place) => place.run(|devnet| {
-                let (_, _, pool) = deploy(devnet)?;
+            Command::Deploy(place) => place.run(|profile| {
+                let (_, _, pool) = deploy(profile)?;
                 Ok(Report::deployed(pool))
             }),
             Command::Mint { file, amount } => file.run(true, |account| {
@@ -165,9 +165,9 @@ impl Application for App {
         }
     }
 
-    fn demo(&self, devnet: &mut Devnet, directory: &Path) -> Result<DemoReport> {
-        let mut ben = Account::open(devnet, &directory.join("ben.seed"), true)?.wallet;
-        let mut ann = Account::open(devnet, &directory.join("ann.seed"), true)?;
+    fn demo(&self, profile: &mut Profile, directory: &Path) -> Result<DemoReport> {
+        let mut ben = Account::open(profile, &directory.join("ben.seed"), true)?.wallet;
+        let mut ann = Account::open(profile, &directory.join("ann.seed"), true)?;
         ann.mint(Amount::whole(1000).0)?;
         let (timed, gas) =
             ann.transfer(&To::Private(ben.keys().address()), Amount::whole(300).0)?;
@@ -192,7 +192,7 @@ impl Application for App {
 
 /// A wallet, with the contracts and the proving key for its transfers.
 struct Account<'w> {
-    devnet: &'w mut Devnet,
+    profile: &'w mut Profile,
     loaded: LoadedProver<JoinSplit>,
     token: Address,
     address: Address,
@@ -211,10 +211,10 @@ enum To {
 impl<'w> Account<'w> {
     /// Opens the wallet whose seed is in `seed_file`. If `create` is true, creates a missing seed
     /// file. The first call creates the proving key and deploys the contracts.
-    fn open(devnet: &'w mut Devnet, seed_file: &Path, create: bool) -> Result<Self> {
+    fn open(profile: &'w mut Profile, seed_file: &Path, create: bool) -> Result<Self> {
         let seed = read_seed(seed_file, create)?;
-        let (loaded, token, address) = deploy(devnet)?;
-        let first = devnet
+        let (loaded, token, address) = deploy(profile)?;
+        let first = profile
             .chain()
             .view(OPERATOR, address, &contract::firstChainIdCall {});
         let pool = Pool {
@@ -230,10 +230,10 @@ impl<'w> Account<'w> {
                 "{error}. If the directory {name} in --dir is damaged, delete it: the next command rebuilds it from the seed and the chain"
             ))
         };
-        let store = devnet.private_store(&name).map_err(advise)?;
+        let store = profile.private_store(&name).map_err(advise)?;
         let wallet = Wallet::open(store, keys).map_err(|error| advise(error.into()))?;
         let mut account = Self {
-            devnet,
+            profile,
             loaded,
             token,
             address,
@@ -255,7 +255,7 @@ impl<'w> Account<'w> {
         let (mut events, mut root) = (Vec::new(), Tree::new(TREE).root());
         let no_notes = ([Note::EMPTY.commitment(); 2], [Vec::new(), Vec::new()]);
         let (mut nullifiers, mut notes) = ([Fr::default(); 2], None);
-        for event in self.devnet.chain().events() {
+        for event in self.profile.chain().events() {
             if let Some(spent) = event.decode::<contract::Spent>(self.address) {
                 nullifiers = [nullifiers[1], number(spent.nullifier)];
             } else if let Some(made) = event.decode::<contract::NotesCreated>(self.address) {
@@ -281,7 +281,7 @@ impl<'w> Account<'w> {
 
     fn order(&self) -> TransferRequest {
         TransferRequest {
-            chain_id: self.devnet.chain().chain_id(),
+            chain_id: self.profile.chain().chain_id(),
             contract: self.address.into_array(),
             token: self.token.into_array(),
             ..TransferRequest::default()
@@ -309,10 +309,10 @@ impl<'w> Account<'w> {
             fee: U256::from(call.fee),
             ciphertexts,
         };
-        let (devnet, pool) = (&mut *self.devnet, self.address);
+        let (profile, pool) = (&mut *self.profile, self.address);
         let gas = match event.amount_in {
-            0 => devnet.send(pool, &contract::transactCall { proof, t })?,
-            _ => devnet.send(pool, &contract::depositCall { proof, t })?,
+            0 => profile.send(pool, &contract::transactCall { proof, t })?,
+            _ => profile.send(pool, &contract::depositCall { proof, t })?,
         };
         self.follow()?;
         Ok((timed, gas))
@@ -324,12 +324,12 @@ impl<'w> Account<'w> {
             to: OPERATOR,
             amount: U256::from(amount),
         };
-        self.devnet.call(OPERATOR, self.token, &mint)?;
+        self.profile.call(OPERATOR, self.token, &mint)?;
         let approve = DemoToken::approveCall {
             spender: self.address,
             amount: U256::from(amount),
         };
-        self.devnet.call(OPERATOR, self.token, &approve)?;
+        self.profile.call(OPERATOR, self.token, &approve)?;
         let order = TransferRequest {
             amount_in: amount,
             ..self.order()
@@ -344,7 +344,7 @@ impl<'w> Account<'w> {
                 pay: Some((*receiver, amount)),
                 ..self.order()
             },
-            To::Public(account) if !self.devnet.chain().code(*account).is_empty() => {
+            To::Public(account) if !self.profile.chain().code(*account).is_empty() => {
                 return Err(Error::new(format_args!(
                     "{account} is a contract of the local chain, where the tokens would be lost"
                 )));

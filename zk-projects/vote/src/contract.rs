@@ -7,7 +7,7 @@ use proof::payload::Payload;
 use proof::solidity::proof_words;
 use proof::verify::Proof;
 use smart_contracts::abi::Vote;
-use smart_contracts::chain::Chain;
+use smart_contracts::evm::Evm;
 use smart_contracts::words::{number, word};
 
 use crate::record::{Cast, Proved, Record, Share};
@@ -30,7 +30,7 @@ pub struct Published {
 impl Published {
     /// Reads the events of a contract. Returns `None` if it is not a vote.
     #[must_use]
-    pub fn read(chain: &Chain, contract: Address) -> Option<Self> {
+    pub fn read(chain: &Evm, contract: Address) -> Option<Self> {
         let setup = chain.events_of::<Vote::Created>(contract).next()?.setup;
         let mut joined: Vec<Vote::Joined> = chain.events_of(contract).collect();
         joined.sort_by_key(|event| event.number);

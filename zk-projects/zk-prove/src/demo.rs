@@ -3,14 +3,14 @@
 use std::path::{Path, PathBuf};
 
 use alloy_primitives::{Address, U256};
-use application::{CheckedKeyCache, Devnet, milliseconds};
+use application::{CheckedKeyCache, Profile, milliseconds};
 use ark_bn254::Fr;
 use program::KeyDirectory;
 use proof::key::{Origin, VerifyingKey};
 use proof::solidity;
 use proof::verify::Proof;
 use serde_json::json;
-use smart_contracts::chain::{Block, Chain};
+use smart_contracts::evm::{Block, Chain};
 use smart_contracts::verifier::creation_code;
 
 use crate::applications::{self, Entry};
@@ -48,7 +48,7 @@ pub(crate) fn run(demo: &Demo, output: Output) -> Result<Outcome, CliError> {
 /// Runs demos, and prints each story when it ends. Among several, skips one that lacks a program.
 pub(crate) fn run_applications(entries: &[Entry], output: Output) -> Result<Outcome, CliError> {
     let directory = paths::temporary_directory()?;
-    let mut devnet = Devnet::open(directory.path(), CheckedKeyCache::disabled(), None)?;
+    let mut profile = Profile::open(directory.path(), CheckedKeyCache::disabled(), None)?;
     let mut rows = Vec::new();
     for Entry(application, _) in entries {
         let (story, mut row) = match application.check_demo() {
@@ -58,7 +58,7 @@ pub(crate) fn run_applications(entries: &[Entry], output: Output) -> Result<Outc
             ),
             _ => {
                 let _spinner = Bar::spinner("running the next demo");
-                let report = application.demo(&mut devnet, directory.path())?;
+                let report = application.demo(&mut profile, directory.path())?;
                 (report.to_string(), json!(report))
             }
         };

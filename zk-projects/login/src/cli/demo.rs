@@ -1,7 +1,7 @@
 //! The demo: Ann gets a pass from two contracts that admit only adults.
 
 use alloy_primitives::U256;
-use application::{DemoReport, Devnet, OPERATOR, Result, abbreviate};
+use application::{DemoReport, Profile, OPERATOR, Result, abbreviate};
 use ark_std::rand::rngs::OsRng;
 use gadgets::merkle::Tree;
 use smart_contracts::abi::Pass;
@@ -14,21 +14,21 @@ use crate::region::Regions;
 use crate::statement::{Public, TREE};
 use crate::wallet::Wallet;
 
-pub(super) fn run(devnet: &mut Devnet) -> Result<DemoReport> {
+pub(super) fn run(profile: &mut Profile) -> Result<DemoReport> {
     let ann = Wallet::random("2001-05-14".parse()?, "DE".parse()?, &mut OsRng);
     let ben = Wallet::random("1990-01-31".parse()?, "FR".parse()?, &mut OsRng);
-    list::issue(devnet, &ann.enrolment())?;
-    list::issue(devnet, &ben.enrolment())?;
-    let (bytes, root) = list::read(&devnet.reader())?;
+    list::issue(profile, &ann.enrolment())?;
+    list::issue(profile, &ben.enrolment())?;
+    let (bytes, root) = list::read(&profile.reader())?;
     let tree = Tree::from_bytes(TREE, &bytes).expect("the demo has written the list");
-    let prover = devnet.load_prover::<Credential>()?;
-    let (verifier, roots) = (devnet.verifier(&prover)?, list::address(devnet.chain())?);
+    let prover = profile.load_prover::<Credential>()?;
+    let (verifier, roots) = (profile.verifier(&prover)?, list::address(profile.chain())?);
     let regions = "EU".parse::<Regions>()?.number();
     let arguments = (verifier, roots, U256::from(18), word(regions));
 
     let mut enter = |service| -> Result<_> {
-        let pass = devnet.contract(service, PASS, &arguments)?;
-        let (chain, sender) = (devnet.chain(), OPERATOR);
+        let pass = profile.contract(service, PASS, &arguments)?;
+        let (chain, sender) = (profile.chain(), OPERATOR);
         let scope = number(chain.view(sender, pass, &Pass::scopeCall {})?);
         let public = Public {
             root,
@@ -44,7 +44,7 @@ pub(super) fn run(devnet: &mut Devnet) -> Result<DemoReport> {
             root: word(root),
             pseudonym: word(public.pseudonym),
         };
-        let gas = devnet.send(pass, &call)?;
+        let gas = profile.send(pass, &call)?;
         Ok((abbreviate(public.pseudonym), timed.cost(gas)))
     };
     let ((at_shop, _), (at_forum, cost)) = (enter("shop")?, enter("forum")?);

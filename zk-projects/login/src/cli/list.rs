@@ -1,14 +1,14 @@
-//! The issuer's list on the devnet: its root is in the contract `Roots`, and its content in two
+//! The issuer's list on the profile: its root is in the contract `Roots`, and its content in two
 //! files that are named after the root.
 //!
 //! A change writes the new files first, then the root, and then removes the old files. After a
 //! crash, the contract's root has its files.
 
 use alloy_primitives::{Address, U256};
-use application::{Devnet, DevnetReader, Error, OPERATOR, Report, Result, json};
+use application::{Profile, ProfileReader, Error, OPERATOR, Report, Result, json};
 use ark_bn254::Fr;
 use smart_contracts::abi::Roots;
-use smart_contracts::chain::{CallError, Chain};
+use smart_contracts::evm::{CallError, Evm};
 use smart_contracts::contracts::ROOTS;
 use smart_contracts::words::{number, word};
 
@@ -25,35 +25,35 @@ const KINDS: [&str; 2] = ["list", "holders"];
 const GRACE: u64 = 600;
 
 /// Returns the address of the contract. The first call deploys it.
-pub(super) fn deploy(devnet: &mut Devnet) -> Result<Address> {
+pub(super) fn deploy(profile: &mut Profile) -> Result<Address> {
     // Services and wallets need the key.
-    let prover = devnet.load_prover::<Credential>()?;
-    devnet.verifier(&prover)?;
+    let prover = profile.load_prover::<Credential>()?;
+    profile.verifier(&prover)?;
     let empty = word(Issuer::default().list().root());
-    devnet.contract(NAME, ROOTS, &(OPERATOR, empty, U256::from(GRACE)))
+    profile.contract(NAME, ROOTS, &(OPERATOR, empty, U256::from(GRACE)))
 }
 
-pub(super) fn issue(devnet: &mut Devnet, enrolment: &Enrolment) -> Result<Report> {
-    deploy(devnet)?;
-    change(devnet, "issued", |issuer| {
+pub(super) fn issue(profile: &mut Profile, enrolment: &Enrolment) -> Result<Report> {
+    deploy(profile)?;
+    change(profile, "issued", |issuer| {
         issuer.issue(enrolment).map(|()| enrolment.holder())
     })
 }
 
-pub(super) fn revoke(devnet: &mut Devnet, digits: &str) -> Result<Report> {
-    change(devnet, "revoked", |issuer| issuer.revoke(digits))
+pub(super) fn revoke(profile: &mut Profile, digits: &str) -> Result<Report> {
+    change(profile, "revoked", |issuer| issuer.revoke(digits))
 }
 
 /// Changes the list with `edit`, which returns the holder's id, and publishes the result.
 fn change(
-    devnet: &mut Devnet,
+    profile: &mut Profile,
     action: &'static str,
     edit: impl FnOnce(&mut Issuer) -> std::result::Result<Fr, IssuerError>,
 ) -> Result<Report> {
-    let (contract, root) = (address(devnet.chain())?, root(devnet.chain())?);
+    let (contract, root) = (address(profile.chain())?, root(profile.chain())?);
     let mut issuer = Issuer::default();
     if root != issuer.list().root() {
-        let [list, holders] = names(root).map(|name| devnet.reader().file(NAME, &name));
+        let [list, holders] = names(root).map(|name| profile.reader().file(NAME, &name));
         issuer = Issuer::from_bytes(&list?, &holders?, root).ok_or_else(|| {
             Error::new(format_args!(
                 "the files in the folder {NAME} are damaged: restore the whole directory from a backup, and repeat all later revocations"
@@ -63,10 +63,10 @@ fn change(
     let holder = edit(&mut issuer)?;
     let root = issuer.list().root();
     for (name, bytes) in names(root).iter().zip(issuer.to_bytes()) {
-        devnet.write_file(NAME, name, &bytes)?;
+        profile.write_file(NAME, name, &bytes)?;
     }
     let call = Roots::setRootCall { root_: word(root) };
-    let gas = devnet.send(contract, &call)?;
+    let gas = profile.send(contract, &call)?;
     let is_old = |name: &str| {
         let is_own = name
             .split('.')
@@ -74,7 +74,7 @@ fn change(
             .is_some_and(|kind| KINDS.contains(&kind));
         is_own && names(root).iter().all(|current| current != name)
     };
-    devnet.remove_files(NAME, is_old)?;
+    profile.remove_files(NAME, is_old)?;
     let (holder, holders) = (long_name(holder), issuer.holders());
     Ok(Report::from_parts(
         format!(
@@ -85,14 +85,14 @@ fn change(
 }
 
 /// Returns the current list as bytes, and its root from the chain.
-pub(super) fn read(devnet: &DevnetReader) -> Result<(Vec<u8>, Fr)> {
-    let mut current = root(&devnet.chain()?)?;
+pub(super) fn read(profile: &ProfileReader) -> Result<(Vec<u8>, Fr)> {
+    let mut current = root(&profile.chain()?)?;
     loop {
-        let list = devnet.file(NAME, &names(current)[0]);
+        let list = profile.file(NAME, &names(current)[0]);
         // The issuer may have replaced the list in the meantime.
         let earlier = current;
         if list.is_err() {
-            current = root(&devnet.chain()?)?;
+            current = root(&profile.chain()?)?;
         }
         if current == earlier {
             return Ok((list?, current));
@@ -101,7 +101,7 @@ pub(super) fn read(devnet: &DevnetReader) -> Result<(Vec<u8>, Fr)> {
 }
 
 /// Returns whether the contract accepts a root at the time of the chain's next block.
-pub(super) fn is_valid_root(chain: &Chain, root: Fr) -> Result<bool> {
+pub(super) fn is_valid_root(chain: &Evm, root: Fr) -> Result<bool> {
     let call = Roots::requireValidCall {
         candidate: word(root),
     };
@@ -113,7 +113,7 @@ pub(super) fn is_valid_root(chain: &Chain, root: Fr) -> Result<bool> {
 
 /// Like [`is_valid_root`], for a service whose clock shows `now`. A chain that is ahead of the
 /// clock stands still, so a replaced root would not expire. Then only the current root counts.
-pub(super) fn is_valid_root_at(chain: &Chain, candidate: Fr, now: u64) -> Result<bool> {
+pub(super) fn is_valid_root_at(chain: &Evm, candidate: Fr, now: u64) -> Result<bool> {
     if application::is_ahead(chain, now) {
         Ok(candidate == root(chain)?)
     } else {
@@ -122,14 +122,14 @@ pub(super) fn is_valid_root_at(chain: &Chain, candidate: Fr, now: u64) -> Result
 }
 
 /// Returns the address of the contract.
-pub(super) fn address(chain: &Chain) -> Result<Address> {
+pub(super) fn address(chain: &Evm) -> Result<Address> {
     let missing =
         "there is no list of credentials: run `zk-prove login issue` first, with the same --dir";
     chain.named(NAME).ok_or_else(|| Error::new(missing))
 }
 
 /// Returns the current root.
-pub(super) fn root(chain: &Chain) -> Result<Fr> {
+pub(super) fn root(chain: &Evm) -> Result<Fr> {
     Ok(number(chain.view(
         OPERATOR,
         address(chain)?,
@@ -144,14 +144,14 @@ fn names(root: Fr) -> [String; 2] {
 
 #[cfg(test)]
 mod tests {
-    use smart_contracts::chain::Block;
+    use smart_contracts::evm::Block;
 
     use super::*;
 
     #[test]
     fn replaced_root_is_refused_while_the_chain_is_ahead_of_the_clock() {
         let (timestamp, [old, new]) = (1_800_000_000, [1, 2].map(Fr::from));
-        let mut chain = Chain::new(
+        let mut chain = Evm::new(
             1,
             Block {
                 number: 1,

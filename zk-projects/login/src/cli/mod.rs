@@ -8,7 +8,7 @@ mod wallet_site;
 use std::path::{Path, PathBuf};
 
 use application::{
-    Application, DemoReport, Devnet, DevnetArgs, Error, Report, Result, SMALL_ANONYMITY_SET,
+    Application, DemoReport, Profile, ProfileArgs, Error, Report, Result, SMALL_ANONYMITY_SET,
     Unechoed, json, read_secret, write_secret,
 };
 use ark_std::rand::rngs::OsRng;
@@ -35,7 +35,7 @@ Other users of this machine can see arguments. To hide date and region, pass the
 #[command(name = "login", after_help = EXAMPLES)]
 enum Command {
     /// Create a development key, and deploy the contract. The first use does this too
-    Deploy(DevnetArgs),
+    Deploy(ProfileArgs),
     /// Create a wallet, and an enrolment file for the issuer. The issuer then never sees your
     /// secret
     #[command(
@@ -54,7 +54,7 @@ enum Command {
     /// As the issuer: add a person whose date of birth and region you have checked to the list
     Issue {
         #[command(flatten)]
-        place: DevnetArgs,
+        place: ProfileArgs,
         /// The holder's file from `enrol`
         #[arg(long, value_name = "FILE", required_unless_present = "wallet")]
         enrolment: Option<PathBuf>,
@@ -69,7 +69,7 @@ enum Command {
     /// session lasts up to eight hours
     Revoke {
         #[command(flatten)]
-        place: DevnetArgs,
+        place: ProfileArgs,
         /// The id that `issue` printed, or at least its first 8 digits
         #[arg(long, value_name = "ID")]
         holder: String,
@@ -78,7 +78,7 @@ enum Command {
     /// port: 8001
     Serve {
         #[command(flatten)]
-        place: DevnetArgs,
+        place: ProfileArgs,
         /// Minimum age: 12, 14, 16, 18, 21, 25, 60 or 65; 0 allows any age
         #[arg(long, value_name = "YEARS", value_parser = parse_age)]
         min_age: u8,
@@ -103,7 +103,7 @@ enum Command {
     )]
     Answer {
         #[command(flatten)]
-        place: DevnetArgs,
+        place: ProfileArgs,
         /// The request that the service's page shows
         #[arg(requires_all = ["service", "wallet"])]
         request: Option<Request>,
@@ -150,7 +150,7 @@ impl Application for App {
     fn run(&self, arguments: &ArgMatches) -> Result<Report> {
         match Command::from_arg_matches(arguments)? {
             Command::Deploy(place) => {
-                place.run(|devnet| list::deploy(devnet).map(Report::deployed))
+                place.run(|profile| list::deploy(profile).map(Report::deployed))
             }
             Command::Enrol {
                 wallet,
@@ -167,9 +167,9 @@ impl Application for App {
                     (Some(path), _) => attributes.check(read_secret(&path)?, &path)?,
                     (None, path) => attributes.open_wallet(&path.unwrap_or_default())?,
                 };
-                place.run(|devnet| list::issue(devnet, &enrolment))
+                place.run(|profile| list::issue(profile, &enrolment))
             }
-            Command::Revoke { place, holder } => place.run(|devnet| list::revoke(devnet, &holder)),
+            Command::Revoke { place, holder } => place.run(|profile| list::revoke(profile, &holder)),
             Command::Serve {
                 place,
                 min_age,
@@ -193,15 +193,15 @@ impl Application for App {
                     return wallet_site::serve(place.reader()?, &listen);
                 };
                 let wallet = read_secret(&wallet)?;
-                place.run(|devnet| {
-                    answer(devnet, &wallet, (&service, &request), accept_new_conditions)
+                place.run(|profile| {
+                    answer(profile, &wallet, (&service, &request), accept_new_conditions)
                 })
             }
         }
     }
 
-    fn demo(&self, devnet: &mut Devnet, _: &Path) -> Result<DemoReport> {
-        demo::run(devnet)
+    fn demo(&self, profile: &mut Profile, _: &Path) -> Result<DemoReport> {
+        demo::run(profile)
     }
 }
 
@@ -248,13 +248,13 @@ fn enrol(wallet: &Path, enrolment: &Path, attributes: Attributes) -> Result<Repo
 /// Answers a request without a browser. Remembers the conditions of each service, because each new
 /// question tells it more.
 fn answer(
-    devnet: &Devnet,
+    profile: &Profile,
     wallet: &Wallet,
     (service, request): (&Address, &Request),
     accept_new_conditions: bool,
 ) -> Result<Report> {
     let (store, history) = (
-        devnet.private_store("login-history")?,
+        profile.private_store("login-history")?,
         wallet.history(service),
     );
     let stored = store.get(history.key().as_bytes())?.unwrap_or_default();
@@ -266,11 +266,11 @@ fn answer(
     }
     // Check the history first. Otherwise the time of a refusal would show whether the holder meets
     // the new conditions.
-    let (list, root) = list::read(&devnet.reader())?;
+    let (list, root) = list::read(&profile.reader())?;
     let prepared = wallet.prepare(service, request, (&list, root), application::now())?;
     let (pseudonym, policy) = (prepared.public.pseudonym, request.policy.to_string());
     store.put(history.key().as_bytes(), disclosure.entry.as_bytes())?;
-    let prover = devnet.load_prover::<Credential>()?;
+    let prover = profile.load_prover::<Credential>()?;
     let proof = prover.prove(&prepared.public, &prepared.private)?.proof;
     let (name, holders) = (short_name(pseudonym), prepared.holders);
     command_line::print_to_stderr(format_args!(

@@ -11,7 +11,7 @@
 //! Browsers send fragments to no server, so requests and answers appear in no log.
 
 use alloy_primitives::hex;
-use application::{DevnetReader, Error, Report, Result, now};
+use application::{ProfileReader, Error, Report, Result, now};
 use ark_bn254::Fr;
 use ark_std::rand::Rng;
 use ark_std::rand::rngs::OsRng;
@@ -36,19 +36,19 @@ const SESSION: &str = "session";
 
 struct ServiceSite {
     service: Service,
-    devnet: DevnetReader,
+    profile: ProfileReader,
     wallet: Address,
 }
 
 /// Serves the site until the process ends.
 pub(super) fn serve(
-    devnet: DevnetReader,
+    profile: ProfileReader,
     policy: Policy,
     wallet: Address,
     listen: &ListenArgs,
 ) -> Result<Report> {
-    list::address(&devnet.chain()?)?;
-    let verifier = devnet.verifier::<Credential>()?;
+    list::address(&profile.chain()?)?;
+    let verifier = profile.verifier::<Credential>()?;
     let server = listen.bind("service", 8001)?;
     let address = server.url.parse::<Address>();
     let address = address.map_err(|error| Error::new(format_args!("--url: {error}")))?;
@@ -67,7 +67,7 @@ pub(super) fn serve(
     }
     let site = ServiceSite {
         service: Service::new(address, policy, verifier, OsRng.r#gen()),
-        devnet,
+        profile,
         wallet,
     };
     match server.serve(move |request| site.handle(request))? {}
@@ -134,7 +134,7 @@ impl ServiceSite {
         let session: Token = OsRng.r#gen();
         let is_valid_root = |root| {
             let valid = self
-                .devnet
+                .profile
                 .with_chain(|chain| list::is_valid_root_at(chain, root, now()));
             valid.unwrap_or_else(|error| {
                 print_to_stderr(format_args!(

@@ -3,7 +3,7 @@
 
 use std::sync::{Mutex, PoisonError};
 
-use application::{DevnetReader, Error, Report, Result};
+use application::{ProfileReader, Error, Report, Result};
 use askama::Template;
 use command_line::print_to_stderr;
 use gadgets::encoding::number_bytes;
@@ -25,9 +25,9 @@ struct WalletPage {
 }
 
 /// Serves the site until the process ends.
-pub(super) fn serve(devnet: DevnetReader, listen: &ListenArgs) -> Result<Report> {
-    list::address(&devnet.chain()?)?;
-    let (key, digest) = devnet.zkey::<Credential>()?;
+pub(super) fn serve(profile: ProfileReader, listen: &ListenArgs) -> Result<Report> {
+    list::address(&profile.chain()?)?;
+    let (key, digest) = profile.zkey::<Credential>()?;
     // The name of the key's file contains its digest, so browsers may keep it for ever.
     let key = with_header(
         CACHE_CONTROL,
@@ -51,7 +51,7 @@ pub(super) fn serve(devnet: DevnetReader, listen: &ListenArgs) -> Result<Report>
             _ if !origin.admits(request) => origin.refusal(request),
             "/" => respond(HTML, page.clone()),
             "/wallet.js" => respond(JAVASCRIPT, include_str!("wallet.js")),
-            "/list" => current_list(&devnet, &cache),
+            "/list" => current_list(&profile, &cache),
             path if path == key_path => key.clone(),
             path => web::shared_file(path),
         }
@@ -61,14 +61,14 @@ pub(super) fn serve(devnet: DevnetReader, listen: &ListenArgs) -> Result<Report>
 
 /// Returns the root from the chain, followed by the whole list. A request for one path would show
 /// the server who logs in. All responses for the same root share the memory in `cache`.
-fn current_list(devnet: &DevnetReader, cache: &Mutex<Response>) -> Response {
+fn current_list(profile: &ProfileReader, cache: &Mutex<Response>) -> Response {
     let mut cached = cache.lock().unwrap_or_else(PoisonError::into_inner);
     let mut refresh = || -> Result<()> {
         if !cached
             .body()
-            .starts_with(&number_bytes(devnet.with_chain(list::root)?))
+            .starts_with(&number_bytes(profile.with_chain(list::root)?))
         {
-            let (list, root) = list::read(devnet)?;
+            let (list, root) = list::read(profile)?;
             *cached = respond(BINARY, [&number_bytes(root)[..], &list].concat());
         }
         Ok(())

@@ -9,7 +9,7 @@ use login::service::{LoginError, SESSION_LIFETIME, Service, Token};
 use login::statement::Public;
 use login::wallet::Wallet;
 use smart_contracts::abi::{Pass, Roots};
-use smart_contracts::chain::{Block, Chain, assert_reverts};
+use smart_contracts::evm::{Block, Evm, assert_reverts};
 use smart_contracts::contracts::{PASS, ROOTS};
 use smart_contracts::words::{number, word};
 use testkit::contract::{ALICE, BOB, ContractFixture, NOW_S, assert_gas, create, is_rejected};
@@ -126,7 +126,7 @@ fn answer_is_valid_for_one_browser_service_policy_and_time() {
 }
 
 /// Deploys the issuer's list with Ann, and a `Pass` for adults in the EU. Returns both addresses.
-fn deploy(chain: &mut Chain) -> (Address, Address) {
+fn deploy(chain: &mut Evm) -> (Address, Address) {
     let list = create(
         chain,
         ROOTS,

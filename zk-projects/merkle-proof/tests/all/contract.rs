@@ -12,7 +12,7 @@ use smart_contracts::abi::Membership::{
     AlreadySignalled, Signalled, UnknownRoot, setRootCall, signalCall,
 };
 use smart_contracts::abi::Verifier::InputNotInField;
-use smart_contracts::chain::{CallError, Chain, assert_reverts};
+use smart_contracts::evm::{CallError, Evm, assert_reverts};
 use smart_contracts::contracts;
 use smart_contracts::words::word;
 use storage::MemoryEngine;
@@ -23,7 +23,7 @@ const TOPIC: B256 = B256::repeat_byte(1);
 
 /// A membership contract that Alice administers. It has the root of a tree of five members.
 struct Scene {
-    chain: Chain,
+    chain: Evm,
     contract: Address,
     members: Vec<Identity>,
     group: Group<MemoryEngine>,

@@ -10,7 +10,7 @@ use smart_contracts::abi::Mixer::{
     AlreadySpent, Deposited, FeeTooHigh, UnknownRoot, Withdrawn, depositCall, isSpentCall,
     withdrawCall,
 };
-use smart_contracts::chain::{CallError, Chain, assert_reverts};
+use smart_contracts::evm::{CallError, Evm, assert_reverts};
 use smart_contracts::contracts;
 use smart_contracts::words::{number, word};
 use storage::MemoryEngine;
@@ -23,18 +23,18 @@ const FEE: u64 = 1_000;
 /// A mixer with five deposits, and a wallet that follows the contract's events and computes the
 /// same roots.
 struct Scene {
-    chain: Chain,
+    chain: Evm,
     contract: Address,
     wallet: Mixer<MemoryEngine>,
     notes: [Note; 5],
 }
 
-fn create_mixer(chain: &mut Chain) -> Address {
+fn create_mixer(chain: &mut Evm) -> Address {
     let arguments = (FIXTURE.verifier(), U256::from(DENOMINATION));
     create(chain, contracts::MIXER, &arguments)
 }
 
-fn deposit(chain: &mut Chain, contract: Address, note: &Note) {
+fn deposit(chain: &mut Evm, contract: Address, note: &Note) {
     let call = depositCall {
         commitment: word(note.commitment()),
     };

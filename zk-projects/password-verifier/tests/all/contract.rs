@@ -10,7 +10,7 @@ use password_verifier::{Action, Challenge, Cost, Intent, KeyFile, Login, Secrets
 use smart_contracts::abi::Registry::{
     Expired, LoggedIn, UnknownUser, changeCall, loginCall, registerCall, usersCall,
 };
-use smart_contracts::chain::{Block, Chain, assert_reverts};
+use smart_contracts::evm::{Block, Evm, assert_reverts};
 use smart_contracts::contracts;
 use smart_contracts::words::word;
 use testkit::contract::{ALICE, BOB, CHAIN_ID, ContractFixture, NOW_S, create, is_rejected};
@@ -29,12 +29,12 @@ fn secrets(user: &str) -> Secrets {
 }
 
 struct Scene {
-    chain: Chain,
+    chain: Evm,
     contract: Address,
 }
 
 /// Creates a registry and registers Ann.
-fn create_registry(chain: &mut Chain) -> Address {
+fn create_registry(chain: &mut Evm) -> Address {
     let contract = create(chain, contracts::REGISTRY, &FIXTURE.verifier());
     let register = registerCall {
         user: user_word("mail", "ann").into(),

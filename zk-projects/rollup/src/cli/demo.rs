@@ -3,7 +3,7 @@
 
 use alloy_primitives::{Address, U256};
 use application::{
-    Amount, DemoCost, DemoReport, Devnet, Error, LoadedProver, OPERATOR, Result, abbreviate,
+    Amount, DemoCost, DemoReport, Profile, Error, LoadedProver, OPERATOR, Result, abbreviate,
 };
 use ark_std::rand::rngs::OsRng;
 use smart_contracts::abi::Validium;
@@ -20,29 +20,29 @@ const EXIT_DELAY: u64 = 3 * 86_400;
 const PAYMENT: Amount = Amount::whole(2);
 
 struct Story<'d> {
-    devnet: &'d mut Devnet,
+    profile: &'d mut Profile,
     prover: LoadedProver<Batch<2>>,
     contract: Address,
     ann: Wallet,
     ben: Wallet,
 }
 
-pub(super) fn run(devnet: &mut Devnet) -> Result<DemoReport> {
-    let (prover, hidden) = (devnet.load_prover()?, devnet.load_prover()?);
-    let (verifier, second) = (devnet.verifier(&prover)?, devnet.verifier(&hidden)?);
+pub(super) fn run(profile: &mut Profile) -> Result<DemoReport> {
+    let (prover, hidden) = (profile.load_prover()?, profile.load_prover()?);
+    let (verifier, second) = (profile.verifier(&prover)?, profile.verifier(&hidden)?);
     let (size, delay) = (U256::from(2), U256::from(EXIT_DELAY));
     let arguments = (verifier, second, OPERATOR, size, delay);
-    let validium = devnet.contract("validium", VALIDIUM, &arguments)?;
+    let validium = profile.contract("validium", VALIDIUM, &arguments)?;
     let mut story = Story {
-        contract: devnet.contract("rollup", ROLLUP, &(verifier, OPERATOR, size, delay))?,
+        contract: profile.contract("rollup", ROLLUP, &(verifier, OPERATOR, size, delay))?,
         ann: Wallet::random(&mut OsRng),
         ben: Wallet::random(&mut OsRng),
-        devnet,
+        profile,
         prover,
     };
     let ledger = story.deposit()?;
     let ann = user::Receiver::Owner(story.ann.owner());
-    user::send(story.devnet, &ledger, &story.ben, (ann, PAYMENT), false)?;
+    user::send(story.profile, &ledger, &story.ben, (ann, PAYMENT), false)?;
     let (cost, ledger) = (story.submit_batch()?, story.ledger()?);
     let paid = story.leave_without_operator()?.paid;
     story.contract = validium;
@@ -69,14 +69,14 @@ pub(super) fn run(devnet: &mut Devnet) -> Result<DemoReport> {
 
 impl Story<'_> {
     fn ledger(&self) -> Result<Ledger> {
-        Ok(Ledger::read(self.devnet.chain(), self.contract)?)
+        Ok(Ledger::read(self.profile.chain(), self.contract)?)
     }
 
     /// Deposits 5 ether each for Ann and Ben, submits the batch, and returns the new state.
     fn deposit(&mut self) -> Result<Ledger> {
         for wallet in [&self.ann, &self.ben] {
             let ledger = self.ledger()?;
-            user::deposit(self.devnet, &ledger, wallet, Amount::whole(5))?;
+            user::deposit(self.profile, &ledger, wallet, Amount::whole(5))?;
         }
         self.submit_batch()?;
         self.ledger()
@@ -84,18 +84,18 @@ impl Story<'_> {
 
     fn submit_batch(&mut self) -> Result<DemoCost> {
         let ledger = self.ledger()?;
-        let batch = run::next_batch(self.devnet, &ledger)?.expect("the demo has queued work");
+        let batch = run::next_batch(self.profile, &ledger)?.expect("the demo has queued work");
         let timed = self.prover.prove(&batch.public(), &batch)?;
-        Ok(timed.cost(run::submit(self.devnet, &ledger, &batch, &timed)?))
+        Ok(timed.cost(run::submit(self.profile, &ledger, &batch, &timed)?))
     }
 
     /// Lets Ann ask for her exit, waits for the operator in vain, and lets her try again.
     fn leave_without_operator(&mut self) -> Result<user::Exit> {
         let ledger = self.ledger()?;
-        user::exit(self.devnet, &ledger, &self.ann)?;
-        self.devnet.skip_time(EXIT_DELAY);
+        user::exit(self.profile, &ledger, &self.ann)?;
+        self.profile.skip_time(EXIT_DELAY);
         let ledger = self.ledger()?;
-        user::exit(self.devnet, &ledger, &self.ann)
+        user::exit(self.profile, &ledger, &self.ann)
     }
 
     /// Submits Ben's payment without its data. Fails if Ann can leave, even with her old path.
@@ -107,11 +107,11 @@ impl Story<'_> {
             proof: proof_argument(&hidden.prove(&Roots::of(&steps), &steps)?.proof),
             newRoot: word(steps.new_root),
         };
-        self.devnet.send(self.contract, &call)?;
+        self.profile.send(self.contract, &call)?;
         let exit = self.leave_without_operator();
         let old_path = escape_call(&ledger.state()?, user::account(&ledger, &self.ann)?.1);
         let old_path = old_path.expect("Ann has an account");
-        let escape = self.devnet.call(self.ann.owner(), self.contract, &old_path);
+        let escape = self.profile.call(self.ann.owner(), self.contract, &old_path);
         if exit.is_ok() || escape.is_ok() {
             return Err(Error::new("Ann has left without the data"));
         }

@@ -14,7 +14,7 @@ use proof::files::r1cs::{self, Labels};
 use proof::files::wtns;
 use serde::Serialize;
 use serde_json::Value;
-use smart_contracts::chain::Chain;
+use smart_contracts::evm::Evm;
 use tempfile::TempDir;
 
 use super::{ledger, show, store};
@@ -100,13 +100,13 @@ impl fmt::Display for Folded {
 impl Fold {
     pub(super) fn run(&self) -> Result<Report> {
         // Read all data first, so that the operator can continue while the proof is created.
-        let devnet = self.place.open()?;
-        let (ledger, keys) = (ledger(&devnet)?, devnet.reader().keys_path("rollup-fold"));
+        let profile = self.place.open()?;
+        let (ledger, keys) = (ledger(&profile)?, profile.reader().keys_path("rollup-fold"));
         let transfers = (!self.verify)
-            .then(|| Ok::<_, Error>(store(&devnet, &ledger)?.transfers()?))
+            .then(|| Ok::<_, Error>(store(&profile, &ledger)?.transfers()?))
             .transpose()?;
-        let costs = Costs::of(devnet.chain(), &ledger);
-        drop(devnet);
+        let costs = Costs::of(profile.chain(), &ledger);
+        drop(profile);
         if costs.operations == 0 {
             return Err(Error::new("the rollup has no batch yet"));
         }
@@ -258,7 +258,7 @@ struct Costs {
 }
 
 impl Costs {
-    fn of(chain: &Chain, ledger: &Ledger) -> Self {
+    fn of(chain: &Evm, ledger: &Ledger) -> Self {
         Self {
             batches: ledger.batches.len(),
             operations: ledger.operations().count(),

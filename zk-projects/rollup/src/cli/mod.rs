@@ -10,7 +10,7 @@ use std::path::{Path, PathBuf};
 
 use alloy_primitives::U256;
 use application::{
-    Amount, Application, DemoReport, Devnet, DevnetArgs, Error, OPERATOR, Report, Result,
+    Amount, Application, DemoReport, Profile, ProfileArgs, Error, OPERATOR, Report, Result,
     StoreArgs, parse_duration, read_secret, write_secret,
 };
 use ark_std::rand::rngs::OsRng;
@@ -109,7 +109,7 @@ enum Command {
 #[derive(Debug, Args)]
 struct UserArgs {
     #[command(flatten)]
-    place: DevnetArgs,
+    place: ProfileArgs,
     /// File with the user's seed; only you can read it
     #[arg(long, value_name = "FILE")]
     wallet: PathBuf,
@@ -130,10 +130,10 @@ impl Application for App {
                 place,
                 batch_size,
                 exit_delay,
-            } => place.run(|devnet| deploy(devnet, batch_size, exit_delay)),
-            Command::Deposit { user, amount } => user.place.run(|devnet| {
-                let ledger = ledger(devnet)?;
-                BatchProver::check(devnet, ledger.batch_size)?;
+            } => place.run(|profile| deploy(profile, batch_size, exit_delay)),
+            Command::Deposit { user, amount } => user.place.run(|profile| {
+                let ledger = ledger(profile)?;
+                BatchProver::check(profile, ledger.batch_size)?;
                 // Save the seed before the ether leaves.
                 if !user
                     .wallet
@@ -146,7 +146,7 @@ impl Application for App {
                         user.wallet.display()
                     ));
                 }
-                user::deposit(devnet, &ledger, &read_secret(&user.wallet)?, amount)
+                user::deposit(profile, &ledger, &read_secret(&user.wallet)?, amount)
             }),
             Command::Address { wallet } => Ok(Report::value(
                 "address",
@@ -160,65 +160,65 @@ impl Application for App {
                 again,
             } => {
                 let wallet = read_secret(&wallet)?;
-                place.run(|devnet| {
-                    user::send(devnet, &ledger(devnet)?, &wallet, (to, amount), again)
+                place.run(|profile| {
+                    user::send(profile, &ledger(profile)?, &wallet, (to, amount), again)
                 })
             }
             Command::Withdraw(user) => {
                 let wallet = read_secret(&user.wallet)?;
                 user.place
-                    .run(|devnet| user::withdraw(devnet, &ledger(devnet)?, &wallet))
+                    .run(|profile| user::withdraw(profile, &ledger(profile)?, &wallet))
             }
             Command::Exit(user) => {
                 let wallet = read_secret(&user.wallet)?;
                 user.place
-                    .run(|devnet| Report::new(&user::exit(devnet, &ledger(devnet)?, &wallet)?))
+                    .run(|profile| Report::new(&user::exit(profile, &ledger(profile)?, &wallet)?))
             }
             Command::Run { place, once } => run::operate(&place, once),
             Command::Show(place) => {
-                place.run(|devnet| Report::new(&show::Overview::of(devnet, &ledger(devnet)?)?))
+                place.run(|profile| Report::new(&show::Overview::of(profile, &ledger(profile)?)?))
             }
             Command::Fold(fold) => fold.run(),
         }
     }
 
-    fn demo(&self, devnet: &mut Devnet, _: &Path) -> Result<DemoReport> {
-        demo::run(devnet)
+    fn demo(&self, profile: &mut Profile, _: &Path) -> Result<DemoReport> {
+        demo::run(profile)
     }
 }
 
-fn deploy(devnet: &mut Devnet, batch_size: usize, exit_delay: u32) -> Result<Report> {
-    if devnet.chain().named(NAME).is_some() {
+fn deploy(profile: &mut Profile, batch_size: usize, exit_delay: u32) -> Result<Report> {
+    if profile.chain().named(NAME).is_some() {
         return Err(Error::new(
             "this directory already has a rollup: choose another directory with --dir",
         ));
     }
-    // Open the store now, so that the devnet remembers --store.
-    devnet.shared_store(NAME)?;
+    // Open the store now, so that the profile remembers --store.
+    profile.shared_store(NAME)?;
     command_line::print_to_stderr("Creating a development key. This can take a minute ...");
-    let verifier = BatchProver::load(devnet, batch_size)?.verifier(devnet)?;
+    let verifier = BatchProver::load(profile, batch_size)?.verifier(profile)?;
     let arguments = (
         verifier,
         OPERATOR,
         U256::from(batch_size),
         U256::from(exit_delay),
     );
-    devnet
+    profile
         .contract(NAME, ROLLUP, &arguments)
         .map(Report::deployed)
 }
 
-/// Reads the state of the devnet's rollup.
-fn ledger(devnet: &Devnet) -> Result<Ledger> {
+/// Reads the state of the profile's rollup.
+fn ledger(profile: &Profile) -> Result<Ledger> {
     let missing = || {
         Error::new("there is no rollup: run `zk-prove rollup deploy` first, with the same --dir")
     };
-    let contract = devnet.chain().named(NAME).ok_or_else(missing)?;
-    Ok(Ledger::read(devnet.chain(), contract)?)
+    let contract = profile.chain().named(NAME).ok_or_else(missing)?;
+    Ok(Ledger::read(profile.chain(), contract)?)
 }
 
-fn store(devnet: &Devnet, ledger: &Ledger) -> Result<Store<Box<dyn Engine>>> {
-    Ok(Store::new(devnet.shared_store(NAME)?, ledger))
+fn store(profile: &Profile, ledger: &Ledger) -> Result<Store<Box<dyn Engine>>> {
+    Ok(Store::new(profile.shared_store(NAME)?, ledger))
 }
 
 fn refuse_frozen(ledger: &Ledger) -> Result<()> {

@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 
 use alloy_primitives::Address;
 use application::{
-    Devnet, ErrorKind, LoadedProver, OPERATOR, Report, Result, StoreArgs, TimedProof, json,
+    Profile, ErrorKind, LoadedProver, OPERATOR, Report, Result, StoreArgs, TimedProof, json,
     milliseconds,
 };
 use ark_bn254::Fr;
@@ -34,25 +34,25 @@ pub(super) enum BatchProver {
 }
 
 impl BatchProver {
-    pub(super) fn load(devnet: &Devnet, batch_size: usize) -> Result<Self> {
+    pub(super) fn load(profile: &Profile, batch_size: usize) -> Result<Self> {
         match batch_size {
-            2 => devnet.load_prover().map(Self::Two),
-            _ => devnet.load_prover().map(Self::Sixteen),
+            2 => profile.load_prover().map(Self::Two),
+            _ => profile.load_prover().map(Self::Sixteen),
         }
     }
 
     /// Checks the key without loading it.
-    pub(super) fn check(devnet: &Devnet, batch_size: usize) -> Result<()> {
+    pub(super) fn check(profile: &Profile, batch_size: usize) -> Result<()> {
         match batch_size {
-            2 => devnet.check_key::<Batch<2>>(),
-            _ => devnet.check_key::<Batch<16>>(),
+            2 => profile.check_key::<Batch<2>>(),
+            _ => profile.check_key::<Batch<16>>(),
         }
     }
 
-    pub(super) fn verifier(&self, devnet: &mut Devnet) -> Result<Address> {
+    pub(super) fn verifier(&self, profile: &mut Profile) -> Result<Address> {
         match self {
-            Self::Two(prover) => devnet.verifier(prover),
-            Self::Sixteen(prover) => devnet.verifier(prover),
+            Self::Two(prover) => profile.verifier(prover),
+            Self::Sixteen(prover) => profile.verifier(prover),
         }
     }
 
@@ -76,14 +76,14 @@ struct Operator<'a> {
 /// Proves and submits batches until the process ends or the rollup is frozen. With `once`, returns
 /// when there is no work, or at an error.
 pub(super) fn operate(place: &StoreArgs, once: bool) -> Result<Report> {
-    let mut devnet = wait_for(place)?;
-    let first = ledger(&devnet)?;
+    let mut profile = wait_for(place)?;
+    let first = ledger(&profile)?;
     refuse_frozen(&first)?;
     print_to_stderr("Loading the key ...");
-    let prover = BatchProver::load(&devnet, first.batch_size)?;
-    prover.verifier(&mut devnet)?;
-    let reader = devnet.reader();
-    drop(devnet);
+    let prover = BatchProver::load(&profile, first.batch_size)?;
+    prover.verifier(&mut profile)?;
+    let reader = profile.reader();
+    drop(profile);
     print_to_stderr("The operator is running.");
 
     let mut operator = Operator {
@@ -128,8 +128,8 @@ fn pause_after(outcome: &Result<bool>, locked_for: Duration) -> Duration {
     }
 }
 
-/// Opens the devnet as soon as no other command uses it.
-fn wait_for(place: &StoreArgs) -> Result<Devnet> {
+/// Opens the profile as soon as no other command uses it.
+fn wait_for(place: &StoreArgs) -> Result<Profile> {
     loop {
         match place.open() {
             Err(error) if error.kind() == ErrorKind::InUse => {
@@ -142,23 +142,23 @@ fn wait_for(place: &StoreArgs) -> Result<Devnet> {
 
 impl Operator<'_> {
     /// Returns the next batch with the state that it is for, or `None` if there is no work.
-    fn find_work(&mut self, devnet: &Devnet) -> Result<Option<(Ledger, Steps)>> {
-        let ledger = ledger(devnet)?;
+    fn find_work(&mut self, profile: &Profile) -> Result<Option<(Ledger, Steps)>> {
+        let ledger = ledger(profile)?;
         refuse_frozen(&ledger)?;
         let is_quiet = self.stored_root == Some(ledger.root) && ledger.waiting().is_empty();
-        if is_quiet && !store(devnet, &ledger)?.has_transfers()? {
+        if is_quiet && !store(profile, &ledger)?.has_transfers()? {
             return Ok(None);
         }
-        let batch = next_batch(devnet, &ledger)?;
+        let batch = next_batch(profile, &ledger)?;
         self.stored_root = batch.is_none().then_some(ledger.root);
         Ok(batch.map(|batch| (ledger, batch)))
     }
 
     /// Proves and submits one batch. Returns false if there is no work.
     fn work(&mut self) -> Result<bool> {
-        let (devnet, began) = (wait_for(self.place)?, Instant::now());
-        let found = self.find_work(&devnet);
-        drop(devnet);
+        let (profile, began) = (wait_for(self.place)?, Instant::now());
+        let found = self.find_work(&profile);
+        drop(profile);
         self.locked_for = began.elapsed();
         let Some((ledger, batch)) = found? else {
             return Ok(false);
@@ -177,8 +177,8 @@ impl Operator<'_> {
 }
 
 /// Returns the next batch, or `None` if there is no work.
-pub(super) fn next_batch(devnet: &Devnet, ledger: &Ledger) -> Result<Option<Steps>> {
-    let mut plan = match store(devnet, ledger).and_then(|store| Ok(store.plan(ledger)?)) {
+pub(super) fn next_batch(profile: &Profile, ledger: &Ledger) -> Result<Option<Steps>> {
+    let mut plan = match store(profile, ledger).and_then(|store| Ok(store.plan(ledger)?)) {
         // Requests need only the chain. If they waited for the store, users could freeze the
         // rollup.
         Err(error) if !ledger.waiting().is_empty() => {
@@ -202,13 +202,13 @@ pub(super) fn next_batch(devnet: &Devnet, ledger: &Ledger) -> Result<Option<Step
 
 /// Sends a batch to the contract, and returns the gas.
 pub(super) fn submit(
-    devnet: &mut Devnet,
+    profile: &mut Profile,
     ledger: &Ledger,
     batch: &Steps,
     timed: &TimedProof,
 ) -> Result<u64> {
     let call = ledger.submit_call(batch, proof_argument(&timed.proof));
-    Ok(devnet.call(OPERATOR, ledger.contract, &call)?.gas)
+    Ok(profile.call(OPERATOR, ledger.contract, &call)?.gas)
 }
 
 #[cfg(test)]

@@ -3,10 +3,10 @@
 use std::fmt;
 
 use alloy_primitives::Address;
-use application::{Amount, Devnet, Result};
+use application::{Amount, Profile, Result};
 use serde::Serialize;
 use smart_contracts::abi::Rollup;
-use smart_contracts::chain::{Chain, Event};
+use smart_contracts::evm::{Evm, Event};
 
 use super::{store, user};
 use crate::ledger::Ledger;
@@ -38,11 +38,11 @@ struct BatchRow {
 }
 
 impl Overview {
-    pub(super) fn of(devnet: &Devnet, ledger: &Ledger) -> Result<Self> {
+    pub(super) fn of(profile: &Profile, ledger: &Ledger) -> Result<Self> {
         let state = ledger.state()?;
         let accounts = ledger.openings().filter_map(|(number, opening)| {
             let account = state.accounts().get(number).ok()?;
-            Some(user::owed(devnet, ledger, number).map(|owed| AccountRow {
+            Some(user::owed(profile, ledger, number).map(|owed| AccountRow {
                 account: number,
                 balance: Amount(if ledger.is_paid_out(opening) {
                     0
@@ -54,13 +54,13 @@ impl Overview {
             }))
         });
         let batches =
-            batch_gas(devnet.chain(), ledger)
+            batch_gas(profile.chain(), ledger)
                 .zip(&ledger.batches)
                 .map(|(gas, operations)| BatchRow {
                     gas,
                     operations: operations.iter().filter_map(describe).collect(),
                 });
-        let plan = store(devnet, ledger).and_then(|store| Ok(store.plan(ledger)?));
+        let plan = store(profile, ledger).and_then(|store| Ok(store.plan(ledger)?));
         Ok(Self {
             frozen: ledger.frozen,
             waiting_requests: ledger.waiting().len(),
@@ -76,7 +76,7 @@ impl Overview {
 }
 
 /// Returns the gas of each batch.
-pub(super) fn batch_gas(chain: &Chain, ledger: &Ledger) -> impl Iterator<Item = u64> {
+pub(super) fn batch_gas(chain: &Evm, ledger: &Ledger) -> impl Iterator<Item = u64> {
     let is_batch = |event: &&Event| event.decode::<Rollup::Batch>(ledger.contract).is_some();
     chain
         .events()

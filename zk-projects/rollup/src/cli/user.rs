@@ -4,7 +4,7 @@ use std::fmt;
 use std::str::FromStr;
 
 use alloy_primitives::{Address, U256};
-use application::{Amount, Devnet, Error, OPERATOR, Report, Result, json, parse_address};
+use application::{Amount, Profile, Error, OPERATOR, Report, Result, json, parse_address};
 use serde::Serialize;
 use smart_contracts::abi::Rollup::{self, Request};
 
@@ -70,23 +70,23 @@ impl Receiver {
 
 /// Creates ether for the wallet's owner on the local chain, and deposits it.
 pub(super) fn deposit(
-    devnet: &mut Devnet,
+    profile: &mut Profile,
     ledger: &Ledger,
     wallet: &Wallet,
     amount: Amount,
 ) -> Result<Report> {
     refuse_frozen(ledger)?;
     let (owner, value) = (wallet.owner(), U256::from(amount.0));
-    devnet.fund(owner, value);
+    profile.fund(owner, value);
     let gas = if let Ok((account, _)) = account(ledger, wallet) {
         let call = Rollup::depositCall { account };
-        devnet.submit(owner, ledger.contract, value, &call)?.gas
+        profile.submit(owner, ledger.contract, value, &call)?.gas
     } else {
         let key = wallet.public_key().map(smart_contracts::words::word);
         let call = Rollup::openCall { key };
-        devnet.submit(owner, ledger.contract, value, &call)?.gas
+        profile.submit(owner, ledger.contract, value, &call)?.gas
     };
-    let account = account(&Ledger::read(devnet.chain(), ledger.contract)?, wallet)?.0;
+    let account = account(&Ledger::read(profile.chain(), ledger.contract)?, wallet)?.0;
     Ok(Report::from_parts(
         format!(
             "Deposited {amount} ether to account {account} ({gas} gas). The next batch credits it."
@@ -98,19 +98,19 @@ pub(super) fn deposit(
 /// Signs a transfer, and stores it for the operator. Without `again`, refuses a copy of a pending
 /// transfer.
 pub(super) fn send(
-    devnet: &mut Devnet,
+    profile: &mut Profile,
     ledger: &Ledger,
     wallet: &Wallet,
     (receiver, amount): (Receiver, Amount),
     again: bool,
 ) -> Result<Report> {
     refuse_frozen(ledger)?;
-    let (from, store) = (account(ledger, wallet)?.0, store(devnet, ledger)?);
+    let (from, store) = (account(ledger, wallet)?.0, store(profile, ledger)?);
     let (to, plan) = (receiver.account(ledger)?, store.plan(ledger)?);
     let sender = check_transfer(ledger, &plan, [from, to], amount, again)
         .map_err(|problem| Error::new(format_args!("{problem}. Nothing was sent")))?;
     let transfer = wallet.sign([from, to], amount.0, sender.nonce, ledger.domain);
-    devnet.take_effect(|| store.add(&transfer))?;
+    profile.take_effect(|| store.add(&transfer))?;
     Ok(Report::from_parts(
         format!(
             "Signed {amount} ether from account {from} to account {to}. It is final when a batch contains it."
@@ -166,12 +166,12 @@ fn has_waiting_exit(ledger: &Ledger, account: u16) -> bool {
 }
 
 /// Returns the ether that has left an account, and waits in the contract for the owner.
-pub(super) fn owed(devnet: &Devnet, ledger: &Ledger, account: u16) -> Result<Amount> {
+pub(super) fn owed(profile: &Profile, ledger: &Ledger, account: u16) -> Result<Amount> {
     let call = Rollup::owedCall {
         account: U256::from(account),
     };
     Ok(Amount(
-        devnet
+        profile
             .chain()
             .view(OPERATOR, ledger.contract, &call)?
             .saturating_to(),
@@ -179,12 +179,12 @@ pub(super) fn owed(devnet: &Devnet, ledger: &Ledger, account: u16) -> Result<Amo
 }
 
 /// Collects the ether that has left the wallet's account.
-pub(super) fn withdraw(devnet: &mut Devnet, ledger: &Ledger, wallet: &Wallet) -> Result<Report> {
+pub(super) fn withdraw(profile: &mut Profile, ledger: &Ledger, wallet: &Wallet) -> Result<Report> {
     let (number, opening) = account(ledger, wallet)?;
-    let paid = owed(devnet, ledger, number)?;
+    let paid = owed(profile, ledger, number)?;
     if paid.0 > 0 {
         let opening = opening.clone();
-        devnet.call(
+        profile.call(
             wallet.owner(),
             ledger.contract,
             &Rollup::withdrawCall { opening },
@@ -231,11 +231,11 @@ impl fmt::Display for Exit {
 }
 
 /// Takes the next step of an exit. It never uses the operator's store.
-pub(super) fn exit(devnet: &mut Devnet, ledger: &Ledger, wallet: &Wallet) -> Result<Exit> {
+pub(super) fn exit(profile: &mut Profile, ledger: &Ledger, wallet: &Wallet) -> Result<Exit> {
     let (owner, (number, opening)) = (wallet.owner(), account(ledger, wallet)?);
     let (before, now) = (
-        devnet.chain().balance(owner),
-        devnet.chain().block().timestamp,
+        profile.chain().balance(owner),
+        profile.chain().block().timestamp,
     );
     let has_asked = has_waiting_exit(ledger, number);
     // An account that transfers have emptied needs an exit too, because only that cancels its other
@@ -246,37 +246,37 @@ pub(super) fn exit(devnet: &mut Devnet, ledger: &Ledger, wallet: &Wallet) -> Res
     let mut exit = Exit::default();
     if ledger.frozen || (has_asked && deadline <= now) {
         exit.frozen = true;
-        exit.escape_gas = leave_frozen(devnet, ledger, opening)?;
+        exit.escape_gas = leave_frozen(profile, ledger, opening)?;
     } else {
-        withdraw(devnet, ledger, wallet)?;
+        withdraw(profile, ledger, wallet)?;
         if needs_exit && !has_asked {
             let opening = opening.clone();
-            devnet.call(owner, ledger.contract, &Rollup::requestExitCall { opening })?;
+            profile.call(owner, ledger.contract, &Rollup::requestExitCall { opening })?;
         }
         exit.seconds_left = (needs_exit || has_asked).then(|| deadline.saturating_sub(now));
     }
-    exit.paid = Amount((devnet.chain().balance(owner) - before).saturating_to());
+    exit.paid = Amount((profile.chain().balance(owner) - before).saturating_to());
     Ok(exit)
 }
 
 /// Freezes the rollup unless it is frozen, and takes out the account's balance and the owner's
 /// waiting deposits. Returns the gas of `escape`.
-fn leave_frozen(devnet: &mut Devnet, ledger: &Ledger, opening: &Request) -> Result<Option<u64>> {
+fn leave_frozen(profile: &mut Profile, ledger: &Ledger, opening: &Request) -> Result<Option<u64>> {
     let (owner, contract) = (opening.sender, ledger.contract);
     if let (false, Some(oldest)) = (ledger.frozen, ledger.waiting().first()) {
         let oldest = oldest.clone();
-        devnet.call(owner, contract, &Rollup::freezeCall { oldest })?;
+        profile.call(owner, contract, &Rollup::freezeCall { oldest })?;
     }
     for request in ledger.waiting() {
         let is_deposit = Operation::from_word(request.operation).amount > 0;
         if is_deposit && request.sender == owner && !ledger.is_paid_out(request) {
             let request = request.clone();
-            devnet.call(owner, contract, &Rollup::refundCall { request })?;
+            profile.call(owner, contract, &Rollup::refundCall { request })?;
         }
     }
     match escape_call(&ledger.state()?, opening) {
         Some(call) if !ledger.is_paid_out(opening) => {
-            Ok(Some(devnet.call(owner, contract, &call)?.gas))
+            Ok(Some(profile.call(owner, contract, &call)?.gas))
         }
         _ => Ok(None),
     }

@@ -17,7 +17,7 @@ use rollup::ledger::{Ledger, escape_call};
 use rollup::operation::{Operation, Order};
 use rollup::statement::Steps;
 use smart_contracts::abi::Rollup::{self, Request};
-use smart_contracts::chain::{CallError, Chain, assert_reverts};
+use smart_contracts::evm::{CallError, Evm, assert_reverts};
 use smart_contracts::contracts::ROLLUP;
 use smart_contracts::words::{number, word};
 use testkit::contract::{ALICE as OPERATOR, ContractFixture, assert_gas, create, is_rejected};
@@ -68,7 +68,7 @@ impl R1csCircuit for AnyWords {
 /// yet.
 #[derive(Clone)]
 pub(crate) struct Scene {
-    chain: Chain,
+    chain: Evm,
     contract: Address,
 }
 

@@ -17,7 +17,7 @@ use halo2_axiom::poly::commitment::ParamsProver;
 use proof::key::Origin;
 use serde_json::{Value, json};
 use smart_contracts::abi::IVerifier;
-use smart_contracts::chain::{Block, CallError, Chain};
+use smart_contracts::evm::{Block, CallError, Evm};
 use smart_contracts::words::word;
 use snark_verifier::loader::evm::EvmLoader;
 use snark_verifier::pcs::kzg::{Bdfg21, KzgAs};
@@ -166,7 +166,7 @@ pub fn compile(compiler: &str, source: &str) -> Result<Vec<u8>> {
 #[derive(Debug)]
 pub struct Deployed {
     /// The chain, which contains only this contract at first.
-    pub chain: Chain,
+    pub chain: Evm,
     /// Address of the contract.
     pub address: Address,
 }
@@ -179,7 +179,7 @@ impl Deployed {
             number: 1,
             timestamp: 1,
         };
-        let mut chain = Chain::new(1, block);
+        let mut chain = Evm::new(1, block);
         let receipt = chain.deploy(SENDER, creation_code, &[]);
         let address = receipt.context("cannot deploy the contract")?.created;
         Ok(Self { chain, address })

@@ -12,7 +12,7 @@ use smart_contracts::abi::ShieldedToken::{
     AlreadySpent, NotesCreated, Spent, TokensMoved, Transaction, TransferFailed, UnknownRoot,
     depositCall, isSpentCall, transactCall,
 };
-use smart_contracts::chain::{CallError, Chain, assert_reverts};
+use smart_contracts::evm::{CallError, Evm, assert_reverts};
 use smart_contracts::contracts;
 use smart_contracts::words::word;
 use storage::MemoryEngine;
@@ -22,7 +22,7 @@ use token_transfer::{JoinSplit, Keys, Pool, PreparedTransfer, TransferRequest, W
 static FIXTURE: LazyLock<ContractFixture<JoinSplit>> = LazyLock::new(ContractFixture::create);
 
 struct Scene {
-    chain: Chain,
+    chain: Evm,
     contract: Address,
     token: Address,
     ann: Wallet<MemoryEngine>,

@@ -1,6 +1,6 @@
 //! The demo: three voters, and two of three trustees.
 
-use application::{DemoReport, Devnet, Result, abbreviate};
+use application::{DemoReport, Profile, Result, abbreviate};
 use ark_std::rand::rngs::OsRng;
 use gadgets::identity::Identity;
 use smart_contracts::words::number;
@@ -11,7 +11,7 @@ use crate::trustee::TrusteeKey;
 const YES: usize = 0;
 const NO: usize = 1;
 
-pub(super) fn run(devnet: &mut Devnet) -> Result<DemoReport> {
+pub(super) fn run(profile: &mut Profile) -> Result<DemoReport> {
     let voters = [(); 3].map(|()| Identity::random(&mut OsRng));
     let trustees = [(); 3].map(|()| TrusteeKey::random(&mut OsRng));
     let plan = Plan {
@@ -22,7 +22,7 @@ pub(super) fn run(devnet: &mut Devnet) -> Result<DemoReport> {
         threshold: 2,
         duration: 1_200,
     };
-    let mut election = Election::deploy(devnet, "demo", &plan)?;
+    let mut election = Election::deploy(profile, "demo", &plan)?;
     trustees.iter().try_for_each(|key| election.join(key))?;
     trustees.iter().try_for_each(|key| election.confirm(key))?;
     let mut cast = |voter: usize, choice| -> Result<_> {

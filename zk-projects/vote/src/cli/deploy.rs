@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
-use application::{Devnet, Error, Report, Result, parse_duration, read_secret, write_secret};
+use application::{Profile, Error, Report, Result, parse_duration, read_secret, write_secret};
 use ark_bn254::Fr;
 use ark_ff::AdditiveGroup;
 use ark_std::rand::rngs::OsRng;
@@ -75,8 +75,8 @@ impl Deploy {
                 .as_ref()
                 .map_or(self.trustees.unwrap_or_default().into(), Vec::len),
         )?;
-        self.vote.place.run(|devnet| {
-            let existing = election::locate(devnet.chain(), &self.vote.name).ok();
+        self.vote.place.run(|profile| {
+            let existing = election::locate(profile.chain(), &self.vote.name).ok();
             let opened = existing
                 .map(|(_, vote)| vote)
                 .filter(|vote| vote.end.is_some());
@@ -84,7 +84,7 @@ impl Deploy {
                 (Some(listed), _) => (Vec::new(), listed),
                 (None, Some(vote)) => (Vec::new(), vote.record.trustees),
                 (None, None) => {
-                    let keys = self.create_trustees(devnet)?;
+                    let keys = self.create_trustees(profile)?;
                     let public = keys.iter().map(TrusteeKey::encryption_key).collect();
                     (keys, public)
                 }
@@ -98,7 +98,7 @@ impl Deploy {
                 threshold: self.threshold.unwrap_or(majority),
                 duration: self.until,
             };
-            let mut election = Election::deploy(devnet, &self.vote.name, &plan)?;
+            let mut election = Election::deploy(profile, &self.vote.name, &plan)?;
             own_keys.iter().try_for_each(|key| election.join(key))?;
             own_keys.iter().try_for_each(|key| election.confirm(key))?;
             Report::new(&Status::of(&election))
@@ -128,11 +128,11 @@ impl Deploy {
 
     /// Creates the trustees' key files. Keeps those of an interrupted command, but refuses those of
     /// another vote.
-    fn create_trustees(&self, devnet: &Devnet) -> Result<Vec<TrusteeKey>> {
-        let own = election::locate(devnet.chain(), &self.vote.name)
+    fn create_trustees(&self, profile: &Profile) -> Result<Vec<TrusteeKey>> {
+        let own = election::locate(profile.chain(), &self.vote.name)
             .ok()
             .map(|(address, _)| address);
-        let others = devnet
+        let others = profile
             .chain()
             .events()
             .iter()

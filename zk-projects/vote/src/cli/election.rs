@@ -1,10 +1,10 @@
-//! One vote on the devnet. The chain has all its data, except for the tree of voters, which is in a
+//! One vote on the profile. The chain has all its data, except for the tree of voters, which is in a
 //! file.
 
 use alloy_primitives::Address;
 use alloy_sol_types::{SolCall, SolValue};
 use application::{
-    Devnet, DevnetReader, Error, LoadedProver, OPERATOR, Result, TimedProof, created_from,
+    Profile, ProfileReader, Error, LoadedProver, OPERATOR, Result, TimedProof, created_from,
 };
 use ark_bn254::Fr;
 use ark_std::rand::rngs::OsRng;
@@ -14,7 +14,7 @@ use proof::circuit::R1csCircuit;
 use proof::payload::Payload;
 use proof::verify::Verifier;
 use smart_contracts::abi::Vote;
-use smart_contracts::chain::Chain;
+use smart_contracts::evm::Evm;
 use smart_contracts::contracts::VOTE;
 use smart_contracts::words::{number, word};
 
@@ -44,7 +44,7 @@ pub(super) struct Plan {
 }
 
 pub(super) struct Election<'d> {
-    devnet: &'d mut Devnet,
+    profile: &'d mut Profile,
     address: Address,
     pub(super) published: Published,
     ballot_prover: Option<LoadedProver<Ballot>>,
@@ -52,7 +52,7 @@ pub(super) struct Election<'d> {
 }
 
 /// Returns the contract and the state of the vote `name`.
-pub(super) fn locate(chain: &Chain, name: &str) -> Result<(Address, Published)> {
+pub(super) fn locate(chain: &Evm, name: &str) -> Result<(Address, Published)> {
     let address = chain.named(&contract_name(name));
     let found = address.and_then(|address| Some((address, Published::read(chain, address)?)));
     found.ok_or_else(|| {
@@ -66,8 +66,8 @@ pub(super) fn locate(chain: &Chain, name: &str) -> Result<(Address, Published)> 
 /// that `deploy` uses. Otherwise the organiser could refuse all ballots but one, and read this one
 /// in the result.
 pub(super) fn check_genuine(
-    reader: &DevnetReader,
-    chain: &Chain,
+    reader: &ProfileReader,
+    chain: &Evm,
     name: &str,
     setup: &Vote::Setup,
 ) -> Result<()> {
@@ -111,20 +111,20 @@ fn contract_name(name: &str) -> String {
 
 /// Returns the prover in `slot`. Loads it first if the slot is empty.
 fn prover<'s, S: R1csCircuit>(
-    devnet: &mut Devnet,
+    profile: &mut Profile,
     slot: &'s mut Option<LoadedProver<S>>,
 ) -> Result<&'s LoadedProver<S>> {
-    let loaded = slot.take().map_or_else(|| devnet.load_prover(), Ok)?;
-    devnet.verifier(&loaded)?;
+    let loaded = slot.take().map_or_else(|| profile.load_prover(), Ok)?;
+    profile.verifier(&loaded)?;
     Ok(slot.insert(loaded))
 }
 
 impl<'d> Election<'d> {
-    pub(super) fn find(devnet: &'d mut Devnet, name: &str) -> Result<Self> {
-        let (address, published) = locate(devnet.chain(), name)?;
-        check_genuine(&devnet.reader(), devnet.chain(), name, &published.setup)?;
+    pub(super) fn find(profile: &'d mut Profile, name: &str) -> Result<Self> {
+        let (address, published) = locate(profile.chain(), name)?;
+        check_genuine(&profile.reader(), profile.chain(), name, &published.setup)?;
         Ok(Self {
-            devnet,
+            profile,
             address,
             published,
             ballot_prover: None,
@@ -134,7 +134,7 @@ impl<'d> Election<'d> {
 
     /// Stores the tree of voters, and deploys the contract. If the same vote exists, only stores
     /// the tree again.
-    pub(super) fn deploy(devnet: &'d mut Devnet, name: &str, plan: &Plan) -> Result<Self> {
+    pub(super) fn deploy(profile: &'d mut Profile, name: &str, plan: &Plan) -> Result<Self> {
         let (tree, keys) = (tree_of(&plan.leaves)?, &plan.trustees);
         let setup = Vote::Setup {
             question: plan.question.clone(),
@@ -146,15 +146,15 @@ impl<'d> Election<'d> {
             trustees: keys.iter().copied().map(account_of).collect(),
             encryptionKeys: keys.iter().map(|key| key.map(word)).collect(),
         };
-        devnet.write_file(FOLDER, &tree.root().to_string(), &tree.to_bytes())?;
-        let (ballots, trustees) = (devnet.load_prover()?, devnet.load_prover()?);
-        if devnet.chain().named(&contract_name(name)).is_none() {
+        profile.write_file(FOLDER, &tree.root().to_string(), &tree.to_bytes())?;
+        let (ballots, trustees) = (profile.load_prover()?, profile.load_prover()?);
+        if profile.chain().named(&contract_name(name)).is_none() {
             let arguments = (
-                devnet.verifier(&ballots)?,
-                devnet.verifier(&trustees)?,
+                profile.verifier(&ballots)?,
+                profile.verifier(&trustees)?,
                 setup.clone(),
             );
-            devnet.deploy(
+            profile.deploy(
                 &contract_name(name),
                 &VOTE.creation_code(),
                 &arguments.abi_encode_params(),
@@ -163,7 +163,7 @@ impl<'d> Election<'d> {
         let election = Self {
             ballot_prover: Some(ballots),
             trustee_prover: Some(trustees),
-            ..Self::find(devnet, name)?
+            ..Self::find(profile, name)?
         };
         if election.published.setup == setup {
             Ok(election)
@@ -181,11 +181,11 @@ impl<'d> Election<'d> {
 
     /// Returns the chain's time in seconds since 1970.
     pub(super) fn now(&self) -> u64 {
-        self.devnet.chain().block().timestamp
+        self.profile.chain().block().timestamp
     }
 
     fn ballot_prover(&mut self) -> Result<&LoadedProver<Ballot>> {
-        prover(self.devnet, &mut self.ballot_prover)
+        prover(self.profile, &mut self.ballot_prover)
     }
 
     /// Publishes a trustee's polynomial, unless it is published.
@@ -193,7 +193,7 @@ impl<'d> Election<'d> {
         if self.step_of(key)? < Step::Join as u8 {
             let (dealing, private) = key.deal(&self.published.record.committee())?;
             let public = Payload::of(&private.words());
-            let timed = prover(self.devnet, &mut self.trustee_prover)?.prove(&public, &private)?;
+            let timed = prover(self.profile, &mut self.trustee_prover)?.prove(&public, &private)?;
             let call = join_call(&dealing, public, &timed.proof);
             self.send(account_of(key.encryption_key()), &call)?;
         }
@@ -222,7 +222,7 @@ impl<'d> Election<'d> {
         }
         let rules = self.audit_key()?;
         let bytes = self
-            .devnet
+            .profile
             .reader()
             .file(FOLDER, &rules.root.to_string())
             .unwrap_or_default();
@@ -261,8 +261,8 @@ impl<'d> Election<'d> {
     /// does not show the voter.
     pub(super) fn cast(&mut self, call: &Vote::castCall) -> Result<u64> {
         // Without this key, the trustees could not decrypt the total.
-        self.devnet.check_key::<Decryption>()?;
-        let gas = self.devnet.send(self.address, call)?;
+        self.profile.check_key::<Decryption>()?;
+        let gas = self.profile.send(self.address, call)?;
         self.refresh();
         Ok(gas)
     }
@@ -305,7 +305,7 @@ impl<'d> Election<'d> {
         let private =
             decryption::Private::new(context, self.published.record.totals()?[0], *secret);
         let public = Payload::of(&private.words());
-        let timed = prover(self.devnet, &mut self.trustee_prover)?.prove(&public, &private)?;
+        let timed = prover(self.profile, &mut self.trustee_prover)?.prove(&public, &private)?;
         let call = share_call(&private, &timed.proof);
         self.send(account_of(key.encryption_key()), &call)
     }
@@ -325,13 +325,13 @@ impl<'d> Election<'d> {
     }
 
     fn audit_key(&self) -> Result<ballot::Rules> {
-        let trustees = self.devnet.reader().verifier::<Decryption>()?;
+        let trustees = self.profile.reader().verifier::<Decryption>()?;
         Ok(self.published.record.audit_key(&trustees)?)
     }
 
     /// Checks the key and the ballots so far. This does not rely on the verifiers on the chain.
     pub(super) fn audit_ballots(&self) -> Result<()> {
-        let (reader, record) = (self.devnet.reader(), &self.published.record);
+        let (reader, record) = (self.profile.reader(), &self.published.record);
         if record.ballots.len() > MANY_BALLOTS {
             command_line::print_to_stderr(format_args!(
                 "Verifying {} ballots ...",
@@ -353,7 +353,7 @@ impl<'d> Election<'d> {
             ));
         }
         let ballots = self.ballot_prover()?.verifier().clone();
-        let trustees = prover(self.devnet, &mut self.trustee_prover)?
+        let trustees = prover(self.profile, &mut self.trustee_prover)?
             .verifier()
             .clone();
         self.published.record.audit(&ballots, &trustees)?;
@@ -377,7 +377,7 @@ impl<'d> Election<'d> {
     fn step_of(&self, key: &TrusteeKey) -> Result<u8> {
         let call = Vote::trusteesCall(account_of(key.encryption_key()));
         Ok(self
-            .devnet
+            .profile
             .chain()
             .view(OPERATOR, self.address, &call)?
             .step)
@@ -385,13 +385,13 @@ impl<'d> Election<'d> {
 
     /// Sends a transaction that the command may repeat, and reads the new state.
     fn send(&mut self, from: Address, call: &impl SolCall) -> Result<()> {
-        self.devnet.call(from, self.address, call)?;
+        self.profile.call(from, self.address, call)?;
         self.refresh();
         Ok(())
     }
 
     fn refresh(&mut self) {
         self.published =
-            Published::read(self.devnet.chain(), self.address).expect("the contract is a vote");
+            Published::read(self.profile.chain(), self.address).expect("the contract is a vote");
     }
 }

@@ -12,7 +12,7 @@ use std::io::Write;
 use std::path::{Path, PathBuf};
 
 use application::{
-    Application, DemoReport, Devnet, DevnetArgs, Error, Report, Result, ask_secret, json,
+    Application, DemoReport, Profile, ProfileArgs, Error, Report, Result, ask_secret, json,
     read_secret,
 };
 use clap::{ArgMatches, Args, CommandFactory, FromArgMatches, Parser};
@@ -110,7 +110,7 @@ enum Command {
 #[derive(Debug, Args)]
 struct VoteArgs {
     #[command(flatten)]
-    place: DevnetArgs,
+    place: ProfileArgs,
     /// Name of the vote. A directory can have several votes
     #[arg(long = "vote", value_name = "NAME", default_value = "first")]
     name: String,
@@ -190,15 +190,15 @@ impl Application for App {
         }
     }
 
-    fn demo(&self, devnet: &mut Devnet, _: &Path) -> Result<DemoReport> {
-        demo::run(devnet)
+    fn demo(&self, profile: &mut Profile, _: &Path) -> Result<DemoReport> {
+        demo::run(profile)
     }
 }
 
 impl VoteArgs {
     fn run(&self, command: impl FnOnce(&mut Election<'_>) -> Result<Report>) -> Result<Report> {
         self.place
-            .run(|devnet| command(&mut Election::find(devnet, &self.name)?))
+            .run(|profile| command(&mut Election::find(profile, &self.name)?))
     }
 }
 

@@ -13,7 +13,7 @@ use gadgets::identity::Identity;
 use gadgets::merkle::Tree;
 use proof::payload::Payload;
 use smart_contracts::abi::Vote;
-use smart_contracts::chain::{CallError, Chain, assert_reverts};
+use smart_contracts::evm::{CallError, Evm, assert_reverts};
 use smart_contracts::contracts::VOTE;
 use smart_contracts::words::{number, word};
 use testkit::contract::{ALICE, ContractFixture, assert_gas, is_rejected};
@@ -36,7 +36,7 @@ const CHOICES: [usize; 3] = [2, 8, 1];
 /// A vote at one stage.
 #[derive(Clone)]
 struct Scene {
-    chain: Chain,
+    chain: Evm,
     contract: Address,
 }
 

@@ -84,7 +84,7 @@ pub(super) fn run(arguments: &Arguments, output: Output) -> Result<Outcome, CliE
         ))
         .into());
     }
-    let mut files = vec![(".gitignore", "/target\n/zk-devnet\n*.secret\n".to_owned())];
+    let mut files = vec![(".gitignore", "/target\n/zk-profile\n*.secret\n".to_owned())];
     for file in TEMPLATE_FILES {
         let text = read(Path::new(TEMPLATE).join(file))?
             .replace("../../smart-contracts/out", "out")

@@ -4,7 +4,7 @@ use std::path::{Path, PathBuf};
 
 use alloy_primitives::{Address, U256};
 use application::{
-    Amount, Application, DemoReport, Devnet, DevnetArgs, Error, LoadedProver, OPERATOR, Report,
+    Amount, Application, DemoReport, Profile, ProfileArgs, Error, LoadedProver, OPERATOR, Report,
     Result, TimedProof, abbreviate, json, parse_address, read_secret_text,
 };
 use ark_bn254::Fr;
@@ -31,11 +31,11 @@ const REWARD: u128 = Amount::whole(1).0;
 #[command(name = "my-statement")]
 enum Command {
     /// Create a development key, and deploy the contract. The first use does this too
-    Deploy(DevnetArgs),
+    Deploy(ProfileArgs),
     /// Create a secret, and offer one ether for it
     Offer {
         #[command(flatten)]
-        place: DevnetArgs,
+        place: ProfileArgs,
         /// File to create for the secret; only you can read it
         #[arg(long, value_name = "FILE")]
         secret: PathBuf,
@@ -43,7 +43,7 @@ enum Command {
     /// Prove that you know a secret, and get its reward
     Claim {
         #[command(flatten)]
-        place: DevnetArgs,
+        place: ProfileArgs,
         /// File with the secret
         #[arg(long, value_name = "FILE")]
         secret: PathBuf,
@@ -69,21 +69,21 @@ impl Application for App {
     fn run(&self, arguments: &ArgMatches) -> Result<Report> {
         match Command::from_arg_matches(arguments)? {
             Command::Deploy(place) => {
-                place.run(|devnet| Ok(Report::deployed(Contract::open(devnet)?.address)))
+                place.run(|profile| Ok(Report::deployed(Contract::open(profile)?.address)))
             }
             Command::Offer { place, secret } => {
-                place.run(|devnet| Ok(report("Offered", Contract::open(devnet)?.offer(&secret)?)))
+                place.run(|profile| Ok(report("Offered", Contract::open(profile)?.offer(&secret)?)))
             }
-            Command::Claim { place, secret, to } => place.run(|devnet| {
-                let mut contract = Contract::open(devnet)?;
+            Command::Claim { place, secret, to } => place.run(|profile| {
+                let mut contract = Contract::open(profile)?;
                 let proved = contract.prove(&secret, to)?;
                 Ok(report("Claimed", contract.claim(&proved, to)?))
             }),
         }
     }
 
-    fn demo(&self, devnet: &mut Devnet, directory: &Path) -> Result<DemoReport> {
-        let mut contract = Contract::open(devnet)?;
+    fn demo(&self, profile: &mut Profile, directory: &Path) -> Result<DemoReport> {
+        let mut contract = Contract::open(profile)?;
         let (secret, to) = (directory.join("secret"), Address::repeat_byte(0xb0));
         contract.offer(&secret)?;
         let proved = contract.prove(&secret, to)?;
@@ -99,7 +99,7 @@ impl Application for App {
 
 /// The deployed contract, with the key for its proofs.
 pub(super) struct Contract<'d> {
-    devnet: &'d mut Devnet,
+    profile: &'d mut Profile,
     prover: LoadedProver<Preimage>,
     address: Address,
 }
@@ -107,12 +107,12 @@ pub(super) struct Contract<'d> {
 impl<'d> Contract<'d> {
     /// Opens the contract. The first call creates an insecure key, and deploys its verifier and the
     /// contract.
-    pub(super) fn open(devnet: &'d mut Devnet) -> Result<Self> {
-        let prover = devnet.load_prover()?;
-        let verifier = devnet.verifier(&prover)?;
-        let address = devnet.contract("bounty", CONTRACT, &(verifier,))?;
+    pub(super) fn open(profile: &'d mut Profile) -> Result<Self> {
+        let prover = profile.load_prover()?;
+        let verifier = profile.verifier(&prover)?;
+        let address = profile.contract("bounty", CONTRACT, &(verifier,))?;
         Ok(Self {
-            devnet,
+            profile,
             prover,
             address,
         })
@@ -127,7 +127,7 @@ impl<'d> Contract<'d> {
             hash: word(hash(&[*secret])),
         };
         let receipt = self
-            .devnet
+            .profile
             .submit(OPERATOR, self.address, U256::from(REWARD), &call)?;
         Ok(receipt.gas)
     }
@@ -141,7 +141,7 @@ impl<'d> Contract<'d> {
             hash: hash(&[private.secret]),
             // The same values in the same order as in the contract.
             context: context::hash(&[
-                abi_encode_uint(self.devnet.chain().chain_id().into()),
+                abi_encode_uint(self.profile.chain().chain_id().into()),
                 abi_encode_address(self.address.into_array()),
                 abi_encode_address(recipient.into_array()),
             ]),
@@ -155,6 +155,6 @@ impl<'d> Contract<'d> {
             hash: word(proved.public[0]),
             recipient,
         };
-        self.devnet.send(self.address, &call)
+        self.profile.send(self.address, &call)
     }
 }

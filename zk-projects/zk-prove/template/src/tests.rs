@@ -1,7 +1,7 @@
 //! Tests that try to cheat with the circuit and with the contract.
 
 use alloy_primitives::Address;
-use application::{Amount, CheckedKeyCache, Devnet, ErrorKind};
+use application::{Amount, CheckedKeyCache, Profile, ErrorKind};
 
 use super::APPLICATIONS;
 use super::cli::Contract;
@@ -23,8 +23,8 @@ fn every_changed_private_input_is_refused() {
 #[test]
 fn contract_accepts_the_proof_and_refuses_the_attacks() {
     let directory = tempfile::tempdir().unwrap();
-    let mut devnet = Devnet::open(directory.path(), CheckedKeyCache::disabled(), None).unwrap();
-    let mut contract = Contract::open(&mut devnet).unwrap();
+    let mut profile = Profile::open(directory.path(), CheckedKeyCache::disabled(), None).unwrap();
+    let mut contract = Contract::open(&mut profile).unwrap();
     let secret = directory.path().join("secret");
     let [ann, thief] = [0xb0, 0xee].map(Address::repeat_byte);
     contract.offer(&secret).unwrap();
@@ -33,13 +33,13 @@ fn contract_accepts_the_proof_and_refuses_the_attacks() {
     assert_eq!(claim(thief), Err(ErrorKind::Rejected), "a copied proof");
     claim(ann).unwrap();
     assert_eq!(claim(ann), Err(ErrorKind::Rejected), "a second claim");
-    assert_eq!(devnet.chain().balance(ann).to::<u128>(), Amount::whole(1).0);
+    assert_eq!(profile.chain().balance(ann).to::<u128>(), Amount::whole(1).0);
 }
 
 #[test]
 fn demo_runs() {
     let directory = tempfile::tempdir().unwrap();
-    let mut devnet = Devnet::open(directory.path(), CheckedKeyCache::disabled(), None).unwrap();
+    let mut profile = Profile::open(directory.path(), CheckedKeyCache::disabled(), None).unwrap();
     let application = APPLICATIONS[0].0;
-    application.demo(&mut devnet, directory.path()).unwrap();
+    application.demo(&mut profile, directory.path()).unwrap();
 }

@@ -3,7 +3,7 @@
 #![allow(clippy::unwrap_used, reason = "every function here is part of a test")]
 
 mod circom;
-mod devnet;
+mod profile;
 mod new;
 mod noir;
 mod pages;
@@ -130,7 +130,7 @@ fn usage_errors_suggest_a_fix() {
 fn fails_to_save(directory: &Path, command: &str) {
     // The program writes the chain to a new file with this name, and then renames the file. A
     // directory with the same name makes this fail.
-    let obstacle = directory.join("zk-devnet/chain.json.new");
+    let obstacle = directory.join("zk-profile/chain.json.new");
     fs::create_dir(&obstacle).unwrap();
     ends_with(1, directory, command);
     fs::remove_dir(&obstacle).unwrap();
@@ -156,7 +156,7 @@ fn directory_used_by_another_process_is_refused() {
     let place = TempDir::new().unwrap();
     let at = place.path();
     done(at, "password deploy");
-    let lock = fs::File::open(at.join("zk-devnet")).unwrap();
+    let lock = fs::File::open(at.join("zk-profile")).unwrap();
     lock.lock().unwrap();
     let said = ends_with(1, at, "token mint --wallet alice 1");
     assert!(said.contains("in use"), "{said}");

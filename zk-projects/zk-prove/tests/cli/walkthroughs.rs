@@ -135,7 +135,7 @@ const ROLLUP_REFUSALS: &str = "
     refused 'already waiting' $ann $ben 1
     refused 'at most 2 ' $ann $ben 3
     refused 'at most 2.5' zk-prove rollup send --wallet ben.wallet --to outside 3
-    mv zk-devnet/keys lost-keys
+    mv zk-profile/keys lost-keys
     refused 'restore the key' zk-prove rollup deposit --wallet ann.wallet 5
     zk-prove rollup exit --wallet ann.wallet
     refused 'exit is waiting' $ann $ben 2

@@ -8,7 +8,7 @@ use serde::Serialize;
 use serde_json::{Value, json};
 use zeroize::Zeroizing;
 
-use crate::{DemoReport, Devnet, Result, TimedProof, files, milliseconds};
+use crate::{DemoReport, Profile, Result, TimedProof, files, milliseconds};
 
 /// The commands of an application.
 pub trait Application: Sync {
@@ -32,13 +32,13 @@ pub trait Application: Sync {
         Ok(())
     }
 
-    /// Runs the application from key to contract on a new devnet. `directory` is
+    /// Runs the application from key to contract on a new profile. `directory` is
     /// for temporary files.
     ///
     /// # Errors
     ///
     /// If a step fails.
-    fn demo(&self, devnet: &mut Devnet, directory: &Path) -> Result<DemoReport>;
+    fn demo(&self, profile: &mut Profile, directory: &Path) -> Result<DemoReport>;
 }
 
 /// The result of a command, ready to print. Wiped when dropped, because it may be the input of a

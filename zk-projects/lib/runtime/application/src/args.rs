@@ -13,48 +13,48 @@ use program::CheckedKeyCache;
 use rustix::fs::Mode;
 use storage_tikv::Location;
 
-use crate::{Devnet, DevnetReader, Report, Result};
+use crate::{Profile, ProfileReader, Report, Result};
 
 /// The directory with an application's local EVM.
 #[derive(Debug, Clone, Args)]
-pub struct DevnetArgs {
+pub struct ProfileArgs {
     /// Directory with the local EVM, the keys and the applications' data; created if it does not
     /// exist, and closed to other users
-    #[arg(long, value_name = "DIR", default_value = "zk-devnet")]
+    #[arg(long, value_name = "DIR", default_value = "zk-profile")]
     dir: PathBuf,
 }
 
-impl DevnetArgs {
-    /// Opens the devnet, and runs `command` on it. An error after [`Devnet::submit`] has the kind
+impl ProfileArgs {
+    /// Opens the profile, and runs `command` on it. An error after [`Profile::submit`] has the kind
     /// [`crate::ErrorKind::TookEffect`].
     ///
     /// # Errors
     ///
-    /// If the devnet cannot be opened, or `command` fails.
-    pub fn run(&self, command: impl FnOnce(&mut Devnet) -> Result<Report>) -> Result<Report> {
+    /// If the profile cannot be opened, or `command` fails.
+    pub fn run(&self, command: impl FnOnce(&mut Profile) -> Result<Report>) -> Result<Report> {
         self.open(None)?.run(command)
     }
 
-    /// Returns a reader of the devnet, which does not lock the directory.
+    /// Returns a reader of the profile, which does not lock the directory.
     ///
     /// # Errors
     ///
     /// If the directory has no chain, or another user could change it.
-    pub fn reader(&self) -> Result<DevnetReader> {
-        DevnetReader::open(&self.dir)
+    pub fn reader(&self) -> Result<ProfileReader> {
+        ProfileReader::open(&self.dir)
     }
 
-    /// Opens the devnet. From now on, the process creates only files that other users cannot
+    /// Opens the profile. From now on, the process creates only files that other users cannot
     /// access.
-    fn open(&self, store: Option<Location>) -> Result<Devnet> {
+    fn open(&self, store: Option<Location>) -> Result<Profile> {
         rustix::process::umask(Mode::RWXG | Mode::RWXO);
-        let devnet = Devnet::open(&self.dir, checked_keys(), store)?;
-        if crate::is_ahead(devnet.chain(), crate::now()) {
+        let profile = Profile::open(&self.dir, checked_keys(), store)?;
+        if crate::is_ahead(profile.chain(), crate::now()) {
             static WARNING: Once = Once::new();
             let text = "WARNING: the chain's time is ahead of this machine's clock. It stands still until the clock catches up, so deadlines on the chain do not pass.";
             WARNING.call_once(|| command_line::print_to_stderr(text));
         }
-        Ok(devnet)
+        Ok(profile)
     }
 }
 
@@ -62,7 +62,7 @@ impl DevnetArgs {
 #[derive(Debug, Clone, Args)]
 pub struct StoreArgs {
     #[command(flatten)]
-    place: DevnetArgs,
+    place: ProfileArgs,
     /// Store for Merkle trees, the salts and commitments of passwords, and a rollup's accounts and
     /// transfers: a directory that you own, or a cluster such as tikv://127.0.0.1:2379/mine.
     /// Existing data is copied, and the choice is remembered. Chain, keys and wallets stay in
@@ -73,22 +73,22 @@ pub struct StoreArgs {
 }
 
 impl StoreArgs {
-    /// Opens the devnet, and runs `command` on it. See [`DevnetArgs::run`].
+    /// Opens the profile, and runs `command` on it. See [`ProfileArgs::run`].
     ///
     /// # Errors
     ///
-    /// If the devnet cannot be opened, or `command` fails.
-    pub fn run(&self, command: impl FnOnce(&mut Devnet) -> Result<Report>) -> Result<Report> {
+    /// If the profile cannot be opened, or `command` fails.
+    pub fn run(&self, command: impl FnOnce(&mut Profile) -> Result<Report>) -> Result<Report> {
         self.open()?.run(command)
     }
 
-    /// Opens the devnet for one step of a program that keeps running. Other commands wait until the
-    /// devnet is dropped.
+    /// Opens the profile for one step of a program that keeps running. Other commands wait until the
+    /// profile is dropped.
     ///
     /// # Errors
     ///
-    /// If the devnet cannot be opened.
-    pub fn open(&self) -> Result<Devnet> {
+    /// If the profile cannot be opened.
+    pub fn open(&self) -> Result<Profile> {
         self.place.open(self.store.clone())
     }
 }

@@ -1,4 +1,4 @@
-//! Reading the user's files, and keeping the devnet's directory safe from other users.
+//! Reading the user's files, and keeping the profile's directory safe from other users.
 
 use std::ffi::OsStr;
 use std::fmt::Display;
@@ -78,7 +78,7 @@ pub fn read_secret_text(path: &Path) -> Result<Zeroizing<String>> {
 pub fn write_secret(path: &Path, text: &str) -> Result<()> {
     let is_reserved = |name: &OsStr| {
         name == "chain.json.new"
-            || name == "devnet-id"
+            || name == "profile-id"
             || Path::new(name).extension() == Some("unfinished".as_ref())
     };
     if path.iter().any(is_reserved) {

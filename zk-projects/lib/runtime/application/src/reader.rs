@@ -1,4 +1,4 @@
-//! Reading a devnet while other commands change it.
+//! Reading a profile while other commands change it.
 
 use std::fs::{self, File};
 use std::os::unix::fs::MetadataExt;
@@ -10,29 +10,29 @@ use program::{Circuit, KeyDirectory, Manifest};
 use proof::circuit::R1csCircuit;
 use proof::digest::Digest;
 use proof::verify::Verifier;
-use smart_contracts::chain::{Block, Chain};
+use smart_contracts::evm::{Block, Evm};
 
-use crate::devnet::KEYS;
+use crate::profile::KEYS;
 use crate::{Error, Result, created_from, files, now, verifier_name};
 
 /// The inode, the length, and the time of the last change of a file.
 type FileVersion = (u64, u64, i64, i64);
 
-/// Access to the files of a devnet without its lock, for servers. Commands replace each file
+/// Access to the files of a profile without its lock, for servers. Commands replace each file
 /// atomically, so a reader sees whole files.
 ///
 /// A reader refuses a directory that was replaced after its start, because another user may have
 /// created the new one.
 #[derive(Debug, Clone)]
-pub struct DevnetReader {
+pub struct ProfileReader {
     directory: PathBuf,
     /// The directory whose owner was checked. While it is open, no new directory gets its inode.
     opened: Arc<File>,
     /// The last chain of [`Self::with_chain`], and the version of its file.
-    cached: Arc<Mutex<Option<(FileVersion, Chain)>>>,
+    cached: Arc<Mutex<Option<(FileVersion, Evm)>>>,
 }
 
-impl DevnetReader {
+impl ProfileReader {
     pub(crate) fn new(directory: &Path) -> Result<Self> {
         Ok(Self {
             directory: directory.to_owned(),
@@ -42,7 +42,7 @@ impl DevnetReader {
     }
 
     pub(crate) fn open(directory: &Path) -> Result<Self> {
-        if !Chain::exists(directory) {
+        if !Evm::exists(directory) {
             return Err(Error::file(directory)(
                 "the directory has no chain: pass the --dir of your earlier commands",
             ));
@@ -78,8 +78,8 @@ impl DevnetReader {
     /// # Errors
     ///
     /// If the chain cannot be read.
-    pub fn chain(&self) -> Result<Chain> {
-        let loaded = Chain::load(&self.directory);
+    pub fn chain(&self) -> Result<Evm> {
+        let loaded = Evm::load(&self.directory);
         // Check after reading, because the directory could be replaced between a check and the
         // read.
         self.check_directory()?;
@@ -97,7 +97,7 @@ impl DevnetReader {
     /// # Errors
     ///
     /// If the chain cannot be read, or `work` fails.
-    pub fn with_chain<T>(&self, work: impl FnOnce(&Chain) -> Result<T>) -> Result<T> {
+    pub fn with_chain<T>(&self, work: impl FnOnce(&Evm) -> Result<T>) -> Result<T> {
         self.check_directory()?;
         let path = self.directory.join("chain.json");
         let file = path.metadata().map_err(Error::file(&path))?;
@@ -110,7 +110,7 @@ impl DevnetReader {
         work(chain)
     }
 
-    /// Reads a file that [`crate::Devnet::write_file`] wrote.
+    /// Reads a file that [`crate::Profile::write_file`] wrote.
     ///
     /// # Errors
     ///
@@ -139,12 +139,12 @@ impl DevnetReader {
     }
 
     /// Returns the address of the verifier contract of the statement `S`, if that contract was
-    /// created from this devnet's key.
+    /// created from this profile's key.
     ///
     /// # Errors
     ///
     /// As [`Self::verifier`].
-    pub fn genuine_verifier<S: R1csCircuit>(&self, chain: &Chain) -> Result<Option<Address>> {
+    pub fn genuine_verifier<S: R1csCircuit>(&self, chain: &Evm) -> Result<Option<Address>> {
         let (verifier, manifest) = self.keys::<S>().load_verifier(None)?;
         let code = smart_contracts::verifier::creation_code(verifier.key(), manifest.origin)?;
         Ok(created_from(chain, &verifier_name::<S>(), &code, &[]))
@@ -186,25 +186,25 @@ mod tests {
     use program::CheckedKeyCache;
 
     use super::*;
-    use crate::Devnet;
+    use crate::Profile;
 
     #[test]
     fn directory_that_was_created_again_is_refused() {
         let top = tempfile::tempdir().unwrap();
-        let path = top.path().join("devnet");
+        let path = top.path().join("profile");
         let create = || {
-            let devnet = Devnet::open(&path, CheckedKeyCache::disabled(), None).unwrap();
-            devnet.write_file("folder", "file", b"content").unwrap();
-            devnet.reader()
+            let profile = Profile::open(&path, CheckedKeyCache::disabled(), None).unwrap();
+            profile.write_file("folder", "file", b"content").unwrap();
+            profile.reader()
         };
-        let read = |reader: &DevnetReader| {
+        let read = |reader: &ProfileReader| {
             [
                 reader.chain().map(drop),
                 reader.with_chain(|_| Ok(())),
                 reader.file("folder", "file").map(drop),
             ]
         };
-        let readers = [create(), DevnetReader::open(&path).unwrap()];
+        let readers = [create(), ProfileReader::open(&path).unwrap()];
         create();
         assert!(readers.iter().flat_map(read).all(|outcome| outcome.is_ok()));
         fs::remove_dir_all(&path).unwrap();

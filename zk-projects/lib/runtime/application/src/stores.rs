@@ -1,14 +1,14 @@
-//! The locations of the applications' stores: in the devnet's directory, or at the location that
+//! The locations of the applications' stores: in the profile's directory, or at the location that
 //! the option `--store` sets.
 //!
 //! ```text
 //! DIR/NAME              an application's store, unless it was moved
 //! DIR/stores.json       NAME -> current location (an absolute path or an address), for stores that were moved
-//! DIR/devnet-id         a random number that marks this devnet's stores in other locations
+//! DIR/profile-id         a random number that marks this profile's stores in other locations
 //! STORE/NAME            a store that was moved to STORE, a directory or a cluster's namespace
 //! ```
 //!
-//! A location outside the devnet's directory is used only if it is empty or has this devnet's mark,
+//! A location outside the profile's directory is used only if it is empty or has this profile's mark,
 //! because a tree with events of two chains would be useless. Existing data is copied to the new
 //! location first. Until the new location is recorded, the mark begins with `moving`, so that an
 //! interrupted copy is repeated. Afterwards the old copy loses its mark. If the store is not at its
@@ -18,7 +18,7 @@
 //! A store's directory and its parent must belong to the user and contain no links, because the
 //! engine follows links when it writes.
 //!
-//! The lock of the devnet's directory allows one writer at a time.
+//! The lock of the profile's directory allows one writer at a time.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -32,23 +32,23 @@ use storage_tikv::Location;
 use crate::{Error, Result, files};
 
 const PLACES: &str = "stores.json";
-const ID: &str = "devnet-id";
-/// Storage key of the record that marks a store as part of this devnet. No key of an application
+const ID: &str = "profile-id";
+/// Storage key of the record that marks a store as part of this profile. No key of an application
 /// begins like this.
-const MARK: &[u8] = b"zk-prove/devnet";
+const MARK: &[u8] = b"zk-prove/profile";
 const MOVING: &[u8] = b"moving ";
 /// Maximum number of key-value pairs in one batch when a store is copied.
 const COPY_PAIRS: usize = 1000;
 const COPY_BYTES: usize = 1 << 20;
 
-/// The stores of a devnet's applications.
+/// The stores of a profile's applications.
 pub(crate) struct Stores {
     directory: PathBuf,
     wanted: Option<Location>,
 }
 
 impl Stores {
-    /// Creates a handle for the stores of the devnet in `directory`. `wanted` is the location that
+    /// Creates a handle for the stores of the profile in `directory`. `wanted` is the location that
     /// the user chose, or `None` to leave every store where it is.
     pub(crate) fn new(directory: &Path, wanted: Option<Location>) -> Self {
         Self {
@@ -90,7 +90,7 @@ impl Stores {
         Ok(engine)
     }
 
-    /// Opens the store at `location` if it exists and has this devnet's mark. Also returns the
+    /// Opens the store at `location` if it exists and has this profile's mark. Also returns the
     /// location, with an absolute path. A recorded location contains a complete copy, even if
     /// its mark still says `moving`.
     fn find(
@@ -121,7 +121,7 @@ impl Stores {
         }
     }
 
-    /// Returns the random number that identifies this devnet. The first call creates the number.
+    /// Returns the random number that identifies this profile. The first call creates the number.
     fn id(&self) -> Result<String> {
         let path = files::entry(&self.directory, ID)?;
         if !files::exists(&path)? {
@@ -216,8 +216,8 @@ mod tests {
 
     #[test]
     fn moved_store_keeps_its_data_and_is_found_again() {
-        let (devnet, elsewhere) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
-        let opened = |wanted| Stores::new(devnet.path(), wanted).open("app");
+        let (profile, elsewhere) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
+        let opened = |wanted| Stores::new(profile.path(), wanted).open("app");
         let engine = opened(None).unwrap();
         let mut batch = Batch::new();
         for number in 0..2500_u32 {
@@ -236,18 +236,18 @@ mod tests {
             let engine = opened(wanted).unwrap();
             assert_eq!(&engine.get(b"later").unwrap().unwrap()[..], b"there");
         }
-        let back = opened(at(devnet.path())).err().unwrap().to_string();
+        let back = opened(at(profile.path())).err().unwrap().to_string();
         assert!(
             back.contains("contains other data"),
-            "the devnet's own directory contains an older copy: {back}"
+            "the profile's own directory contains an older copy: {back}"
         );
     }
 
     #[test]
     fn store_in_which_another_user_could_place_a_link_is_refused() {
-        let [devnet, elsewhere] = [(); 2].map(|()| tempfile::tempdir().unwrap());
-        let open = |wanted| Stores::new(devnet.path(), wanted).open("app").map(drop);
-        let (note, store) = (devnet.path().join("note"), elsewhere.path().join("app"));
+        let [profile, elsewhere] = [(); 2].map(|()| tempfile::tempdir().unwrap());
+        let open = |wanted| Stores::new(profile.path(), wanted).open("app").map(drop);
+        let (note, store) = (profile.path().join("note"), elsewhere.path().join("app"));
         fs::write(&note, "one ether").unwrap();
         fs::create_dir(&store).unwrap();
         // The first round checks a new location, the second a recorded one.
@@ -268,8 +268,8 @@ mod tests {
 
     #[test]
     fn missing_store_is_replaced_only_by_its_current_copy() {
-        let [devnet, disk] = [(); 2].map(|()| tempfile::tempdir().unwrap());
-        let open = |wanted| Stores::new(devnet.path(), wanted).open("app");
+        let [profile, disk] = [(); 2].map(|()| tempfile::tempdir().unwrap());
+        let open = |wanted| Stores::new(profile.path(), wanted).open("app");
         let [old, current, renamed, empty] =
             ["old", "current", "renamed", "empty"].map(|name| disk.path().join(name));
         open(at(&old)).unwrap().put(b"a", b"old").unwrap();
@@ -287,15 +287,15 @@ mod tests {
 
     #[test]
     fn interrupted_move_of_a_store_is_repeated() {
-        let (devnet, elsewhere) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
-        let stores = Stores::new(devnet.path(), at(elsewhere.path()));
+        let (profile, elsewhere) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
+        let stores = Stores::new(profile.path(), at(elsewhere.path()));
         let moving = [MOVING, stores.id().unwrap().as_bytes()].concat();
         let there = Location::Directory(elsewhere.path().join("app"));
         let engine = there.open().unwrap();
         engine.put(MARK, &moving).unwrap();
         engine.put(b"a", b"half").unwrap();
         drop(engine);
-        let before = Stores::new(devnet.path(), None).open("app").unwrap();
+        let before = Stores::new(profile.path(), None).open("app").unwrap();
         before.put(b"a", b"whole").unwrap();
         drop(before);
         let engine = stores.open("app").unwrap();
@@ -304,10 +304,10 @@ mod tests {
 
     #[test]
     fn move_is_repeated_if_its_location_could_not_be_recorded() {
-        let [devnet, elsewhere] = [(); 2].map(|()| tempfile::tempdir().unwrap());
-        let open = |wanted| Stores::new(devnet.path(), wanted).open("app");
+        let [profile, elsewhere] = [(); 2].map(|()| tempfile::tempdir().unwrap());
+        let open = |wanted| Stores::new(profile.path(), wanted).open("app");
         open(None).unwrap().put(b"a", b"1").unwrap();
-        let obstacle = devnet.path().join("stores.json.unfinished");
+        let obstacle = profile.path().join("stores.json.unfinished");
         fs::create_dir(&obstacle).unwrap();
         assert!(open(at(elsewhere.path())).is_err());
         fs::remove_dir(obstacle).unwrap();
@@ -320,10 +320,10 @@ mod tests {
     }
 
     #[test]
-    fn store_used_by_another_devnet_directory_is_refused() {
-        let devnets = [(); 2].map(|()| tempfile::tempdir().unwrap());
+    fn store_used_by_another_profile_directory_is_refused() {
+        let profiles = [(); 2].map(|()| tempfile::tempdir().unwrap());
         let elsewhere = tempfile::tempdir().unwrap();
-        let open = |devnet: usize, wanted| Stores::new(devnets[devnet].path(), wanted).open("app");
+        let open = |profile: usize, wanted| Stores::new(profiles[profile].path(), wanted).open("app");
         open(0, at(elsewhere.path()))
             .unwrap()
             .put(b"a", b"1")
@@ -333,9 +333,9 @@ mod tests {
             assert!(error.to_string().contains("other data"), "{error}");
         }
         open(1, None).unwrap().put(b"b", b"2").unwrap();
-        // The store in another devnet's own directory has no record that marks it as part of that
-        // devnet, but must be refused too.
-        let error = open(0, at(devnets[1].path())).err().unwrap();
+        // The store in another profile's own directory has no record that marks it as part of that
+        // profile, but must be refused too.
+        let error = open(0, at(profiles[1].path())).err().unwrap();
         assert!(error.to_string().contains("other data"), "{error}");
         let kept = open(0, None).unwrap();
         assert_eq!(kept.scan(&KeyRange::all(), Direction::Forward).count(), 2);

@@ -29,7 +29,7 @@ use proof::circuit::R1csCircuit;
 use proof::key::Origin;
 use proof::prove::Prover;
 use smart_contracts::abi::Verifier;
-use smart_contracts::chain::{Block, CallError, Chain};
+use smart_contracts::evm::{Block, CallError, Evm};
 use smart_contracts::contracts::Artifact;
 use smart_contracts::verifier;
 use smart_contracts::words::proof_argument;
@@ -49,7 +49,7 @@ pub const WEI: u64 = 1_000_000_000;
 
 /// A chain with the verifier of a statement, and a prover.
 pub struct ContractFixture<S> {
-    chain: Chain,
+    chain: Evm,
     verifier: Address,
     prover: &'static Prover,
     statement: PhantomData<fn() -> S>,
@@ -68,7 +68,7 @@ impl<S: R1csCircuit> ContractFixture<S> {
             number: 1,
             timestamp: NOW_S,
         };
-        let mut chain = Chain::new(CHAIN_ID, block);
+        let mut chain = Evm::new(CHAIN_ID, block);
         for person in [ALICE, BOB] {
             chain.fund(person, U256::from(WEI));
         }
@@ -85,7 +85,7 @@ impl<S: R1csCircuit> ContractFixture<S> {
     /// # Panics
     ///
     /// If the deployment fails.
-    pub fn deploy_verifier(&self, chain: &mut Chain) -> Address {
+    pub fn deploy_verifier(&self, chain: &mut Evm) -> Address {
         deploy_verifier(chain, self.prover)
     }
 
@@ -97,7 +97,7 @@ impl<S: R1csCircuit> ContractFixture<S> {
 
     /// Returns a copy of the chain, which contains only the verifier.
     #[must_use]
-    pub fn chain(&self) -> Chain {
+    pub fn chain(&self) -> Evm {
         self.chain.clone()
     }
 
@@ -118,7 +118,7 @@ impl<S: R1csCircuit> ContractFixture<S> {
     }
 }
 
-fn deploy_verifier(chain: &mut Chain, prover: &Prover) -> Address {
+fn deploy_verifier(chain: &mut Evm, prover: &Prover) -> Address {
     let code = verifier::creation_code(&prover.key().verifying, Origin::Insecure);
     let receipt = chain.deploy(
         ALICE,
@@ -147,7 +147,7 @@ pub fn assert_gas(gas: u64, documented: u64) {
 /// # Panics
 ///
 /// If the deployment fails.
-pub fn create(chain: &mut Chain, artifact: Artifact, arguments: &impl SolValue) -> Address {
+pub fn create(chain: &mut Evm, artifact: Artifact, arguments: &impl SolValue) -> Address {
     let receipt = chain.deploy(ALICE, &artifact.creation_code(), &arguments.abi_encode());
     receipt.expect("the contract is deployed").created
 }

@@ -24,7 +24,7 @@ use proof::circuit::R1csCircuit;
 use proof::key::VerifyingKey;
 use proof::prove::Prover;
 use smart_contracts::abi::Verifier;
-use smart_contracts::chain::{Block, CallError, Chain, ChainFileError, Receipt};
+use smart_contracts::evm::{Block, CallError, Evm, ChainFileError, Receipt};
 use smart_contracts::contracts::{Artifact, CREATOR, describe_revert};
 use smart_contracts::verifier;
 use storage::Engine;
@@ -32,7 +32,7 @@ use storage::kvs::{LogEngine, Options};
 use storage_tikv::Location;
 
 use crate::stores::Stores;
-use crate::{DevnetReader, Error, ErrorKind, LoadedProver, Report, Result, files};
+use crate::{ProfileReader, Error, ErrorKind, LoadedProver, Report, Result, files};
 
 /// The default sender of transactions. It has no private key: the local chain does not check
 /// signatures.
@@ -45,10 +45,10 @@ const LOCK: &str = "LOCK";
 const LOCK_WAIT: Duration = Duration::from_secs(3);
 
 /// A local EVM with deployed contracts, and the applications' data, in one directory.
-pub struct Devnet {
+pub struct Profile {
     directory: PathBuf,
-    reader: DevnetReader,
-    chain: Chain,
+    reader: ProfileReader,
+    chain: Evm,
     checked_keys: CheckedKeyCache,
     stores: Stores,
     /// The contracts that the command uses, for the names of their errors.
@@ -60,8 +60,8 @@ pub struct Devnet {
     _lock: File,
 }
 
-impl Devnet {
-    /// Opens or creates a devnet in a directory. `store` is the location that the user chose for
+impl Profile {
+    /// Opens or creates a profile in a directory. `store` is the location that the user chose for
     /// the applications' stores, or `None` to leave them where they are.
     ///
     /// # Errors
@@ -78,7 +78,7 @@ impl Devnet {
         let was_used = files::exists(&directory.join(LOCK))?;
         let lock = lock(directory)?;
         files::entry(directory, "chain.json")?;
-        if !Chain::exists(directory) {
+        if !Evm::exists(directory) {
             if was_used && files::exists(&directory.join(KEYS))? {
                 return Err(Error::file(directory)(
                     "the directory has keys, but no chain.json: restore this file, or start again in a new directory with --dir",
@@ -86,7 +86,7 @@ impl Devnet {
             }
             new_chain().save(directory)?;
         }
-        let reader = DevnetReader::new(directory)?;
+        let reader = ProfileReader::new(directory)?;
         Ok(Self {
             chain: reader.chain()?,
             directory: directory.to_owned(),
@@ -120,13 +120,13 @@ impl Devnet {
 
     /// Returns the chain for reading.
     #[must_use]
-    pub fn chain(&self) -> &Chain {
+    pub fn chain(&self) -> &Evm {
         &self.chain
     }
 
-    /// Returns a reader of this devnet's files.
+    /// Returns a reader of this profile's files.
     #[must_use]
-    pub fn reader(&self) -> DevnetReader {
+    pub fn reader(&self) -> ProfileReader {
         self.reader.clone()
     }
 
@@ -140,8 +140,8 @@ impl Devnet {
         self.chain.fund(account, wei);
     }
 
-    /// Writes the file `name` in the folder `folder` of the devnet, completely or not at all. Read
-    /// it with [`DevnetReader::file`].
+    /// Writes the file `name` in the folder `folder` of the profile, completely or not at all. Read
+    /// it with [`ProfileReader::file`].
     ///
     /// # Errors
     ///
@@ -257,18 +257,18 @@ impl Devnet {
             .map_err(|error| self.rejected(&error))
     }
 
-    /// Opens the store of an application's public data: in the devnet's directory, or at the
+    /// Opens the store of an application's public data: in the profile's directory, or at the
     /// location that the user chose. Other programs may see all requests to this store, and may
     /// change it.
     ///
     /// # Errors
     ///
-    /// If the store cannot be opened, or belongs to another devnet.
+    /// If the store cannot be opened, or belongs to another profile.
     pub fn shared_store(&self, name: &str) -> Result<Box<dyn Engine>> {
         self.stores.open(name)
     }
 
-    /// Opens a store for secrets, such as a wallet. It is always in the devnet's directory, and
+    /// Opens a store for secrets, such as a wallet. It is always in the profile's directory, and
     /// only its owner can read it.
     ///
     /// # Errors
@@ -408,7 +408,7 @@ impl Devnet {
     ///
     /// If the constructor reverts, or the chain cannot be saved.
     pub fn deploy(&mut self, name: &str, code: &[u8], arguments: &[u8]) -> Result<Address> {
-        // All devnets have the same chain id. A random sender gives their contracts different
+        // All profiles have the same chain id. A random sender gives their contracts different
         // addresses, and so different nullifiers.
         let mut sender = Address::ZERO;
         OsRng.fill_bytes(sender.as_mut_slice());
@@ -444,10 +444,10 @@ fn creator_name(name: &str) -> String {
     format!("creator of {name}")
 }
 
-/// Returns the address of the contract `name` if [`Devnet::deploy`] has created it from exactly
+/// Returns the address of the contract `name` if [`Profile::deploy`] has created it from exactly
 /// this code and these arguments.
 #[must_use]
-pub fn created_from(chain: &Chain, name: &str, code: &[u8], arguments: &[u8]) -> Option<Address> {
+pub fn created_from(chain: &Evm, name: &str, code: &[u8], arguments: &[u8]) -> Option<Address> {
     let expected = chain
         .named(&creator_name(name))?
         .create2_from_code(B256::ZERO, [code, arguments].concat());
@@ -481,12 +481,12 @@ fn lock(directory: &Path) -> Result<File> {
     }
 }
 
-fn new_chain() -> Chain {
+fn new_chain() -> Evm {
     let genesis = Block {
         number: 0,
         timestamp: now(),
     };
-    let mut chain = Chain::new(CHAIN_ID, genesis);
+    let mut chain = Evm::new(CHAIN_ID, genesis);
     chain.fund(OPERATOR, U256::from(1_000_000_000_000_000_000_000_000_u128));
     chain
 }
@@ -494,7 +494,7 @@ fn new_chain() -> Chain {
 /// Returns whether the time of a chain is more than a minute ahead of `now`, because the clock was
 /// wrong during an earlier command.
 #[must_use]
-pub fn is_ahead(chain: &Chain, now: u64) -> bool {
+pub fn is_ahead(chain: &Evm, now: u64) -> bool {
     chain.block().timestamp > now.saturating_add(60)
 }
 

@@ -16,7 +16,7 @@ use revm::database::{CacheDB, EmptyDB};
 use revm::state::AccountInfo;
 use serde::{Deserialize, Serialize};
 
-use super::{Block, Chain, Event};
+use super::{Block, Evm, Event};
 
 const NAME: &str = "chain.json";
 const TEMPORARY: &str = "chain.json.new";
@@ -84,7 +84,7 @@ struct SavedAccount {
     storage: BTreeMap<U256, U256>,
 }
 
-impl Chain {
+impl Evm {
     /// Returns whether the directory may contain a chain. After an I/O error it returns true, so
     /// that the caller does not replace a chain.
     #[must_use]
@@ -163,7 +163,7 @@ impl Chain {
 }
 
 impl Saved {
-    fn into_chain(self) -> Chain {
+    fn into_chain(self) -> Evm {
         let mut state = CacheDB::<EmptyDB>::default();
         for (address, account) in self.accounts {
             let info = AccountInfo::default()
@@ -175,7 +175,7 @@ impl Saved {
                 let Ok(()) = state.insert_account_storage(address, slot, value);
             }
         }
-        Chain {
+        Evm {
             state,
             chain_id: self.chain_id,
             block: Block {

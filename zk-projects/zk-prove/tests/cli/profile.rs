@@ -5,7 +5,7 @@ use std::os::unix::process::ExitStatusExt;
 
 use super::*;
 
-const CHAIN: &str = "zk-devnet/chain.json";
+const CHAIN: &str = "zk-profile/chain.json";
 
 fn withdraw(note: &str) -> String {
     format!("mixer withdraw --note {note} --to {ACCOUNT}")
@@ -21,7 +21,7 @@ fn mixer_sends_a_proof_that_prove_has_created() {
     write_private(&at.join("input.json"), &input);
     done(
         at,
-        "prove mixer --keys zk-devnet/keys/mixer --input input.json --out proof",
+        "prove mixer --keys zk-profile/keys/mixer --input input.json --out proof",
     );
     let said = ends_with(
         1,
@@ -98,7 +98,7 @@ fn nothing_is_deposited_if_key_or_chain_do_not_fit() {
     let place = TempDir::new().unwrap();
     let at = place.path();
     done(at, "password deploy");
-    let keys = at.join("zk-devnet/keys/mixer");
+    let keys = at.join("zk-profile/keys/mixer");
     fs::create_dir(&keys).unwrap();
     fs::write(keys.join("mixer.zkey"), "of a ceremony").unwrap();
     assert!(ends_with(1, at, "mixer deposit --note first").contains("no manifest.json"));
@@ -115,7 +115,7 @@ fn nothing_is_deposited_if_key_or_chain_do_not_fit() {
     refused("restore the key");
     fs::remove_dir_all(&keys).unwrap();
     refused("restore the key");
-    done(at, "setup mixer --out zk-devnet/keys/mixer");
+    done(at, "setup mixer --out zk-profile/keys/mixer");
     refused("restore the key");
     let chain = fs::read_to_string(at.join(CHAIN)).unwrap();
     fs::write(
@@ -194,7 +194,7 @@ fn login_works_after_changes_of_registration_clock_and_working_directory() {
     fs::write(at.join(CHAIN), with_ann.to_string()).unwrap();
     let elsewhere = at.join("elsewhere");
     fs::create_dir(&elsewhere).unwrap();
-    let login = "password login --user ann --password-file ../password --dir ../zk-devnet";
+    let login = "password login --user ann --password-file ../password --dir ../zk-profile";
     done(&elsewhere, login);
 }
 
@@ -202,7 +202,7 @@ fn login_works_after_changes_of_registration_clock_and_working_directory() {
 fn links_are_not_followed_and_wallets_are_private() {
     let place = TempDir::new().unwrap();
     let at = place.path();
-    let directory = at.join("zk-devnet");
+    let directory = at.join("zk-profile");
     fs::create_dir(&directory).unwrap();
     fs::write(at.join("thesis"), "years of work").unwrap();
     for name in ["LOCK", "chain.json.new"] {
@@ -233,12 +233,12 @@ fn shared_cache_is_not_used_and_deposit_leaves_no_store() {
     fs::create_dir_all(&cache).unwrap();
     fs::set_permissions(&cache, fs::Permissions::from_mode(0o777)).unwrap();
     // The key is already there, as after a ceremony.
-    done(at, "setup mixer --out zk-devnet/keys/mixer");
+    done(at, "setup mixer --out zk-profile/keys/mixer");
     let mut deposit = command_in(at, "mixer deposit --note note");
     let output = deposit.env("XDG_CACHE_HOME", at.join("shared")).output();
     assert!(output.unwrap().status.success());
     assert_eq!(fs::read_dir(cache).unwrap().count(), 0);
-    assert!(!at.join("zk-devnet/mixer").exists());
+    assert!(!at.join("zk-profile/mixer").exists());
 }
 
 #[test]
@@ -285,7 +285,7 @@ fn trustee_refuses_a_second_total_and_another_verifier() {
     assert!(ends_with(1, at, "vote close").contains("still open"));
     let backup = fs::read(at.join(CHAIN)).unwrap();
     let (key, moved) = (
-        at.join("zk-devnet/keys/vote-trustee/vote-trustee.zkey"),
+        at.join("zk-profile/keys/vote-trustee/vote-trustee.zkey"),
         at.join("moved"),
     );
     fs::rename(&key, &moved).unwrap();
@@ -307,13 +307,13 @@ fn trustee_refuses_a_second_total_and_another_verifier() {
     let said = ends_with(1, at, "vote tally --trustee trustee-1.key");
     assert!(said.contains("already decrypted"), "{said}");
 
-    let mut chain = smart_contracts::chain::Chain::load(&at.join("zk-devnet")).unwrap();
+    let mut chain = smart_contracts::evm::Chain::load(&at.join("zk-profile")).unwrap();
     let other = chain.named(&application::verifier_name::<vote::Decryption>());
     chain.set_name(
         &application::verifier_name::<vote::Ballot>(),
         other.unwrap(),
     );
-    chain.save(&at.join("zk-devnet")).unwrap();
+    chain.save(&at.join("zk-profile")).unwrap();
     let said = ends_with(1, at, "vote audit");
     assert!(said.contains("do not take part"), "{said}");
 }

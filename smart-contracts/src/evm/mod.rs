@@ -2,9 +2,9 @@
 //!
 //! # What it is
 //!
-//! [`Chain`] runs contracts on revm with the rules of one pinned hard fork ([`HARD_FORK`]). The
+//! [`Evm`] runs contracts on revm with the rules of one pinned hard fork ([`HARD_FORK`]). The
 //! tests of the contracts use it, and so does `zk-prove`, whose commands save the chain in a
-//! directory and load it again ([`Chain::save`], [`Chain::load`]).
+//! directory and load it again ([`Evm::save`], [`Evm::load`]).
 //!
 //! # What it guarantees
 //!
@@ -21,7 +21,7 @@
 //! # How it works
 //!
 //! ```text
-//! let mut chain = Chain::new(31337, Block { number: 1, timestamp: 1_700_000_000 });
+//! let mut chain = Evm::new(31337, Block { number: 1, timestamp: 1_700_000_000 });
 //! chain.fund(alice, ether);
 //! let mixer = chain.deploy(alice, creation_code, &constructor_arguments)?.created;
 //! let receipt = chain.call(alice, mixer, value, &depositCall { commitment })?;    // one transaction, events in the receipt
@@ -151,7 +151,7 @@ pub fn assert_reverts<T>(outcome: Result<T, CallError>, expected: &(impl SolErro
 
 /// A local chain in memory.
 #[derive(Debug, Clone)]
-pub struct Chain {
+pub struct Evm {
     state: CacheDB<EmptyDB>,
     chain_id: u64,
     block: Block,
@@ -159,7 +159,7 @@ pub struct Chain {
     names: BTreeMap<String, Address>,
 }
 
-impl Chain {
+impl Evm {
     /// Creates an empty chain.
     #[must_use]
     pub fn new(chain_id: u64, block: Block) -> Self {
