@@ -21,7 +21,7 @@ contract Rollup {
     error InvalidAmount();
     /// A coordinate of the key is not a valid field element.
     error InvalidKey();
-    /// The account does not exist.
+    /// The account does not exist, or a reorganisation of the chain has changed the request that opened it.
     error UnknownAccount();
     /// All 65,535 accounts are taken.
     error NoAccountLeft();
@@ -31,6 +31,8 @@ contract Rollup {
     error ExitWaiting();
     /// The sender is not the owner.
     error NotOwner();
+    /// The contract owes less than this amount to the account.
+    error NotOwed();
     /// The batch must begin with the oldest waiting requests, in their order.
     error RequestsOutOfOrder();
     /// An operation is neither a request from the queue nor a transfer from a user's account.
@@ -78,21 +80,19 @@ contract Rollup {
     /// Seconds that a request may wait. After this time anyone can freeze the rollup.
     uint256 public immutable exitDelay;
 
-    /// The root while the rollup runs; 0 after it is frozen. Thus a batch needs to read no other slot.
-    uint256 internal liveRoot;
-    /// The last root of a frozen rollup; 0 before.
-    uint256 private frozenRoot;
+    uint256 public root;
     /// Index of the oldest waiting request.
     uint64 public processed;
     uint64 private queued;
     uint32 private accounts = 1;
+    bool public frozen;
     mapping(uint256 index => bytes32 hash) private requests;
     mapping(uint256 account => bool) private hasWaitingExit;
     /// Wei that have left the account, and wait for `withdraw`.
     mapping(uint256 account => uint256) public owed;
 
     modifier notFrozen() {
-        if (frozen()) revert IsFrozen();
+        if (frozen) revert IsFrozen();
         _;
     }
 
@@ -109,7 +109,7 @@ contract Rollup {
             uint256 node = Poseidon4.load(empty, level);
             siblings[level] = [node, node, node];
         }
-        liveRoot = rootOf(Poseidon3.hash(Poseidon3.constants(), 0, 0, type(uint128).max), 0, siblings);
+        root = rootOf(Poseidon3.hash(Poseidon3.constants(), 0, 0, type(uint128).max), 0, siblings);
     }
 
     /// Opens the next account with a first deposit. The key signs transfers; the sender becomes the owner, who gets all exits.
@@ -121,8 +121,10 @@ contract Rollup {
         enqueue(depositTo(account) | OPENS, key);
     }
 
-    function deposit(uint16 account) external payable {
-        if (account == 0 || account >= accounts) revert UnknownAccount();
+    /// Adds ether to an account. A reorganisation can give the account's number to a stranger, so the caller also names the request that
+    /// opened the account: by its index and `keccak256(abi.encode(request))`, which cost less gas than the whole request.
+    function deposit(uint16 account, uint64 openingIndex, bytes32 openingHash) external payable {
+        if (account == 0 || account >= accounts || requests[openingIndex] != openingHash) revert UnknownAccount();
         enqueue(depositTo(account), [uint256(0), 0]);
     }
 
@@ -143,7 +145,7 @@ contract Rollup {
         if (msg.sender != operator) revert NotOperator();
         if (operations.length != batchSize || waiting.length > batchSize) revert InvalidOperation();
         uint256[] memory words = new uint256[](3 + 3 * batchSize);
-        (words[0], words[1], words[2]) = (liveRoot, domain(), newRoot);
+        (words[0], words[1], words[2]) = (root, domain(), newRoot);
         unchecked {
             for (uint256 i = 0; i < batchSize; ++i) {
                 uint256 operation;
@@ -162,50 +164,48 @@ contract Rollup {
                 if (operation & 0xffff << TO == 0 && from != 0) owed[from] += uint128(operation);
             }
         }
-        liveRoot = newRoot;
+        root = newRoot;
         emit Batch(newRoot, operations);
         Payload.verify(verifier, proof, commitment, words);
     }
 
-    /// Pays the exits of an account to its owner.
-    function withdraw(Request calldata opening) external {
-        pay(takeOwed(ownAccount(opening)));
+    /// Pays `amount` wei of an account's exits to its owner.
+    function withdraw(Request calldata opening, uint256 amount) external {
+        uint256 account = ownAccount(opening);
+        uint256 available = owed[account];
+        if (amount > available) revert NotOwed();
+        owed[account] = available - amount;
+        pay(amount);
     }
 
     /// Stops the rollup for good, because the operator has ignored the oldest waiting request for too long.
     function freeze(Request calldata oldest) external notFrozen {
         requireKnown(oldest);
         if (oldest.index != processed || block.timestamp < oldest.time + exitDelay) revert NotOverdue();
-        (frozenRoot, liveRoot) = (liveRoot, 0);
+        frozen = true;
         emit Frozen();
     }
 
     /// Pays the balance of an account of a frozen rollup to its owner, and all that the contract still owes to the account.
     function escape(Request calldata opening, uint128 balance, uint64 nonce, uint256[3][DEPTH] calldata siblings) external {
-        if (frozenRoot == 0) revert NotFrozen();
+        if (!frozen) revert NotFrozen();
         uint256 account = ownAccount(opening);
         uint256 leaf = Poseidon3.hash(Poseidon3.constants(), opening.key[0], opening.key[1], balance | uint256(nonce) << 160);
-        if (rootOf(leaf, account, siblings) != frozenRoot) revert WrongPath();
+        if (rootOf(leaf, account, siblings) != root) revert WrongPath();
         forget(opening);
-        pay(balance + takeOwed(account));
+        uint256 amount = balance + owed[account];
+        delete owed[account];
+        pay(amount);
     }
 
     /// Returns a deposit that was still waiting when the rollup was frozen.
     function refund(Request calldata request) external {
-        if (frozenRoot == 0) revert NotFrozen();
+        if (!frozen) revert NotFrozen();
         requireKnown(request);
         if (request.index < processed) revert UnknownRequest();
         if (request.sender != msg.sender) revert NotOwner();
         forget(request);
         pay(uint128(request.operation));
-    }
-
-    function root() external view returns (uint256) {
-        return frozen() ? frozenRoot : liveRoot;
-    }
-
-    function frozen() public view returns (bool) {
-        return liveRoot == 0;
     }
 
     /// Returns the number that makes a signature invalid in every other rollup.
@@ -249,11 +249,6 @@ contract Rollup {
     function forget(Request calldata request) private {
         delete requests[request.index];
         emit PaidOut(request.index);
-    }
-
-    function takeOwed(uint256 account) private returns (uint256 amount) {
-        amount = owed[account];
-        delete owed[account];
     }
 
     function pay(uint256 amount) private {

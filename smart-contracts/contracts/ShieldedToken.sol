@@ -1,24 +1,22 @@
 // SPDX-License-Identifier: MIT OR Apache-2.0
 pragma solidity 0.8.37;
 
+import {IERC20} from "@openzeppelin/contracts/token/ERC20/IERC20.sol";
+import {SafeERC20} from "@openzeppelin/contracts/token/ERC20/utils/SafeERC20.sol";
+import {ReentrancyGuardTransient} from "@openzeppelin/contracts/utils/ReentrancyGuardTransient.sol";
 import {IVerifier, requireVerifier} from "./IVerifier.sol";
 import {MerkleTree} from "./MerkleTree.sol";
 import {Poseidon2} from "./generated/Poseidon2.sol";
 import {Poseidon4} from "./generated/Poseidon4.sol";
 
-interface IERC20 {
-    function balanceOf(address account) external view returns (uint256);
-    function transfer(address to, uint256 amount) external returns (bool);
-    function transferFrom(address from, address to, uint256 amount) external returns (bool);
-}
-
 /// @title A pool of private notes backed by one ERC-20 token
 /// @dev Public inputs of the statement: root, pair, spend, context. Two notes are spent and two are made by each call; amountIn tokens
 ///      come in from the caller and amountOut go out. pair = P2(commitments) is the one leaf that is inserted; spend = P4(nullifiers,
 ///      amountIn, amountOut); the context binds chain, contract, token, receivers and ciphertexts.
-contract ShieldedToken is MerkleTree {
-    /// The token called the pool during a transfer.
-    error Reentered();
+contract ShieldedToken is MerkleTree, ReentrancyGuardTransient {
+    // The pool uses the `try` functions, so that a token's error cannot be mistaken for one of the errors below.
+    using SafeERC20 for IERC20;
+
     /// The token's address has no code.
     error NotAToken();
     /// The contract's tree never had the root of this proof.
@@ -68,7 +66,6 @@ contract ShieldedToken is MerkleTree {
     uint256 public immutable firstChainId = block.chainid;
 
     mapping(uint256 nullifier => bool) public isSpent;
-    bool private transient entered;
 
     constructor(IVerifier verifier_, IERC20 token_) {
         // Calls of an account without code succeed.
@@ -90,9 +87,7 @@ contract ShieldedToken is MerkleTree {
         execute(proof, t);
     }
 
-    function execute(bytes calldata proof, Transaction calldata t) private {
-        if (entered) revert Reentered();
-        entered = true;
+    function execute(bytes calldata proof, Transaction calldata t) private nonReentrant {
         check(t);
         spend(t.nullifiers[0]);
         spend(t.nullifiers[1]);
@@ -111,7 +106,6 @@ contract ShieldedToken is MerkleTree {
         receiveTokens(t.amountIn);
         sendTokens(t.recipient, t.amountOut - t.fee);
         sendTokens(t.relayer, t.fee);
-        entered = false;
     }
 
     /// The fourth public input.
@@ -154,7 +148,9 @@ contract ShieldedToken is MerkleTree {
     function receiveTokens(uint256 amount) private {
         if (amount == 0) return;
         uint256 before = token.balanceOf(address(this));
-        uint256 sent = moveTokens(msg.sender, abi.encodeCall(IERC20.transferFrom, (msg.sender, address(this), amount)));
+        uint256 payerBefore = token.balanceOf(msg.sender);
+        if (!token.trySafeTransferFrom(msg.sender, address(this), amount)) revert TransferFailed();
+        uint256 sent = payerBefore - token.balanceOf(msg.sender);
         uint256 received = token.balanceOf(address(this)) - before;
         if (received != amount) revert WrongAmountReceived(received);
         if (sent != amount) revert WrongAmountSent(sent);
@@ -163,21 +159,9 @@ contract ShieldedToken is MerkleTree {
     /// Exactly `amount` must leave: with less, a note is spent for nothing; with more, other notes lose their backing.
     function sendTokens(address to, uint256 amount) private {
         if (amount == 0) return;
-        uint256 sent = moveTokens(address(this), abi.encodeCall(IERC20.transfer, (to, amount)));
+        uint256 before = token.balanceOf(address(this));
+        if (!token.trySafeTransfer(to, amount)) revert TransferFailed();
+        uint256 sent = before - token.balanceOf(address(this));
         if (sent != amount) revert WrongAmountSent(sent);
-    }
-
-    /// Calls the token, and returns by how much the balance of `payer` fell.
-    function moveTokens(address payer, bytes memory data) private returns (uint256) {
-        uint256 before = token.balanceOf(payer);
-        callToken(data);
-        return before - token.balanceOf(payer);
-    }
-
-    /// A token may return true or nothing; anything else is a failure.
-    function callToken(bytes memory data) private {
-        (bool success, bytes memory returned) = address(token).call(data);
-        bool accepted = returned.length == 0 || (returned.length == 32 && uint256(bytes32(returned)) == 1);
-        if (!success || !accepted) revert TransferFailed();
     }
 }

@@ -2,7 +2,7 @@
 //! Node.
 //!
 //! `smart-contracts/compile.mjs` compiles into a temporary directory. Then the command updates
-//! `smart-contracts/out`, and removes files without a source. With `--check`, it changes nothing,
+//! `smart-contracts/artifacts`, and removes files without a source. With `--check`, it changes nothing,
 //! and reports all differences.
 
 use std::collections::BTreeMap;
@@ -14,15 +14,15 @@ use crate::run::{Error, doing, report, root, run};
 /// Arguments of the command `cargo xtask sol`.
 #[derive(clap::Args)]
 pub(crate) struct Arguments {
-    /// Change nothing; fail if `smart-contracts/out` differs from the compiled sources
+    /// Change nothing; fail if `smart-contracts/artifacts` differs from the compiled sources
     #[arg(long)]
     check: bool,
 }
 
-/// Compiles the contracts, then updates `smart-contracts/out`. With `--check`, only reports the
+/// Compiles the contracts, then updates `smart-contracts/artifacts`. With `--check`, only reports the
 /// differences.
 pub(crate) fn run_verb(arguments: &Arguments) -> Result<(), Error> {
-    let out = root().join("smart-contracts/out");
+    let out = root().join("smart-contracts/artifacts");
     let scratch = tempfile::tempdir().map_err(doing("create a temporary folder"))?;
     let compiler = "smart-contracts/compile.mjs";
     run("node", &[compiler, &scratch.path().to_string_lossy()])?;
@@ -68,10 +68,10 @@ fn differences(
     let mut findings = Vec::new();
     for (name, bytes) in compiled {
         match checked_in.get(name) {
-            None => findings.push(format!("smart-contracts/out/{name} is missing")),
+            None => findings.push(format!("smart-contracts/artifacts/{name} is missing")),
             Some(found) if found != bytes => {
                 findings.push(format!(
-                    "smart-contracts/out/{name} differs from the compiled sources"
+                    "smart-contracts/artifacts/{name} differs from the compiled sources"
                 ));
             }
             Some(_) => {}
@@ -80,7 +80,7 @@ fn differences(
     let extra = checked_in
         .keys()
         .filter(|name| !compiled.contains_key(*name));
-    findings.extend(extra.map(|name| format!("smart-contracts/out/{name} has no source")));
+    findings.extend(extra.map(|name| format!("smart-contracts/artifacts/{name} has no source")));
     findings
 }
 
@@ -114,7 +114,7 @@ mod tests {
         assert!(differences(&compiled, &compiled).is_empty());
         let findings = differences(&of(&[("A", "1"), ("B", "x"), ("D", "4")]), &compiled);
         assert_eq!(findings.len(), 3);
-        for (finding, name) in findings.iter().zip(["out/B ", "out/C ", "out/D "]) {
+        for (finding, name) in findings.iter().zip(["artifacts/B ", "artifacts/C ", "artifacts/D "]) {
             assert!(finding.contains(name), "{finding}");
         }
     }

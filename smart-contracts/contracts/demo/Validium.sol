@@ -20,8 +20,8 @@ contract Validium is Rollup {
     function submitWithoutData(bytes calldata proof, uint256 newRoot) external notFrozen {
         if (msg.sender != operator) revert NotOperator();
         uint256[] memory inputs = new uint256[](3);
-        (inputs[0], inputs[1], inputs[2]) = (liveRoot, domain(), newRoot);
-        liveRoot = newRoot;
+        (inputs[0], inputs[1], inputs[2]) = (root, domain(), newRoot);
+        root = newRoot;
         transferVerifier.verify(proof, inputs);
     }
 }

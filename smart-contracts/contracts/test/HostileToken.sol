@@ -16,6 +16,8 @@ contract HostileToken {
         ChargesThePayer
     }
 
+    uint8 public constant decimals = 6;
+
     Behaviour public behaviour;
     /// Called during a transfer under `Reenters`, and what came of it.
     address public target;
@@ -24,6 +26,14 @@ contract HostileToken {
     bytes public reentryReturned;
 
     mapping(address => uint256) public balanceOf;
+    /// Transfers ignore the allowance.
+    mapping(address => mapping(address => uint256)) public allowance;
+
+    /// Like USDT, returns nothing, and changes an allowance only from or to 0.
+    function approve(address spender, uint256 amount) external {
+        require(amount == 0 || allowance[msg.sender][spender] == 0);
+        allowance[msg.sender][spender] = amount;
+    }
 
     function mint(address to, uint256 amount) external {
         balanceOf[to] += amount;

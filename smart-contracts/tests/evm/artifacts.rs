@@ -1,4 +1,4 @@
-//! Tests that the files in `out/` were compiled from the current sources.
+//! Tests that the files in `artifacts/` were compiled from the current sources.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
@@ -41,18 +41,19 @@ fn hashes(of: impl IntoIterator<Item = PathBuf>, relative_to: &Path) -> BTreeMap
 #[test]
 fn contract_sources_and_compiler_outputs_match_manifest_hashes() {
     let manifest: Value =
-        serde_json::from_slice(&fs::read(root().join("out/manifest.json")).unwrap()).unwrap();
+        serde_json::from_slice(&fs::read(root().join("artifacts/manifest.json")).unwrap()).unwrap();
     let recorded = |field: &str| -> BTreeMap<String, String> {
         serde_json::from_value(manifest[field].clone()).unwrap()
     };
     let mut sources = hashes(files(&root().join("contracts"), "sol"), &root());
-    sources.extend(hashes([root().join("compile.mjs")], &root()));
+    let settings = ["compile.mjs", "foundry.toml", "package.json"];
+    sources.extend(hashes(settings.map(|name| root().join(name)), &root()));
     assert_eq!(
         recorded("sources"),
         sources,
         "sources changed: cargo xtask sol"
     );
-    let out = root().join("out");
+    let out = root().join("artifacts");
     let mut outputs = files(&out, "json");
     outputs.remove(&out.join("manifest.json"));
     assert_eq!(

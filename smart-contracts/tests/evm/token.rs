@@ -307,7 +307,7 @@ fn reentrant_call_from_token_is_refused() {
     assert!(!view(&scene.chain, scene.token, &succeeded));
     let returned = HostileToken::reentryReturnedCall {};
     let returned = view(&scene.chain, scene.token, &returned);
-    assert_eq!(returned, ShieldedToken::Reentered.abi_encode());
+    assert_eq!(returned, ShieldedToken::ReentrancyGuardReentrantCall.abi_encode());
     assert_eq!(scene.balance(scene.pool), U256::from(450));
     // The contract's lock against reentrant calls is released after the call.
     scene.behave(Behaviour::Honest, Bytes::new());
