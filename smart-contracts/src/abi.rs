@@ -8,6 +8,7 @@
 
 use alloy_sol_types::sol;
 
+sol! { #[sol(all_derives)] Creator, "artifacts/Creator.json" }
 sol! { #[sol(all_derives)] Mixer, "artifacts/Mixer.json" }
 sol! { #[sol(all_derives)] ShieldedToken, "artifacts/ShieldedToken.json" }
 sol! { #[sol(all_derives)] Registry, "artifacts/Registry.json" }

@@ -3,8 +3,11 @@
 use std::fmt;
 use std::str::FromStr;
 
-use alloy_primitives::utils::{format_ether, parse_ether};
-use serde::{Serialize, Serializer};
+use alloy_primitives::utils::format_ether;
+use serde::{Deserialize, Deserializer, Serialize, Serializer};
+
+/// The units of ether, with their decimals.
+const UNITS: [(&str, u8); 3] = [("ether", 18), ("gwei", 9), ("wei", 0)];
 
 /// An amount of ether or tokens in the smallest unit, 10^-18. Text and JSON show whole units, such
 /// as `1.5`.
@@ -17,21 +20,48 @@ impl Amount {
     pub const fn whole(count: u32) -> Self {
         Self(count as u128 * 10_u128.pow(18))
     }
+
+    /// Parses an amount that may be 0, such as a fee. For clap's `value_parser`.
+    ///
+    /// # Errors
+    ///
+    /// If the text is not a number with an optional unit, or has a fraction of a wei.
+    pub fn parse_or_zero(text: &str) -> Result<Self, &'static str> {
+        Self::parse(text, 18).ok_or("expected an amount, such as 0, 0.01ether or 3gwei")
+    }
+
+    /// Parses an amount whose default unit is wei.
+    pub(crate) fn parse_wei(text: &str) -> Result<Self, &'static str> {
+        Self::parse(text, 0).ok_or("expected a number of wei, or an amount such as 1.5gwei")
+    }
+
+    fn parse(text: &str, default_decimals: u8) -> Option<Self> {
+        let split = |(unit, decimals)| Some((text.strip_suffix(unit)?.trim_end(), decimals));
+        let (number, decimals) = UNITS
+            .into_iter()
+            .find_map(split)
+            .unwrap_or((text, default_decimals));
+        // alloy's parser would cut off excess decimals, and would count `_` as a decimal.
+        let (whole, fraction) = number.split_once('.').unwrap_or((number, ""));
+        let digits = [whole, fraction].concat();
+        if !digits.bytes().all(|byte| byte.is_ascii_digit()) {
+            return None;
+        }
+        let zeros = decimals.checked_sub(fraction.len().try_into().ok()?)?;
+        10_u128
+            .pow(zeros.into())
+            .checked_mul(digits.parse().ok()?)
+            .map(Self)
+    }
 }
 
 impl FromStr for Amount {
     type Err = &'static str;
 
     fn from_str(text: &str) -> Result<Self, &'static str> {
-        // alloy would cut off excess decimals, and would count `_` as a decimal.
-        let decimals = text.split_once('.').map_or(0, |(_, digits)| digits.len());
-        let is_exact =
-            decimals <= 18 && text.bytes().all(|byte| matches!(byte, b'0'..=b'9' | b'.'));
-        let units = is_exact.then(|| parse_ether(text).ok()?.try_into().ok());
-        match units.flatten() {
-            Some(units @ 1..) => Ok(Self(units)),
-            _ => Err("expected a positive amount, such as 1.5, with at most 18 decimals"),
-        }
+        let positive = Self::parse(text, 18).filter(|amount| amount.0 > 0);
+        positive
+            .ok_or("expected a positive amount, such as 1.5 or 0.01ether, with at most 18 decimals")
     }
 }
 
@@ -48,9 +78,31 @@ impl Serialize for Amount {
     }
 }
 
+impl<'de> Deserialize<'de> for Amount {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        Self::parse_or_zero(&String::deserialize(deserializer)?).map_err(serde::de::Error::custom)
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn amounts_may_have_a_unit() {
+        for (text, wei) in [
+            ("0", 0),
+            ("7wei", 7),
+            ("1.5 gwei", 1_500_000_000),
+            ("0.01ether", 10_u128.pow(16)),
+        ] {
+            assert_eq!(Amount::parse_or_zero(text), Ok(Amount(wei)));
+        }
+        assert_eq!(Amount::parse_wei("7"), Ok(Amount(7)));
+        for text in ["", ".", "ether", "0.5wei", "+1", "1euro"] {
+            assert!(Amount::parse_or_zero(text).is_err(), "{text}");
+        }
+    }
 
     #[test]
     fn amounts_are_read_and_written_exactly() {

@@ -3,11 +3,11 @@
 use std::fmt::Display;
 use std::path::Path;
 
-use alloy_primitives::Address;
 use serde::Serialize;
 use serde_json::{Value, json};
 use zeroize::Zeroizing;
 
+use crate::sending::Unreported;
 use crate::{DemoReport, Profile, Result, TimedProof, files, milliseconds};
 
 /// The commands of an application.
@@ -50,6 +50,19 @@ pub struct Report {
     pub json: Zeroizing<String>,
     /// True if the command sent a transaction that must not be repeated.
     pub took_effect: bool,
+    pub(crate) _unreported: Option<Unreported>,
+    pub(crate) _after_printing: OnDrop,
+}
+
+/// A step that runs when this value is dropped.
+pub(crate) struct OnDrop(pub(crate) Option<Box<dyn FnOnce() + Send + Sync>>);
+
+impl Drop for OnDrop {
+    fn drop(&mut self) {
+        if let Some(step) = self.0.take() {
+            step();
+        }
+    }
 }
 
 impl Report {
@@ -59,6 +72,8 @@ impl Report {
             text: Zeroizing::new(text.into()),
             json: format!("{json:#}").into(),
             took_effect: false,
+            _unreported: None,
+            _after_printing: OnDrop(None),
         }
     }
 
@@ -76,13 +91,6 @@ impl Report {
         Self::from_parts(value.to_string(), &json!({ name: value.to_string() }))
     }
 
-    /// Creates the report of the command `deploy`.
-    #[must_use]
-    pub fn deployed(contract: Address) -> Self {
-        let text = format!("The contract is deployed at {contract}.");
-        Self::from_parts(text, &json!({ "contract": contract }))
-    }
-
     /// Creates a report from a value that has both forms.
     ///
     /// # Errors
@@ -93,6 +101,8 @@ impl Report {
             text: result.to_string().into(),
             json: serde_json::to_string_pretty(result)?.into(),
             took_effect: false,
+            _unreported: None,
+            _after_printing: OnDrop(None),
         })
     }
 

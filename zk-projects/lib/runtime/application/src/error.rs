@@ -1,7 +1,10 @@
 //! The error of an application's command.
 
+use std::any::Any;
 use std::fmt;
 use std::path::Path;
+
+use crate::sending::Unreported;
 
 /// The result of an application's command.
 pub type Result<T> = std::result::Result<T, Error>;
@@ -11,6 +14,7 @@ pub type Result<T> = std::result::Result<T, Error>;
 pub struct Error {
     kind: ErrorKind,
     message: String,
+    _unreported: Option<Unreported>,
 }
 
 /// The kind of an [`Error`], which decides the exit code.
@@ -18,8 +22,6 @@ pub struct Error {
 pub enum ErrorKind {
     /// The command failed, and can be repeated.
     Failed,
-    /// Another command uses the directory. The command can be repeated.
-    InUse,
     /// A contract reverted the transaction.
     Rejected,
     /// The command's transaction is on the chain, or may be, and a later step failed. Repeating the
@@ -30,45 +32,48 @@ pub enum ErrorKind {
 impl Error {
     /// Creates an error. The message says what failed, on which value, and what to do next.
     pub fn new(message: impl fmt::Display) -> Self {
-        Self {
-            kind: ErrorKind::Failed,
-            message: message.to_string(),
-        }
+        Self::of_kind(ErrorKind::Failed, message.to_string())
     }
 
-    pub(crate) fn in_use(directory: &Path) -> Self {
-        let problem = "the directory is in use by another zk-prove: try again in a moment. Only if none is running at all, another user holds its lock: then copy it with `cp -a`, and use only the copy";
+    /// Creates an error that has a message of its own, and another exit code.
+    #[must_use]
+    pub fn of_kind(kind: ErrorKind, message: String) -> Self {
         Self {
-            kind: ErrorKind::InUse,
-            ..Self::file(directory)(problem)
+            kind,
+            message,
+            _unreported: None,
         }
     }
 
     /// Creates the error for a transaction that a contract reverted.
-    pub(crate) fn rejected(reason: &str) -> Self {
-        Self {
-            kind: ErrorKind::Rejected,
-            message: format!("the contract rejected the transaction: {reason}"),
-        }
+    #[must_use]
+    pub fn rejected(reason: &str) -> Self {
+        Self::of_kind(
+            ErrorKind::Rejected,
+            format!("the contract rejected the transaction: {reason}"),
+        )
     }
 
     /// Creates the error for a step that failed after the command's transaction.
     pub fn took_effect(cause: impl fmt::Display) -> Self {
-        Self {
-            kind: ErrorKind::TookEffect,
-            message: format!(
-                "the transaction took effect: do not repeat the command, and keep the files that it created. A later step failed: {cause}"
-            ),
-        }
+        let message = format!(
+            "the transaction took effect: do not repeat the command, and keep the files that it created. A later step failed: {cause}"
+        );
+        Self::of_kind(ErrorKind::TookEffect, message)
     }
 
     /// Creates the error for a transaction whose outcome is unknown.
-    pub(crate) fn may_have_effect(cause: impl fmt::Display) -> Self {
+    pub fn may_have_effect(cause: impl fmt::Display) -> Self {
+        let message = format!(
+            "{cause}. The outcome is unknown, and the transaction may have taken effect: keep the files that the command created, and check the result before you repeat it"
+        );
+        Self::of_kind(ErrorKind::TookEffect, message)
+    }
+
+    pub(crate) fn reporting(self, outcomes: Unreported) -> Self {
         Self {
-            kind: ErrorKind::TookEffect,
-            message: format!(
-                "{cause}. The transaction may have taken effect: keep the files that the command created, and check the result before you repeat it"
-            ),
+            _unreported: Some(outcomes),
+            ..self
         }
     }
 
@@ -84,9 +89,16 @@ impl Error {
     }
 }
 
-impl<E: std::error::Error> From<E> for Error {
+impl<E: std::error::Error + 'static> From<E> for Error {
     fn from(error: E) -> Self {
-        Self::new(error)
+        let kind = match (&error as &dyn Any).downcast_ref() {
+            Some(chain::Error::Reverted { .. }) => ErrorKind::Rejected,
+            Some(chain::Error::Unknown { .. } | chain::Error::AlreadyDone { .. }) => {
+                ErrorKind::TookEffect
+            }
+            _ => ErrorKind::Failed,
+        };
+        Self::of_kind(kind, error.to_string())
     }
 }
 

@@ -10,6 +10,7 @@ use std::path::{Path, PathBuf};
 use std::str::FromStr;
 
 use rustix::process::{getegid, geteuid};
+use serde::de::DeserializeOwned;
 use zeroize::Zeroizing;
 
 use crate::{Error, Result};
@@ -39,6 +40,30 @@ pub fn read(path: &Path) -> Result<String> {
 /// it for a missing file.
 pub(crate) fn exists(path: &Path) -> Result<bool> {
     path.try_exists().map_err(Error::file(path))
+}
+
+pub(crate) fn read_if_exists(path: &Path) -> Result<Option<Vec<u8>>> {
+    match fs::read(path) {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
+        read => read.map(Some).map_err(Error::file(path)),
+    }
+}
+
+/// Reads a JSON file, if it exists. The error does not repeat its content.
+pub(crate) fn read_json<T: DeserializeOwned>(path: &Path) -> Result<Option<T>> {
+    let parsed = read_if_exists(path)?.map(|bytes| serde_json::from_slice(&bytes));
+    let damaged = |_| Error::file(path)("the file is damaged: restore it from a backup");
+    parsed.transpose().map_err(damaged)
+}
+
+/// Removes a file, or a directory with its content, if it exists.
+pub(crate) fn remove(path: &Path) -> Result<()> {
+    let removed = match path.symlink_metadata() {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
+        Ok(found) if found.is_dir() => fs::remove_dir_all(path),
+        _ => fs::remove_file(path),
+    };
+    removed.map_err(Error::file(path))
 }
 
 /// Reads a secret from a file that only its owner may read.
@@ -93,7 +118,7 @@ pub fn write_secret(path: &Path, text: &str) -> Result<()> {
 
 /// Refuses the name of a new or missing file if it looks like a secret or an address, or is `-`.
 /// The error does not repeat the name.
-fn refuse_mistaken_name(path: &Path) -> Result<()> {
+pub(crate) fn refuse_mistaken_name(path: &Path) -> Result<()> {
     let name = path.file_name().unwrap_or_default().as_encoded_bytes();
     let mut numbers = name.split(|byte| !byte.is_ascii_hexdigit());
     if name == b"-" || numbers.any(|digits| digits.len() >= 64) {
@@ -126,6 +151,18 @@ pub fn create_private_directory(path: &Path) -> Result<()> {
             "this file system cannot hide a directory from other users: choose another place",
         )),
     }
+}
+
+/// Like [`create_own_directory`], but all users can read the directories that are new.
+pub(crate) fn create_public_directory(path: &Path) -> Result<()> {
+    let absolute = std::path::absolute(path).map_err(Error::file(path))?;
+    let missing: Vec<_> = absolute
+        .ancestors()
+        .take_while(|part| !part.exists())
+        .collect();
+    create_own_directory(path)?;
+    let open = |part| fs::set_permissions(part, Permissions::from_mode(0o755));
+    missing.iter().try_for_each(open).map_err(Error::file(path))
 }
 
 /// Replaces each file in `directory` that other users may open by a private copy, and returns
@@ -278,7 +315,11 @@ pub(crate) fn entry(directory: &Path, name: impl AsRef<Path>) -> Result<PathBuf>
 
 /// Writes a file of mode 0600 atomically: after a crash, the file has either the old or the
 /// complete new content.
-pub(crate) fn write(path: &Path, bytes: &[u8]) -> Result<()> {
+///
+/// # Errors
+///
+/// If the file cannot be written.
+pub fn write(path: &Path, bytes: &[u8]) -> Result<()> {
     let unfinished = path.with_added_extension("unfinished");
     // A process that was killed may have left this file. If it cannot be removed, `create_new`
     // fails.
@@ -292,6 +333,12 @@ pub(crate) fn write(path: &Path, bytes: &[u8]) -> Result<()> {
     let written = file.and_then(|mut file| file.write_all(bytes).and_then(|()| file.sync_all()));
     written.map_err(Error::file(&unfinished))?;
     rename(&unfinished, path)
+}
+
+/// Like [`write()`], but all users can read the file.
+pub(crate) fn write_public(path: &Path, bytes: &[u8]) -> Result<()> {
+    write(path, bytes)?;
+    fs::set_permissions(path, Permissions::from_mode(0o644)).map_err(Error::file(path))
 }
 
 /// Syncs a file or a directory, renames it, and syncs the new name.

@@ -1,23 +1,24 @@
-//! A local EVM with keys, contracts and stores in one directory, and the interface of applications
-//! that run on it.
+//! What applications share: a directory with keys and stores, deployments, and the options for node
+//! and account.
 //!
 //! # What it is
 //!
-//! An [`Application`] adds a command to `zk-prove`. The command opens a [`Profile`] with
-//! [`ProfileArgs::run`] or [`StoreArgs::run`], which creates keys and deploys contracts when they
-//! are first needed.
+//! An [`Application`] adds a command to `zk-prove`, and describes its contracts in a [`Blueprint`].
+//! The command opens the user's [`Profile`] with [`ProfileArgs::run`] or [`StoreArgs::run`]. The
+//! same code then works on the built-in chain and on an Ethereum node.
 //!
 //! # What it guarantees
 //!
-//! The parts of a directory belong together: a key is compared with the deployed verifier before it
-//! is used, and no transaction goes to an address without code. If a command fails after
-//! [`Profile::submit`], its error says that the transaction took effect. A command never writes
-//! through a link in the directory, and refuses a path that another user could redirect.
+//! The parts of a directory belong together: it stays on one chain, a key is compared with the
+//! deployment before it is used, and no transaction goes to an address without code. If a command
+//! fails after [`Profile::submit`], its error says that the transaction took effect. A command
+//! never writes through a link in the directory, and refuses a path that another user could
+//! redirect.
 //!
 //! # Limits
 //!
-//! The keys are insecure, and the chain checks no signatures. One command at a time can change a
-//! directory; a server reads it with a [`ProfileReader`].
+//! The node is trusted. A directory has one key for each statement. One command at a time can
+//! change it; a server uses a [`ProfileReader`] and a [`Sender`].
 //!
 //! # How it works
 //!
@@ -32,29 +33,46 @@
 mod amount;
 mod application;
 mod args;
+mod connection;
 mod demo;
-mod profile;
+mod deployment;
 mod error;
 mod files;
+mod keys;
+mod list;
+mod profile;
 mod programs;
 mod prompt;
 mod prover;
 mod reader;
+mod sending;
 mod stores;
 
 pub use amount::Amount;
 pub use application::{Application, Report};
-pub use args::{ProfileArgs, StoreArgs, Unechoed, checked_keys, parse_address, parse_duration};
+pub use args::{
+    AccountArgs, NodeArgs, ProfileArgs, StoreArgs, Unechoed, checked_keys, parse_address,
+    parse_duration,
+};
+pub use chain::{self, Block, Contract, Event, Network, Prepared, Receipt, Snapshot};
+pub use command_line::print_to_stderr as notice;
 pub use demo::{DemoCost, DemoReport, abbreviate};
-pub use profile::{Profile, OPERATOR, created_from, is_ahead, now, verifier_name};
+pub use deployment::{AttachArgs, Blueprint, DeployArgs, Deployment, Plan, verifier_name};
 pub use error::{Error, ErrorKind, Result};
-pub use files::{create_private_directory, read, read_secret, read_secret_text, write_secret};
+pub use files::{
+    create_private_directory, read, read_secret, read_secret_text, write as write_private,
+    write_secret,
+};
+pub use list::{ListSource, RootHistory, export_list, published_roots};
+pub use profile::{Profile, is_ahead, now};
 pub use program::CheckedKeyCache;
 pub use programs::find_program;
 pub use prompt::ask_secret;
 pub use prover::{LoadedProver, TimedProof, milliseconds};
 pub use reader::ProfileReader;
+pub use sending::Sender;
 pub use serde_json::json;
+pub use stores::StoreHandle;
 
 /// Number of deposits or members below which a command warns that an observer can guess the user.
 pub const SMALL_ANONYMITY_SET: u64 = 10;

@@ -1,101 +1,99 @@
-//! A directory with a local EVM, the contracts deployed in it, and the keys of their verifiers.
+//! One person's directory for one chain.
 //!
 //! ```text
-//! DIR/LOCK              shows that a command has locked the directory before
-//! DIR/chain.json        the chain, with the names of its contracts
-//! DIR/keys/mixer/...    insecure keys, created when they are first needed
+//! DIR/chain.json        the built-in chain, or:
+//! DIR/node.json         the URL and the chain id of a node, with
+//! DIR/journal, events   the transactions that are not final, and a cache of events
+//! DIR/deployments/...   the record of each deployment
+//! DIR/keys/mixer/...    the key of each statement
 //! DIR/mixer/...         an application's store, unless it was moved: see `stores`
 //! DIR/wallet-.../...    a wallet's notes, which are secret and never moved
 //! ```
 
 use std::fs::{self, File, TryLockError};
 use std::io::{self, Write};
-use std::marker::PhantomData;
-use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
-use alloy_primitives::{Address, B256, Bytes, U256, address};
-use alloy_sol_types::{SolCall, SolValue};
-use ark_std::rand::RngCore;
-use ark_std::rand::rngs::OsRng;
-use program::{CheckedKeyCache, Circuit, KeyDirectory, KeyDirectoryError, Manifest};
-use proof::circuit::R1csCircuit;
-use proof::key::VerifyingKey;
-use proof::prove::Prover;
-use smart_contracts::abi::Verifier;
-use smart_contracts::evm::{Block, CallError, Evm, ChainFileError, Receipt};
-use smart_contracts::contracts::{Artifact, CREATOR, describe_revert};
-use smart_contracts::verifier;
+use alloy_primitives::Address;
+use chain::{NodeOptions, Snapshot};
+use program::CheckedKeyCache;
+use smart_contracts::contracts::Artifact;
 use storage::Engine;
 use storage::kvs::{LogEngine, Options};
 use storage_tikv::Location;
 
-use crate::stores::Stores;
-use crate::{ProfileReader, Error, ErrorKind, LoadedProver, Report, Result, files};
+use crate::application::OnDrop;
+use crate::connection::Connection;
+use crate::sending::Unreported;
+use crate::stores::{StoreHandle, Stores};
+use crate::{
+    AccountArgs, Error, ErrorKind, ProfileArgs, ProfileReader, Report, Result, files, notice,
+};
 
-/// The default sender of transactions. It has no private key: the local chain does not check
-/// signatures.
-pub const OPERATOR: Address = address!("0x00000000000000000000000000000000000a11ce");
-/// Chain id that local development chains usually have.
-const CHAIN_ID: u64 = 31_337;
-pub(crate) const KEYS: &str = "keys";
-const LOCK: &str = "LOCK";
-/// Time for which a command waits until another one releases the directory.
-const LOCK_WAIT: Duration = Duration::from_secs(3);
+/// Time after which a command says that it waits for the directory.
+const SILENT_WAIT: Duration = Duration::from_secs(2);
 
-/// A local EVM with deployed contracts, and the applications' data, in one directory.
+/// One person's deployments, keys and stores for one chain, and the account that sends to it. Other
+/// commands in the same directory wait until the profile is dropped.
 pub struct Profile {
-    directory: PathBuf,
-    reader: ProfileReader,
-    chain: Evm,
-    checked_keys: CheckedKeyCache,
+    pub(crate) reader: ProfileReader,
+    pub(crate) checked_keys: CheckedKeyCache,
+    pub(crate) account: AccountArgs,
+    /// The sender that a demo has chosen.
+    pub(crate) actor: Option<Address>,
+    /// The application's own contracts, for the names of their errors.
+    pub(crate) artifacts: Vec<Artifact>,
+    pub(crate) has_sent: bool,
+    /// Present after a transaction that must not happen twice has succeeded.
+    pub(crate) effect: Option<Unreported>,
     stores: Stores,
-    /// The contracts that the command uses, for the names of their errors.
-    artifacts: Vec<Artifact>,
-    /// True after a transaction of [`Self::submit`] is on the chain.
-    took_effect: bool,
-    /// A lock that is held while the program runs. Without it, two programs could overwrite each
-    /// other's chain.
-    _lock: File,
+    /// The files to remove if the first command in the directory fails. The user may have
+    /// forgotten `--rpc-url`, so the directory must stay free for any chain.
+    tentative: Vec<PathBuf>,
+    /// The directory itself is locked, because a user may remove a file.
+    lock: File,
 }
 
 impl Profile {
-    /// Opens or creates a profile in a directory. `store` is the location that the user chose for
-    /// the applications' stores, or `None` to leave them where they are.
+    /// Opens a profile without the user's options and variables, for demos and tests. A new one has
+    /// the built-in chain. `store` is the location for the applications' stores, or `None` to leave
+    /// them where they are.
     ///
     /// # Errors
     ///
-    /// If the directory is in use, belongs to another user, was created by an earlier version, or
-    /// has lost its chain.
+    /// If the directory belongs to another user, was created by an earlier version, or has lost its
+    /// chain.
     pub fn open(
         directory: &Path,
         checked_keys: CheckedKeyCache,
         store: Option<Location>,
     ) -> Result<Self> {
+        Self::with_arguments(&ProfileArgs::in_directory(directory), checked_keys, store)
+    }
+
+    pub(crate) fn with_arguments(
+        arguments: &ProfileArgs,
+        checked_keys: CheckedKeyCache,
+        store: Option<Location>,
+    ) -> Result<Self> {
+        let directory = &arguments.dir;
         files::create_private_directory(directory)?;
-        // A new directory may already contain a key from a ceremony.
-        let was_used = files::exists(&directory.join(LOCK))?;
-        let lock = lock(directory)?;
-        files::entry(directory, "chain.json")?;
-        if !Evm::exists(directory) {
-            if was_used && files::exists(&directory.join(KEYS))? {
-                return Err(Error::file(directory)(
-                    "the directory has keys, but no chain.json: restore this file, or start again in a new directory with --dir",
-                ));
-            }
-            new_chain().save(directory)?;
-        }
-        let reader = ProfileReader::new(directory)?;
+        let lock = File::open(directory).map_err(Error::file(directory))?;
+        wait_for(&lock, directory)?;
+        let tentative = Connection::future_files(directory)?;
+        let reader = ProfileReader::new(arguments)?;
         Ok(Self {
-            chain: reader.chain()?,
-            directory: directory.to_owned(),
             reader,
             checked_keys,
-            stores: Stores::new(directory, store),
+            account: arguments.account.clone(),
+            actor: None,
             artifacts: Vec::new(),
-            took_effect: false,
-            _lock: lock,
+            has_sent: false,
+            effect: None,
+            stores: Stores::new(directory, store),
+            tentative,
+            lock,
         })
     }
 
@@ -105,39 +103,128 @@ impl Profile {
         command: impl FnOnce(&mut Self) -> Result<Report>,
     ) -> Result<Report> {
         let outcome = command(&mut self);
-        let took_effect = self.took_effect;
+        let (took_effect, effect) = (self.effect.is_some(), self.effect.take());
+        let unreported = || effect.unwrap_or_else(|| Unreported(self.reader.connection.chain()));
         match outcome {
             Ok(report) => Ok(Report {
                 took_effect,
+                _unreported: Some(unreported()),
                 ..report
             }),
-            Err(error) if took_effect && error.kind() != ErrorKind::TookEffect => {
-                Err(Error::took_effect(error))
+            Err(error) if error.kind() == ErrorKind::TookEffect => {
+                Err(error.reporting(unreported()))
             }
-            Err(error) => Err(error),
+            Err(error) if took_effect => Err(Error::took_effect(error).reporting(unreported())),
+            Err(error) if self.has_sent => Err(error.reporting(unreported())),
+            Err(error) => {
+                // The command's error matters more than one of this step.
+                let _ = self
+                    .tentative
+                    .iter()
+                    .try_for_each(|path| files::remove(path));
+                Err(error)
+            }
         }
     }
 
-    /// Returns the chain for reading.
-    #[must_use]
-    pub fn chain(&self) -> &Evm {
-        &self.chain
+    /// Adds a step to `report` that runs after the report was printed and dropped. The directory
+    /// stays locked until then.
+    ///
+    /// # Errors
+    ///
+    /// If the process has too many open files.
+    pub fn after_printing(
+        &self,
+        report: Report,
+        step: impl FnOnce() + Send + Sync + 'static,
+    ) -> Result<Report> {
+        let lock = self.lock.try_clone()?;
+        let locked_step = move || {
+            step();
+            drop(lock);
+        };
+        Ok(Report {
+            _after_printing: OnDrop(Some(Box::new(locked_step))),
+            ..report
+        })
     }
 
-    /// Returns a reader of this profile's files.
+    /// Lets other commands use the directory during `work`, which must not write to it.
+    pub(crate) fn unlocked<T>(&mut self, work: impl FnOnce(&Self) -> T) -> Result<T> {
+        self.tentative.clear();
+        self.lock.unlock()?;
+        let result = work(self);
+        wait_for(&self.lock, self.reader.directory()).map(|()| result)
+    }
+
+    /// Returns a reader of this profile, which does not lock the directory.
     #[must_use]
     pub fn reader(&self) -> ProfileReader {
         self.reader.clone()
     }
 
-    /// Moves the chain's clock forward by `seconds`, for a demo. The clock never moves back.
-    pub fn skip_time(&mut self, seconds: u64) {
-        self.chain.skip_time(seconds);
+    /// Returns false if the profile uses a node.
+    #[must_use]
+    pub fn is_built_in(&self) -> bool {
+        self.reader.is_built_in()
     }
 
-    /// Creates `wei` in an account. The next transaction saves the new balance.
-    pub fn fund(&mut self, account: Address, wei: U256) {
-        self.chain.fund(account, wei);
+    /// Returns the user's options for a node, such as the timeout.
+    #[must_use]
+    pub fn node_options(&self) -> NodeOptions {
+        match &self.reader.connection {
+            Connection::BuiltIn(_) => NodeOptions::default(),
+            Connection::Node { options, .. } => options.clone(),
+        }
+    }
+
+    /// Returns the chain at its latest block.
+    ///
+    /// # Errors
+    ///
+    /// If the chain cannot be read.
+    pub fn latest(&self) -> Result<Snapshot> {
+        self.reader.latest()
+    }
+
+    /// Returns the chain at its last final block.
+    ///
+    /// # Errors
+    ///
+    /// If the chain cannot be read.
+    pub fn finalized(&self) -> Result<Snapshot> {
+        self.reader.finalized()
+    }
+
+    /// Waits until the block with this number is final.
+    ///
+    /// # Errors
+    ///
+    /// If the chain stops growing.
+    pub fn wait_until_final(&self, block: u64) -> Result<()> {
+        Ok(self.reader.connection.chain().wait_until_final(block)?)
+    }
+
+    /// Moves the clock of the built-in chain forward, for a demo. The clock never moves back.
+    ///
+    /// # Errors
+    ///
+    /// If the profile uses a node, or the chain cannot be saved.
+    pub fn skip_time(&mut self, seconds: u64) -> Result<()> {
+        match &self.reader.connection {
+            Connection::BuiltIn(chain) => Ok(chain.skip_time(seconds)?),
+            Connection::Node { .. } => Err(Error::new("only the built-in chain can skip time")),
+        }
+    }
+
+    /// Chooses the sender of the next transactions, for a demo. Has no effect on a node.
+    pub fn act_as(&mut self, sender: Address) {
+        self.actor = self.is_built_in().then_some(sender);
+    }
+
+    /// Lets messages name the errors of a contract that is not part of `smart_contracts`.
+    pub fn explain_errors_of(&mut self, artifact: Artifact) {
+        self.artifacts.push(artifact);
     }
 
     /// Writes the file `name` in the folder `folder` of the profile, completely or not at all. Read
@@ -147,7 +234,7 @@ impl Profile {
     ///
     /// If the file cannot be written.
     pub fn write_file(&self, folder: &str, name: &str, bytes: &[u8]) -> Result<()> {
-        let folder = files::entry(&self.directory, folder)?;
+        let folder = files::entry(self.reader.directory(), folder)?;
         files::create_private_directory(&folder)?;
         files::write(&folder.join(name), bytes)
     }
@@ -158,7 +245,7 @@ impl Profile {
     ///
     /// If a file cannot be removed.
     pub fn remove_files(&self, folder: &str, is_unwanted: impl Fn(&str) -> bool) -> Result<()> {
-        let folder = files::entry(&self.directory, folder)?;
+        let folder = files::entry(self.reader.directory(), folder)?;
         for file in fs::read_dir(&folder).map_err(Error::file(&folder))? {
             let file = file.map_err(Error::file(&folder))?;
             if file.file_name().to_str().is_some_and(&is_unwanted) {
@@ -166,95 +253,6 @@ impl Profile {
             }
         }
         Ok(())
-    }
-
-    /// Returns whether a transaction of [`Self::submit`] is on the chain.
-    #[must_use]
-    pub fn took_effect(&self) -> bool {
-        self.took_effect
-    }
-
-    /// Sends a transaction that may be repeated without harm, such as an approval, and saves the
-    /// chain.
-    ///
-    /// # Errors
-    ///
-    /// If the contract rejects the transaction, or the chain cannot be saved.
-    pub fn call<C: SolCall>(
-        &mut self,
-        from: Address,
-        to: Address,
-        call: &C,
-    ) -> Result<Receipt<C::Return>> {
-        let receipt = self.execute(from, to, U256::ZERO, call)?;
-        self.chain.save(&self.directory)?;
-        Ok(receipt)
-    }
-
-    /// Sends a transaction that the user must not repeat, such as a payment, and saves the chain.
-    /// `value` is in wei.
-    ///
-    /// # Errors
-    ///
-    /// As [`Self::call`]. [`Self::took_effect`] says whether the transaction is on the chain
-    /// nevertheless.
-    pub fn submit<C: SolCall>(
-        &mut self,
-        from: Address,
-        to: Address,
-        value: U256,
-        call: &C,
-    ) -> Result<Receipt<C::Return>> {
-        let receipt = self.execute(from, to, value, call)?;
-        let saved = self.chain.save(&self.directory);
-        self.took_effect |= matches!(saved, Ok(()) | Err(ChainFileError::Uncertain { .. }));
-        match saved {
-            Ok(()) => Ok(receipt),
-            Err(error @ ChainFileError::Uncertain { .. }) => Err(Error::may_have_effect(error)),
-            Err(error) => Err(error.into()),
-        }
-    }
-
-    /// Calls [`Self::submit`] as [`OPERATOR`] without ether, and returns the gas.
-    ///
-    /// # Errors
-    ///
-    /// As [`Self::submit`].
-    pub fn send(&mut self, to: Address, call: &impl SolCall) -> Result<u64> {
-        Ok(self.submit(OPERATOR, to, U256::ZERO, call)?.gas)
-    }
-
-    /// Runs a step outside of the chain that the user must not repeat, such as passing on a signed
-    /// payment.
-    ///
-    /// # Errors
-    ///
-    /// If `step` fails. The error says that the step may have taken effect.
-    pub fn take_effect<E: std::fmt::Display>(
-        &mut self,
-        step: impl FnOnce() -> std::result::Result<(), E>,
-    ) -> Result<()> {
-        step().map_err(Error::may_have_effect)?;
-        self.took_effect = true;
-        Ok(())
-    }
-
-    fn execute<C: SolCall>(
-        &mut self,
-        from: Address,
-        to: Address,
-        value: U256,
-        call: &C,
-    ) -> Result<Receipt<C::Return>> {
-        // A call of an address without code succeeds, and its ether is lost.
-        if self.chain.code(to).is_empty() {
-            return Err(Error::new(format_args!(
-                "there is no contract at {to}, so nothing was sent: start again in a new directory with --dir"
-            )));
-        }
-        self.chain
-            .call(from, to, value, call)
-            .map_err(|error| self.rejected(&error))
     }
 
     /// Opens the store of an application's public data: in the profile's directory, or at the
@@ -268,6 +266,23 @@ impl Profile {
         self.stores.open(name)
     }
 
+    /// Returns a handle of the store that [`Self::shared_store`] would open.
+    #[must_use]
+    pub fn store_handle(&self, name: &'static str) -> StoreHandle {
+        let stores = self.stores.clone();
+        StoreHandle { stores, name }
+    }
+
+    /// Returns whether [`Self::shared_store`] is in the profile's directory, where other users can
+    /// neither watch nor change it.
+    ///
+    /// # Errors
+    ///
+    /// If the list of moved stores is damaged.
+    pub fn is_store_private(&self, name: &str) -> Result<bool> {
+        self.stores.is_private(name)
+    }
+
     /// Opens a store for secrets, such as a wallet. It is always in the profile's directory, and
     /// only its owner can read it.
     ///
@@ -275,7 +290,7 @@ impl Profile {
     ///
     /// If the store cannot be opened.
     pub fn private_store(&self, name: &str) -> Result<LogEngine> {
-        let path = files::entry(&self.directory, name)?;
+        let path = files::entry(self.reader.directory(), name)?;
         files::create_private_directory(&path)?;
         if files::replace_exposed_files(&path)? {
             let _ = writeln!(
@@ -286,215 +301,28 @@ impl Profile {
         }
         Ok(LogEngine::open(&path, Options::default())?)
     }
-
-    /// Returns the key directory of the statement `S`.
-    #[must_use]
-    pub fn keys_path<S: R1csCircuit>(&self) -> PathBuf {
-        self.directory.join(KEYS).join(S::NAME)
-    }
-
-    /// Loads the proving key of the statement `S`. The first call creates the key.
-    ///
-    /// # Errors
-    ///
-    /// If the key is damaged, is for another circuit, or is missing although its verifier is
-    /// deployed.
-    pub fn load_prover<S: R1csCircuit>(&self) -> Result<LoadedProver<S>> {
-        let circuit = Circuit::from_statement::<S>()?;
-        let is_deployed = self.chain.named(&verifier_name::<S>()).is_some();
-        let (prover, manifest) = self.load_key(&circuit, is_deployed)?;
-        Ok(LoadedProver {
-            r1cs: circuit.r1cs,
-            prover,
-            origin: manifest.origin,
-            statement: PhantomData,
-        })
-    }
-
-    fn load_key(&self, circuit: &Circuit, is_deployed: bool) -> Result<(Prover, Manifest)> {
-        let path = files::entry(&self.directory, KEYS)?.join(&circuit.name);
-        let keys = KeyDirectory::new(&path);
-        if !files::exists(&keys.manifest_path())? {
-            if is_deployed {
-                return Err(wrong_key(&path));
-            }
-            if files::exists(&path)? {
-                return Err(Error::file(&path)(
-                    "the directory has no manifest.json: remove it, or import a key with `zk-prove setup --zkey`",
-                ));
-            }
-            // Create the key under another name, so that a command that is killed leaves no
-            // incomplete key.
-            let unfinished = path.with_added_extension("unfinished");
-            if files::exists(&unfinished)? {
-                fs::remove_dir_all(&unfinished).map_err(Error::file(&unfinished))?;
-            }
-            KeyDirectory::new(&unfinished).create_insecure(circuit)?;
-            files::rename(&unfinished, &path)?;
-        }
-        match keys.load_prover(Some(circuit), &self.checked_keys) {
-            // This error would advise a new key, with which no deposit can be withdrawn.
-            Err(KeyDirectoryError::Differs { .. }) if is_deployed => Err(wrong_key(&path)),
-            loaded => Ok(loaded?),
-        }
-    }
-
-    /// Returns the address of the verifier contract of a key. The first call deploys the contract.
-    ///
-    /// # Errors
-    ///
-    /// If the deployed verifier has another key. Deposits could then not be withdrawn.
-    pub fn verifier<S: R1csCircuit>(&mut self, loaded: &LoadedProver<S>) -> Result<Address> {
-        let (name, key) = (verifier_name::<S>(), &loaded.prover.key().verifying);
-        let Some(address) = self.chain.named(&name) else {
-            return self.deploy(&name, &verifier::creation_code(key, loaded.origin)?, &[]);
-        };
-        self.check_verifier::<S>(address, key).map(|()| address)
-    }
-
-    /// Checks that the proving key of the deployed verifier of `S` is intact. Call it before a step
-    /// that only a later proof can complete, such as a deposit. It is much faster than
-    /// [`Self::load_prover`], because it does not build the circuit.
-    ///
-    /// # Errors
-    ///
-    /// If the key is missing, damaged or replaced.
-    pub fn check_key<S: R1csCircuit>(&self) -> Result<()> {
-        let loaded = KeyDirectory::new(self.keys_path::<S>()).load_verifier(None);
-        match (self.chain.named(&verifier_name::<S>()), loaded) {
-            (Some(address), Ok((verifier, manifest)))
-                if self.reader.read_zkey::<S>(&manifest).is_ok() =>
-            {
-                self.check_verifier::<S>(address, verifier.key())
-            }
-            _ => Err(wrong_key(&self.keys_path::<S>())),
-        }
-    }
-
-    fn check_verifier<S: R1csCircuit>(&self, address: Address, key: &VerifyingKey) -> Result<()> {
-        let deployed = self
-            .chain
-            .view(OPERATOR, address, &Verifier::keyHashCall {})?;
-        if deployed == proof::solidity::key_hash(key)? {
-            Ok(())
-        } else {
-            Err(wrong_key(&self.keys_path::<S>()))
-        }
-    }
-
-    /// Returns the address of the contract `name`. The first call deploys `artifact` with the
-    /// constructor's `arguments`, a tuple of values of fixed size.
-    ///
-    /// # Errors
-    ///
-    /// If the constructor reverts, or the chain cannot be saved.
-    pub fn contract(
-        &mut self,
-        name: &str,
-        artifact: Artifact,
-        arguments: &impl SolValue,
-    ) -> Result<Address> {
-        self.artifacts.push(artifact);
-        match self.chain.named(name) {
-            Some(address) => Ok(address),
-            None => self.deploy(name, &artifact.creation_code(), &arguments.abi_encode()),
-        }
-    }
-
-    /// Deploys creation code with the ABI-encoded arguments of its constructor, and gives the
-    /// contract the name `name`.
-    ///
-    /// # Errors
-    ///
-    /// If the constructor reverts, or the chain cannot be saved.
-    pub fn deploy(&mut self, name: &str, code: &[u8], arguments: &[u8]) -> Result<Address> {
-        // All profiles have the same chain id. A random sender gives their contracts different
-        // addresses, and so different nullifiers.
-        let mut sender = Address::ZERO;
-        OsRng.fill_bytes(sender.as_mut_slice());
-        let code = Bytes::from([code, arguments].concat());
-        let receipt = self
-            .chain
-            .deploy(sender, &CREATOR.creation_code(), &code.abi_encode());
-        let creator = receipt.map_err(|error| self.rejected(&error))?.created;
-        let address = creator.create2_from_code(B256::ZERO, code);
-        self.chain.set_name(&creator_name(name), creator);
-        self.chain.set_name(name, address);
-        self.chain.save(&self.directory)?;
-        Ok(address)
-    }
-
-    fn rejected(&self, error: &CallError) -> Error {
-        match error {
-            CallError::Reverted { data, .. } => {
-                Error::rejected(&describe_revert(data, &self.artifacts))
-            }
-            other => Error::new(format_args!("the transaction failed: {other}")),
-        }
-    }
 }
 
-fn wrong_key(keys: &Path) -> Error {
-    Error::file(keys)(
-        "the key of the deployed verifier is missing, damaged or replaced, so nothing was sent: restore the key, or start again in a new directory with --dir",
-    )
-}
-
-fn creator_name(name: &str) -> String {
-    format!("creator of {name}")
-}
-
-/// Returns the address of the contract `name` if [`Profile::deploy`] has created it from exactly
-/// this code and these arguments.
-#[must_use]
-pub fn created_from(chain: &Evm, name: &str, code: &[u8], arguments: &[u8]) -> Option<Address> {
-    let expected = chain
-        .named(&creator_name(name))?
-        .create2_from_code(B256::ZERO, [code, arguments].concat());
-    chain.named(name).filter(|address| *address == expected)
-}
-
-/// Returns the name of the contract that verifies the proofs of the statement `S`.
-#[must_use]
-pub fn verifier_name<S: R1csCircuit>() -> String {
-    format!("{}-verifier", S::NAME)
-}
-
-/// Locks the directory itself, because a user may remove a file. Creates the file `LOCK`.
-fn lock(directory: &Path) -> Result<File> {
-    let path = files::entry(directory, LOCK)?;
-    let file = File::options()
-        .append(true)
-        .create(true)
-        .mode(0o600)
-        .open(&path);
-    file.map_err(Error::file(&path))?;
-    let itself = File::open(directory).map_err(Error::file(directory))?;
-    let deadline = Instant::now() + LOCK_WAIT;
-    while matches!(itself.try_lock(), Err(TryLockError::WouldBlock)) && Instant::now() < deadline {
-        std::thread::sleep(Duration::from_millis(20));
+/// Locks a directory. Waits without a limit, because the other command may wait for a block.
+fn wait_for(lock: &File, directory: &Path) -> Result<()> {
+    let began = Instant::now();
+    while began.elapsed() < SILENT_WAIT {
+        match lock.try_lock() {
+            Err(TryLockError::WouldBlock) => std::thread::sleep(Duration::from_millis(20)),
+            locked => return locked.map_err(Error::file(directory)),
+        }
     }
-    match itself.try_lock() {
-        Ok(()) => Ok(itself),
-        Err(TryLockError::WouldBlock) => Err(Error::in_use(directory)),
-        Err(TryLockError::Error(error)) => Err(Error::file(&path)(error)),
-    }
-}
-
-fn new_chain() -> Evm {
-    let genesis = Block {
-        number: 0,
-        timestamp: now(),
-    };
-    let mut chain = Evm::new(CHAIN_ID, genesis);
-    chain.fund(OPERATOR, U256::from(1_000_000_000_000_000_000_000_000_u128));
-    chain
+    notice(format_args!(
+        "Waiting for another command that uses {}",
+        directory.display()
+    ));
+    lock.lock().map_err(Error::file(directory))
 }
 
 /// Returns whether the time of a chain is more than a minute ahead of `now`, because the clock was
 /// wrong during an earlier command.
 #[must_use]
-pub fn is_ahead(chain: &Evm, now: u64) -> bool {
+pub fn is_ahead(chain: &Snapshot, now: u64) -> bool {
     chain.block().timestamp > now.saturating_add(60)
 }
 

@@ -3,20 +3,17 @@
 use std::fs::{self, File};
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 
-use alloy_primitives::Address;
+use chain::{Finality, Network, Snapshot};
 use program::{Circuit, KeyDirectory, Manifest};
 use proof::circuit::R1csCircuit;
 use proof::digest::Digest;
 use proof::verify::Verifier;
-use smart_contracts::evm::{Block, Evm};
 
-use crate::profile::KEYS;
-use crate::{Error, Result, created_from, files, now, verifier_name};
-
-/// The inode, the length, and the time of the last change of a file.
-type FileVersion = (u64, u64, i64, i64);
+use crate::connection::Connection;
+use crate::keys::KEYS;
+use crate::{Error, ProfileArgs, Result, files};
 
 /// Access to the files of a profile without its lock, for servers. Commands replace each file
 /// atomically, so a reader sees whole files.
@@ -28,29 +25,57 @@ pub struct ProfileReader {
     directory: PathBuf,
     /// The directory whose owner was checked. While it is open, no new directory gets its inode.
     opened: Arc<File>,
-    /// The last chain of [`Self::with_chain`], and the version of its file.
-    cached: Arc<Mutex<Option<(FileVersion, Evm)>>>,
+    pub(crate) connection: Connection,
 }
 
 impl ProfileReader {
-    pub(crate) fn new(directory: &Path) -> Result<Self> {
-        Ok(Self {
-            directory: directory.to_owned(),
+    /// Connects to the chain, and settles the transactions of earlier commands.
+    pub(crate) fn new(arguments: &ProfileArgs) -> Result<Self> {
+        let directory = &arguments.dir;
+        let reader = Self {
+            directory: directory.clone(),
             opened: Arc::new(File::open(directory).map_err(Error::file(directory))?),
-            cached: Arc::default(),
-        })
+            connection: Connection::open(arguments)?,
+        };
+        reader.connection.chain().settle()?;
+        Ok(reader)
     }
 
-    pub(crate) fn open(directory: &Path) -> Result<Self> {
-        if !Evm::exists(directory) {
+    pub(crate) fn open(arguments: &ProfileArgs) -> Result<Self> {
+        let directory = &arguments.dir;
+        if !Connection::exists(directory)? {
             return Err(Error::file(directory)(
-                "the directory has no chain: pass the --dir of your earlier commands",
+                "the directory has no chain: run `deploy` or `attach` first, or pass the --dir of your earlier commands",
             ));
         }
         files::create_private_directory(directory)?;
-        files::entry(directory, "chain.json")?;
         files::entry(directory, KEYS)?;
-        Self::new(directory)
+        Self::new(arguments)
+    }
+
+    /// Returns the profile's directory.
+    #[must_use]
+    pub fn directory(&self) -> &Path {
+        &self.directory
+    }
+
+    /// Returns false if the profile uses a node.
+    #[must_use]
+    pub fn is_built_in(&self) -> bool {
+        matches!(self.connection, Connection::BuiltIn(_))
+    }
+
+    /// Returns the id of the chain, without a request to the node.
+    #[must_use]
+    pub fn network(&self) -> Network {
+        self.connection.network()
+    }
+
+    pub(crate) fn chain_name(&self) -> String {
+        match self.connection {
+            Connection::BuiltIn(_) => "the built-in chain".to_owned(),
+            Connection::Node { .. } => self.network().to_string(),
+        }
     }
 
     /// Checks that the path still leads to the directory with which this reader has started.
@@ -73,41 +98,30 @@ impl ProfileReader {
         }
     }
 
-    /// Reads the current chain. Its next block has the current time.
+    /// Returns the chain at its latest block.
     ///
     /// # Errors
     ///
     /// If the chain cannot be read.
-    pub fn chain(&self) -> Result<Evm> {
-        let loaded = Evm::load(&self.directory);
-        // Check after reading, because the directory could be replaced between a check and the
-        // read.
-        self.check_directory()?;
-        let mut chain = loaded?;
-        chain.set_block(Block {
-            number: chain.block().number + 1,
-            timestamp: now().max(chain.block().timestamp),
-        });
-        Ok(chain)
+    pub fn latest(&self) -> Result<Snapshot> {
+        self.snapshot(Finality::Latest)
     }
 
-    /// Runs `work` on the current chain, as [`Self::chain`] returns it. Reads the chain again only
-    /// if its file has changed.
+    /// Returns the chain at its last final block.
     ///
     /// # Errors
     ///
-    /// If the chain cannot be read, or `work` fails.
-    pub fn with_chain<T>(&self, work: impl FnOnce(&Evm) -> Result<T>) -> Result<T> {
+    /// If the chain cannot be read.
+    pub fn finalized(&self) -> Result<Snapshot> {
+        self.snapshot(Finality::Finalized)
+    }
+
+    fn snapshot(&self, finality: Finality) -> Result<Snapshot> {
+        let snapshot = self.connection.chain().snapshot(finality);
+        // Check after reading, because the directory could be replaced between a check and the
+        // read.
         self.check_directory()?;
-        let path = self.directory.join("chain.json");
-        let file = path.metadata().map_err(Error::file(&path))?;
-        let version = (file.ino(), file.len(), file.ctime(), file.ctime_nsec());
-        let mut cached = self.cached.lock().unwrap_or_else(PoisonError::into_inner);
-        let current = cached.take().filter(|(known, _)| *known == version);
-        let (_, chain) =
-            cached.insert(current.map_or_else(|| self.chain().map(|chain| (version, chain)), Ok)?);
-        chain.skip_time(now().saturating_sub(chain.block().timestamp));
-        work(chain)
+        Ok(snapshot?)
     }
 
     /// Reads a file that [`crate::Profile::write_file`] wrote.
@@ -135,19 +149,10 @@ impl ProfileReader {
     /// If the key is missing, damaged, or for another circuit.
     pub fn verifier<S: R1csCircuit>(&self) -> Result<Verifier> {
         let circuit = Circuit::from_statement::<S>()?;
-        Ok(self.keys::<S>().load_verifier(Some(&circuit))?.0)
-    }
-
-    /// Returns the address of the verifier contract of the statement `S`, if that contract was
-    /// created from this profile's key.
-    ///
-    /// # Errors
-    ///
-    /// As [`Self::verifier`].
-    pub fn genuine_verifier<S: R1csCircuit>(&self, chain: &Evm) -> Result<Option<Address>> {
-        let (verifier, manifest) = self.keys::<S>().load_verifier(None)?;
-        let code = smart_contracts::verifier::creation_code(verifier.key(), manifest.origin)?;
-        Ok(created_from(chain, &verifier_name::<S>(), &code, &[]))
+        Ok(self
+            .key_directory(S::NAME)?
+            .load_verifier(Some(&circuit))?
+            .0)
     }
 
     /// Returns the content of the `.zkey` file of the statement `S`, and its SHA-256 digest.
@@ -157,15 +162,15 @@ impl ProfileReader {
     /// If the key is missing, damaged, or for another circuit.
     pub fn zkey<S: R1csCircuit>(&self) -> Result<(Vec<u8>, String)> {
         let manifest = self
-            .keys::<S>()
+            .key_directory(S::NAME)?
             .load_manifest(Some(&Circuit::from_statement::<S>()?))?;
-        Ok((self.read_zkey::<S>(&manifest)?, manifest.zkey.to_string()))
+        Ok((self.read_zkey(&manifest)?, manifest.zkey.to_string()))
     }
 
-    /// Reads the `.zkey` file of the statement `S`, and compares it with the digest in its
-    /// manifest.
-    pub(crate) fn read_zkey<S: R1csCircuit>(&self, manifest: &Manifest) -> Result<Vec<u8>> {
-        let path = self.keys::<S>().zkey_path(S::NAME);
+    /// Reads a `.zkey` file, and compares it with the digest in its manifest.
+    pub(crate) fn read_zkey(&self, manifest: &Manifest) -> Result<Vec<u8>> {
+        let path =
+            KeyDirectory::new(self.keys_path(&manifest.statement)).zkey_path(&manifest.statement);
         let bytes = fs::read(&path).map_err(Error::file(&path))?;
         if Digest::of(&bytes) == manifest.zkey {
             Ok(bytes)
@@ -174,10 +179,6 @@ impl ProfileReader {
                 "the file is damaged: restore it from a backup",
             ))
         }
-    }
-
-    fn keys<S: R1csCircuit>(&self) -> KeyDirectory {
-        KeyDirectory::new(self.keys_path(S::NAME))
     }
 }
 
@@ -199,12 +200,14 @@ mod tests {
         };
         let read = |reader: &ProfileReader| {
             [
-                reader.chain().map(drop),
-                reader.with_chain(|_| Ok(())),
+                reader.latest().map(drop),
                 reader.file("folder", "file").map(drop),
             ]
         };
-        let readers = [create(), ProfileReader::open(&path).unwrap()];
+        let readers = [
+            create(),
+            ProfileReader::open(&ProfileArgs::in_directory(&path)).unwrap(),
+        ];
         create();
         assert!(readers.iter().flat_map(read).all(|outcome| outcome.is_ok()));
         fs::remove_dir_all(&path).unwrap();

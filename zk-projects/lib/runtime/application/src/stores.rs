@@ -8,19 +8,20 @@
 //! STORE/NAME            a store that was moved to STORE, a directory or a cluster's namespace
 //! ```
 //!
-//! A location outside the profile's directory is used only if it is empty or has this profile's mark,
-//! because a tree with events of two chains would be useless. Existing data is copied to the new
-//! location first. Until the new location is recorded, the mark begins with `moving`, so that an
-//! interrupted copy is repeated. Afterwards the old copy loses its mark. If the store is not at its
-//! recorded location, the only other location that is accepted is one with the mark, such as the
-//! same directory after it was renamed.
+//! A location outside the profile's directory is used only if it is empty or has this profile's
+//! mark, because a tree with events of two chains would be useless. Existing data is copied to the
+//! new location first. Until the new location is recorded, the mark begins with `moving`, so that
+//! an interrupted copy is repeated. Afterwards the old copy loses its mark. If the store is not at
+//! its recorded location, the only other location that is accepted is one with the mark, such as
+//! the same directory after it was renamed.
 //!
 //! A store's directory and its parent must belong to the user and contain no links, because the
 //! engine follows links when it writes.
 //!
-//! The lock of the profile's directory allows one writer at a time.
+//! The lock of the profile's directory, or that of a [`StoreHandle`], allows one writer at a time.
 
 use std::collections::BTreeMap;
+use std::fs::File;
 use std::path::{Path, PathBuf};
 
 use alloy_primitives::hex;
@@ -41,7 +42,40 @@ const MOVING: &[u8] = b"moving ";
 const COPY_PAIRS: usize = 1000;
 const COPY_BYTES: usize = 1 << 20;
 
+/// A store with a lock of its own, for a server that has dropped its profile. All commands of the
+/// application must then use the store through such a handle.
+pub struct StoreHandle {
+    pub(crate) stores: Stores,
+    pub(crate) name: &'static str,
+}
+
+impl StoreHandle {
+    /// Waits until no other thread or process uses the store, opens it, and runs `work`.
+    ///
+    /// # Errors
+    ///
+    /// If the store cannot be opened, or `work` fails.
+    pub fn with<T>(&self, work: impl FnOnce(Box<dyn Engine>) -> Result<T>) -> Result<T> {
+        let path = self.lock_path()?;
+        let lock = File::options().append(true).create(true).open(&path);
+        let lock = lock.map_err(Error::file(&path))?;
+        lock.lock().map_err(Error::file(&path))?;
+        work(self.stores.open(self.name)?)
+    }
+
+    /// Returns whether a command in this profile has used the store.
+    #[must_use]
+    pub fn was_used(&self) -> bool {
+        self.lock_path().is_ok_and(|path| path.exists())
+    }
+
+    fn lock_path(&self) -> Result<PathBuf> {
+        files::entry(&self.stores.directory, format!("{}.lock", self.name))
+    }
+}
+
 /// The stores of a profile's applications.
+#[derive(Clone)]
 pub(crate) struct Stores {
     directory: PathBuf,
     wanted: Option<Location>,
@@ -110,6 +144,11 @@ impl Stores {
             return Ok(None);
         }
         Ok(Some((engine, location)))
+    }
+
+    /// Returns whether a store is in the profile's directory, and stays there.
+    pub(crate) fn is_private(&self, name: &str) -> Result<bool> {
+        Ok(self.wanted.is_none() && !self.places()?.contains_key(name))
     }
 
     fn places(&self) -> Result<BTreeMap<String, String>> {
@@ -323,7 +362,8 @@ mod tests {
     fn store_used_by_another_profile_directory_is_refused() {
         let profiles = [(); 2].map(|()| tempfile::tempdir().unwrap());
         let elsewhere = tempfile::tempdir().unwrap();
-        let open = |profile: usize, wanted| Stores::new(profiles[profile].path(), wanted).open("app");
+        let open =
+            |profile: usize, wanted| Stores::new(profiles[profile].path(), wanted).open("app");
         open(0, at(elsewhere.path()))
             .unwrap()
             .put(b"a", b"1")

@@ -1,8 +1,12 @@
 //! The command-line arguments that all applications share.
 
+mod account;
+mod node;
+mod setting;
+
 use std::ffi::OsStr;
 use std::fmt::Display;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::Once;
 
 use alloy_primitives::Address;
@@ -13,18 +17,70 @@ use program::CheckedKeyCache;
 use rustix::fs::Mode;
 use storage_tikv::Location;
 
+pub use account::AccountArgs;
+pub(crate) use account::DEFAULT_SENDER;
+pub use node::NodeArgs;
+use node::TransactionArgs;
+
 use crate::{Profile, ProfileReader, Report, Result};
 
-/// The directory with an application's local EVM.
+const DEFAULT_DIRECTORY: &str = "zk-profile";
+
+/// The user's directory, node and account.
 #[derive(Debug, Clone, Args)]
 pub struct ProfileArgs {
-    /// Directory with the local EVM, the keys and the applications' data; created if it does not
-    /// exist, and closed to other users
-    #[arg(long, value_name = "DIR", default_value = "zk-profile")]
-    dir: PathBuf,
+    /// Your private directory with deployments, keys and data. It remembers its node; without
+    /// one, it has a built-in chain
+    #[arg(long, value_name = "DIR", default_value = DEFAULT_DIRECTORY)]
+    pub(crate) dir: PathBuf,
+    #[command(flatten)]
+    pub(crate) node: NodeArgs,
+    #[command(flatten)]
+    pub(crate) transaction: TransactionArgs,
+    #[command(flatten)]
+    pub(crate) account: AccountArgs,
 }
 
 impl ProfileArgs {
+    /// If a node is given, replaces the default directory by one in `parent` for the node's chain.
+    /// The same command then works with one chain after another.
+    ///
+    /// # Errors
+    ///
+    /// If the node cannot be reached, or is on the wrong chain.
+    pub fn with_default_per_node(&self, parent: &str) -> Result<Self> {
+        let mut arguments = self.clone();
+        if self.dir == Path::new(DEFAULT_DIRECTORY) && self.node.url()?.is_some() {
+            let node = self.node.connect()?;
+            let mut name = node.network().0.to_string();
+            // Local chains share their id.
+            if node.network().is_local() {
+                name += &format!("-{}", alloy_primitives::hex::encode(&node.genesis()[..4]));
+            }
+            arguments.dir = Path::new(parent).join(name);
+        }
+        Ok(arguments)
+    }
+
+    pub(crate) fn in_directory(directory: &Path) -> Self {
+        Self {
+            dir: directory.to_owned(),
+            node: NodeArgs::default(),
+            transaction: TransactionArgs::default(),
+            account: AccountArgs::default(),
+        }
+    }
+
+    /// Opens the profile for one step of a program that keeps running. Other commands wait until
+    /// the profile is dropped. The keystore is decrypted only once for all steps.
+    ///
+    /// # Errors
+    ///
+    /// If the profile cannot be opened.
+    pub fn open(&self) -> Result<Profile> {
+        self.open_with(None)
+    }
+
     /// Opens the profile, and runs `command` on it. An error after [`Profile::submit`] has the kind
     /// [`crate::ErrorKind::TookEffect`].
     ///
@@ -32,7 +88,7 @@ impl ProfileArgs {
     ///
     /// If the profile cannot be opened, or `command` fails.
     pub fn run(&self, command: impl FnOnce(&mut Profile) -> Result<Report>) -> Result<Report> {
-        self.open(None)?.run(command)
+        self.open()?.run(command)
     }
 
     /// Returns a reader of the profile, which does not lock the directory.
@@ -41,15 +97,15 @@ impl ProfileArgs {
     ///
     /// If the directory has no chain, or another user could change it.
     pub fn reader(&self) -> Result<ProfileReader> {
-        ProfileReader::open(&self.dir)
+        ProfileReader::open(self)
     }
 
     /// Opens the profile. From now on, the process creates only files that other users cannot
     /// access.
-    fn open(&self, store: Option<Location>) -> Result<Profile> {
+    fn open_with(&self, store: Option<Location>) -> Result<Profile> {
         rustix::process::umask(Mode::RWXG | Mode::RWXO);
-        let profile = Profile::open(&self.dir, checked_keys(), store)?;
-        if crate::is_ahead(profile.chain(), crate::now()) {
+        let profile = Profile::with_arguments(self, checked_keys(), store)?;
+        if profile.is_built_in() && crate::is_ahead(&profile.latest()?, crate::now()) {
             static WARNING: Once = Once::new();
             let text = "WARNING: the chain's time is ahead of this machine's clock. It stands still until the clock catches up, so deadlines on the chain do not pass.";
             WARNING.call_once(|| command_line::print_to_stderr(text));
@@ -58,7 +114,7 @@ impl ProfileArgs {
     }
 }
 
-/// The directory of the local EVM, and the location of the application's store.
+/// The options of [`ProfileArgs`], and the location of the application's store.
 #[derive(Debug, Clone, Args)]
 pub struct StoreArgs {
     #[command(flatten)]
@@ -73,6 +129,15 @@ pub struct StoreArgs {
 }
 
 impl StoreArgs {
+    /// Returns a reader of the profile, which does not lock the directory.
+    ///
+    /// # Errors
+    ///
+    /// As [`ProfileArgs::reader`].
+    pub fn reader(&self) -> Result<ProfileReader> {
+        self.place.reader()
+    }
+
     /// Opens the profile, and runs `command` on it. See [`ProfileArgs::run`].
     ///
     /// # Errors
@@ -82,14 +147,14 @@ impl StoreArgs {
         self.open()?.run(command)
     }
 
-    /// Opens the profile for one step of a program that keeps running. Other commands wait until the
-    /// profile is dropped.
+    /// Opens the profile for one step of a program that keeps running. Other commands wait until
+    /// the profile is dropped.
     ///
     /// # Errors
     ///
     /// If the profile cannot be opened.
     pub fn open(&self) -> Result<Profile> {
-        self.place.open(self.store.clone())
+        self.place.open_with(self.store.clone())
     }
 }
 

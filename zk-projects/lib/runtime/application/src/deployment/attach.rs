@@ -1,0 +1,141 @@
+//! `attach`: joins the deployment of another person, whose folder is not trusted.
+
+use std::path::PathBuf;
+
+use chain::{Contract, Network};
+use clap::Args;
+use smart_contracts::abi::Creator;
+use smart_contracts::contracts::CREATOR;
+
+use super::folder::{self, ADVICE};
+use super::plan::{Plan, Source};
+use super::{Blueprint, Record, Stage};
+use crate::{Error, Profile, Report, Result};
+
+/// The options of `attach`.
+#[derive(Debug, Clone, Args)]
+#[group(skip)]
+pub struct AttachArgs {
+    /// Public folder that `deploy` wrote
+    pub folder: PathBuf,
+    /// Accept development keys, whose creator can forge proofs. Not needed on chain 31337
+    #[arg(long)]
+    pub allow_insecure_keys: bool,
+}
+
+impl AttachArgs {
+    /// Returns the names of the folder's application and of its deployment.
+    ///
+    /// # Errors
+    ///
+    /// If the folder's `deployment.json` is missing or damaged.
+    pub fn names(&self) -> Result<(String, String)> {
+        folder::read_record(&self.folder).map(|record| (record.application, record.name))
+    }
+}
+
+impl Profile {
+    /// Checks a public folder against the chain, and copies it into the profile. Attaching again
+    /// repairs the copied keys and files.
+    ///
+    /// # Errors
+    ///
+    /// If the contracts were not created from this program's code and the folder's content, a key
+    /// is unusable, or the profile has another deployment with the same name.
+    pub fn attach<B: Blueprint>(&mut self, arguments: &AttachArgs) -> Result<Report> {
+        self.reader.check_network::<B>()?;
+        let folder = &arguments.folder;
+        let record = folder::read_record(folder)?;
+        let parameters: B = record.parameters().map_err(Error::file(folder))?;
+        self.check_name(&record)?;
+        self.check_creation(&record).map_err(Error::file(folder))?;
+
+        let source = Source::Folder(folder.clone());
+        let mut plan = Plan::new(self, record.clone(), source, arguments.allow_insecure_keys)?;
+        parameters.plan(&mut plan)?;
+        compare(&plan.record(), &record).map_err(Error::file(folder))?;
+        self.save(&plan, Stage::Created)?;
+
+        let text = format!(
+            "Attached to {} on {}. Code and keys match the chain.\n  deployer: {}{}{}",
+            record.name,
+            self.reader.chain_name(),
+            record.deployer,
+            record.describe(&parameters.to_string()),
+            plan.warning()
+        );
+        Ok(Report::from_parts(text, &record.summary()))
+    }
+
+    /// Checks that a record does not take the place of another deployment.
+    fn check_name(&self, record: &Record) -> Result<()> {
+        let Record {
+            name, application, ..
+        } = record;
+        if name != application && !name.starts_with(&format!("{application}-")) {
+            return Err(Error::new(format_args!(
+                "invalid name `{name}` for a deployment of `{application}`: {ADVICE}"
+            )));
+        }
+        let known = Record::all(self.reader.directory())?;
+        // Some file systems ignore the case of names.
+        if known
+            .iter()
+            .any(|other| other.name.eq_ignore_ascii_case(name) && other != record)
+        {
+            return Err(self.name_is_taken(name));
+        }
+        Ok(())
+    }
+
+    /// Checks that the chain has the record's contracts, and its digest in or after its first
+    /// block.
+    fn check_creation(&self, record: &Record) -> Result<()> {
+        let (latest, expected, found) = (
+            self.latest()?,
+            Network(record.chain_id),
+            self.reader.network(),
+        );
+        if self.is_built_in() && !record.exists_on(&latest)? {
+            return Err(Error::new(format_args!(
+                "the deployment is not on the built-in chain: pass the --rpc-url of a node on {expected}, and a --dir that you have not used without a node"
+            )));
+        }
+        if found != expected {
+            return Err(chain::Error::WrongChain { expected, found }.into());
+        }
+        self.reader.check_contracts(record)?;
+        let creator = Contract {
+            address: record.creator(),
+            first_block: record.first_block,
+        };
+        // A creator with other code could emit the event long after it created the contracts.
+        if CREATOR
+            .creation_code()
+            .ends_with(&latest.code(creator.address)?)
+        {
+            let events = latest.events_of::<Creator::Created>(creator)?;
+            if matches!(&events[..], [event] if event.digest == record.digest) {
+                return Ok(());
+            }
+        }
+        Err(Error::new(format_args!(
+            "deployment.json does not match the deployment on the chain: {ADVICE}"
+        )))
+    }
+}
+
+/// Compares the record that this program has computed with the published one.
+fn compare(computed: &Record, published: &Record) -> Result<()> {
+    if computed.keys != published.keys || computed.files != published.files {
+        Err(Error::new(format_args!(
+            "the keys or files are not those that were deployed: {ADVICE}"
+        )))
+    } else if computed != published {
+        Err(Error::new(
+            "the contracts on the chain have other code, arguments or keys than this program would deploy: do not use them, or check that you and the deployer have the same version",
+        ))
+    } else {
+        Ok(())
+    }
+}

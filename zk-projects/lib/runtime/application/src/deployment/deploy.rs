@@ -1,0 +1,292 @@
+//! `deploy`: creates the contracts of a blueprint exactly once.
+//!
+//! The keys and the record are saved before the transaction is sent. A repeated command first waits
+//! for the outcome of that transaction, and plans again only if the contracts do not exist.
+
+use std::collections::BTreeMap;
+use std::path::{Path, PathBuf};
+
+use alloy_primitives::B256;
+use ark_std::rand::Rng;
+use ark_std::rand::rngs::OsRng;
+use chain::{Receipt, Transaction};
+use clap::Args;
+use program::KeyDirectory;
+use serde_json::json;
+
+use super::plan::{Plan, Source};
+use super::record::FORMAT;
+use super::{Blueprint, Record, Stage, folder};
+use crate::args::DEFAULT_SENDER;
+use crate::{Amount, Error, Profile, Report, Result, files, keys};
+
+/// Number of plans after which `deploy` gives up if other transactions keep taking its nonce.
+const MAX_ATTEMPTS: u32 = 10;
+
+/// The options of `deploy`.
+#[derive(Debug, Clone, Default, Args)]
+#[group(skip)]
+pub struct DeployArgs {
+    /// Send the transaction to the node. Default: only show its cost
+    #[arg(long)]
+    pub broadcast: bool,
+    /// Public folder to write, which others attach to. Default on a node: NAME-deployment
+    #[arg(long, value_name = "DIR")]
+    pub out: Option<PathBuf>,
+    /// Keys from `zk-prove setup`; repeat for each statement. Default: new development keys
+    #[arg(long, value_name = "DIR")]
+    pub keys: Vec<PathBuf>,
+    /// Accept development keys, whose creator can forge proofs. Not needed on chain 31337
+    #[arg(long)]
+    pub allow_insecure_keys: bool,
+}
+
+/// A call of [`Profile::deploy`] without its type parameter.
+struct Request<'a> {
+    /// The record, so far with only the names and the parameters.
+    draft: Record,
+    description: String,
+    blueprint: &'a dyn Fn(&mut Plan) -> Result<()>,
+    /// The key directories of `--keys`, by statement.
+    keys: BTreeMap<String, PathBuf>,
+    allows_insecure_keys: bool,
+    folder: Option<&'a Path>,
+    is_simulation: bool,
+}
+
+impl Profile {
+    /// Deploys a blueprint as `name`, and writes its public folder. On a node without
+    /// `--broadcast`, only reports the cost. If the same deployment exists, only writes the folder.
+    ///
+    /// # Errors
+    ///
+    /// If `name` has other parameters or keys, or the chain is not allowed for these contracts or
+    /// keys. Also as [`Self::submit`].
+    pub fn deploy<B: Blueprint>(
+        &mut self,
+        name: &str,
+        parameters: &B,
+        arguments: &DeployArgs,
+    ) -> Result<Report> {
+        self.reader.check_network::<B>()?;
+        let usual = (B::IS_SHARED && !self.is_built_in())
+            .then(|| PathBuf::from(format!("{name}-deployment")));
+        self.run_deployment(&Request {
+            draft: Record {
+                format: FORMAT,
+                application: B::APPLICATION.to_owned(),
+                name: name.to_owned(),
+                chain_id: self.reader.network().0,
+                parameters: serde_json::to_value(parameters)?,
+                ..Record::default()
+            },
+            description: parameters.to_string(),
+            blueprint: &|plan| parameters.plan(plan),
+            keys: by_statement(&arguments.keys)?,
+            allows_insecure_keys: arguments.allow_insecure_keys,
+            folder: arguments.out.as_deref().or(usual.as_deref()),
+            is_simulation: !arguments.broadcast && !self.is_built_in(),
+        })
+    }
+
+    fn run_deployment(&mut self, request: &Request<'_>) -> Result<Report> {
+        if let Some(record) = self.earlier_deployment(request)? {
+            return self.finish(request, &record, None, "");
+        }
+        if request.is_simulation {
+            return self.simulate(request);
+        }
+        let mut attempts = 1;
+        loop {
+            let plan = self.plan(request)?;
+            let record = plan.record();
+            let error = match self.create(request, &plan) {
+                Ok(receipt) => {
+                    return self.finish(request, &record, Some(&receipt), plan.warning());
+                }
+                Err(error) => error,
+            };
+            if self.has_sent || attempts == MAX_ATTEMPTS {
+                return Err(error);
+            }
+            let next = self.reader.connection.chain().next_nonce(record.deployer);
+            if !next.is_ok_and(|nonce| nonce != record.nonce) {
+                return Err(error);
+            }
+            attempts += 1;
+        }
+    }
+
+    /// Returns the deployment that an earlier command has created for the same request.
+    fn earlier_deployment(&self, request: &Request<'_>) -> Result<Option<Record>> {
+        let name = &request.draft.name;
+        let mut found = self.reader.record(name)?;
+        if found.is_none() && !request.is_simulation {
+            let (sender, directory) = (self.sender_handle()?, self.reader.directory());
+            found = match sender
+                .chain()
+                .refuse_repetition(sender.signer(), &what(name))
+            {
+                Err(chain::Error::AlreadyDone { .. }) => {
+                    Record::load(directory, name, Stage::Planned)?
+                }
+                Err(error) => return Err(error.into()),
+                Ok(()) => self.reader.record(name)?,
+            };
+            if found.is_none() {
+                files::remove(&Stage::Planned.path(directory, name)?)?;
+            }
+        }
+        let Some(record) = found else {
+            return Ok(None);
+        };
+        self.reader.check_contracts(&record)?;
+        let mut is_same = record.parameters == request.draft.parameters;
+        for (statement, path) in &request.keys {
+            let digest = keys::manifest_digest(&KeyDirectory::new(path))?;
+            is_same &= record.keys.get(statement) == Some(&digest);
+        }
+        if is_same {
+            Ok(Some(record))
+        } else {
+            Err(self.name_is_taken(name))
+        }
+    }
+
+    fn plan(&self, request: &Request<'_>) -> Result<Plan> {
+        let deployer = if request.is_simulation {
+            self.account.address()?.unwrap_or(DEFAULT_SENDER)
+        } else {
+            self.sender()?
+        };
+        let record = Record {
+            deployer,
+            nonce: self.reader.connection.chain().next_nonce(deployer)?,
+            salt: B256::new(OsRng.r#gen()),
+            // A reorganisation can move the transaction to any block that is not final.
+            first_block: self.finalized()?.block().number,
+            ..request.draft.clone()
+        };
+        let source = Source::Profile(request.keys.clone());
+        let mut plan = Plan::new(self, record, source, request.allows_insecure_keys)?;
+        (request.blueprint)(&mut plan)?;
+        let used = plan.record().keys;
+        match request
+            .keys
+            .iter()
+            .find(|(statement, _)| !used.contains_key(*statement))
+        {
+            None => Ok(plan),
+            Some((statement, path)) => Err(Error::file(path)(format_args!(
+                "the key is for `{statement}`, but this deployment needs keys for: {}",
+                Vec::from_iter(used.into_keys()).join(", ")
+            ))),
+        }
+    }
+
+    fn simulate(&self, request: &Request<'_>) -> Result<Report> {
+        let plan = self.plan(request)?;
+        let mut record = plan.record();
+        let estimate = self
+            .reader
+            .connection
+            .chain()
+            .estimate(record.deployer, &transaction(&plan))?;
+        // The real deployment gets other addresses.
+        record.contracts.clear();
+        let (gas, cost) = (estimate.gas, Amount(estimate.cost()));
+        let text = format!(
+            "Deploying {} on {} would cost about {gas} gas, or {cost} ether.{}{}\nNothing was sent. To deploy, add --broadcast.",
+            record.name,
+            self.reader.chain_name(),
+            record.describe(&request.description),
+            plan.warning()
+        );
+        let mut json = record.summary();
+        (json["deployed"], json["gas"], json["cost"]) = (json!(false), json!(gas), json!(cost));
+        Ok(Report::from_parts(text, &json))
+    }
+
+    fn create(&mut self, request: &Request<'_>, plan: &Plan) -> Result<Receipt> {
+        let prepared = self.prepare_transaction(transaction(plan))?;
+        if let Some(folder) = request.folder {
+            folder::create(folder, &plan.record())?;
+        }
+        self.save(plan, Stage::Planned)?;
+        self.send(prepared)
+    }
+
+    /// Saves a plan in the profile, unless it would replace a key or a file of another deployment.
+    pub(super) fn save(&self, plan: &Plan, stage: Stage) -> Result<()> {
+        let (record, directory) = (plan.record(), self.reader.directory());
+        for (statement, digest) in &record.keys {
+            self.reader.check_replaceable(statement, *digest)?;
+        }
+        for other in Record::all(directory)? {
+            let differs = |(name, digest)| other.files.get(name).is_some_and(|it| it != digest);
+            if other.application == record.application && record.files.iter().any(differs) {
+                return Err(self.name_is_taken(&other.name));
+            }
+        }
+        self.reader.connection.remember(directory)?;
+        plan.install(self)?;
+        record.save(directory, stage)
+    }
+
+    /// Completes a deployment whose contracts exist. `receipt` is `None` if an earlier command has
+    /// created them.
+    fn finish(
+        &self,
+        request: &Request<'_>,
+        record: &Record,
+        receipt: Option<&Receipt>,
+        warning: &str,
+    ) -> Result<Report> {
+        record.save(self.reader.directory(), Stage::Created)?;
+        let (name, chain, mut json) = (&record.name, self.reader.chain_name(), record.summary());
+        json["deployed"] = json!(true);
+        let mut text = match receipt {
+            Some(Receipt {
+                hash,
+                gas,
+                gas_price,
+                ..
+            }) => {
+                let cost = Amount(gas_price.saturating_mul((*gas).into()));
+                (json["transaction"], json["gas"], json["cost"]) =
+                    (json!(hash), json!(gas), json!(cost));
+                format!("Deployed {name} on {chain} for {gas} gas, or {cost} ether.")
+            }
+            None => format!("{name} is already deployed on {chain}, so nothing was sent."),
+        };
+        text += &(record.describe(&request.description) + warning);
+        if let Some(folder) = request.folder {
+            folder::write(folder, record, &self.reader)?;
+            let (application, folder) = (&record.application, folder.to_string_lossy());
+            text += &format!(
+                "\nShare the folder {folder}. Others join with `zk-prove {application} attach {folder}`."
+            );
+            json["folder"] = json!(folder);
+        }
+        Ok(Report::from_parts(text, &json))
+    }
+}
+
+fn by_statement(directories: &[PathBuf]) -> Result<BTreeMap<String, PathBuf>> {
+    let entry = |path: &PathBuf| {
+        Ok((
+            KeyDirectory::new(path).load_manifest(None)?.statement,
+            path.clone(),
+        ))
+    };
+    directories.iter().map(entry).collect()
+}
+
+fn what(name: &str) -> String {
+    format!("the deployment of {name}")
+}
+
+fn transaction(plan: &Plan) -> Transaction {
+    let record = plan.record();
+    Transaction::create(&what(&record.name), record.nonce, plan.transaction_data())
+}

@@ -1,0 +1,252 @@
+//! Sending transactions.
+
+use std::fmt::Display;
+use std::sync::Arc;
+
+use alloy_primitives::{Address, U256};
+use alloy_sol_types::SolCall;
+use chain::{Chain, Estimate, Pending, Prepared, Receipt, Signer, Transaction};
+use smart_contracts::contracts::describe_revert;
+
+use crate::args::DEFAULT_SENDER;
+use crate::{Error, ErrorKind, Profile, Result};
+
+impl Profile {
+    /// Returns the address of the user's account. The first call decrypts its keystore.
+    ///
+    /// # Errors
+    ///
+    /// If the password is wrong, or a node is used without an account.
+    pub fn sender(&self) -> Result<Address> {
+        match self.actor {
+            Some(actor) => Ok(actor),
+            None if self.is_built_in() => {
+                let chosen = self.account.without_variables().address()?;
+                Ok(chosen.unwrap_or(DEFAULT_SENDER))
+            }
+            None => self.account.required_address(),
+        }
+    }
+
+    /// Returns the user's account for a server, which keeps it after it has dropped the profile.
+    ///
+    /// # Errors
+    ///
+    /// As [`Self::sender`], or if only the account's address is given.
+    pub fn sender_handle(&self) -> Result<Sender> {
+        let signer = if self.is_built_in() {
+            Signer::unlocked(self.sender()?)
+        } else {
+            self.account.signer()?
+        };
+        let chain = self.reader.connection.chain();
+        Ok(Sender { chain, signer })
+    }
+
+    /// Sends a transaction that may be repeated without harm, such as an approval, and waits for
+    /// its block.
+    ///
+    /// # Errors
+    ///
+    /// As [`Self::submit`].
+    pub fn call(&mut self, to: Address, call: &impl SolCall) -> Result<Receipt> {
+        let prepared = self.prepare_transaction(repeatable(to, call))?;
+        self.wait(self.reader.connection.chain().send(prepared)?)
+    }
+
+    /// Sends a transaction that must not happen twice, such as a payment of `value` wei, and waits
+    /// for its block. `what` describes it, such as "the deposit of 1 ether", and must be the same
+    /// when the user repeats the command.
+    ///
+    /// # Errors
+    ///
+    /// As [`Self::prepare`] and [`Self::send`].
+    pub fn submit(
+        &mut self,
+        what: &str,
+        to: Address,
+        value: U256,
+        call: &impl SolCall,
+    ) -> Result<Receipt> {
+        let prepared = self.prepare(what, to, value, call)?;
+        self.send(prepared)
+    }
+
+    /// Runs the checks of [`Self::submit`], and sends nothing. Save the transaction's secrets
+    /// between this step and [`Self::send`].
+    ///
+    /// # Errors
+    ///
+    /// If the account cannot sign or pay, or the contract would reject the call. Also as
+    /// [`Self::refuse_repetition`].
+    pub fn prepare(
+        &self,
+        what: &str,
+        to: Address,
+        value: U256,
+        call: &impl SolCall,
+    ) -> Result<Prepared> {
+        self.prepare_transaction(Transaction::call(what, to, value, call))
+    }
+
+    /// Checks that no interrupted command has sent the transaction `what`. Call it before checks
+    /// that would fail because of that transaction.
+    ///
+    /// # Errors
+    ///
+    /// [`ErrorKind::TookEffect`] if that transaction has succeeded, or is still pending.
+    pub fn refuse_repetition(&self, what: &str) -> Result<()> {
+        let Sender { chain, signer } = self.sender_handle()?;
+        Ok(chain.refuse_repetition(&signer, what)?)
+    }
+
+    /// Sends a prepared transaction, and waits for its block.
+    ///
+    /// # Errors
+    ///
+    /// If the transaction fails, or [`ErrorKind::TookEffect`] if its outcome is unknown. Keep its
+    /// secrets if [`Self::has_sent`].
+    pub fn send(&mut self, prepared: Prepared) -> Result<Receipt> {
+        let pending = self.broadcast(prepared)?;
+        self.wait(pending).inspect(|_| self.note_effect())
+    }
+
+    /// Like [`Self::send`], but lets other commands use the directory while it waits. No store may
+    /// be open, and files may have changed afterwards.
+    ///
+    /// # Errors
+    ///
+    /// As [`Self::send`].
+    pub fn send_unlocked(&mut self, prepared: Prepared) -> Result<Receipt> {
+        let pending = self.broadcast(prepared)?;
+        let outcome = self.unlocked(|profile| profile.wait(pending));
+        let outcome = outcome.map_err(Error::may_have_effect)?;
+        outcome.inspect(|_| self.note_effect())
+    }
+
+    /// Runs a step outside of the chain that the user must not repeat, such as passing on a signed
+    /// payment.
+    ///
+    /// # Errors
+    ///
+    /// If `step` fails. The error says that the step may have taken effect.
+    pub fn take_effect<E: Display>(
+        &mut self,
+        step: impl FnOnce() -> std::result::Result<(), E>,
+    ) -> Result<()> {
+        self.has_sent = true;
+        step().map_err(Error::may_have_effect)?;
+        self.note_effect();
+        Ok(())
+    }
+
+    /// Returns whether a transaction that must not happen twice may have left this program. Even a
+    /// failed one can succeed after a reorganisation.
+    #[must_use]
+    pub fn has_sent(&self) -> bool {
+        self.has_sent
+    }
+
+    pub(crate) fn prepare_transaction(&self, transaction: Transaction) -> Result<Prepared> {
+        let Sender { chain, signer } = self.sender_handle()?;
+        chain
+            .prepare(&signer, transaction)
+            .map_err(|error| self.explain(error))
+    }
+
+    fn broadcast(&mut self, prepared: Prepared) -> Result<Pending> {
+        let sent = self.reader.connection.chain().send(prepared);
+        let sent = sent.map_err(|error| self.explain(error));
+        self.has_sent |= sent
+            .as_ref()
+            .err()
+            .is_none_or(|error| error.kind() == ErrorKind::TookEffect);
+        sent
+    }
+
+    fn wait(&self, pending: Pending) -> Result<Receipt> {
+        pending.wait().map_err(|error| self.explain(error))
+    }
+
+    /// Records that a step which must not happen twice has succeeded. A later error then says so.
+    pub fn note_effect(&mut self) {
+        let chain = self.reader.connection.chain();
+        self.effect.get_or_insert_with(|| Unreported(chain));
+    }
+
+    /// Converts an error. Unlike `?`, also knows the errors of the application's own contracts.
+    fn explain(&self, error: chain::Error) -> Error {
+        match error {
+            chain::Error::Reverted { data, mined } => {
+                let reason = describe_revert(&data, &self.artifacts);
+                let cost = mined.map(|hash| format!(" (transaction {hash}, which has cost gas)"));
+                Error::rejected(&(reason + &cost.unwrap_or_default()))
+            }
+            other => other.into(),
+        }
+    }
+}
+
+/// An account that sends transactions without the profile's lock, from any number of threads.
+#[derive(Debug, Clone)]
+pub struct Sender {
+    chain: Arc<dyn Chain>,
+    signer: Signer,
+}
+
+impl Sender {
+    /// Returns the account's address.
+    #[must_use]
+    pub fn address(&self) -> Address {
+        self.signer.address()
+    }
+
+    /// Returns the chain. A server must call [`Chain::settle`] regularly.
+    #[must_use]
+    pub fn chain(&self) -> &Arc<dyn Chain> {
+        &self.chain
+    }
+
+    /// Returns the signer, for [`Chain::prepare`].
+    #[must_use]
+    pub fn signer(&self) -> &Signer {
+        &self.signer
+    }
+
+    /// Simulates a call, and returns its cost.
+    ///
+    /// # Errors
+    ///
+    /// If the contract would reject the call, or the chain cannot be read.
+    pub fn estimate(&self, to: Address, call: &impl SolCall) -> Result<Estimate> {
+        Ok(self.chain.estimate(self.address(), &repeatable(to, call))?)
+    }
+
+    /// Like [`Profile::call`].
+    ///
+    /// # Errors
+    ///
+    /// As [`Profile::call`].
+    pub fn call(&self, to: Address, call: &impl SolCall) -> Result<Receipt> {
+        let prepared = self.chain.prepare(&self.signer, repeatable(to, call))?;
+        Ok(self.chain.send(prepared)?.wait()?)
+    }
+}
+
+fn repeatable<C: SolCall>(to: Address, call: &C) -> Transaction {
+    let function = C::SIGNATURE.split('(').next().unwrap_or_default();
+    Transaction::call(&format!("the call of `{function}`"), to, U256::ZERO, call).repeatable()
+}
+
+/// A guard that calls [`Chain::mark_reported`] when it is dropped. A report or an error holds it
+/// until it was printed, so a command that is killed earlier counts as interrupted.
+#[derive(Debug)]
+pub(crate) struct Unreported(pub(crate) Arc<dyn Chain>);
+
+impl Drop for Unreported {
+    fn drop(&mut self) {
+        if !std::thread::panicking() {
+            self.0.mark_reported();
+        }
+    }
+}
