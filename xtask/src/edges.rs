@@ -69,12 +69,14 @@ const TABLE: &[(&str, &str)] = &[
     ("noir", "gadgets proof program circuit-audit"),
     ("merkle-store", "storage gadgets"),
     ("smart-contracts", "gadgets proof"),
+    ("chain", "secrets smart-contracts"),
     ("testkit", "storage circuit-audit proof smart-contracts"),
     (
         "application",
         "storage storage-tikv secrets command-line program proof smart-contracts",
     ),
-    ("web", "secrets command-line"),
+    ("web", "secrets command-line chain"),
+    ("relayer", "smart-contracts chain application web"),
     ("mixer", APPLICATION),
     ("token-transfer", APPLICATION),
     ("merkle-proof", APPLICATION),
@@ -89,9 +91,9 @@ const TABLE: &[(&str, &str)] = &[
     ("browser", "gadgets ptau proof login vote"),
     (
         "zk-prove",
-        "storage storage-tikv secrets command-line merkle-store gadgets circuit-audit circom noir program ptau proof smart-contracts testkit application web mixer token-transfer merkle-proof password-verifier login vote rollup light-client",
+        "storage storage-tikv secrets command-line merkle-store gadgets circuit-audit circom noir program ptau proof smart-contracts testkit application web relayer mixer token-transfer merkle-proof password-verifier login vote rollup light-client",
     ),
-    ("bench", "storage resp test-support gadgets proof mixer"),
+    ("bench", "storage resp test-support gadgets proof smart-contracts mixer"),
     (
         "benchmarks",
         "project-3 project-4 project-5 raft raft-log percolator proof password-verifier merkle-proof mixer token-transfer",
@@ -111,7 +113,7 @@ const TABLE: &[(&str, &str)] = &[
 
 /// Crates that an application of `zk-prove` may use. An application must not use another
 /// application.
-const APPLICATION: &str = "storage command-line merkle-store gadgets circom proof testkit smart-contracts application web";
+const APPLICATION: &str = "storage command-line merkle-store gadgets circom proof testkit smart-contracts chain application web relayer secrets";
 
 /// Crates that the tests of any crate may use.
 const FREE_FOR_TESTS: &[&str] = &["storage", "resp", "test-support", "lesson"];

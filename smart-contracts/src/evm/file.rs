@@ -1,5 +1,5 @@
 //! The file `chain.json`, which stores a chain: accounts with code and storage, all events, and the
-//! names of contracts.
+//! gas of each transaction.
 //!
 //! Numbers are written as hexadecimal text with `0x`, maps in order, so that two equal chains have
 //! equal files.
@@ -9,7 +9,7 @@ use std::fs::{self, File};
 use std::io::Write as _;
 use std::path::{Path, PathBuf};
 
-use alloy_primitives::{Address, Bytes, U256};
+use alloy_primitives::{Address, B256, Bytes, U256};
 use proof::files::json::{JsonError, read_document};
 use revm::bytecode::Bytecode;
 use revm::database::{CacheDB, EmptyDB};
@@ -21,7 +21,7 @@ use super::{Block, Evm, Event};
 const NAME: &str = "chain.json";
 const TEMPORARY: &str = "chain.json.new";
 /// Chains of earlier versions contain contracts with other functions and events.
-const VERSION: u32 = 3;
+const VERSION: u32 = 4;
 
 /// Reasons why reading or writing the chain file fails.
 #[derive(Debug, thiserror::Error)]
@@ -60,6 +60,12 @@ pub enum ChainFileError {
     },
 }
 
+/// The field that the files of all versions have.
+#[derive(Deserialize)]
+struct Versioned {
+    version: u32,
+}
+
 #[derive(Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 struct Saved {
@@ -69,8 +75,7 @@ struct Saved {
     timestamp: u64,
     accounts: BTreeMap<Address, SavedAccount>,
     events: Vec<Event>,
-    #[serde(default)]
-    names: BTreeMap<String, Address>,
+    gas: BTreeMap<B256, u64>,
 }
 
 #[derive(Serialize, Deserialize)]
@@ -129,14 +134,14 @@ impl Evm {
             Ok(json) => json,
             Err(error) => return Err(ChainFileError::Io { path, error }),
         };
-        let saved: Saved = match read_document("chain", &json) {
-            Ok(saved) => saved,
-            Err(error) => return Err(ChainFileError::Json { path, error }),
-        };
-        match saved.version {
-            VERSION => Ok(saved.into_chain()),
-            version => Err(ChainFileError::Version { path, version }),
+        if let Ok(Versioned { version }) = serde_json::from_slice(&json)
+            && version != VERSION
+        {
+            return Err(ChainFileError::Version { path, version });
         }
+        read_document("chain", &json)
+            .map(Saved::into_chain)
+            .map_err(|error| ChainFileError::Json { path, error })
     }
 
     fn to_saved(&self) -> Saved {
@@ -157,7 +162,7 @@ impl Evm {
             timestamp: self.block.timestamp,
             accounts: accounts.collect(),
             events: self.events.clone(),
-            names: self.names.clone(),
+            gas: self.gas.clone(),
         }
     }
 }
@@ -177,13 +182,14 @@ impl Saved {
         }
         Evm {
             state,
+            hard_fork: super::HARD_FORK,
             chain_id: self.chain_id,
             block: Block {
                 number: self.block,
                 timestamp: self.timestamp,
             },
             events: self.events,
-            names: self.names,
+            gas: self.gas,
         }
     }
 }

@@ -35,7 +35,7 @@ pub use file::ChainFileError;
 use std::collections::BTreeMap;
 use std::fmt::Debug;
 
-use alloy_primitives::{Address, Bytes, Log, TxKind, U256};
+use alloy_primitives::{Address, B256, Bytes, Log, TxKind, U256, keccak256};
 use alloy_sol_types::{SolCall, SolError, SolEvent};
 use revm::context::result::{ExecutionResult, Output, ResultAndState};
 use revm::context::{BlockEnv, Context, TxEnv};
@@ -66,9 +66,8 @@ pub struct Block {
 pub struct Event {
     /// Number of the block that contains the event.
     pub block: u64,
-    /// Gas of the whole transaction that emitted the event. 0 in chains of earlier versions.
-    #[serde(default)]
-    pub gas: u64,
+    /// Hash of the transaction that emitted the event.
+    pub transaction: B256,
     /// The contract that emitted the event, and the event's topics and data.
     #[serde(flatten)]
     pub log: Log,
@@ -86,6 +85,8 @@ impl Event {
 /// The result of a successful transaction.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Receipt<T = Bytes> {
+    /// A hash of the sender and the nonce, which identifies the transaction.
+    pub hash: B256,
     /// The value that the contract returned.
     pub returned: T,
     /// Gas that the sender pays for, after refunds.
@@ -153,10 +154,12 @@ pub fn assert_reverts<T>(outcome: Result<T, CallError>, expected: &(impl SolErro
 #[derive(Debug, Clone)]
 pub struct Evm {
     state: CacheDB<EmptyDB>,
+    hard_fork: SpecId,
     chain_id: u64,
     block: Block,
     events: Vec<Event>,
-    names: BTreeMap<String, Address>,
+    /// The gas of each successful transaction, by its hash.
+    gas: BTreeMap<B256, u64>,
 }
 
 impl Evm {
@@ -165,11 +168,17 @@ impl Evm {
     pub fn new(chain_id: u64, block: Block) -> Self {
         Self {
             state: CacheDB::default(),
+            hard_fork: HARD_FORK,
             chain_id,
             block,
             events: Vec::new(),
-            names: BTreeMap::new(),
+            gas: BTreeMap::new(),
         }
+    }
+
+    /// Applies the rules of another hard fork from now on, for tests. The choice is not saved.
+    pub fn set_hard_fork(&mut self, hard_fork: SpecId) {
+        self.hard_fork = hard_fork;
     }
 
     /// Returns the chain's id, which contracts read as `block.chainid`.
@@ -207,16 +216,16 @@ impl Evm {
             .filter_map(move |event| event.decode(contract))
     }
 
-    /// Gives a contract a name. The name is saved with the chain, so that it never refers to a
-    /// contract that the chain has lost.
-    pub fn set_name(&mut self, name: &str, contract: Address) {
-        self.names.insert(name.to_owned(), contract);
+    /// Returns the gas that the sender of a successful transaction paid for.
+    #[must_use]
+    pub fn gas_of(&self, transaction: B256) -> Option<u64> {
+        self.gas.get(&transaction).copied()
     }
 
-    /// Returns the contract with the name `name`.
+    /// Returns the nonce of an account's next transaction.
     #[must_use]
-    pub fn named(&self, name: &str) -> Option<Address> {
-        self.names.get(name).copied()
+    pub fn nonce(&self, account: Address) -> u64 {
+        self.info(account).nonce
     }
 
     /// Returns an account's balance in wei.
@@ -287,6 +296,7 @@ impl Evm {
         let receipt = self.send(from, to, value, call.abi_encode().into())?;
         let returned = decode::<C>(&receipt.returned)?;
         Ok(Receipt {
+            hash: receipt.hash,
             returned,
             gas: receipt.gas,
             execution_gas: receipt.execution_gas,
@@ -337,10 +347,18 @@ impl Evm {
         to: Address,
         call: &C,
     ) -> Result<C::Return, CallError> {
-        let data = call.abi_encode().into();
+        decode::<C>(&self.view_raw(from, to, call.abi_encode().into())?)
+    }
+
+    /// Calls `to` with raw data, without changing the state of the chain.
+    ///
+    /// # Errors
+    ///
+    /// [`CallError`], except [`CallError::UnexpectedReturnData`].
+    pub fn view_raw(&self, from: Address, to: Address, data: Bytes) -> Result<Bytes, CallError> {
         let transaction = self.transaction(from, TxKind::Call(to), U256::ZERO, data, GAS_LIMIT)?;
-        let receipt = self.receipt(self.execute(transaction)?.result, 0)?;
-        decode::<C>(&receipt.returned)
+        let receipt = self.receipt(B256::ZERO, self.execute(transaction)?.result, 0)?;
+        Ok(receipt.returned)
     }
 
     fn info(&self, account: Address) -> AccountInfo {
@@ -356,11 +374,13 @@ impl Evm {
         data: Bytes,
         gas_limit: u64,
     ) -> Result<Receipt, CallError> {
-        let intrinsic = calculate_initial_tx_gas(HARD_FORK, &data, kind.is_create(), 0, 0, 0, None);
+        let intrinsic = calculate_initial_tx_gas(self.hard_fork, &data, kind.is_create(), 0, 0, 0, None);
         let transaction = self.transaction(from, kind, value, data, gas_limit)?;
+        let hash = keccak256([from.as_slice(), &transaction.nonce.to_be_bytes()].concat());
         let outcome = self.execute(transaction)?;
         self.state.commit(outcome.state);
-        let receipt = self.receipt(outcome.result, intrinsic.initial_total_gas())?;
+        let receipt = self.receipt(hash, outcome.result, intrinsic.initial_total_gas())?;
+        self.gas.insert(hash, receipt.gas);
         self.events.extend(receipt.events.iter().cloned());
         Ok(receipt)
     }
@@ -399,7 +419,7 @@ impl Evm {
             .with_db(CacheDB::new(&self.state))
             .with_block(block)
             .modify_cfg_chained(|cfg| {
-                cfg.set_spec_and_mainnet_gas_params(HARD_FORK);
+                cfg.set_spec_and_mainnet_gas_params(self.hard_fork);
                 cfg.chain_id = self.chain_id;
             })
             .build_mainnet();
@@ -409,7 +429,7 @@ impl Evm {
             })
     }
 
-    fn receipt(&self, result: ExecutionResult, intrinsic: u64) -> Result<Receipt, CallError> {
+    fn receipt(&self, hash: B256, result: ExecutionResult, intrinsic: u64) -> Result<Receipt, CallError> {
         let gas = result.tx_gas_used();
         match result {
             ExecutionResult::Success {
@@ -419,12 +439,13 @@ impl Evm {
                 ..
             } => {
                 let block = self.block.number;
-                let events = logs.into_iter().map(|log| Event { block, gas, log });
+                let events = logs.into_iter().map(|log| Event { block, transaction: hash, log });
                 let created = match &output {
                     Output::Create(_, address) => address.unwrap_or_default(),
                     Output::Call(_) => Address::ZERO,
                 };
                 Ok(Receipt {
+                    hash,
                     returned: output.into_data(),
                     gas,
                     execution_gas: spent.total_gas_spent() - intrinsic,

@@ -56,7 +56,7 @@ fn damaged_chain_file_is_refused_with_reason() {
     let damages = [
         (good[..good.len() / 2].to_owned(), "chain.json"),
         (
-            good.replacen("\"version\":3", "\"version\":1", 1),
+            good.replacen("\"version\":4", "\"version\":3,\"names\":{}", 1),
             "Start again in a new directory",
         ),
         (

@@ -1,6 +1,7 @@
 //! Helpers for tests and benchmarks: builds programs of the workspace, starts them as processes,
 //! sends them requests, and checks scenarios.
 
+mod anvil;
 mod client;
 pub mod client_commands;
 mod client_memory;
@@ -14,6 +15,7 @@ pub mod monitoring;
 mod nodes;
 mod ports;
 mod process;
+mod rpc_proxy;
 mod scenarios;
 mod server;
 
@@ -23,6 +25,7 @@ use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 use std::process::{Command, ExitCode};
 
+pub use anvil::{Anvil, foundry_program};
 pub use client::{ask, call, connect, http_get, leader};
 pub use client_memory::{check_client_memory_budget, info_number};
 pub use clock::FakeClock;
@@ -34,6 +37,7 @@ pub use libraries::LibraryTests;
 pub use nodes::{Place, initial_token, node_command};
 pub use ports::{free_addrs, free_ports};
 pub use process::{DEADLINE, Process, is_installed, memory_bytes, poll, until};
+pub use rpc_proxy::{Fault, RpcProxy};
 pub use rustix::process::Signal;
 pub use scenarios::{check_scenarios, scenarios, show_next_reply, show_reply};
 pub use server::Server;

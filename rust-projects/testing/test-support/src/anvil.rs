@@ -1,0 +1,217 @@
+//! Foundry's local Ethereum node, with accounts whose keystores `cast` has created.
+
+use std::collections::BTreeMap;
+use std::net::TcpStream;
+use std::path::{Path, PathBuf};
+use std::process::{Command, Stdio};
+use std::sync::{Mutex, PoisonError};
+use std::{env, fs};
+
+use serde_json::{Value, json};
+use tempfile::TempDir;
+
+use crate::rpc_proxy::post;
+use crate::{Process, free_ports, private_file, root, skip, stdout, until};
+
+const PASSWORD: &str = "password of a test";
+/// Balance of a new account in wei: 100 ether.
+const BALANCE: u128 = 100 * 10_u128.pow(18);
+
+fn foundry_directory() -> PathBuf {
+    root().join("smart-contracts/node_modules/.bin")
+}
+
+/// Returns the path of `anvil`, `cast` or `forge`, if `npm ci` in `smart-contracts` has installed
+/// it.
+pub fn foundry_program(name: &str) -> Option<PathBuf> {
+    Some(foundry_directory().join(name)).filter(|path| path.exists())
+}
+
+/// A running node, which is killed when it is dropped. All methods panic if the node or `cast`
+/// fails.
+#[derive(Debug)]
+pub struct Anvil {
+    process: Process,
+    addr: String,
+    home: TempDir,
+    /// The address of each keystore.
+    accounts: Mutex<BTreeMap<String, String>>,
+}
+
+impl Anvil {
+    /// Starts a node on a free port, with Ethereum's limits and further `options`. Without options,
+    /// it mines each transaction at once, and a block is final after 64 more.
+    ///
+    /// Reports the test as skipped and returns `None`, unless `KEYPROOF_FULL_TESTS` is 1 and anvil
+    /// is installed.
+    pub fn start(options: &[&str]) -> Option<Self> {
+        if !env::var("KEYPROOF_FULL_TESTS").is_ok_and(|value| value == "1") {
+            skip("a test with an Ethereum node runs only with KEYPROOF_FULL_TESTS=1");
+            return None;
+        }
+        let anvil = Self::start_if_installed(options);
+        if anvil.is_none() {
+            skip("anvil is not installed: run `npm ci` in smart-contracts");
+        }
+        anvil
+    }
+
+    /// Starts a node as [`Self::start`] does, for a benchmark.
+    pub fn start_if_installed(options: &[&str]) -> Option<Self> {
+        let mut command = Command::new(foundry_program("anvil")?);
+        let home = tempfile::tempdir().expect("a temporary directory can be created");
+        let port = free_ports(1).start.to_string();
+        command
+            .args(["--hardfork", "osaka", "--enable-tx-gas-limit", "--quiet"])
+            .args(["--port", &port])
+            .args(options)
+            .env_clear()
+            .env("HOME", home.path())
+            .stdin(Stdio::null());
+        let mut anvil = Self {
+            process: Process::start(command).expect("anvil can be started"),
+            addr: format!("127.0.0.1:{port}"),
+            home,
+            accounts: Mutex::default(),
+        };
+        private_file(&anvil.password_file(), PASSWORD);
+        anvil.wait_until_it_listens();
+        Some(anvil)
+    }
+
+    fn wait_until_it_listens(&mut self) {
+        until("anvil listens", || {
+            assert_eq!(self.process.ended(), None, "anvil has ended");
+            TcpStream::connect(&self.addr).ok()
+        });
+    }
+
+    /// Kills the node, and starts it with a new chain on the same port. All accounts are funded
+    /// again.
+    pub fn restart(&mut self) {
+        let genesis = |anvil: &Self| anvil.rpc("eth_getBlockByNumber", json!(["0x0", false]));
+        let old = genesis(self);
+        // Chains that start in the same second have the same first block.
+        until("the chain is new", || {
+            self.process.kill();
+            self.process.restart().expect("anvil can be started");
+            self.wait_until_it_listens();
+            (genesis(self) != old).then_some(())
+        });
+        let accounts = self.accounts.lock().unwrap_or_else(PoisonError::into_inner);
+        for address in accounts.values() {
+            self.set_balance(address, BALANCE);
+        }
+    }
+
+    /// Returns the node's URL.
+    pub fn url(&self) -> String {
+        format!("http://{}", self.addr)
+    }
+
+    /// Sends a JSON-RPC request, and returns its result.
+    pub fn rpc(&self, method: &str, params: Value) -> Value {
+        let mut request = json!({"jsonrpc": "2.0", "id": 1, "method": method});
+        request["params"] = params;
+        let reply = post(&self.addr, &request).expect("anvil answers");
+        let mut reply: Value = serde_json::from_slice(&reply).expect("anvil answers with JSON");
+        assert!(reply["error"].is_null(), "{method}: {reply}");
+        reply["result"].take()
+    }
+
+    /// Mines blocks.
+    pub fn mine(&self, blocks: u64) {
+        self.rpc("anvil_mine", json!([blocks]));
+    }
+
+    /// Replaces the last `depth` blocks by empty ones. The node forgets their transactions.
+    pub fn reorg(&self, depth: u64) {
+        self.rpc("anvil_reorg", json!([depth, []]));
+    }
+
+    /// Returns the balance of an address in wei.
+    pub fn balance(&self, address: &str) -> u128 {
+        quantity(&self.rpc("eth_getBalance", json!([address, "latest"])))
+    }
+
+    /// Sets the balance of an address.
+    pub fn set_balance(&self, address: &str, wei: u128) {
+        self.rpc("anvil_setBalance", json!([address, format!("{wei:#x}")]));
+    }
+
+    /// Returns the number of mined transactions of an address.
+    pub fn nonce(&self, address: &str) -> u64 {
+        quantity(&self.rpc("eth_getTransactionCount", json!([address, "latest"]))) as u64
+    }
+
+    /// Returns the address of an account. The first call creates its keystore, and gives it 100
+    /// ether.
+    pub fn account(&self, name: &str) -> String {
+        let mut accounts = self.accounts.lock().unwrap_or_else(PoisonError::into_inner);
+        let entry = accounts.entry(name.to_owned());
+        entry.or_insert_with(|| self.create_account(name)).clone()
+    }
+
+    fn create_account(&self, name: &str) -> String {
+        fs::create_dir_all(self.keystores()).expect("the directory can be written");
+        let output = Command::new(foundry_directory().join("cast"))
+            .args(["wallet", "new"])
+            .arg(self.keystores())
+            .arg(name)
+            .env_clear()
+            .env("HOME", self.home())
+            .env("CAST_PASSWORD", PASSWORD)
+            .output()
+            .expect("cast can be started");
+        let text = stdout(&output);
+        let address = text.split_whitespace().find(|word| word.starts_with("0x"));
+        let address = address.unwrap_or_else(|| panic!("cast failed: {output:?}"));
+        self.set_balance(address, BALANCE);
+        address.to_owned()
+    }
+
+    fn keystores(&self) -> PathBuf {
+        self.home().join(".foundry/keystores")
+    }
+
+    /// Returns the path of the keystore of an [account](Self::account).
+    pub fn keystore(&self, name: &str) -> PathBuf {
+        self.account(name);
+        self.keystores().join(name)
+    }
+
+    /// Returns a temporary directory, which contains the keystores in Foundry's usual place.
+    pub fn home(&self) -> &Path {
+        self.home.path()
+    }
+
+    /// Returns the file with the password of all keystores.
+    pub fn password_file(&self) -> PathBuf {
+        self.home().join("keystore-password")
+    }
+
+    /// Sets the variables with which a command finds the node, the keystores, their password and
+    /// `cast`.
+    pub fn configure(&self, command: &mut Command) {
+        for (name, _) in env::vars_os() {
+            if name.as_encoded_bytes().starts_with(b"ETH_") || name == "CHAIN" {
+                command.env_remove(name);
+            }
+        }
+        let mut path = foundry_directory().into_os_string();
+        path.push(":");
+        path.push(env::var_os("PATH").unwrap_or_default());
+        command
+            .env("PATH", path)
+            .env("HOME", self.home())
+            .env("ETH_RPC_URL", self.url())
+            .env("ETH_PASSWORD", self.password_file());
+    }
+}
+
+/// Parses a number of JSON-RPC, such as `"0x1f"`.
+pub(crate) fn quantity(value: &Value) -> u128 {
+    let digits = value.as_str().and_then(|text| text.strip_prefix("0x"));
+    let number = digits.and_then(|digits| u128::from_str_radix(digits, 16).ok());
+    number.unwrap_or_else(|| panic!("{value} is not a number"))
+}

@@ -1,0 +1,189 @@
+//! The gas limit of a transaction, and the price of gas.
+
+use alloy_primitives::{Address, U128, U256};
+use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
+use smart_contracts::evm::GAS_LIMIT;
+
+use super::Node;
+use crate::{Error, Estimate, Finality, Result, Transaction};
+
+/// The margin on the node's estimate. If other transactions come first, a deposit lands at another
+/// place in its tree and needs up to 23 % more gas, and a small call may fill new storage slots.
+const MARGIN_PERCENT: u64 = 30;
+const MARGIN_GAS: u64 = 50_000;
+/// A random part of the margin is below this. Without it, equal calls of one account from two
+/// directories would be one transaction, and both commands would report it as theirs.
+const RANDOM_GAS: u64 = 4096;
+
+/// The offer of a transaction for each unit of gas, in wei (EIP-1559).
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct Fees {
+    pub max: u128,
+    pub tip: u128,
+}
+
+/// The current price of gas and the tip that it contains, in wei.
+#[derive(Clone, Copy)]
+pub(super) struct Market {
+    price: u128,
+    tip: u128,
+}
+
+impl Market {
+    pub(super) fn read(node: &Node) -> Result<Self> {
+        let wei = |method| {
+            node.rpc
+                .read::<U128>(method, json!([]))
+                .map(|wei| wei.to::<u128>())
+        };
+        let price = wei("eth_gasPrice")?;
+        let tip = match wei("eth_maxPriorityFeePerGas") {
+            Err(Error::Refused { .. }) => price,
+            tip => tip?.min(price),
+        };
+        Ok(Self { price, tip })
+    }
+
+    /// Returns an offer that stays valid if the price doubles, or that has the user's `limit`.
+    fn offer(self, limit: Option<u128>) -> Fees {
+        let max = limit.unwrap_or(self.price.saturating_mul(2));
+        Fees {
+            max,
+            tip: self.tip.min(max),
+        }
+    }
+
+    /// Returns the offer that replaces `old`, if that is too low and `limit` allows a higher one.
+    pub(super) fn raise(self, old: Fees, limit: Option<u128>) -> Option<Fees> {
+        // Nodes accept a replacement only if both numbers are at least 10 % higher.
+        let higher = |wei: u128| wei.saturating_add(wei / 8 + 1);
+        let offer = self.offer(limit);
+        let new = Fees {
+            max: offer.max.max(higher(old.max)),
+            tip: offer.tip.max(higher(old.tip)),
+        };
+        let is_too_low = old.max < self.price || higher(old.tip) < self.tip;
+        (is_too_low && limit.is_none_or(|limit| new.max <= limit)).then_some(new)
+    }
+}
+
+/// Returns a transaction in the form that `eth_call` and similar methods take.
+pub(super) fn call_object(sender: Address, transaction: &Transaction) -> Value {
+    let mut call = json!({"from": sender, "value": transaction.value, "data": transaction.data});
+    if let Some(to) = transaction.to {
+        call["to"] = json!(to);
+    }
+    call
+}
+
+pub(super) fn estimate(
+    node: &Node,
+    sender: Address,
+    transaction: &Transaction,
+) -> Result<Estimate> {
+    node.rpc.require_contract(transaction.to)?;
+    let call = json!([call_object(sender, transaction)]);
+    let gas = node.rpc.number("eth_estimateGas", call)?;
+    let gas_limit = match node.options.gas_limit {
+        Some(limit) if limit < gas => {
+            return Err(Error::Other(format!(
+                "{} needs {gas} gas, so nothing was sent: raise --gas-limit, or leave it out",
+                transaction.what
+            )));
+        }
+        Some(limit) => limit,
+        None => with_margin(gas, node.rpc.head(Finality::Latest)?.gas_limit),
+    };
+    let market = Market::read(node)?;
+    let fees = market.offer(node.options.gas_price);
+    if fees.max < market.price - market.tip {
+        return Err(Error::Other(format!(
+            "gas costs {} wei now, so nothing was sent: raise --gas-price, or try again later",
+            market.price
+        )));
+    }
+    Ok(Estimate {
+        gas,
+        gas_limit,
+        gas_price: market.price.min(fees.max),
+        max_gas_price: fees.max,
+        tip: fees.tip,
+    })
+}
+
+/// Estimates a transaction, and checks that the sender can pay for it.
+pub(super) fn affordable_estimate(
+    node: &Node,
+    sender: Address,
+    transaction: &Transaction,
+) -> Result<Estimate> {
+    let balance: U256 = node.rpc.read("eth_getBalance", json!([sender, "latest"]))?;
+    let require = |needed| {
+        let error = Error::TooLittleEther {
+            sender,
+            balance,
+            needed,
+        };
+        (balance >= needed).then_some(()).ok_or(error)
+    };
+    // A node does not simulate a transaction whose value the sender lacks.
+    require(transaction.value)?;
+    let estimate = estimate(node, sender, transaction)?;
+    require(
+        transaction
+            .value
+            .saturating_add(U256::from(estimate.max_cost())),
+    )?;
+    Ok(estimate)
+}
+
+fn with_margin(gas: u64, block_limit: u64) -> u64 {
+    // An estimate above the limit of EIP-7825 shows that the chain does not have this limit.
+    let limit = if gas <= GAS_LIMIT {
+        block_limit.min(GAS_LIMIT)
+    } else {
+        block_limit
+    };
+    let margin = gas / 100 * MARGIN_PERCENT + MARGIN_GAS + fastrand::u64(..RANDOM_GAS);
+    gas.saturating_add(margin).min(limit).max(gas)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn margin_covers_the_most_expensive_deposit() {
+        let table = include_str!("../../../../../../smart-contracts/tests/golden/gas.txt");
+        let deposits = table
+            .lines()
+            .filter(|line| line.starts_with("Mixer.deposit"));
+        let gas = |line: &str| {
+            line.split_whitespace()
+                .filter_map(|word| word.parse().ok())
+                .max()
+        };
+        let all: Vec<u64> = deposits.filter_map(gas).collect();
+        // The cheapest deposit, which reuses a storage slot, is not in the table.
+        let cheapest = all.iter().min().unwrap() - 20_000;
+        assert!(with_margin(cheapest, u64::MAX) > all.iter().max().unwrap() + 20_000);
+    }
+
+    #[test]
+    fn margin_stays_within_the_limits_of_the_chain() {
+        assert_eq!(with_margin(16_000_000, 60_000_000), GAS_LIMIT);
+        assert_eq!(with_margin(7_000_000, 8_000_000), 8_000_000);
+        assert!(with_margin(32_000_000, 60_000_000) > 40_000_000);
+    }
+
+    #[test]
+    fn fee_is_raised_only_if_needed_and_allowed() {
+        let old = Fees { max: 200, tip: 10 };
+        let raise = |price, limit| Market { price, tip: 10 }.raise(old, limit);
+        assert_eq!(raise(200, None), None);
+        assert_eq!(raise(300, None), Some(Fees { max: 600, tip: 12 }));
+        assert_eq!(raise(300, Some(200)), None);
+        assert_eq!(raise(300, Some(400)), Some(Fees { max: 400, tip: 12 }));
+    }
+}

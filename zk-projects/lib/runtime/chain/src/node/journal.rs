@@ -1,0 +1,201 @@
+//! The journal: one file in `journal/` for each transaction that is not both final and reported.
+//!
+//! A [`Record`] is on the disk before its transaction is broadcast. Each change appends the whole
+//! record as a line of JSON, and the last complete line counts.
+//!
+//! The command that sends a transaction locks its file. A file that is not locked is *abandoned*.
+//! Commands create, remove and examine files only while they hold `journal/LOCK`, so none of them
+//! mistakes a file that another one examines for that of a running sender.
+
+use std::collections::BTreeSet;
+use std::fs;
+use std::io::Write;
+use std::path::{Path, PathBuf};
+
+use alloy_primitives::{Address, B256, Bytes, hex};
+use serde::{Deserialize, Serialize};
+
+use super::fees::Fees;
+use super::types::BlockId;
+use crate::files::{Locked, create_directory};
+use crate::{Error, Network, Result, Transaction};
+
+const NAME: &str = "journal";
+
+/// A transaction with a nonce. All its attempts have this nonce, so at most one takes effect.
+#[derive(Debug, Serialize, Deserialize)]
+pub(super) struct Record {
+    pub transaction: Transaction,
+    pub sender: Address,
+    pub nonce: u64,
+    pub gas_limit: u64,
+    /// The attempt with the highest fee.
+    pub attempt: Attempt,
+    /// Hashes of the attempts with lower fees.
+    pub earlier: Vec<Option<B256>>,
+    /// True if the last broadcast was refused. A new transaction may then take the nonce, instead
+    /// of waiting behind this one for ever.
+    pub is_refused: bool,
+    /// The outcome that the user knows.
+    pub reported: Option<Verdict>,
+}
+
+#[derive(Debug, Default, Serialize, Deserialize)]
+pub(super) struct Attempt {
+    pub fees: Fees,
+    /// `None` if the node signs.
+    pub signed: Option<Bytes>,
+    /// `None` if the node signs, and has not replied.
+    pub hash: Option<B256>,
+}
+
+/// An outcome, which holds as long as the chain contains `block`.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct Verdict {
+    pub succeeded: bool,
+    pub block: BlockId,
+}
+
+impl Record {
+    pub(super) fn hash(&self) -> Option<B256> {
+        self.attempt.hash
+    }
+
+    pub(super) fn hashes(&self) -> impl Iterator<Item = Option<B256>> {
+        self.earlier.iter().copied().chain([self.hash()]).rev()
+    }
+
+    /// Returns whether the user was told of a failure. The transaction is then never sent again.
+    pub(super) fn is_given_up(&self) -> bool {
+        self.reported.is_some_and(|verdict| !verdict.succeeded)
+    }
+
+    /// Returns the line of this record. It starts with a line break, which ends an incomplete line.
+    fn line(&self) -> Vec<u8> {
+        let json = serde_json::to_string(self).expect("a record has no maps");
+        format!("\n{json}").into_bytes()
+    }
+
+    fn read(path: &Path) -> Result<Self> {
+        let bytes = fs::read(path).map_err(Error::file(path))?;
+        let mut lines = bytes.rsplit(|byte| *byte == b'\n');
+        lines.find_map(|line| serde_json::from_slice(line).ok()).ok_or_else(|| {
+            Error::file(path)(
+                "this record of a transaction is damaged: look at the account's last transactions to see whether it took effect, then remove the file",
+            )
+        })
+    }
+}
+
+/// A record whose file this process has locked.
+#[derive(Debug)]
+pub(super) struct Entry {
+    pub record: Record,
+    pub path: PathBuf,
+    file: Locked,
+}
+
+impl Entry {
+    /// Writes the record to the disk.
+    pub(super) fn save(&self) -> Result<()> {
+        let mut file = &self.file.0;
+        let written = file.write_all(&self.record.line());
+        written
+            .and_then(|()| file.sync_data())
+            .map_err(Error::file(&self.path))
+    }
+
+    /// Records that the user knows an outcome.
+    pub(super) fn report(&mut self, verdict: Verdict) -> Result<()> {
+        self.record.reported = Some(verdict);
+        self.save()
+    }
+}
+
+/// The locked journal of one chain.
+pub(super) struct Journal {
+    directory: PathBuf,
+    /// The start of the names of this chain's files. A restarted local node has another one.
+    prefix: String,
+    _lock: Locked,
+}
+
+impl Journal {
+    pub(super) fn exists(parent: &Path) -> bool {
+        parent.join(NAME).try_exists().unwrap_or(true)
+    }
+
+    pub(super) fn lock(parent: &Path, network: Network, genesis: B256) -> Result<Self> {
+        let directory = parent.join(NAME);
+        create_directory(&directory)?;
+        Ok(Self {
+            _lock: Locked::wait(&directory.join("LOCK"))?,
+            prefix: format!("{}-{}-", network.0, hex::encode(&genesis[..4])),
+            directory,
+        })
+    }
+
+    pub(super) fn add(&self, record: Record) -> Result<Entry> {
+        let name = format!(
+            "{}{:08}-{:016x}.jsonl",
+            self.prefix,
+            record.nonce,
+            fastrand::u64(..)
+        );
+        let path = self.directory.join(name);
+        secrets::write_new(&path, &record.line())
+            .map_err(|error| Error::Other(error.to_string()))?;
+        let file =
+            Locked::wait(&path).map_err(|error| Error::unknown(&record.transaction.what, error))?;
+        Ok(Entry { record, path, file })
+    }
+
+    pub(super) fn remove(&self, entry: &Entry) -> Result<()> {
+        let removed = fs::remove_file(&entry.path);
+        let synced = removed.and_then(|()| fs::File::open(&self.directory)?.sync_all());
+        synced.map_err(Error::file(&entry.path))
+    }
+
+    /// Returns the entries that no running command owns, in the order of their nonces.
+    pub(super) fn abandoned(&self) -> Result<impl Iterator<Item = Result<Entry>>> {
+        let open = |path: PathBuf| {
+            let file = Locked::attempt(&path)?;
+            file.map(|file| {
+                Ok(Entry {
+                    record: Record::read(&path)?,
+                    path,
+                    file,
+                })
+            })
+            .transpose()
+        };
+        Ok(self
+            .paths()?
+            .into_iter()
+            .filter_map(move |path| open(path).transpose()))
+    }
+
+    /// Returns the lowest nonce from `first` on that no record needs.
+    pub(super) fn free_nonce(&self, sender: Address, mut first: u64) -> Result<u64> {
+        for path in self.paths()? {
+            let record = Record::read(&path)?;
+            let is_needed = !record.is_refused && !record.is_given_up();
+            if is_needed && (record.sender, record.nonce) == (sender, first) {
+                first += 1;
+            }
+        }
+        Ok(first)
+    }
+
+    /// Returns the paths of this chain's records, in the order of their nonces.
+    fn paths(&self) -> Result<BTreeSet<PathBuf>> {
+        let mut paths = BTreeSet::new();
+        for file in fs::read_dir(&self.directory).map_err(Error::file(&self.directory))? {
+            let file = file.map_err(Error::file(&self.directory))?;
+            if file.file_name().to_string_lossy().starts_with(&self.prefix) {
+                paths.insert(file.path());
+            }
+        }
+        Ok(paths)
+    }
+}

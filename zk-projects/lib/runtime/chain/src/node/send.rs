@@ -1,0 +1,283 @@
+//! Signing a transaction, broadcasting it, and waiting for its outcome.
+//!
+//! A transaction keeps its nonce, so it can be broadcast any number of times. It gets a new nonce
+//! only if the old signature can never take effect: the node has refused its only broadcast, or
+//! another transaction has the nonce for good.
+
+use std::mem;
+use std::time::Instant;
+
+use alloy_consensus::TxEip1559;
+use alloy_primitives::{B256, U64, U128, keccak256};
+use serde::de::IgnoredAny;
+use serde_json::json;
+
+use super::fees::{Fees, Market, call_object};
+use super::journal::{Attempt, Entry, Record};
+use super::progress::{self, notice};
+use super::status::{Outcome, Status, UNDECIDED, require_no_gap, status};
+use super::{Node, settle};
+use crate::{Error, Finality, Prepared, Receipt, Result, Signer};
+
+/// Nodes have no common error codes. These words of their messages mean that the node has the
+/// transaction, that another one has its nonce, or that it is invalid. After any other error, such
+/// as a provider's internal timeout, the transaction may be on its way.
+const KNOWN: &[&str] = &[
+    "already known",
+    "alreadyknown",
+    "already imported",
+    "known transaction",
+];
+const NONCE_TAKEN: &[&str] = &["nonce too low", "oldnonce", "replacement"];
+const INVALID: &[&str] = &[
+    "funds",
+    "gas limit",
+    "intrinsic gas",
+    "fee",
+    "underpriced",
+    "oversized",
+    "no signer",
+    "unknown account",
+    "method",
+];
+
+fn says(error: &Error, words: &[&str]) -> bool {
+    matches!(error, Error::Refused { message, .. }
+        if words.iter().any(|word| message.to_lowercase().contains(word)))
+}
+
+/// Gives a transaction a nonce, writes it to the journal, and broadcasts it.
+pub(super) fn start(node: &Node, prepared: &Prepared) -> Result<Entry> {
+    let (sender, what) = (prepared.signer.address(), &prepared.transaction.what);
+    let journal = node.journal()?;
+    let started = Instant::now();
+    loop {
+        let nonce = journal.free_nonce(sender, node.rpc.nonce(sender, "pending")?)?;
+        if let Some(fixed) = prepared.transaction.nonce.filter(|fixed| *fixed != nonce) {
+            return Err(Error::NonceTaken(fixed));
+        }
+        let mut entry = journal.add(new_record(node, prepared, nonce))?;
+        let refusal = match broadcast(node, &mut entry) {
+            Err(error) if is_refused_for_certain(node, &entry.record, &error) => error,
+            _ => {
+                if let Some(hash) = entry.record.hash() {
+                    notice(format_args!("Sending {what}: transaction {hash}"));
+                }
+                return Ok(entry);
+            }
+        };
+        journal
+            .remove(&entry)
+            .map_err(|error| Error::unknown(what, error))?;
+        if !says(&refusal, NONCE_TAKEN) || started.elapsed() > node.options.timeout {
+            let remedy = match entry.record.attempt.signed {
+                Some(_) => "",
+                None => ": --unlocked needs a node that has the key of --from",
+            };
+            return Err(Error::Other(format!("{refusal}. Nothing was sent{remedy}")));
+        }
+        node.pause(started.elapsed().mul_f64(fastrand::f64()));
+    }
+}
+
+fn is_refused_for_certain(node: &Node, record: &Record, error: &Error) -> bool {
+    // A provider may have repeated the request, and passed on only the second reply.
+    (says(error, NONCE_TAKEN) || says(error, INVALID))
+        && matches!(is_known(node, record), Ok(false))
+}
+
+fn new_record(node: &Node, prepared: &Prepared, nonce: u64) -> Record {
+    let mut record = Record {
+        transaction: prepared.transaction.clone(),
+        sender: prepared.signer.address(),
+        nonce,
+        gas_limit: prepared.estimate.gas_limit,
+        attempt: Attempt::default(),
+        earlier: Vec::new(),
+        is_refused: false,
+        reported: None,
+    };
+    let fees = Fees {
+        max: prepared.estimate.max_gas_price,
+        tip: prepared.estimate.tip,
+    };
+    record.attempt = sign(node, &prepared.signer, &record, fees);
+    record
+}
+
+fn sign(node: &Node, signer: &Signer, record: &Record, fees: Fees) -> Attempt {
+    let signed = signer.sign(TxEip1559 {
+        chain_id: node.network.0,
+        nonce: record.nonce,
+        gas_limit: record.gas_limit,
+        max_fee_per_gas: fees.max,
+        max_priority_fee_per_gas: fees.tip,
+        to: record.transaction.to.into(),
+        value: record.transaction.value,
+        input: record.transaction.data.clone(),
+        ..TxEip1559::default()
+    });
+    Attempt {
+        fees,
+        hash: signed.as_ref().map(keccak256),
+        signed,
+    }
+}
+
+/// Sends the last attempt exactly once, so that a refusal cannot refer to a repetition.
+fn broadcast(node: &Node, entry: &mut Entry) -> Result<()> {
+    let record = &mut entry.record;
+    let reply = if let Some(signed) = &record.attempt.signed {
+        node.rpc
+            .call::<B256>("eth_sendRawTransaction", json!([signed]), 0)
+    } else {
+        let mut call = call_object(record.sender, &record.transaction);
+        call["chainId"] = json!(U64::from(node.network.0));
+        call["nonce"] = json!(U64::from(record.nonce));
+        call["gas"] = json!(U64::from(record.gas_limit));
+        call["maxFeePerGas"] = json!(U128::from(record.attempt.fees.max));
+        call["maxPriorityFeePerGas"] = json!(U128::from(record.attempt.fees.tip));
+        node.rpc.call("eth_sendTransaction", json!([call]), 0)
+    };
+    match reply {
+        Ok(hash) if record.hash().is_none() => {
+            record.attempt.hash = Some(hash);
+            entry.save()
+        }
+        Err(error) if !says(&error, KNOWN) => Err(error),
+        _ => Ok(()),
+    }
+}
+
+fn is_known(node: &Node, record: &Record) -> Result<bool> {
+    let Some(hash) = record.hash() else {
+        return Ok(false);
+    };
+    let found: Option<IgnoredAny> = node.rpc.read("eth_getTransactionByHash", json!([hash]))?;
+    Ok(found.is_some())
+}
+
+/// Broadcasts an open transaction again, unless the node has it.
+pub(super) fn resend(node: &Node, entry: &mut Entry) -> Result<()> {
+    if is_known(node, &entry.record)? {
+        return Ok(());
+    }
+    // A reorganisation may have removed the contract.
+    let checked = node.rpc.require_contract(entry.record.transaction.to);
+    let sent = checked.and_then(|()| broadcast(node, entry));
+    let is_refused = matches!(sent, Err(Error::Refused { .. } | Error::NoContract(_)));
+    if mem::replace(&mut entry.record.is_refused, is_refused) != is_refused {
+        entry.save()?;
+    }
+    sent
+}
+
+/// Broadcasts an open transaction again, with a higher fee if the price of gas has risen.
+fn speed_up(node: &Node, signer: &Signer, entry: &mut Entry) -> Result<()> {
+    let raised = Market::read(node)?.raise(entry.record.attempt.fees, node.options.gas_price);
+    let Some(fees) = raised.filter(|_| signer.address() == entry.record.sender) else {
+        return resend(node, entry);
+    };
+    let attempt = sign(node, signer, &entry.record, fees);
+    let old = mem::replace(&mut entry.record.attempt, attempt);
+    entry.record.earlier.push(old.hash);
+    let sent = entry.save().and_then(|()| resend(node, entry));
+    match &sent {
+        Ok(()) => notice(format_args!(
+            "Gas has become more expensive: raised the fee of {}.",
+            entry.record.transaction.what
+        )),
+        // The sender may be unable to pay the new fee, but able to pay the old one later.
+        Err(error) if is_refused_for_certain(node, &entry.record, error) => {
+            entry.record.earlier.pop();
+            entry.record.attempt = old;
+            entry.save()?;
+        }
+        Err(_) => {}
+    }
+    sent
+}
+
+/// Helps an open transaction along, and also the abandoned ones behind which it waits.
+fn push(node: &Node, signer: &Signer, entry: &mut Entry, next_nonce: u64) -> Result<()> {
+    let before = next_nonce..entry.record.nonce;
+    if before.is_empty() {
+        return speed_up(node, signer, entry);
+    }
+    let journal = node.journal()?;
+    for other in journal.abandoned()? {
+        let mut other = other?;
+        let record = &other.record;
+        if record.sender == entry.record.sender
+            && before.contains(&record.nonce)
+            && !record.is_given_up()
+        {
+            // Its failure is reported when it is settled.
+            let _ = speed_up(node, signer, &mut other);
+        }
+    }
+    speed_up(node, signer, entry)?;
+    require_no_gap(&entry.record, next_nonce)
+}
+
+/// Waits for the outcome of a transaction. The only error is [`Error::Unknown`].
+pub(super) fn follow(node: &Node, signer: &Signer, entry: &mut Entry) -> Result<Outcome> {
+    let spinner = progress::spinner();
+    let (mut progressed, mut pushed) = (Instant::now(), Instant::now());
+    let (mut most_confirmations, mut obstacle) = (0, None);
+    loop {
+        match status(node, &entry.record) {
+            Ok(Status::Decided(outcome)) => {
+                let seen = confirmations(node, &outcome);
+                if seen >= node.options.confirmations {
+                    return Ok(outcome);
+                }
+                if seen > most_confirmations {
+                    (most_confirmations, progressed) = (seen, Instant::now());
+                }
+                obstacle = Some(format!(
+                    "it has {seen} of {} confirmations",
+                    node.options.confirmations
+                ));
+            }
+            Ok(Status::Open { next_nonce }) if pushed.elapsed() > node.block_time() => {
+                obstacle = push(node, signer, entry, next_nonce)
+                    .err()
+                    .map(|error| error.to_string());
+                pushed = Instant::now();
+            }
+            Ok(Status::Open { .. }) => {}
+            Ok(Status::Undecided) => obstacle = Some(UNDECIDED.into()),
+            Err(error) => obstacle = Some(error.to_string()),
+        }
+        if progressed.elapsed() > node.options.timeout {
+            let seconds = node.options.timeout.as_secs();
+            let cause =
+                obstacle.unwrap_or_else(|| format!("it is not in a block after {seconds} s"));
+            return Err(Error::unknown(&entry.record.transaction.what, cause));
+        }
+        spinner.tick();
+        node.pause(progressed.elapsed());
+    }
+}
+
+/// Returns a lower bound for the number of blocks that confirm an outcome, including its own.
+fn confirmations(node: &Node, outcome: &Outcome) -> u64 {
+    let head = (node.options.confirmations > 1).then(|| node.rpc.head(Finality::Latest).ok());
+    head.flatten()
+        .map_or(0, |head| head.number.saturating_sub(outcome.block.number))
+        + 1
+}
+
+/// Waits for the outcome of this command's transaction.
+pub(super) fn finish(node: &Node, prepared: &Prepared, mut entry: Entry) -> Result<Receipt> {
+    loop {
+        let outcome = follow(node, &prepared.signer, &mut entry)?;
+        if !outcome.lost_race || prepared.transaction.nonce.is_some() {
+            settle::keep_until_reported(node, entry, outcome.verdict());
+            return outcome.result;
+        }
+        node.journal()?.remove(&entry)?;
+        entry = start(node, prepared)?;
+    }
+}

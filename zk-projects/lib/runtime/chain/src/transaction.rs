@@ -1,0 +1,139 @@
+//! A transaction in each of its stages.
+
+use alloy_primitives::{Address, B256, Bytes, U256};
+use alloy_sol_types::SolCall;
+use serde::{Deserialize, Serialize};
+
+use crate::{Event, Result, Signer};
+
+/// A transaction that an application wants to send.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub struct Transaction {
+    /// A description for messages, such as "the deposit of 1 ether". It must be the same when the
+    /// user repeats a command, and must not contain a secret.
+    pub what: String,
+    /// True if a repetition does no harm. Such a transaction needs no
+    /// [`mark_reported`](crate::Chain::mark_reported).
+    pub is_repeatable: bool,
+    /// The contract to call, or `None` to create one.
+    pub to: Option<Address>,
+    /// The ether to send, in wei.
+    pub value: U256,
+    /// The encoded call, or the creation code with its arguments.
+    pub data: Bytes,
+    /// The only nonce with which the transaction may be sent.
+    pub nonce: Option<u64>,
+}
+
+impl Transaction {
+    /// Describes a call with `value` wei that must not happen twice.
+    pub fn call(what: &str, to: Address, value: U256, call: &impl SolCall) -> Self {
+        Self {
+            what: what.to_owned(),
+            is_repeatable: false,
+            to: Some(to),
+            value,
+            data: call.abi_encode().into(),
+            nonce: None,
+        }
+    }
+
+    /// Describes the creation of a contract at `sender.create(nonce)`. Take the nonce from
+    /// [`next_nonce`](crate::Chain::next_nonce).
+    pub fn create(what: &str, nonce: u64, code: impl Into<Bytes>) -> Self {
+        Self {
+            what: what.to_owned(),
+            is_repeatable: false,
+            to: None,
+            value: U256::ZERO,
+            data: code.into(),
+            nonce: Some(nonce),
+        }
+    }
+
+    /// Declares that a repetition does no harm.
+    #[must_use]
+    pub fn repeatable(self) -> Self {
+        Self {
+            is_repeatable: true,
+            ..self
+        }
+    }
+}
+
+/// The expected cost of a transaction.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Estimate {
+    /// Gas that the simulation needed.
+    pub gas: u64,
+    /// Gas that the transaction may use.
+    pub gas_limit: u64,
+    /// Current price of gas in wei; 0 on the built-in chain.
+    pub gas_price: u128,
+    /// Highest price of gas that the transaction offers, in wei.
+    pub max_gas_price: u128,
+    /// The part of the price that goes to the block's builder, in wei.
+    pub(crate) tip: u128,
+}
+
+impl Estimate {
+    /// Returns the highest cost of the gas in wei, unless the fee has to be raised later.
+    #[must_use]
+    pub fn max_cost(&self) -> u128 {
+        self.max_gas_price.saturating_mul(self.gas_limit.into())
+    }
+
+    /// Returns the expected cost of the gas in wei.
+    #[must_use]
+    pub fn cost(&self) -> u128 {
+        self.gas_price.saturating_mul(self.gas.into())
+    }
+}
+
+/// A transaction that has passed all checks, and was not sent yet.
+#[derive(Debug)]
+pub struct Prepared {
+    /// The expected cost.
+    pub estimate: Estimate,
+    pub(crate) signer: Signer,
+    pub(crate) transaction: Transaction,
+}
+
+/// A transaction that was sent. If it is dropped, [`settle`](crate::Chain::settle) takes over.
+#[must_use]
+pub struct Pending {
+    /// Hash of the transaction as it was first sent; a higher fee gives another hash. Zero if the
+    /// node signs, and its reply was lost.
+    pub hash: B256,
+    pub(crate) wait: Box<dyn FnOnce() -> Result<Receipt> + Send>,
+}
+
+impl Pending {
+    /// Waits until the transaction is in a block. Raises its fee if it is stuck.
+    ///
+    /// # Errors
+    ///
+    /// [`Error::Unknown`](crate::Error::Unknown) after a timeout or without a connection. After any
+    /// other error, the transaction has failed. Keep its secrets nevertheless, because it could
+    /// still succeed after a reorganisation.
+    pub fn wait(self) -> Result<Receipt> {
+        (self.wait)()
+    }
+}
+
+/// The result of a successful transaction.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Receipt {
+    /// Hash of the transaction.
+    pub hash: B256,
+    /// Number of its block.
+    pub block: u64,
+    /// Gas that the sender paid for.
+    pub gas: u64,
+    /// Price that the sender paid for each unit of gas, in wei.
+    pub gas_price: u128,
+    /// Events of the transaction, in order.
+    pub events: Vec<Event>,
+    /// The contract that the transaction created.
+    pub created: Option<Address>,
+}

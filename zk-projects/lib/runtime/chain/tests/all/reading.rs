@@ -1,0 +1,109 @@
+//! Events, their cache, and finality.
+
+use std::fs;
+
+use chain::{Chain, Error, Event, Finality};
+use test_support::{Fault, until};
+
+use crate::{NodeOptions, Scene};
+
+/// With these options, a block is final after two more.
+const FAST: &[&str] = &["--slots-in-an-epoch", "1"];
+
+impl Scene {
+    fn events(&self) -> chain::Result<Vec<Event>> {
+        let node = self.node_in("reader", NodeOptions::default());
+        node.snapshot(Finality::Latest)?.events(self.token)
+    }
+
+    /// Returns the first block of each query for logs.
+    fn queries(&self) -> Vec<String> {
+        let requests = self.proxy.requests();
+        let starts = requests
+            .iter()
+            .filter_map(|request| request["params"][0]["fromBlock"].as_str());
+        starts.map(str::to_owned).collect()
+    }
+}
+
+#[test]
+fn only_new_and_unfinalised_blocks_are_read_again() {
+    let Some(scene) = Scene::start(FAST) else {
+        return;
+    };
+    let mut expected = Vec::new();
+    for gap in [9, 10, 0, 73, 1, 0] {
+        expected.extend(scene.mint(1).unwrap().events);
+        scene.anvil.mine(gap);
+    }
+    scene.proxy.limit_logs(10);
+    assert_eq!(scene.events().unwrap(), expected);
+    assert!(scene.queries().len() < 20, "{:?}", scene.queries());
+    scene.proxy.limit_logs(10);
+    assert_eq!(scene.events().unwrap(), expected);
+    assert_eq!(scene.queries(), [format!("{:#x}", expected[5].block - 1)]);
+    let finalized = scene.node().snapshot(Finality::Finalized).unwrap();
+    assert_eq!(finalized.events(scene.token).unwrap(), expected[..5]);
+}
+
+#[test]
+fn cache_recovers_from_damage_and_from_any_reorganisation() {
+    let Some(mut scene) = Scene::start(FAST) else {
+        return;
+    };
+    let kept = scene.mint(1).unwrap().events;
+    scene.mint(2).unwrap();
+    scene.anvil.mine(5);
+    assert_eq!(scene.events().unwrap().len(), 2);
+    scene.anvil.reorg(6);
+    assert_eq!(scene.events().unwrap(), kept);
+
+    let path = scene
+        .anvil
+        .home()
+        .join(format!("reader/events/{:x}-0", scene.token.address));
+    let mut cache = fs::read(&path).unwrap();
+    *cache.last_mut().unwrap() ^= 1;
+    fs::write(path, cache).unwrap();
+    assert_eq!(scene.events().unwrap(), kept);
+
+    scene.anvil.restart();
+    scene.anvil.mine(10);
+    assert_eq!(scene.events().unwrap(), []);
+}
+
+#[test]
+fn reorganisation_during_a_read_is_noticed() {
+    let Some(scene) = Scene::start(FAST) else {
+        return;
+    };
+    scene.mint(1).unwrap();
+    scene.anvil.mine(5);
+    let mut has_logs = false;
+    scene.proxy.inject(move |request| {
+        let fault = has_logs.then_some(Fault::HoldRequest);
+        has_logs = request["method"] == "eth_getLogs";
+        fault
+    });
+    std::thread::scope(|scope| {
+        let reading = scope.spawn(|| scene.events());
+        until("the logs were read", || {
+            scene.proxy.is_holding().then_some(())
+        });
+        scene.anvil.reorg(6);
+        scene.proxy.inject(|_| None);
+        assert!(matches!(reading.join().unwrap(), Err(Error::Reorganised)));
+    });
+    assert_eq!(scene.events().unwrap(), []);
+}
+
+#[test]
+fn waiting_for_finality_on_an_idle_node_ends_with_advice() {
+    let Some(scene) = Scene::start(&[]) else {
+        return;
+    };
+    let error = scene.impatient().wait_until_final(1).unwrap_err();
+    assert!(error.to_string().contains("anvil_mine 64"), "{error}");
+    scene.anvil.mine(64);
+    scene.impatient().wait_until_final(1).unwrap();
+}
