@@ -42,7 +42,8 @@ enum Verb {
     /// Build the course and the documentation as a book in target/book/html, and check its links
     /// (needs mdbook)
     Book,
-    /// Compile the contracts with solc into smart-contracts/artifacts (needs Node, and `npm ci` there)
+    /// Compile the contracts with solc into smart-contracts/artifacts (needs Node, and `npm ci`
+    /// there)
     Sol(sol::Arguments),
     /// Compile the prover for browsers into zk-projects/lib/runtime/browser/package (needs the
     /// target wasm32-unknown-unknown)

@@ -2,8 +2,8 @@
 //! Node.
 //!
 //! `smart-contracts/compile.mjs` compiles into a temporary directory. Then the command updates
-//! `smart-contracts/artifacts`, and removes files without a source. With `--check`, it changes nothing,
-//! and reports all differences.
+//! `smart-contracts/artifacts`, and removes files without a source. With `--check`, it changes
+//! nothing, and reports all differences.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -19,8 +19,8 @@ pub(crate) struct Arguments {
     check: bool,
 }
 
-/// Compiles the contracts, then updates `smart-contracts/artifacts`. With `--check`, only reports the
-/// differences.
+/// Compiles the contracts, then updates `smart-contracts/artifacts`. With `--check`, only reports
+/// the differences.
 pub(crate) fn run_verb(arguments: &Arguments) -> Result<(), Error> {
     let out = root().join("smart-contracts/artifacts");
     let scratch = tempfile::tempdir().map_err(doing("create a temporary folder"))?;
@@ -114,7 +114,10 @@ mod tests {
         assert!(differences(&compiled, &compiled).is_empty());
         let findings = differences(&of(&[("A", "1"), ("B", "x"), ("D", "4")]), &compiled);
         assert_eq!(findings.len(), 3);
-        for (finding, name) in findings.iter().zip(["artifacts/B ", "artifacts/C ", "artifacts/D "]) {
+        for (finding, name) in findings
+            .iter()
+            .zip(["artifacts/B ", "artifacts/C ", "artifacts/D "])
+        {
             assert!(finding.contains(name), "{finding}");
         }
     }

@@ -16,7 +16,7 @@ use revm::database::{CacheDB, EmptyDB};
 use revm::state::AccountInfo;
 use serde::{Deserialize, Serialize};
 
-use super::{Block, Evm, Event};
+use super::{Block, Event, Evm};
 
 const NAME: &str = "chain.json";
 const TEMPORARY: &str = "chain.json.new";

@@ -374,7 +374,8 @@ impl Evm {
         data: Bytes,
         gas_limit: u64,
     ) -> Result<Receipt, CallError> {
-        let intrinsic = calculate_initial_tx_gas(self.hard_fork, &data, kind.is_create(), 0, 0, 0, None);
+        let intrinsic =
+            calculate_initial_tx_gas(self.hard_fork, &data, kind.is_create(), 0, 0, 0, None);
         let transaction = self.transaction(from, kind, value, data, gas_limit)?;
         let hash = keccak256([from.as_slice(), &transaction.nonce.to_be_bytes()].concat());
         let outcome = self.execute(transaction)?;
@@ -429,7 +430,12 @@ impl Evm {
             })
     }
 
-    fn receipt(&self, hash: B256, result: ExecutionResult, intrinsic: u64) -> Result<Receipt, CallError> {
+    fn receipt(
+        &self,
+        hash: B256,
+        result: ExecutionResult,
+        intrinsic: u64,
+    ) -> Result<Receipt, CallError> {
         let gas = result.tx_gas_used();
         match result {
             ExecutionResult::Success {
@@ -439,7 +445,11 @@ impl Evm {
                 ..
             } => {
                 let block = self.block.number;
-                let events = logs.into_iter().map(|log| Event { block, transaction: hash, log });
+                let events = logs.into_iter().map(|log| Event {
+                    block,
+                    transaction: hash,
+                    log,
+                });
                 let created = match &output {
                     Output::Create(_, address) => address.unwrap_or_default(),
                     Output::Call(_) => Address::ZERO,

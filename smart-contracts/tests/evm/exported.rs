@@ -11,37 +11,33 @@ use proof::key::{Origin, VerifyingKey};
 use proof::solidity::{self, Abi, ExportError};
 use smart_contracts::abi::Verifier;
 use smart_contracts::evm::CallError;
-use smart_contracts::verifier::{MAX_INPUTS, creation_code};
+use smart_contracts::verifier::{MAX_TEMPLATE_INPUTS, creation_code};
 
 use crate::support::{ALICE, Prover, arbitrary_inputs, new_chain};
 
 /// Names of public inputs. A key with n public inputs uses the first n names.
 const NAMES: &str = "root nullifier_hash context signal e f g h i j k l";
 
-/// Returns the `node_modules` directory that contains solc, or skips the test.
-fn modules() -> Option<PathBuf> {
-    let modules = Path::new(env!("CARGO_MANIFEST_DIR")).join("node_modules");
-    if test_support::is_installed("node") && modules.join("solc").exists() {
-        return Some(modules);
+/// Returns the path of `compile.mjs`, or skips the test if solc is missing.
+fn compiler() -> Option<PathBuf> {
+    let root = Path::new(env!("CARGO_MANIFEST_DIR"));
+    if test_support::is_installed("node") && root.join("node_modules/solc").exists() {
+        return Some(root.join("compile.mjs"));
     }
     test_support::skip("needs node, and `npm ci` in smart-contracts");
     None
 }
 
-fn compile(modules: &Path, sources: &[String]) -> Vec<Vec<u8>> {
+fn compile(compiler: &Path, sources: &[String]) -> Vec<Vec<u8>> {
     let directory = tempfile::tempdir().unwrap();
     let contracts = directory.path().join("contracts");
     std::fs::create_dir(&contracts).unwrap();
     for (index, source) in sources.iter().enumerate() {
         std::fs::write(contracts.join(format!("V{index}.sol")), source).unwrap();
     }
-    let script = PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("compile.mjs");
-    std::fs::copy(script, directory.path().join("compile.mjs")).unwrap();
     let out = directory.path().join("out");
     let ran = Command::new("node")
-        .arg(directory.path().join("compile.mjs"))
-        .arg(&out)
-        .env("KEYPROOF_NODE_MODULES", modules)
+        .args([compiler, &out, directory.path()])
         .output()
         .unwrap();
     assert!(
@@ -81,21 +77,21 @@ fn without_short_words(inputs: usize) -> VerifyingKey {
 
 #[test]
 fn verifier_bytecode_with_inserted_key_equals_solc_output() {
-    let Some(modules) = modules() else { return };
-    let keys: Vec<_> = (1..=MAX_INPUTS).map(without_short_words).collect();
+    let Some(compiler) = compiler() else { return };
+    let keys: Vec<_> = (1..=MAX_TEMPLATE_INPUTS).map(without_short_words).collect();
     let sources = exported(&keys, Origin::Insecure);
-    for (code, key) in compile(&modules, &sources).iter().zip(&keys) {
+    for (code, key) in compile(&compiler, &sources).iter().zip(&keys) {
         assert!(*code == creation_code(key, Origin::Insecure).unwrap());
     }
 }
 
 #[test]
 fn exported_verifiers_work_with_many_and_with_no_inputs() {
-    let Some(modules) = modules() else { return };
+    let Some(compiler) = compiler() else { return };
     let counts = [0, 8, 9, 12];
     let keys = counts.map(|count| Prover::of(count).verifying_key());
     let sources = exported(&keys, Origin::Ceremony);
-    for (code, count) in compile(&modules, &sources).iter().zip(counts) {
+    for (code, count) in compile(&compiler, &sources).iter().zip(counts) {
         let mut chain = new_chain();
         let verifier = chain.deploy(ALICE, code, &[]).unwrap().created;
         let mut data = Prover::of(count).calldata(&arbitrary_inputs(count));
@@ -117,14 +113,14 @@ fn exported_verifiers_work_with_many_and_with_no_inputs() {
 /// Compiles and deploys a key's verifier, and checks that it returns the key's hash. Returns a
 /// function that calls the verifier.
 fn deployed(
-    modules: &Path,
+    compiler: &Path,
     abi: Abi,
     key: &VerifyingKey,
 ) -> impl FnMut(&[u8]) -> Result<Vec<u8>, CallError> + use<> {
     let names: Vec<_> = (0..key.public()).map(|index| format!("x{index}")).collect();
     let names: Vec<_> = names.iter().map(String::as_str).collect();
     let source = solidity::export_as(abi, key, Origin::Unknown, "V0", &names).unwrap();
-    let code = &compile(modules, &[source])[0];
+    let code = &compile(compiler, &[source])[0];
     assert!(code.len() <= 24_576, "{} bytes", code.len());
     let mut chain = new_chain();
     let verifier = chain.deploy(ALICE, code, &[]).unwrap().created;
@@ -139,9 +135,9 @@ fn deployed(
 
 #[test]
 fn verifier_for_330_public_inputs_can_be_deployed() {
-    let Some(modules) = modules() else { return };
+    let Some(compiler) = compiler() else { return };
     let prover = Prover::with_seed(330, 1);
-    let mut call = deployed(&modules, Abi::Reverting, &prover.verifying_key());
+    let mut call = deployed(&compiler, Abi::Reverting, &prover.verifying_key());
     let mut data = prover.calldata(&arbitrary_inputs(330));
     call(&data).unwrap();
     let last = data.len() - 32;
@@ -157,9 +153,9 @@ fn snarkjs_interface_returns_true_only_for_a_valid_proof() {
     alloy_sol_types::sol! {
         function verifyProof(uint[2] a, uint[2][2] b, uint[2] c, uint[2] inputs) returns (bool);
     }
-    let Some(modules) = modules() else { return };
+    let Some(compiler) = compiler() else { return };
     let prover = Prover::of(2);
-    let mut call = deployed(&modules, Abi::Snarkjs, &prover.verifying_key());
+    let mut call = deployed(&compiler, Abi::Snarkjs, &prover.verifying_key());
     let mut accepts =
         |data: &[u8]| verifyProofCall::abi_decode_returns(&call(data).unwrap()).unwrap();
     let inputs = [U256::from(3), U256::from(4)];

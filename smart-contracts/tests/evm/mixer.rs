@@ -2,9 +2,10 @@
 
 use alloy_primitives::{Address, Bytes, U256};
 use alloy_sol_types::{SolCall, SolError, SolValue};
+use revm::primitives::hardfork::SpecId;
 use smart_contracts::abi::{HostileRecipient, Mixer, Verifier};
-use smart_contracts::evm::{CallError, Evm, Receipt};
 use smart_contracts::contracts;
+use smart_contracts::evm::{CallError, Evm, Receipt};
 
 use crate::support::{
     ALICE, BOB, CAROL, CHAIN_ID, Prover, arbitrary, assert_reverts, call, context, deploy, ether,
@@ -228,6 +229,30 @@ fn recipient_cannot_use_up_the_gas_of_the_relayer() {
         let error = scene.withdraw(&withdrawal).map(drop).unwrap_err();
         let is_limited = matches!(error, CallError::Reverted { gas, .. } if gas < 400_000);
         assert!(is_limited, "{error:?}");
+    }
+}
+
+/// Amsterdam (EIP-8037) makes a new account or storage slot cost more than the mixer's
+/// `PAYMENT_GAS`.
+#[test]
+fn note_can_be_withdrawn_after_the_next_hard_fork() {
+    let writes_a_log: &[u8] = &[0x5f, 0x5f, 0xa0];
+    let fills_a_slot: &[u8] = &[0x34, 0x5f, 0x55];
+    let [contract, new_account, new_relayer] = [0x97, 0x98, 0x99].map(Address::repeat_byte);
+    for (code, is_paid) in [(writes_a_log, true), (fills_a_slot, false)] {
+        let mut scene = scene();
+        scene.chain.set_hard_fork(SpecId::AMSTERDAM);
+        scene.chain.put_code(contract, Bytes::from_static(code));
+        let mut withdraw = |to| {
+            let call = scene.withdrawal(arbitrary(2), to, new_relayer, U256::ONE);
+            scene.withdraw(&call)
+        };
+        if is_paid {
+            withdraw(contract).unwrap();
+        } else {
+            assert_reverts(withdraw(contract), &Mixer::PaymentFailed { to: contract });
+            withdraw(new_account).unwrap();
+        }
     }
 }
 

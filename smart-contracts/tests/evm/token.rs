@@ -7,8 +7,8 @@ use ark_bn254::Fr;
 use gadgets::poseidon;
 use smart_contracts::abi::ShieldedToken::{Transaction, depositCall, transactCall};
 use smart_contracts::abi::{DemoToken, HostileToken, ShieldedToken};
-use smart_contracts::evm::{CallError, Evm, Receipt};
 use smart_contracts::contracts;
+use smart_contracts::evm::{CallError, Evm, Receipt};
 
 use crate::support::{
     ALICE, BOB, CAROL, CHAIN_ID, Prover, arbitrary, assert_reverts, call, context, deploy,
@@ -307,7 +307,10 @@ fn reentrant_call_from_token_is_refused() {
     assert!(!view(&scene.chain, scene.token, &succeeded));
     let returned = HostileToken::reentryReturnedCall {};
     let returned = view(&scene.chain, scene.token, &returned);
-    assert_eq!(returned, ShieldedToken::ReentrancyGuardReentrantCall.abi_encode());
+    assert_eq!(
+        returned,
+        ShieldedToken::ReentrancyGuardReentrantCall.abi_encode()
+    );
     assert_eq!(scene.balance(scene.pool), U256::from(450));
     // The contract's lock against reentrant calls is released after the call.
     scene.behave(Behaviour::Honest, Bytes::new());
