@@ -2,9 +2,9 @@
 
 use alloy_primitives::{Address, B256};
 use alloy_sol_types::SolValue;
+use application::{Error, Result, Snapshot};
 use attestation::{Claim, Committee, Handover, Signature};
 use smart_contracts::abi::LightClient as Contract;
-use smart_contracts::evm::Evm;
 
 /// Signatures, each with the address of its signer.
 pub type Signatures = [(attestation::Address, Signature)];
@@ -41,14 +41,16 @@ pub fn follow(handover: &Handover, current: &Committee) -> Contract::followCall 
     }
 }
 
-/// Returns the current committee of a contract, or `None` if the contract is not a light client.
-#[must_use]
-pub fn current_committee(chain: &Evm, contract: Address) -> Option<Committee> {
-    let last = chain
-        .events_of::<Contract::CommitteeChanged>(contract)
-        .last()?
-        .committee;
-    Some(Committee {
+/// Returns the current committee of a contract.
+///
+/// # Errors
+///
+/// If the contract's events cannot be read.
+pub fn current_committee(chain: &Snapshot, contract: application::Contract) -> Result<Committee> {
+    let mut changes = chain.events_of::<Contract::CommitteeChanged>(contract)?;
+    let missing = "the Ethereum node has no events of the light client: try another --rpc-url";
+    let last = changes.pop().ok_or_else(|| Error::new(missing))?.committee;
+    Ok(Committee {
         epoch: last.epoch,
         members: last.members.into_iter().map(Address::into_array).collect(),
     })

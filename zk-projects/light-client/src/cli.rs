@@ -1,18 +1,22 @@
 //! The command `zk-prove light-client`.
 
+use std::collections::BTreeMap;
 use std::fmt;
 use std::path::{Path, PathBuf};
 
 use alloy_primitives::{Address, Bytes};
-use application::{Application, DemoReport, Profile, ProfileArgs, Error, OPERATOR, Report, Result};
+use application::{
+    Application, AttachArgs, DemoReport, DeployArgs, Error, ErrorKind, Profile, ProfileArgs,
+    Report, Result,
+};
 use attestation::{Committee, quorum};
 use clap::{ArgMatches, Args, CommandFactory, FromArgMatches, Parser};
 use secrets::Secret;
 use serde::Serialize;
 use smart_contracts::abi::LightClient as Contract;
-use smart_contracts::contracts::LIGHT_CLIENT;
 
 use crate::cluster::Cluster;
+use crate::deployment::{self, NAME, Parameters};
 use crate::{calls, demo};
 
 const EXAMPLES: &str = "\
@@ -20,19 +24,30 @@ Examples:
   kvs-admin cluster attest --prefix orders/ --token-file kvs-dev/node-1/TOKEN
   zk-prove light-client deploy
   zk-prove light-client import orders/17
-  zk-prove light-client follow --node 127.0.0.1:4003";
+  zk-prove light-client follow --node 127.0.0.1:4003
+  zk-prove light-client deploy --rpc-url $url --account olga --broadcast
+  zk-prove light-client attach light-client-deployment --rpc-url $url";
 
-const STUCK: &str = "the handover to the next committee lacks signatures: start the nodes that are down, check their logs, and try again";
-
-/// Name of the contract.
-const NAME: &str = "light-client";
+pub(crate) const STUCK: &str = "the handover to the next committee lacks signatures: start the nodes that are down, check their logs, and try again";
 
 /// Bring signed values from a kvs-node cluster to a contract
 #[derive(Debug, Parser)]
 #[command(name = "light-client", after_help = EXAMPLES)]
 enum Command {
     /// Deploy a contract that trusts the cluster's current committee, which is its voting nodes
-    Deploy(Place),
+    Deploy {
+        #[command(flatten)]
+        options: DeployArgs,
+        #[command(flatten)]
+        place: Place,
+    },
+    /// Check a contract that another person has deployed, and use it from now on
+    Attach {
+        #[command(flatten)]
+        options: AttachArgs,
+        #[command(flatten)]
+        place: ProfileArgs,
+    },
     /// Let the nodes sign the value of a key, and store it in the contract. The value becomes
     /// public
     Import {
@@ -49,12 +64,12 @@ enum Command {
 struct Place {
     #[command(flatten)]
     profile: ProfileArgs,
-    /// Address of any node for Redis clients (its --addr)
+    /// Address of any kvs-node for Redis clients (its --addr)
     #[arg(long, value_name = "HOST:PORT", default_value = "127.0.0.1:4000")]
     node: String,
     /// File whose first line is the password for Redis clients
     #[arg(long, value_name = "FILE")]
-    password_file: Option<PathBuf>,
+    cluster_password_file: Option<PathBuf>,
 }
 
 impl Place {
@@ -62,7 +77,7 @@ impl Place {
         let cluster = Cluster {
             node: self.node,
             password: self
-                .password_file
+                .cluster_password_file
                 .as_deref()
                 .map(Secret::read)
                 .transpose()?,
@@ -82,9 +97,12 @@ impl Application for App {
 
     fn run(&self, arguments: &ArgMatches) -> Result<Report> {
         match Command::from_arg_matches(arguments)? {
-            Command::Deploy(place) => place.run(|profile, cluster| {
-                Report::new(&LightClient::deploy(profile, cluster)?.status())
-            }),
+            Command::Deploy { place, options } => {
+                place.run(|profile, cluster| deployment::deploy(profile, cluster, &options))
+            }
+            Command::Attach { place, options } => {
+                place.run(|profile| profile.attach::<Parameters>(&options))
+            }
             Command::Follow(place) => place.run(|profile, cluster| {
                 let mut client = LightClient::open(profile, cluster)?;
                 let current = cluster.settled_committee()?;
@@ -112,46 +130,23 @@ impl Application for App {
 
 /// The profile's contract.
 pub(crate) struct LightClient {
-    contract: Address,
+    contract: application::Contract,
     cluster: u128,
     committee: Committee,
-    /// The gas of each handover that this value has sent.
-    pub(crate) handover_gas: Vec<u64>,
+    /// The gas of each handover that this command has sent, by the new committee's epoch.
+    pub(crate) handover_gas: BTreeMap<u64, u64>,
 }
 
 impl LightClient {
-    pub(crate) fn deploy(profile: &mut Profile, cluster: &Cluster) -> Result<Self> {
-        if profile.chain().named(NAME).is_some() {
-            return Err(Error::new(
-                "this directory already has a light client: choose another directory with --dir",
-            ));
-        }
-        let first = cluster.settled_committee()?;
-        if first.is_changing {
-            return Err(Error::new(STUCK));
-        }
-        profile.deploy(
-            NAME,
-            &LIGHT_CLIENT.creation_code(),
-            &calls::creation(first.cluster, &first.committee),
-        )?;
-        Self::open(profile, cluster)
-    }
-
     /// Reads the state of the contract, and checks that it belongs to `cluster`.
-    fn open(profile: &Profile, cluster: &Cluster) -> Result<Self> {
-        let missing = || {
-            Error::new(
-                "there is no light client: run `zk-prove light-client deploy` first, with the same --dir",
-            )
-        };
-        let (chain, node) = (profile.chain(), &cluster.node);
-        let contract = chain.named(NAME).ok_or_else(missing)?;
+    pub(crate) fn open(profile: &Profile, cluster: &Cluster) -> Result<Self> {
+        let deployment = profile.deployment::<Parameters>(NAME)?;
+        let (contract, node) = (deployment.contract(NAME), &cluster.node);
         let client = Self {
             contract,
-            cluster: chain.view(OPERATOR, contract, &Contract::clusterCall {})?,
-            committee: calls::current_committee(chain, contract).ok_or_else(missing)?,
-            handover_gas: Vec::new(),
+            cluster: deployment.parameters.cluster.into(),
+            committee: calls::current_committee(&profile.latest()?, contract)?,
+            handover_gas: BTreeMap::new(),
         };
         if cluster.committee()?.cluster == client.cluster {
             Ok(client)
@@ -169,13 +164,22 @@ impl LightClient {
             let handover = cluster.handover(self.committee.epoch)?.ok_or_else(|| {
                 Error::new("the contract's committee has lost too many members to sign a successor: deploy a new contract, with another --dir")
             })?;
-            let receipt = profile.call(
-                OPERATOR,
-                self.contract,
-                &calls::follow(&handover, &self.committee),
-            )?;
-            self.handover_gas.push(receipt.gas);
-            self.committee = self.committee.next(handover.members);
+            let call = calls::follow(&handover, &self.committee);
+            match profile.call(self.contract.address, &call) {
+                Ok(receipt) => {
+                    self.committee = self.committee.next(handover.members);
+                    self.handover_gas.insert(self.committee.epoch, receipt.gas);
+                }
+                // Another person may have sent the same handover first.
+                Err(error) if error.kind() == ErrorKind::Rejected => {
+                    let current = calls::current_committee(&profile.latest()?, self.contract)?;
+                    if current.epoch <= self.committee.epoch {
+                        return Err(error);
+                    }
+                    self.committee = current;
+                }
+                Err(error) => return Err(error),
+            }
         }
         Ok(())
     }
@@ -238,7 +242,7 @@ impl LightClient {
         key: &str,
     ) -> Result<Stored> {
         let (call, nodes) = self.prepare(profile, cluster, key)?;
-        let gas = profile.call(OPERATOR, self.contract, &call)?.gas;
+        let gas = profile.call(self.contract.address, &call)?.gas;
         Ok(Stored {
             key: key.to_owned(),
             value: call.claim.exists.then_some(call.claim.value),
@@ -252,7 +256,7 @@ impl LightClient {
 
     fn status(&self) -> Status {
         Status {
-            contract: self.contract,
+            contract: self.contract.address,
             cluster: format!("{:032x}", self.cluster),
             epoch: self.committee.epoch,
             members: self.committee.members.iter().map(Address::from).collect(),
@@ -269,13 +273,12 @@ struct Status {
     epoch: u64,
     members: Vec<Address>,
     quorum: usize,
-    handover_gas: Vec<u64>,
+    handover_gas: BTreeMap<u64, u64>,
 }
 
 impl Status {
     fn write_summary(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let first = self.epoch + 1 - self.handover_gas.len() as u64;
-        for (epoch, gas) in (first..).zip(&self.handover_gas) {
+        for (epoch, gas) in &self.handover_gas {
             writeln!(
                 out,
                 "The contract has accepted the handover to committee {epoch}, for {gas} gas."

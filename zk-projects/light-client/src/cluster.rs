@@ -125,11 +125,17 @@ impl Cluster {
     ) -> Result<T> {
         let failed =
             |problem: &dyn std::fmt::Display| Error::new(format_args!("{addr}: {problem}"));
-        let mut client = Client::connect(addr, TIMEOUT).map_err(|error| failed(&error))?;
-        let mut call = |request: &[&[u8]]| match client.call(request) {
-            Ok(Reply::Error(message)) if message.starts_with("NOAUTH") => {
-                Err(failed(&"the node needs a password: pass --password-file"))
+        let mut client = Client::connect(addr, TIMEOUT).map_err(|error| {
+            if addr == self.node {
+                failed(&format_args!("{error}; start a cluster with `kvs-node dev`, or pass the address of a running kvs-node with --node"))
+            } else {
+                failed(&error)
             }
+        })?;
+        let mut call = |request: &[&[u8]]| match client.call(request) {
+            Ok(Reply::Error(message)) if message.starts_with("NOAUTH") => Err(failed(
+                &"the node needs a password: pass --cluster-password-file",
+            )),
             // The message of a dishonest node must not control the terminal.
             Ok(Reply::Error(message)) => Err(failed(
                 &message

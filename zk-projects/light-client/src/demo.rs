@@ -7,12 +7,13 @@ use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
 use std::{env, thread};
 
-use application::{DemoCost, DemoReport, Profile, Error, Result, find_program, write_secret};
+use application::{DemoCost, DemoReport, Error, Profile, Result, find_program, write_secret};
 use ark_std::rand::Rng;
 use ark_std::rand::rngs::OsRng;
 
 use crate::cli::LightClient;
 use crate::cluster::Cluster;
+use crate::deployment::{NAME, Parameters};
 
 const NODES: usize = 5;
 const KEY: &str = "orders/17";
@@ -23,7 +24,8 @@ pub(crate) fn run(profile: &mut Profile, directory: &Path) -> Result<DemoReport>
     let mut nodes = Nodes::new(directory)?;
     (0..NODES).try_for_each(|_| nodes.add())?;
     nodes.admin(&["attest", "--prefix=orders/"])?;
-    let mut client = LightClient::deploy(profile, &nodes.cluster())?;
+    profile.deployment_or(NAME, |_| Parameters::of(&nodes.cluster()))?;
+    let mut client = LightClient::open(profile, &nodes.cluster())?;
     nodes.set("paid")?;
     let paid = client.import(profile, &nodes.cluster(), KEY)?;
     for old in 1..=NODES {
@@ -45,7 +47,7 @@ pub(crate) fn run(profile: &mut Profile, directory: &Path) -> Result<DemoReport>
             gas: paid.gas,
             proving_ms: None,
         },
-        next: "light-client --help",
+        next: "light-client deploy",
     })
 }
 

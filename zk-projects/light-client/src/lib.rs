@@ -9,3 +9,4 @@ pub mod calls;
 pub mod cli;
 pub mod cluster;
 mod demo;
+mod deployment;

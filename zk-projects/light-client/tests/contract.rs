@@ -7,8 +7,8 @@ use alloy_sol_types::{SolCall, SolValue};
 use attestation::{Claim, Committee, Handover, Hash, Signature, SigningKey, quorum};
 use light_client::calls;
 use smart_contracts::abi::{LightClient, RootImporter, Roots};
-use smart_contracts::evm::{Block, CallError, Evm, assert_reverts};
 use smart_contracts::contracts::{LIGHT_CLIENT, ROOT_IMPORTER};
+use smart_contracts::evm::{Block, CallError, Evm, assert_reverts};
 
 const CLUSTER: u128 = 0x9c0f_77b1_03d2_5e6a_1234_5678_9abc_def0;
 const SENDER: Address = Address::repeat_byte(7);
@@ -89,7 +89,8 @@ impl Fixture {
     /// Sends a transaction, and returns its gas.
     fn send(&mut self, call: &impl SolCall) -> Result<u64, CallError> {
         let receipt = self.chain.call(SENDER, self.contract, U256::ZERO, call)?;
-        self.committee = calls::current_committee(&self.chain, self.contract).unwrap();
+        self.committee =
+            calls::current_committee(&(&self.chain).into(), self.contract.into()).unwrap();
         Ok(receipt.gas)
     }
 

@@ -1,17 +1,20 @@
 //! The command `zk-prove password`: logins that do not send the password.
 
-use std::io::{self, Write};
+use std::fmt;
 use std::path::{Path, PathBuf};
 
 use alloy_primitives::{Address, B256, U256};
+use alloy_sol_types::SolValue;
 use application::{
-    Application, DemoReport, Profile, Error, LoadedProver, OPERATOR, Report, Result, StoreArgs,
-    TimedProof, abbreviate, ask_secret, json, read_secret, read_secret_text,
+    Application, AttachArgs, Blueprint, DemoReport, DeployArgs, Error, Plan, Profile, ProfileArgs,
+    Report, Result, StoreArgs, TimedProof, abbreviate, ask_secret, json, notice, read_secret,
+    read_secret_text,
 };
 use ark_std::rand::rngs::OsRng;
 use clap::builder::NonEmptyStringValueParser;
 use clap::{ArgMatches, Args, CommandFactory, FromArgMatches, Parser};
 use gadgets::context::{abi_encode_address, keccak};
+use serde::{Deserialize, Serialize};
 use smart_contracts::abi::Registry as contract;
 use smart_contracts::contracts::REGISTRY;
 use smart_contracts::words::{number, proof_argument, word};
@@ -20,36 +23,53 @@ use storage::{Engine, MemoryEngine};
 use zeroize::Zeroizing;
 
 use crate::{
-    Action, Challenge, Cost, Intent, KeyFile, Login, LoginError, Registry, Secrets, user_word,
+    Action, Challenge, Cost, Intent, KeyFile, Login, LoginError, Registration, Registry, Secrets,
+    user_word,
 };
 
 /// Name of the service, a part of every commitment.
 const SERVICE: &str = "zk-prove";
-/// Name of the shared store.
-const STORE: &str = "password";
+/// Name of the application, its deployment and its shared store.
+const NAME: &str = "password";
+const CONTRACT: &str = "registry";
 /// Seconds for which a login's proof is valid.
 const EXPIRES_AFTER_S: u64 = 300;
 
 const EXAMPLES: &str = "\
 Examples:
   zk-prove password register --user ann --key ann.key
-  zk-prove password login --user ann --key ann.key --action 'read mail'";
+  zk-prove password login --user ann --key ann.key --action 'read mail'
+  zk-prove password deploy --rpc-url $url --account olga --broadcast
+  zk-prove password attach password-deployment --rpc-url $url";
 
 /// Log in without sending the password
 #[derive(Debug, Parser)]
 #[command(name = "password", after_help = EXAMPLES)]
 enum Command {
-    /// Create a development key, and deploy the contract. The first use does this too
-    Deploy(StoreArgs),
-    /// Register a user at the local registry
+    /// Deploy a registry. The built-in chain does this at first use
+    Deploy {
+        #[command(flatten)]
+        options: DeployArgs,
+        #[command(flatten)]
+        place: ProfileArgs,
+    },
+    /// Check a registry that another person has deployed, and use it from now on
+    Attach {
+        #[command(flatten)]
+        options: AttachArgs,
+        #[command(flatten)]
+        place: ProfileArgs,
+    },
+    /// Register a user. If the command is interrupted, repeat it
     Register {
         #[command(flatten)]
         user: User,
-        /// File to create for a random key, which protects the password against guessing
+        /// File with a random key, which protects the password against guessing; created if it
+        /// does not exist
         #[arg(long, value_name = "FILE", required_unless_present = "no_key")]
         key: Option<PathBuf>,
-        /// Use no key file. Anyone who reads the chain or records a login can then try to guess
-        /// the password
+        /// Use no key file; only on the built-in chain. Anyone who reads the chain or records a
+        /// login can then try to guess the password
         #[arg(long, conflicts_with = "key")]
         no_key: bool,
     },
@@ -74,9 +94,31 @@ struct User {
     /// The user's name
     #[arg(long = "user", value_name = "USER", value_parser = NonEmptyStringValueParser::new())]
     name: String,
-    /// File whose first line is the password; only you may be able to read it. Default: ask for it
+    /// File whose first line is the user's password; only you may be able to read it. Default: ask
+    /// for it
     #[arg(long, value_name = "FILE")]
-    password_file: Option<PathBuf>,
+    user_password_file: Option<PathBuf>,
+}
+
+/// The public parameters of a registry. It has none besides its key.
+#[derive(Debug, Serialize, Deserialize)]
+struct Parameters {}
+
+impl Blueprint for Parameters {
+    const APPLICATION: &str = NAME;
+    const HOLDS_MONEY: bool = false;
+
+    fn plan(&self, plan: &mut Plan) -> Result<()> {
+        let verifier = plan.verifier::<Login>()?;
+        plan.contract(CONTRACT, REGISTRY, &verifier.abi_encode())?;
+        Ok(())
+    }
+}
+
+impl fmt::Display for Parameters {
+    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+        out.write_str("a registry of passwords")
+    }
 }
 
 /// The command `zk-prove password`.
@@ -90,31 +132,32 @@ impl Application for App {
 
     fn run(&self, arguments: &ArgMatches) -> Result<Report> {
         match Command::from_arg_matches(arguments)? {
-            Command::Deploy(place) => place.run(|profile| {
-                let store = profile.shared_store(STORE)?;
-                Ok(Report::deployed(Service::open(profile, store)?.address))
-            }),
+            Command::Deploy { place, options } => {
+                place.run(|profile| profile.deploy(NAME, &Parameters {}, &options))
+            }
+            Command::Attach { place, options } => {
+                place.run(|profile| profile.attach::<Parameters>(&options))
+            }
             Command::Register { user, key, .. } => {
-                let password = read_password(user.password_file.as_deref(), "password: ")?;
-                if user.password_file.is_none()
+                let password = read_password(user.user_password_file.as_deref(), "password: ")?;
+                if user.user_password_file.is_none()
                     && read_password(None, "password again: ")? != password
                 {
                     return Err(Error::new("the two passwords differ; nothing was sent"));
                 }
                 let mut credentials = Credentials::new(&user.name, &password);
                 user.place.run(|profile| {
-                    let store = profile.shared_store(STORE)?;
+                    let store = profile.shared_store(NAME)?;
                     Service::open(profile, store)?.register(&mut credentials, key.as_deref())
                 })
             }
             Command::Login { user, key, action } => {
-                let password = read_password(user.password_file.as_deref(), "password: ")?;
+                let password = read_password(user.user_password_file.as_deref(), "password: ")?;
                 let mut credentials = Credentials::new(&user.name, &password);
                 credentials.key = key.as_deref().map(read_secret).transpose()?;
                 user.place.run(|profile| {
-                    let store = profile.shared_store(STORE).unwrap_or_else(|error| {
-                        let _ =
-                            writeln!(io::stderr(), "warning: {error}; using the salts in --dir");
+                    let store = profile.shared_store(NAME).unwrap_or_else(|error| {
+                        notice(format_args!("warning: {error}; using the salts in --dir"));
                         Box::new(MemoryEngine::new())
                     });
                     let (timed, gas) =
@@ -129,7 +172,7 @@ impl Application for App {
     }
 
     fn demo(&self, profile: &mut Profile, directory: &Path) -> Result<DemoReport> {
-        let store = profile.shared_store(STORE)?;
+        let store = profile.shared_store(NAME)?;
         let mut service = Service::open(profile, store)?;
         let mut ann = Credentials::new("ann", "correct horse battery staple");
         service.register(&mut ann, Some(&directory.join("ann.key")))?;
@@ -152,28 +195,27 @@ fn read_password(file: Option<&Path>, prompt: &str) -> Result<Zeroizing<String>>
         // Do not repeat the name, which may be the password itself.
         Some(file) if !file.exists() => {
             return Err(Error::new(
-                "--password-file must name a file that contains the password, but this file cannot be found",
+                "--user-password-file must name a file that contains the password, but this file cannot be found",
             ));
         }
         Some(file) => read_secret_text(file)?,
         None => ask_secret(prompt).map_err(|error| {
             Error::new(format_args!(
-                "cannot ask for the password: {error}; try again, or pass a file with --password-file"
+                "cannot ask for the password: {error}; try again, or pass a file with --user-password-file"
             ))
         })?,
     };
     match text.lines().next().unwrap_or_default() {
         "" => Err(Error::new(
-            "no password: type it at the prompt, or pass a file with --password-file",
+            "no password: type it at the prompt, or pass a file with --user-password-file",
         )),
         line => Ok(Zeroizing::new(line.to_owned())),
     }
 }
 
-/// The registry of users on the profile: the contract, and the stored salts.
+/// The registry of users: the contract, and the stored salts.
 struct Service<'w> {
     profile: &'w mut Profile,
-    loaded: LoadedProver<Login>,
     address: Address,
     records: Registry<Box<dyn Engine>>,
     /// A copy of the records in the profile's directory. Other programs can change `records`, and
@@ -196,19 +238,30 @@ impl<'a> Credentials<'a> {
             key: None,
         }
     }
+
+    fn secrets(&self, registration: &Registration) -> Result<Secrets> {
+        let Registration { salt, cost, .. } = registration;
+        let key = self.key.as_ref();
+        Ok(Secrets::derive(
+            SERVICE,
+            self.user,
+            self.password,
+            key,
+            salt,
+            *cost,
+        )?)
+    }
 }
 
 impl<'w> Service<'w> {
-    /// Opens the registry. The first call creates the proving key and deploys the contracts.
+    /// Opens the registry. On the built-in chain, the first call deploys it.
     fn open(profile: &'w mut Profile, store: Box<dyn Engine>) -> Result<Self> {
-        let loaded = profile.load_prover()?;
-        let verifier = profile.verifier(&loaded)?;
-        let address = profile.contract("registry", REGISTRY, &(verifier,))?;
+        let deployment = profile.deployment_or(NAME, |_| Ok(Parameters {}))?;
+        let address = deployment.contract(CONTRACT).address;
         Ok(Self {
             records: Registry::new(store, SERVICE),
             own_records: Registry::new(profile.private_store("password-salts")?, SERVICE),
             profile,
-            loaded,
             address,
         })
     }
@@ -216,28 +269,45 @@ impl<'w> Service<'w> {
     /// Returns the contract's record of a user. Its commitment is 0 if the name is free.
     fn on_chain(&self, user: &str) -> Result<contract::usersReturn> {
         let name = B256::from(user_word(SERVICE, user));
-        Ok(self
-            .profile
-            .chain()
-            .view(OPERATOR, self.address, &contract::usersCall { name })?)
+        let chain = self.profile.latest()?;
+        Ok(chain.view(self.address, &contract::usersCall { name })?)
     }
 
-    /// Registers a user. Creates the file `key_file` and adds its key to the credentials. Removes
-    /// the file if the registration fails.
+    /// Registers a user with the key in `key_file`, and adds the key to the credentials. Creates a
+    /// missing file, and never removes it: a transaction that seems lost can still take effect.
     fn register(&mut self, of: &mut Credentials<'_>, key_file: Option<&Path>) -> Result<Report> {
-        if !self.on_chain(of.user)?.commitment.is_zero() {
+        if key_file.is_none() && !self.profile.is_built_in() {
+            return Err(Error::new(
+                "with --no-key, everyone who reads this chain could try to guess the password: pass --key FILE instead",
+            ));
+        }
+        of.key = key_file
+            .filter(|path| path.exists())
+            .map(read_secret)
+            .transpose()?;
+        let is_free = self.on_chain(of.user)?.commitment.is_zero();
+        let is_key_missing = key_file.is_some() && of.key.is_none();
+        let gas = if is_free {
+            self.profile.sender()?;
+            if is_key_missing {
+                of.key = key_file.map(new_key_file).transpose()?;
+            }
+            match self.send_registration(of) {
+                // An interrupted command, or a copy of this transaction, came first.
+                Err(_) if self.is_registered(of).unwrap_or(false) => None,
+                sent => Some(sent?),
+            }
+        } else if !is_key_missing && self.is_registered(of)? {
+            None
+        } else {
             return Err(Error::new(format_args!(
                 "the user name `{}` is already registered: log in, or choose another name",
                 of.user.escape_debug()
             )));
-        }
-        of.key = key_file.map(new_key_file).transpose()?;
-        let gas = self.send_registration(of).inspect_err(|_| {
-            if let Some(path) = key_file.filter(|_| !self.profile.took_effect()) {
-                // Ignore an error here: the first error is more useful for the user.
-                let _ = std::fs::remove_file(path);
-            }
-        })?;
+        };
+        let cost = gas.map_or("by an earlier transaction".into(), |gas| {
+            format!("({gas} gas)")
+        });
         let advice = match of.key {
             Some(_) => "Keep a copy of the key file and of --dir: a login needs both.",
             None => {
@@ -245,12 +315,18 @@ impl<'w> Service<'w> {
             }
         };
         Ok(Report::from_parts(
-            format!(
-                "{} is registered ({gas} gas).\n{advice}",
-                of.user.escape_debug()
-            ),
+            format!("{} is registered {cost}.\n{advice}", of.user.escape_debug()),
             &json!({ "user": of.user, "key_file": of.key.is_some(), "gas": gas }),
         ))
+    }
+
+    /// Returns whether the contract has the commitment to these credentials.
+    fn is_registered(&self, of: &Credentials<'_>) -> Result<bool> {
+        let commitment = number(self.on_chain(of.user)?.commitment);
+        match self.own_records.registration(of.user, commitment)? {
+            Some(registration) => Ok(of.secrets(&registration)?.commitment() == commitment),
+            None => Ok(false),
+        }
     }
 
     /// Stores the user's salt, sends the commitment to the contract, and returns the gas of the
@@ -274,7 +350,11 @@ impl<'w> Service<'w> {
             user: B256::from(user_word(SERVICE, of.user)),
             commitment: word(registration.commitment),
         };
-        self.profile.send(self.address, &call)
+        let what = format!("the registration of {}", of.user.escape_debug());
+        Ok(self
+            .profile
+            .submit(&what, self.address, U256::ZERO, &call)?
+            .gas)
     }
 
     /// Logs in for one action. Returns the proof, and the gas of the call.
@@ -291,21 +371,21 @@ impl<'w> Service<'w> {
             own => own,
         };
         let registration = registration.ok_or_else(|| {
-            Error::new("the store has no salt for the user's commitment in the contract: restore the store from a backup")
+            Error::new("there is no salt for this user: pass the --dir that the registration used, or restore it from a backup")
         })?;
-        let (key, salt) = (of.key.as_ref(), &registration.salt);
-        let secrets = Secrets::derive(SERVICE, of.user, of.password, key, salt, registration.cost)?;
+        let secrets = of.secrets(&registration)?;
+        let sender = self.profile.sender()?;
         let nonce = on_chain.nonce.saturating_to();
         // The contract compares the expiry with the chain's time, which can be ahead of this
         // machine's clock.
-        let now_s = self.profile.chain().block().timestamp;
+        let chain = self.profile.latest()?;
         let intent = Intent {
-            chain_id: self.profile.chain().chain_id(),
+            chain_id: chain.chain_id(),
             contract: self.address.into_array(),
             action: Action::Login(keccak(action.as_bytes())),
-            session: abi_encode_address(OPERATOR.into_array()),
+            session: abi_encode_address(sender.into_array()),
             nonce: Some(nonce),
-            latest_expiry_s: now_s.saturating_add(EXPIRES_AFTER_S),
+            latest_expiry_s: chain.now().saturating_add(EXPIRES_AFTER_S),
         };
         let challenge = Challenge {
             chain_id: intent.chain_id,
@@ -320,14 +400,21 @@ impl<'w> Service<'w> {
         if !has_own_copy {
             self.own_records.save_for_contract(of.user, &registration)?;
         }
-        let timed = self.loaded.prove(&public, &private)?;
+        let timed = self
+            .profile
+            .load_prover::<Login>()?
+            .prove(&public, &private)?;
         let call = contract::loginCall {
             proof: proof_argument(&timed.proof),
             user: B256::from(challenge.user),
             action: B256::from(keccak(action.as_bytes())),
             expiry: U256::from(challenge.expiry_s),
         };
-        Ok((timed, self.profile.send(self.address, &call)?))
+        let what = format!("the login of {} for {action:?}", of.user.escape_debug());
+        let receipt = self
+            .profile
+            .submit(&what, self.address, U256::ZERO, &call)?;
+        Ok((timed, receipt.gas))
     }
 }
 

@@ -10,8 +10,8 @@ use password_verifier::{Action, Challenge, Cost, Intent, KeyFile, Login, Secrets
 use smart_contracts::abi::Registry::{
     Expired, LoggedIn, UnknownUser, changeCall, loginCall, registerCall, usersCall,
 };
-use smart_contracts::evm::{Block, Evm, assert_reverts};
 use smart_contracts::contracts;
+use smart_contracts::evm::{Block, Evm, assert_reverts};
 use smart_contracts::words::word;
 use testkit::contract::{ALICE, BOB, CHAIN_ID, ContractFixture, NOW_S, create, is_rejected};
 

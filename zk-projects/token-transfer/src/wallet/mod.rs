@@ -58,8 +58,8 @@ use crate::statement::TREE;
 
 const EVENTS: &[u8] = b"token/event/";
 const RESCAN: &[u8] = b"wallet/rescan";
-/// Number of events that a rescan stores with one write.
-const RESCAN_PIECE: usize = 1024;
+/// Number of events that are stored with one write.
+const PIECE: usize = 1024;
 
 const TREE_NAME: &str = "token/pairs";
 const PAIRS: TreeStore<3> = TreeStore::new(TREE_NAME, TREE);
@@ -112,7 +112,7 @@ pub enum WalletError {
     /// The notes of the transfer in [`TransferRequest::replaces`] are worth less than the new
     /// transfer needs.
     #[error(
-        "the notes of the earlier transfer are not enough, and it can still take effect: cancel it first, by replacing it with a transfer to yourself"
+        "the notes of the earlier transfer are not enough, and it can still take effect: repeat it with a lower fee, or cancel it by sending its notes to yourself"
     )]
     ReplacedIsTooSmall,
     /// A rescan has failed, so notes may be missing or already spent.
@@ -295,25 +295,39 @@ impl<E: Engine> Wallet<E> {
                 found: event.index,
             });
         }
+        self.append(std::slice::from_ref(event))
+    }
+
+    /// Applies the next events with one write.
+    fn append(&mut self, events: &[Event]) -> Result<(), WalletError> {
         let mut transaction = Transaction::new(&self.engine);
-        let leaf = PAIRS.leaves(&transaction)?;
-        if event.adds_leaf() {
-            PAIRS.append(&mut transaction, &[hash(&event.commitments)])?;
+        let (first, mut leaves) = (PAIRS.leaves(&transaction)?, Vec::new());
+        for event in events {
+            transaction.put(event_key(event.index), event.to_bytes());
+            self.apply_event(event, first + leaves.len() as u64, &mut transaction)?;
+            if event.adds_leaf() {
+                leaves.push(hash(&event.commitments));
+            }
         }
-        transaction.put(event_key(event.index), event.to_bytes());
-        self.apply_event(event, leaf, &mut transaction)?;
+        PAIRS.append(&mut transaction, &leaves)?;
         Ok(transaction.commit()?)
     }
 
     /// Updates the wallet. `events` are all transfers of the contract in order, and `root` is the
     /// contract's latest root. Undoes stored events that differ from `events`, as after a
-    /// reorganisation of the chain, and applies the new ones.
+    /// reorganisation of the chain, and applies the new ones. `progress` gets the number of events
+    /// that are done.
     ///
     /// # Errors
     ///
     /// If the events are not numbered from 0, do not lead to `root`, or the store fails. After a
     /// wrong root, balance and history are wrong until a call with the right events succeeds.
-    pub fn follow(&mut self, events: &[Event], root: Fr) -> Result<(), WalletError> {
+    pub fn follow(
+        &mut self,
+        events: &[Event],
+        root: Fr,
+        mut progress: impl FnMut(u64),
+    ) -> Result<(), WalletError> {
         let mut indexes = (0..).zip(events.iter().map(|event| event.index));
         if let Some((expected, found)) = indexes.find(|(expected, found)| expected != found) {
             return Err(WalletError::OutOfOrder { expected, found });
@@ -342,7 +356,10 @@ impl<E: Engine> Wallet<E> {
         if self.engine.contains(RESCAN)? {
             self.rescan()?;
         }
-        new.iter().try_for_each(|event| self.scan(event))?;
+        for piece in new.chunks(PIECE) {
+            progress(piece[0].index);
+            self.append(piece)?;
+        }
         if self.root()? == root {
             Ok(())
         } else {
@@ -371,9 +388,9 @@ impl<E: Engine> Wallet<E> {
         batch.put(RESCAN, Vec::new());
         self.engine.write(&batch)?;
         let mut leaf = 0;
-        for first in (0..events).step_by(RESCAN_PIECE) {
+        for first in (0..events).step_by(PIECE) {
             let mut transaction = Transaction::new(&self.engine);
-            for index in (first..events).take(RESCAN_PIECE) {
+            for index in (first..events).take(PIECE) {
                 let event = self.event(index)?;
                 self.apply_event(&event, leaf, &mut transaction)?;
                 leaf += u64::from(event.adds_leaf());

@@ -194,8 +194,16 @@ impl<E: Engine> Wallet<E> {
             amount_in: order.amount_in,
             amount_out: order.amount_out,
         };
+        // A deposit needs no note of the tree. With the empty root, its proof stays valid after a
+        // reorganisation.
+        let spends_a_note = private.inputs.iter().any(|input| input.value != Fr::ZERO);
+        let root = if order.amount_in > 0 && !spends_a_note {
+            PAIRS.empty_root()
+        } else {
+            self.root()?
+        };
         Ok(PreparedTransfer {
-            public: private.public(self.root()?, &call),
+            public: private.public(root, &call),
             private,
             call,
             event,

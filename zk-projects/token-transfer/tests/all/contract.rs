@@ -12,8 +12,8 @@ use smart_contracts::abi::ShieldedToken::{
     AlreadySpent, NotesCreated, Spent, TokensMoved, Transaction, TransferFailed, UnknownRoot,
     depositCall, isSpentCall, transactCall,
 };
-use smart_contracts::evm::{CallError, Evm, assert_reverts};
 use smart_contracts::contracts;
+use smart_contracts::evm::{CallError, Evm, assert_reverts};
 use smart_contracts::words::word;
 use storage::MemoryEngine;
 use testkit::contract::{ALICE, BOB, CHAIN_ID, ContractFixture, RELAYER, create, is_rejected};

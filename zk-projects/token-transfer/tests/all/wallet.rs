@@ -154,11 +154,14 @@ fn wallet_undoes_transfers_that_the_chain_has_dropped() {
         node.scan(event).unwrap();
     }
     for (wallet, balance) in [(&mut ann, 100), (&mut ben, 5)] {
-        wallet.follow(&events, node.root().unwrap()).unwrap();
+        wallet.follow(&events, node.root().unwrap(), drop).unwrap();
         assert_eq!(wallet.balance().unwrap(), balance);
     }
     execute(&mut ann, &mut ben, &pay, random);
-    assert!(ann.follow(&events, Fr::from(1)).is_err(), "a wrong root");
+    assert!(
+        ann.follow(&events, Fr::from(1), drop).is_err(),
+        "a wrong root"
+    );
 }
 
 /// With equal keys, a sender could create the same note in two pools, and recognise its nullifier
@@ -395,7 +398,7 @@ fn wallet_does_not_print_its_notes() {
 fn wallet_keeps_its_notes_if_it_is_given_only_the_new_events() {
     let mut ann = wallet_of_three(&LimitedEngine::new(usize::MAX));
     let next = ann.prepare(&deposit(1), &mut StdRng::seed_from_u64(12));
-    let refused = ann.follow(&[next.unwrap().event], ann.root().unwrap());
+    let refused = ann.follow(&[next.unwrap().event], ann.root().unwrap(), drop);
     assert!(matches!(refused, Err(WalletError::OutOfOrder { .. })));
     assert_eq!(ann.balance().unwrap(), 21);
 }

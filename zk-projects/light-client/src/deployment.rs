@@ -1,0 +1,82 @@
+//! The deployment of a light client.
+
+use std::fmt;
+
+use alloy_primitives::{Address, B128};
+use application::{Blueprint, DeployArgs, Error, Plan, Profile, Report, Result};
+use attestation::Committee;
+use serde::{Deserialize, Serialize};
+use smart_contracts::contracts::LIGHT_CLIENT;
+
+use crate::calls;
+use crate::cli::STUCK;
+use crate::cluster::Cluster;
+
+/// Name of the application, its deployment and its contract.
+pub(crate) const NAME: &str = "light-client";
+
+/// The id of a cluster, and the first committee that the contract trusts.
+#[derive(Debug, Serialize, Deserialize)]
+pub(crate) struct Parameters {
+    pub(crate) cluster: B128,
+    epoch: u64,
+    members: Vec<Address>,
+}
+
+impl Parameters {
+    /// Asks a cluster for its id and its current committee.
+    pub(crate) fn of(cluster: &Cluster) -> Result<Self> {
+        let status = cluster.settled_committee()?;
+        if status.is_changing {
+            return Err(Error::new(STUCK));
+        }
+        Ok(Self {
+            cluster: status.cluster.into(),
+            epoch: status.committee.epoch,
+            members: status.committee.members.iter().map(Address::from).collect(),
+        })
+    }
+}
+
+impl Blueprint for Parameters {
+    const APPLICATION: &str = NAME;
+    const HOLDS_MONEY: bool = false;
+
+    fn plan(&self, plan: &mut Plan) -> Result<()> {
+        let first = Committee {
+            epoch: self.epoch,
+            members: self
+                .members
+                .iter()
+                .map(|member| member.into_array())
+                .collect(),
+        };
+        let arguments = calls::creation(self.cluster.into(), &first);
+        plan.contract(NAME, LIGHT_CLIENT, &arguments)?;
+        Ok(())
+    }
+}
+
+impl fmt::Display for Parameters {
+    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let members = Vec::from_iter(self.members.iter().map(Address::to_string));
+        let (epoch, members) = (self.epoch, members.join(", "));
+        write!(
+            out,
+            "a light client that starts with committee {epoch} ({members})"
+        )
+    }
+}
+
+/// Deploys a contract for the cluster's current committee. A repeated command finishes the earlier
+/// deployment, even if the committee has changed since.
+pub(crate) fn deploy(
+    profile: &mut Profile,
+    cluster: &Cluster,
+    options: &DeployArgs,
+) -> Result<Report> {
+    let current = Parameters::of(cluster)?;
+    let earlier = profile.recorded::<Parameters>(NAME)?;
+    let earlier = earlier.filter(|earlier| earlier.cluster == current.cluster);
+    profile.deploy(NAME, &earlier.unwrap_or(current), options)
+}

@@ -1,0 +1,207 @@
+//! The record that keeps a repeated command from paying twice.
+//!
+//! A proof never expires. So each attempt at a payment is saved before it is sent, and all attempts
+//! share a nullifier: the contract accepts at most one of them.
+//!
+//! ```text
+//! DIR/token-payments/ID        the attempts at a payment; ID is a hash of seed, recipient and amount
+//! DIR/token-payments/ID.done   the same file, after the user was told that the payment took effect
+//! ```
+
+use std::fs;
+use std::path::{Path, PathBuf};
+
+use alloy_primitives::{Bytes, U256};
+use alloy_sol_types::SolValue;
+use application::{Error, Profile, Report, Result};
+use ark_bn254::Fr;
+use proof::verify::Proof;
+use smart_contracts::abi::ShieldedToken::Transaction;
+use smart_contracts::words::{number, proof_argument, word};
+
+use super::pool::Transfers;
+use crate::{PreparedTransfer, TransferRequest};
+
+const FOLDER: &str = "token-payments";
+const DONE: &str = "done";
+
+/// The arguments of one call of the pool.
+#[derive(Clone)]
+pub(super) struct Attempt {
+    pub(super) proof: Bytes,
+    pub(super) t: Transaction,
+    /// Number of leaves in the tree whose root the proof uses.
+    leaves: u32,
+}
+
+impl Attempt {
+    pub(super) fn new(prepared: &PreparedTransfer, proof: &Proof, transfers: &Transfers) -> Self {
+        let PreparedTransfer {
+            public,
+            call,
+            event,
+            ..
+        } = prepared;
+        let leaves = (0..)
+            .zip(&transfers.roots)
+            .find(|(_, root)| **root == public.root);
+        Self {
+            proof: proof_argument(proof),
+            t: Transaction {
+                root: word(public.root),
+                nullifiers: event.nullifiers.map(word),
+                commitments: event.commitments.map(word),
+                amountIn: U256::from(event.amount_in),
+                amountOut: U256::from(event.amount_out),
+                recipient: call.recipient.into(),
+                relayer: call.relayer.into(),
+                fee: U256::from(call.fee),
+                ciphertexts: call.ciphertexts.clone().map(Bytes::from),
+            },
+            leaves: leaves.expect("the wallet has followed these transfers").0,
+        }
+    }
+
+    fn nullifiers(&self) -> [Fr; 2] {
+        self.t.nullifiers.map(number)
+    }
+
+    fn state(&self, transfers: &Transfers) -> State {
+        let (nullifiers, commitments) = (self.nullifiers(), self.t.commitments.map(number));
+        let mut events = transfers.events.iter();
+        let spender = events.find(|event| {
+            event
+                .nullifiers
+                .iter()
+                .any(|spent| nullifiers.contains(spent))
+        });
+        match (spender, transfers.roots.get(self.leaves as usize)) {
+            (Some(event), _)
+                if (event.nullifiers, event.commitments) == (nullifiers, commitments) =>
+            {
+                State::Included
+            }
+            (None, Some(root)) if word(*root) == self.t.root => State::Valid,
+            (None, None) => State::RootMissing,
+            _ => State::Invalid,
+        }
+    }
+}
+
+/// The state of an attempt at one block.
+#[derive(PartialEq)]
+enum State {
+    Included,
+    /// The contract would accept the attempt.
+    Valid,
+    /// The tree lacks leaves that the proof needs. They can still arrive.
+    RootMissing,
+    /// Another transfer has spent a note of the attempt, or has taken the place of a leaf.
+    Invalid,
+}
+
+/// The attempts at one payment, oldest first.
+pub(super) struct Attempts {
+    id: String,
+    list: Vec<Attempt>,
+}
+
+impl Attempts {
+    /// Returns the attempts of earlier commands with the same `id`. Returns none if their payment
+    /// is on the chain and the user knows it: the user then wants to pay again.
+    pub(super) fn load(profile: &Profile, id: String, transfers: &Transfers) -> Result<Self> {
+        let path = path(profile, &id);
+        if let Some(list) = read(&path)? {
+            return Ok(Self { id, list });
+        }
+        let list = read(&path.with_extension(DONE))?.unwrap_or_default();
+        let mut reported = Self { id, list };
+        if reported.took_effect(transfers) {
+            reported.clear();
+        }
+        Ok(reported)
+    }
+
+    pub(super) fn is_empty(&self) -> bool {
+        self.list.is_empty()
+    }
+
+    pub(super) fn clear(&mut self) {
+        self.list.clear();
+    }
+
+    pub(super) fn took_effect(&self, transfers: &Transfers) -> bool {
+        self.list
+            .iter()
+            .any(|attempt| attempt.state(transfers) == State::Included)
+    }
+
+    /// Returns whether no attempt can take effect after these transfers.
+    pub(super) fn have_failed(&self, transfers: &Transfers) -> bool {
+        self.list
+            .iter()
+            .all(|attempt| attempt.state(transfers) == State::Invalid)
+    }
+
+    /// Returns the value for [`TransferRequest::replaces`].
+    pub(super) fn last_nullifiers(&self) -> Option<[Fr; 2]> {
+        self.list.last().map(Attempt::nullifiers)
+    }
+
+    /// Returns an attempt that can be sent again for `request`.
+    pub(super) fn reusable(
+        &self,
+        request: &TransferRequest,
+        transfers: &Transfers,
+    ) -> Option<&Attempt> {
+        self.list.iter().find(|attempt| {
+            attempt.t.relayer.into_array() == request.relayer
+                && attempt.t.fee == U256::from(request.fee)
+                && attempt.state(transfers) == State::Valid
+        })
+    }
+
+    pub(super) fn push(&mut self, attempt: Attempt) {
+        self.list.push(attempt);
+    }
+
+    /// Writes the attempts to disk. Call it before one of them leaves this program.
+    pub(super) fn save(&self, profile: &Profile) -> Result<()> {
+        let rows = self
+            .list
+            .iter()
+            .cloned()
+            .map(|Attempt { proof, t, leaves }| (proof, t, leaves));
+        profile.write_file(FOLDER, &self.id, &Vec::from_iter(rows).abi_encode())
+    }
+
+    /// Marks the payment as done once `report` is printed.
+    pub(super) fn finish(&self, profile: &Profile, report: Report) -> Result<Report> {
+        let path = path(profile, &self.id);
+        // If this fails, the next equal command says that it has not paid again.
+        profile.after_printing(report, move || {
+            let _ = fs::rename(&path, path.with_extension(DONE));
+        })
+    }
+}
+
+fn path(profile: &Profile, id: &str) -> PathBuf {
+    profile.reader().directory().join(FOLDER).join(id)
+}
+
+fn read(path: &Path) -> Result<Option<Vec<Attempt>>> {
+    if !path.try_exists().map_err(Error::file(path))? {
+        return Ok(None);
+    }
+    let bytes = fs::read(path).map_err(Error::file(path))?;
+    let rows = Vec::<(Bytes, Transaction, u32)>::abi_decode(&bytes).unwrap_or_default();
+    if rows.is_empty() {
+        return Err(Error::file(path)(
+            "the record of an equal payment is damaged: look for that payment with `token balance`, and delete the file to pay again",
+        ));
+    }
+    let list = rows
+        .into_iter()
+        .map(|(proof, t, leaves)| Attempt { proof, t, leaves });
+    Ok(Some(list.collect()))
+}

@@ -1,0 +1,240 @@
+//! Deposits, transfers and withdrawals. A repeated command continues the earlier payment.
+
+use alloy_primitives::{Address, B256, U256};
+use application::{Error, ErrorKind, Profile, Report, Result, TimedProof, json, notice};
+use ark_std::rand::rngs::OsRng;
+use relayer::{Included, RouteArgs};
+use smart_contracts::abi::ShieldedToken::{depositCall, transactCall};
+
+use super::account::Account;
+use super::attempts::{Attempt, Attempts};
+use super::pool::Transfers;
+use crate::{JoinSplit, PreparedTransfer, TransferRequest, WalletError};
+
+/// The recipient of a transfer.
+#[derive(Debug, Clone)]
+pub(super) enum To {
+    /// A wallet. The amount is hidden.
+    Private(crate::Address),
+    /// An account of the chain. The amount is public.
+    Public(Address),
+}
+
+/// The origin of deposited tokens.
+#[derive(Clone, Copy, PartialEq)]
+pub(super) enum Source {
+    Account,
+    Mint,
+}
+
+/// One payment of a wallet. All amounts are in the token's smallest unit.
+pub(super) struct Payment {
+    attempts: Attempts,
+    transfers: Transfers,
+    /// The proof, if this command has created one.
+    pub(super) timed: Option<TimedProof>,
+    /// The transaction, if this command has sent it.
+    pub(super) included: Option<Included>,
+}
+
+impl Payment {
+    /// Moves tokens from the user's account into the wallet.
+    pub(super) fn deposit(account: &mut Account<'_>, units: u128, source: Source) -> Result<Self> {
+        let (pool, token) = (account.pool.address, account.token);
+        if source == Source::Mint && !token.is_demo {
+            return Err(Error::new(
+                "only the demo token can be minted: use `token deposit`",
+            ));
+        }
+        Self::once(account, &format!("deposit {units}"), |payment, account| {
+            let is_first = payment.attempts.is_empty();
+            if source == Source::Account {
+                token.require(account.profile, units)?;
+            }
+            let request = TransferRequest {
+                amount_in: units,
+                ..empty_request(account)
+            };
+            let Attempt { proof, t, .. } = payment.attempt(account, request)?;
+            let what = format!(
+                "the deposit of tokens (nullifier {:#})",
+                B256::from(t.nullifiers[0])
+            );
+            let profile = &mut *account.profile;
+            profile.refuse_repetition(&what)?;
+            if source == Source::Mint && (is_first || token.balance(profile)? < units) {
+                token.mint(profile, units)?;
+            }
+            token.approve(profile, pool, units)?;
+            let receipt = profile.submit(&what, pool, U256::ZERO, &depositCall { proof, t })?;
+            receipt.try_into()
+        })
+    }
+
+    /// Pays `units` to a wallet or an account. The relayer's fee comes on top.
+    pub(super) fn transfer(
+        account: &mut Account<'_>,
+        to: &To,
+        units: u128,
+        route: &RouteArgs,
+        max_fee: u128,
+    ) -> Result<Self> {
+        let mut request = empty_request(account);
+        let purpose = match *to {
+            To::Private(wallet) => {
+                request.pay = Some((wallet, units));
+                format!("pay {units} to {wallet}")
+            }
+            To::Public(recipient) => {
+                check_recipient(account.profile, recipient)?;
+                (request.recipient, request.amount_out) = (recipient.into_array(), units);
+                format!("pay {units} to {recipient}")
+            }
+        };
+        let what = format!("the transfer\n{}", account.seed.name(&purpose));
+        Self::once(account, &purpose, |payment, account| {
+            let route = route.route(account.profile, account.pool)?;
+            let show = |fee| format!("{} tokens", account.token.decimals.show(fee));
+            (request.relayer, request.fee) =
+                (route.relayer.into_array(), route.fee(max_fee, show)?);
+            let with_fee = request.amount_out.checked_add(request.fee);
+            request.amount_out = with_fee.ok_or(WalletError::TooLarge)?;
+            let Attempt { proof, t, .. } = payment.attempt(account, request)?;
+            route.submit(
+                account.profile,
+                &what,
+                account.pool,
+                &transactCall { proof, t },
+            )
+        })
+    }
+
+    /// Calls `send`, unless an interrupted command with the same `purpose` has already paid.
+    fn once(
+        account: &mut Account<'_>,
+        purpose: &str,
+        send: impl FnOnce(&mut Self, &mut Account<'_>) -> Result<Included>,
+    ) -> Result<Self> {
+        let transfers = account.follow()?;
+        let attempts = Attempts::load(account.profile, account.seed.name(purpose), &transfers)?;
+        let mut payment = Self {
+            attempts,
+            transfers,
+            timed: None,
+            included: None,
+        };
+        if payment.attempts.took_effect(&payment.transfers) {
+            relayer::settle(account.profile, account.pool)?;
+            return Ok(payment);
+        }
+        let is_repeated = !payment.attempts.is_empty();
+        if is_repeated {
+            notice(
+                "An earlier command began the same payment. Continuing it, so that you pay only once.",
+            );
+        }
+        match send(&mut payment, account) {
+            Ok(included) => payment.included = Some(included),
+            // An earlier attempt, or a copy of this one, may have come first.
+            Err(error) if is_repeated || error.kind() == ErrorKind::Rejected => {
+                let now = account.follow();
+                if !now.is_ok_and(|now| payment.attempts.took_effect(&now)) {
+                    return Err(error);
+                }
+            }
+            Err(error) => return Err(error),
+        }
+        Ok(payment)
+    }
+
+    /// Returns the call to send, after saving it. Creates a proof unless an earlier one fits.
+    fn attempt(&mut self, account: &mut Account<'_>, request: TransferRequest) -> Result<Attempt> {
+        // Without the key, a deposit could never be spent.
+        let prover = account.profile.load_prover::<JoinSplit>()?;
+        let attempt = if let Some(earlier) = self.attempts.reusable(&request, &self.transfers) {
+            earlier.clone()
+        } else {
+            let prepared = self.prepare(account, request)?;
+            let timed = self
+                .timed
+                .insert(prover.prove(&prepared.public, &prepared.private)?);
+            let attempt = Attempt::new(&prepared, &timed.proof, &self.transfers);
+            self.attempts.push(attempt.clone());
+            attempt
+        };
+        self.attempts.save(account.profile)?;
+        Ok(attempt)
+    }
+
+    /// Prepares a transfer with the notes of the earlier attempts. Uses other notes only when the
+    /// failure of all these attempts is final.
+    fn prepare(
+        &mut self,
+        account: &mut Account<'_>,
+        mut request: TransferRequest,
+    ) -> Result<PreparedTransfer> {
+        request.replaces = self.attempts.last_nullifiers();
+        let prepared = account.wallet.prepare(&request, &mut OsRng);
+        if prepared.is_ok()
+            || self.attempts.is_empty()
+            || !self.attempts.have_failed(&self.transfers)
+        {
+            return Ok(prepared?);
+        }
+        self.wait_for_final_failure(account)?;
+        self.attempts.clear();
+        (self.transfers, request.replaces) = (account.follow()?, None);
+        Ok(account.wallet.prepare(&request, &mut OsRng)?)
+    }
+
+    fn wait_for_final_failure(&self, Account { profile, pool, .. }: &Account<'_>) -> Result<()> {
+        let final_transfers = || Transfers::read(&profile.finalized()?, *pool);
+        if self.attempts.have_failed(&final_transfers()?) {
+            return Ok(());
+        }
+        notice("The notes of the earlier attempt are gone. Waiting until that is final.");
+        profile.wait_until_final(profile.latest()?.block().number)?;
+        if self.attempts.have_failed(&final_transfers()?) {
+            Ok(())
+        } else {
+            Err(Error::new(
+                "the chain was reorganised meanwhile: repeat the command",
+            ))
+        }
+    }
+
+    /// Returns the command's result. After it is printed, an equal command is a new payment.
+    pub(super) fn report(&self, profile: &Profile, what: &str) -> Result<Report> {
+        let text = match &self.included {
+            Some(included) => format!("{what} ({included})."),
+            None => "An earlier attempt at this payment took effect, so it was not paid again. To pay a second time, run the command once more.".to_owned(),
+        };
+        let gas = self.included.as_ref().and_then(|included| included.gas);
+        let json = json!({ "what": what, "gas": gas, "already_done": self.included.is_none() });
+        let report = match &self.timed {
+            Some(timed) => Report::proved(&text, json, timed),
+            None => Report::from_parts(text, &json),
+        };
+        self.attempts.finish(profile, report)
+    }
+}
+
+fn empty_request(account: &Account<'_>) -> TransferRequest {
+    TransferRequest {
+        chain_id: account.profile.reader().network().0,
+        contract: account.pool.address.into_array(),
+        token: account.token.address.into_array(),
+        ..TransferRequest::default()
+    }
+}
+
+/// Refuses the contracts of the built-in chain. On a node, a contract may be the recipient's
+/// wallet, and the question would show the recipient to the node.
+fn check_recipient(profile: &Profile, recipient: Address) -> Result<()> {
+    if profile.is_built_in() && !profile.latest()?.code(recipient)?.is_empty() {
+        return Err(Error::new(format_args!(
+            "{recipient} is a contract of the built-in chain, where the tokens would be lost"
+        )));
+    }
+    Ok(())
+}

@@ -1,0 +1,133 @@
+//! The deployment of a pool, and the transfers in it.
+
+use std::fmt;
+
+use alloy_primitives::Address;
+use alloy_sol_types::SolValue;
+use application::{Blueprint, Contract, Error, Plan, Profile, Result, Snapshot};
+use ark_bn254::Fr;
+use gadgets::merkle::Tree;
+use serde::{Deserialize, Serialize};
+use smart_contracts::abi::ShieldedToken::{NotesCreated, Spent, TokensMoved, leafCountCall};
+use smart_contracts::contracts::{DEMO_TOKEN, SHIELDED_TOKEN};
+use smart_contracts::words::number;
+
+use super::Tokens;
+use super::erc20::Token;
+use crate::statement::TREE;
+use crate::{Event, JoinSplit, Note};
+
+/// Name of the application and of its deployment.
+pub(super) const NAME: &str = "token";
+/// Name of the pool's contract in the deployment.
+pub const POOL: &str = "shielded-token";
+const DEMO: &str = "demo-token";
+
+/// The public parameters of a pool.
+#[derive(Debug, Serialize, Deserialize)]
+pub struct Parameters {
+    /// The ERC-20 token, or `None` for a new demo token with 18 decimals.
+    pub token: Option<Address>,
+}
+
+impl Blueprint for Parameters {
+    const APPLICATION: &str = NAME;
+    const HOLDS_MONEY: bool = true;
+
+    fn plan(&self, plan: &mut Plan) -> Result<()> {
+        let verifier = plan.verifier::<JoinSplit>()?;
+        let token = match self.token {
+            Some(token) => token,
+            None => plan.contract(DEMO, DEMO_TOKEN, &[])?,
+        };
+        plan.contract(POOL, SHIELDED_TOKEN, &(verifier, token).abi_encode())?;
+        Ok(())
+    }
+}
+
+impl fmt::Display for Parameters {
+    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self.token {
+            Some(token) => write!(out, "a pool for the ERC-20 token {token}"),
+            None => write!(out, "a pool for a demo token, which everyone can mint"),
+        }
+    }
+}
+
+/// Converts an amount of the profile's token to its smallest unit.
+///
+/// # Errors
+///
+/// If the profile has no pool, or the amount is too large or has too many decimals.
+pub fn units(profile: &mut Profile, amount: &Tokens) -> Result<u128> {
+    let (_, token) = open(profile)?;
+    token.decimals.units(amount)
+}
+
+/// Returns the profile's pool and its token. On the built-in chain, the first call deploys them.
+pub(super) fn open(profile: &mut Profile) -> Result<(Contract, Token)> {
+    let deployment = profile.deployment_or(NAME, |_| Ok(Parameters { token: None }))?;
+    let token = match deployment.parameters.token {
+        Some(address) => Token::read(&profile.latest()?, address)?,
+        None => Token::demo(deployment.contract(DEMO).address),
+    };
+    Ok((deployment.contract(POOL), token))
+}
+
+/// The transfers of all users up to one block.
+pub(super) struct Transfers {
+    pub(super) events: Vec<Event>,
+    /// The root of the tree with 0, 1, 2, ... leaves.
+    pub(super) roots: Vec<Fr>,
+}
+
+impl Transfers {
+    /// Reads the transfers. Each one emits `Spent` twice, `NotesCreated` if it has new notes, and
+    /// `TokensMoved`.
+    pub(super) fn read(chain: &Snapshot, pool: Contract) -> Result<Self> {
+        let (mut events, mut roots) = (Vec::new(), vec![Tree::new(TREE).root()]);
+        let no_notes = ([Note::EMPTY.commitment(); 2], [Vec::new(), Vec::new()]);
+        let (mut nullifiers, mut notes) = ([Fr::default(); 2], None);
+        for event in chain.events(pool)? {
+            if let Some(spent) = event.decode::<Spent>(pool.address) {
+                nullifiers = [nullifiers[1], number(spent.nullifier)];
+            } else if let Some(made) = event.decode::<NotesCreated>(pool.address) {
+                roots.push(number(made.root));
+                notes = Some((
+                    made.commitments.map(number),
+                    made.ciphertexts.map(Vec::from),
+                ));
+            } else if let Some(moved) = event.decode::<TokensMoved>(pool.address) {
+                let (commitments, ciphertexts) = notes.take().unwrap_or_else(|| no_notes.clone());
+                events.push(Event {
+                    index: events.len() as u64,
+                    commitments,
+                    ciphertexts,
+                    nullifiers,
+                    amount_in: moved.amountIn.saturating_to(),
+                    amount_out: moved.amountOut.saturating_to(),
+                });
+            }
+        }
+        Ok(Self { events, roots })
+    }
+
+    /// Reads the transfers up to the latest block, and checks that no leaf is missing.
+    pub(super) fn latest(profile: &Profile, pool: Contract) -> Result<Self> {
+        let chain = profile.latest()?;
+        // Ask first: the node may drop this block's state while the events are read.
+        let expected: usize = chain.view(pool.address, &leafCountCall {})?.saturating_to();
+        let transfers = Self::read(&chain, pool)?;
+        let found = transfers.roots.len() - 1;
+        if found != expected {
+            return Err(Error::new(format_args!(
+                "the pool has {expected} pairs of notes, but the node has sent events for {found}: delete the folder `events` in --dir, and try another --rpc-url"
+            )));
+        }
+        Ok(transfers)
+    }
+
+    pub(super) fn root(&self) -> Fr {
+        self.roots[self.roots.len() - 1]
+    }
+}
