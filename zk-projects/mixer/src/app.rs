@@ -1,7 +1,7 @@
 //! The prover's copy of a mixer's state, built from the contract's events.
 //!
 //! Guarantees: the stored tree follows the contract's deposits, also after a reorganisation of the
-//! chain, and is compared with the contract's root. The store does not learn which deposit is
+//! chain, and is compared with the contract's root. A shared store does not learn which deposit is
 //! withdrawn. A withdrawal is prepared only for a note that is in the tree and belongs to this
 //! contract.
 //!
@@ -9,6 +9,7 @@
 //! spent.
 
 use ark_bn254::Fr;
+use gadgets::merkle::Path;
 use merkle_store::{StoreError, TreeStore};
 use storage::Engine;
 
@@ -49,6 +50,8 @@ pub struct Mixer<E> {
     /// The contract's root. It is not read from the store: a store that gives each client another
     /// root could recognise withdrawals.
     root: Fr,
+    commitments: Vec<Fr>,
+    is_private: bool,
 }
 
 impl<E: Engine> Mixer<E> {
@@ -58,14 +61,26 @@ impl<E: Engine> Mixer<E> {
         Self {
             engine,
             root: DEPOSITS.empty_root(),
+            commitments: Vec::new(),
+            is_private: false,
+        }
+    }
+
+    /// Like [`Self::new`], for a store that only the user can access. A withdrawal then reads only
+    /// its own path, instead of hashing all deposits again.
+    pub fn in_private_store(engine: E) -> Self {
+        Self {
+            is_private: true,
+            ..Self::new(engine)
         }
     }
 
     /// Updates the stored tree. `deposits` are all events `Deposited` of the contract in order,
     /// each as commitment and root.
     ///
-    /// Call this only for a withdrawal. The store records the number of deposits at each call, so a
-    /// call before or after a deposit would show which deposit is the caller's.
+    /// With a shared store, call this only for a withdrawal. The store records the number of
+    /// deposits at each call, so a call before or after a deposit would show which deposit is
+    /// the caller's.
     ///
     /// # Errors
     ///
@@ -74,12 +89,12 @@ impl<E: Engine> Mixer<E> {
         let commitments: Vec<Fr> = deposits.iter().map(|(commitment, _)| *commitment).collect();
         let root = deposits.last().map_or(DEPOSITS.empty_root(), |last| last.1);
         DEPOSITS.follow(&self.engine, &commitments, root)?;
-        self.root = root;
+        (self.root, self.commitments) = (root, commitments);
         Ok(())
     }
 
     /// Returns the inputs of the proof that withdraws `note` with the arguments in `call`. Reads
-    /// all deposits from the store.
+    /// all deposits from a shared store.
     ///
     /// # Errors
     ///
@@ -94,16 +109,33 @@ impl<E: Engine> Mixer<E> {
         if call.relayer == [0; 20] && call.fee > 0 {
             return Err(MixerError::Lost { payee: "relayer" });
         }
-        let tree = DEPOSITS.load(&self.engine, self.root)?;
-        let path = tree.path_of(note.commitment());
+        let path = match self.stored_path(note.commitment()) {
+            Some(path) => Some(path),
+            None => DEPOSITS
+                .load(&self.engine, self.root)?
+                .path_of(note.commitment()),
+        };
         // A note with another chain id can be in the tree, because a fork may change the id.
         let path = path.ok_or(if note.chain_id == call.chain_id {
             MixerError::NotDeposited {
-                known: tree.leaves(),
+                known: self.commitments.len() as u64,
             }
         } else {
             MixerError::ForeignNote
         })?;
         Ok((note.public(self.root, call), note.private(path)))
+    }
+
+    /// Reads a path from a private store. Returns `None` unless it leads to the contract's root.
+    fn stored_path(&self, commitment: Fr) -> Option<Path<3>> {
+        if !self.is_private {
+            return None;
+        }
+        let position = self
+            .commitments
+            .iter()
+            .position(|other| *other == commitment)?;
+        let path = DEPOSITS.path(&self.engine, position as u64).ok()?;
+        (path.root(commitment) == self.root).then_some(path)
     }
 }

@@ -78,6 +78,24 @@ fn store_gets_the_same_requests_for_every_note() {
 }
 
 #[test]
+fn private_store_needs_either_the_path_or_all_leaves() {
+    for (level, position) in [(0, 5), (1, 1_u64)] {
+        let engine = LimitedEngine::new(usize::MAX);
+        let mut mixer = Mixer::in_private_store(engine.clone());
+        mixer.follow(&deposits(&[1, 2, 3, 4, 5, 6])).unwrap();
+        let damaged = [
+            &b"mixer/deposits/node/"[..],
+            &[level],
+            &position.to_be_bytes(),
+        ]
+        .concat();
+        storage::Engine::put(&engine, &damaged, &[0; 32]).unwrap();
+        let (public, private) = mixer.withdrawal(&note(1), &call()).unwrap();
+        assert_eq!(Withdraw::check(&public, &private), Ok(()));
+    }
+}
+
+#[test]
 fn new_deposit_needs_one_write_and_known_deposits_need_none() {
     let engine = LimitedEngine::new(0);
     let mut mixer = Mixer::new(engine.clone());

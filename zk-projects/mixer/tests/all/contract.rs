@@ -10,8 +10,8 @@ use smart_contracts::abi::Mixer::{
     AlreadySpent, Deposited, FeeTooHigh, UnknownRoot, Withdrawn, depositCall, isSpentCall,
     withdrawCall,
 };
-use smart_contracts::evm::{CallError, Evm, assert_reverts};
 use smart_contracts::contracts;
+use smart_contracts::evm::{CallError, Evm, assert_reverts};
 use smart_contracts::words::{number, word};
 use storage::MemoryEngine;
 use testkit::contract::{ALICE, BOB, CHAIN_ID, ContractFixture, RELAYER, create, is_rejected};

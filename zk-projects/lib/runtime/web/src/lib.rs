@@ -1,5 +1,5 @@
 //! A small web server for the pages of the applications, their style, and the files of the prover
-//! for browsers.
+//! for browsers. [`Url`] is the client for the services of the applications.
 //!
 //! # What it guarantees
 //!
@@ -12,14 +12,19 @@
 //!
 //! One client can occupy all connections. Put a public site behind a reverse proxy.
 
+mod client;
 mod server;
 
+pub use client::{ClientError, Url};
 pub use hyper::header;
 pub use hyper::{Method, StatusCode};
 pub use server::{ListenArgs, ServerError, Site};
 
 use hyper::body::Bytes;
 use hyper::header::{CONTENT_TYPE, HOST, HeaderName, LOCATION, ORIGIN};
+use hyper::http::uri::Authority;
+
+const LOOPBACK: [&str; 3] = ["localhost", "127.0.0.1", "[::1]"];
 
 /// A request with its whole body.
 pub type Request = hyper::Request<Bytes>;
@@ -41,6 +46,8 @@ pub const JAVASCRIPT: &str = "text/javascript; charset=utf-8";
 pub const CSS: &str = "text/css; charset=utf-8";
 /// Media type of plain text.
 pub const TEXT: &str = "text/plain; charset=utf-8";
+/// Media type of a JSON document.
+pub const JSON: &str = "application/json";
 /// Media type of other files.
 pub const BINARY: &str = "application/octet-stream";
 
@@ -59,13 +66,24 @@ impl Origin<'_> {
         header_text(request, &HOST) == host && from.is_none_or(|from| from == self.0)
     }
 
+    /// Like [`Self::admits`], but also admits a program that uses a loopback address instead of the
+    /// site's name. Use it only for requests that need no cookie.
+    #[must_use]
+    pub fn admits_api(self, request: &Request) -> bool {
+        let host = header_text(request, &HOST).and_then(|host| host.parse::<Authority>().ok());
+        let is_loopback = host.is_some_and(|host| LOOPBACK.contains(&host.host()));
+        self.admits(request) || (is_loopback && !request.headers().contains_key(ORIGIN))
+    }
+
     /// Returns the response to a request that [`Self::admits`] refuses. A site at `NAME.localhost`
     /// redirects a visitor who typed only `localhost` or a loopback address.
     #[must_use]
     pub fn refusal(self, request: &Request) -> Response {
         if let Some((_, port)) = self.0.split_once(".localhost")
             && let Some(host) = header_text(request, &HOST)
-            && let Some("localhost" | "127.0.0.1" | "[::1]") = host.strip_suffix(port)
+            && host
+                .strip_suffix(port)
+                .is_some_and(|host| LOOPBACK.contains(&host))
             && request.method() == Method::GET
         {
             return redirect(self.0);
@@ -88,6 +106,12 @@ fn header_text<'r>(request: &'r Request, name: &HeaderName) -> Option<&'r str> {
 #[must_use]
 pub fn respond(media_type: &str, body: impl Into<Bytes>) -> Response {
     with_header(CONTENT_TYPE, media_type, Response::new(body.into()))
+}
+
+/// Returns an error response with one line of text for the user.
+#[must_use]
+pub fn error(status: StatusCode, text: impl std::fmt::Display) -> Response {
+    with_status(status, respond(TEXT, format!("{text}\n")))
 }
 
 /// Changes the status of a response.
@@ -119,10 +143,7 @@ pub fn redirect(target: &str) -> Response {
 /// Returns the response for a path that does not exist.
 #[must_use]
 pub fn not_found() -> Response {
-    with_status(
-        StatusCode::NOT_FOUND,
-        respond(TEXT, "There is no such page.\n"),
-    )
+    error(StatusCode::NOT_FOUND, "There is no such page.")
 }
 
 /// Returns `/style.css`, or a file of the package `keyproof-prover` below `/prover/`. Returns
@@ -148,12 +169,24 @@ mod tests {
     #[test]
     fn requests_for_or_from_another_site_are_refused() {
         let own = "http://a.localhost:8001";
-        for (host, from, is_admitted) in [
-            ("a.localhost:8001", None, true),
-            ("a.localhost:8001", Some(own), true),
-            ("rebound.example:8001", None, false),
-            ("a.localhost:8001", Some("http://a.localhost:9000"), false),
-            ("a.localhost:8001", Some("null"), false),
+        for (host, from, pages, api) in [
+            ("a.localhost:8001", None, true, true),
+            ("a.localhost:8001", Some(own), true, true),
+            ("rebound.example:8001", None, false, false),
+            ("127.0.0.1:8001", None, false, true),
+            (
+                "127.0.0.1:8001",
+                Some("https://other.example"),
+                false,
+                false,
+            ),
+            (
+                "a.localhost:8001",
+                Some("http://a.localhost:9000"),
+                false,
+                false,
+            ),
+            ("a.localhost:8001", Some("null"), false, false),
         ] {
             let headers = [(HOST, host)]
                 .into_iter()
@@ -161,11 +194,9 @@ mod tests {
             let request = headers.fold(hyper::Request::builder(), |request, (name, value)| {
                 request.header(name, value)
             });
-            assert_eq!(
-                Origin(own).admits(&request.body(Bytes::new()).unwrap()),
-                is_admitted,
-                "{host} {from:?}"
-            );
+            let request = request.body(Bytes::new()).unwrap();
+            assert_eq!(Origin(own).admits(&request), pages, "{host} {from:?}");
+            assert_eq!(Origin(own).admits_api(&request), api, "{host} {from:?}");
         }
     }
 }

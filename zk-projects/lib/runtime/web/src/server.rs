@@ -25,7 +25,7 @@ use crate::{Request, Response, TEXT, respond, with_status};
 
 const MAX_CONNECTIONS: usize = 512;
 const MAX_HEAD_BYTES: usize = 64 << 10;
-const MAX_BODY_BYTES: usize = 4 << 10;
+const MAX_BODY_BYTES: usize = 64 << 10;
 /// Number of requests that are handled at the same time.
 const HANDLERS: usize = 4;
 /// Time for each of the TLS handshake, the head of the request, and its body.
@@ -62,7 +62,7 @@ pub struct ListenArgs {
     url: Option<String>,
     /// First part of the host name, such as `shop` for shop.localhost. Give each site its own:
     /// browsers send the cookies of a host to all its ports
-    #[arg(long, value_name = "NAME", conflicts_with = "url")]
+    #[arg(long, value_name = "NAME", conflicts_with = "url", value_parser = parse_subdomain)]
     subdomain: Option<String>,
     /// File with the site's certificate chain (PEM)
     #[arg(long, value_name = "FILE", requires_all = ["tls_key", "url"])]
@@ -70,6 +70,15 @@ pub struct ListenArgs {
     /// File with the certificate's private key (PEM); only its owner may read it
     #[arg(long, value_name = "FILE", requires = "tls_cert")]
     tls_key: Option<PathBuf>,
+}
+
+/// Accepts one label of a host name (RFC 1123).
+fn parse_subdomain(text: &str) -> Result<String, &'static str> {
+    let is_valid = (1..=63).contains(&text.len())
+        && text.trim_matches('-') == text
+        && text.chars().all(|c| c.is_ascii_alphanumeric() || c == '-');
+    let name = is_valid.then(|| text.to_owned());
+    name.ok_or("expected at most 63 letters, digits and inner hyphens, such as my-shop")
 }
 
 /// The reason why a server cannot start.
@@ -108,6 +117,12 @@ pub struct Site {
 }
 
 impl ListenArgs {
+    /// Returns whether the user has passed `--listen`.
+    #[must_use]
+    pub fn has_address(&self) -> bool {
+        self.listen.is_some()
+    }
+
     /// Starts to listen. Without options, the site is `http://NAME.localhost:PORT`.
     ///
     /// # Errors
@@ -198,6 +213,18 @@ fn acceptor(cert: &Path, key: &Path) -> Result<TlsAcceptor, ServerError> {
 }
 
 impl Site {
+    /// Returns the address for programs other than browsers, which may not know names that end with
+    /// `.localhost`. See [`crate::Origin::admits_api`].
+    #[must_use]
+    pub fn api_url(&self) -> String {
+        let local = format!(".localhost:{}", self.address.port());
+        if self.tls.is_none() && self.url.ends_with(&local) {
+            format!("http://{}", self.address)
+        } else {
+            self.url.clone()
+        }
+    }
+
     /// Answers requests until the process ends. `handler` may block.
     ///
     /// # Errors
@@ -319,6 +346,14 @@ mod tests {
             bind("0.0.0.0:0"),
             Err(ServerError::Unencrypted(_))
         ));
+    }
+
+    #[test]
+    fn subdomain_is_one_label() {
+        assert!(parse_subdomain("my-shop2").is_ok());
+        for text in ["", "a b", "a.b", "example.com/", "-a", "a\n", "é"] {
+            assert!(parse_subdomain(text).is_err(), "{text}");
+        }
     }
 
     #[test]

@@ -1,0 +1,119 @@
+//! Requests to a server that may be hostile, such as a relayer.
+
+use std::fmt;
+use std::str::FromStr;
+use std::time::Duration;
+
+use chain::http;
+use hyper::StatusCode;
+
+/// Time for a whole request.
+const TIMEOUT: Duration = Duration::from_secs(60);
+
+/// The address of a server: HTTPS, or HTTP on this machine. It is printed without its path, which
+/// may contain a secret.
+#[derive(Debug, Clone)]
+pub struct Url(http::Url);
+
+/// The reason why a request failed.
+#[derive(Debug, thiserror::Error)]
+pub enum ClientError {
+    /// There was no connection, so the server has not seen the request.
+    #[error("{0}")]
+    Unreachable(String),
+    /// The server replied with an error.
+    #[error("the server replied with status {}: \"{text}\"", status.as_u16())]
+    Refused {
+        /// A status other than 2xx.
+        status: StatusCode,
+        /// The start of the reply, without control characters.
+        text: String,
+    },
+    /// The reply is missing, incomplete or too large. The server may have handled the request.
+    #[error("{0}")]
+    NoReply(String),
+}
+
+impl From<http::Error> for ClientError {
+    fn from(error: http::Error) -> Self {
+        if error.may_have_arrived() {
+            Self::NoReply(error.to_string())
+        } else {
+            Self::Unreachable(error.to_string())
+        }
+    }
+}
+
+impl FromStr for Url {
+    type Err = &'static str;
+
+    fn from_str(text: &str) -> Result<Self, &'static str> {
+        const FORM: &str = "expected a URL, such as https://example.com or http://127.0.0.1:8004";
+        let url: http::Url = text.parse().map_err(|_| FORM)?;
+        if url.is_https() || url.is_loopback() {
+            Ok(Self(url))
+        } else {
+            Err("a server on another machine needs https://")
+        }
+    }
+}
+
+impl fmt::Display for Url {
+    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.0.fmt(out)
+    }
+}
+
+impl Url {
+    /// Appends `name` to the path.
+    #[must_use]
+    pub fn join(&self, name: &str) -> Self {
+        Self(self.0.join(name))
+    }
+
+    /// Downloads at most `max_bytes`.
+    ///
+    /// # Errors
+    ///
+    /// [`ClientError`].
+    pub fn get(&self, max_bytes: usize) -> Result<Vec<u8>, ClientError> {
+        body(http::Client::new(TIMEOUT, max_bytes as u64).get(&self.0)?)
+    }
+
+    /// Posts a JSON document once, and returns a reply of at most `max_bytes`.
+    ///
+    /// # Errors
+    ///
+    /// [`ClientError`].
+    pub fn post(&self, json: impl AsRef<[u8]>, max_bytes: usize) -> Result<Vec<u8>, ClientError> {
+        body(http::Client::new(TIMEOUT, max_bytes as u64).post(&self.0, json.as_ref())?)
+    }
+}
+
+fn body(response: http::Response) -> Result<Vec<u8>, ClientError> {
+    let status = StatusCode::from_u16(response.status).unwrap_or(StatusCode::BAD_GATEWAY);
+    if status.is_success() {
+        return Ok(response.body);
+    }
+    let text = http::printable(String::from_utf8_lossy(&response.body).trim());
+    Err(ClientError::Refused { status, text })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_loopback_may_be_unencrypted() {
+        for (text, is_valid) in [
+            ("https://example.com/key", true),
+            ("http://127.0.0.1:8004", true),
+            ("http://[::1]:8004", true),
+            ("http://vote.localhost:8004", true),
+            ("http://localhost.example.com", false),
+            ("localhost:8004", false),
+        ] {
+            assert_eq!(text.parse::<Url>().is_ok(), is_valid, "{text}");
+        }
+    }
+}

@@ -1,0 +1,259 @@
+//! The mixer's contract, and deposits into it.
+
+use std::fmt;
+use std::fs::File;
+use std::path::Path;
+
+use alloy_primitives::U256;
+use alloy_sol_types::SolValue;
+use application::{
+    Amount, Blueprint, Contract, Error, Event, Plan, Prepared, Profile, Report, Result, json,
+    read_secret, write_secret,
+};
+use ark_bn254::Fr;
+use ark_std::rand::rngs::OsRng;
+use serde::{Deserialize, Serialize};
+use smart_contracts::abi::Mixer::{
+    Deposited, Withdrawn, depositCall, isKnownRootCall, leafCountCall,
+};
+use smart_contracts::contracts::MIXER;
+use smart_contracts::words::{number, word};
+use storage::Engine;
+
+use crate::{Mixer, Note, Withdraw};
+
+/// Name of the deployment, of its main contract, and of the store.
+pub(super) const NAME: &str = "mixer";
+
+/// The parameters of a mixer's deployment.
+#[derive(Debug, Clone, Copy, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Parameters {
+    /// The amount of every deposit. The default is one ether.
+    pub denomination: Amount,
+}
+
+impl Default for Parameters {
+    fn default() -> Self {
+        Self {
+            denomination: Amount::whole(1),
+        }
+    }
+}
+
+impl fmt::Display for Parameters {
+    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(out, "denomination: {} ether", self.denomination)
+    }
+}
+
+impl Blueprint for Parameters {
+    const APPLICATION: &'static str = NAME;
+    const HOLDS_MONEY: bool = true;
+
+    fn plan(&self, plan: &mut Plan) -> Result<()> {
+        let arguments = (plan.verifier::<Withdraw>()?, self.denomination.0);
+        plan.contract(NAME, MIXER, &arguments.abi_encode())?;
+        Ok(())
+    }
+}
+
+/// The mixer of a profile.
+pub(super) struct Pool<'p> {
+    pub(super) profile: &'p mut Profile,
+    pub(super) contract: Contract,
+    pub(super) chain_id: u64,
+    pub(super) denomination: Amount,
+}
+
+impl<'p> Pool<'p> {
+    /// Opens the mixer. On the built-in chain, the first call deploys it.
+    pub(super) fn open(profile: &'p mut Profile) -> Result<Self> {
+        let deployment = profile.deployment_or(NAME, |_| Ok(Parameters::default()))?;
+        Ok(Self {
+            contract: deployment.contract(NAME),
+            chain_id: profile.reader().network().0,
+            denomination: deployment.parameters.denomination,
+            profile,
+        })
+    }
+
+    /// Returns the contract's events, after comparing the number of deposits and the last root
+    /// with the contract's state. Some nodes leave out old events without an error.
+    pub(super) fn events(&self) -> Result<Vec<Event>> {
+        let (latest, address) = (self.profile.latest()?, self.contract.address);
+        // Ask first: the node may forget this block's state during a long search for events.
+        let expected = latest.view(address, &leafCountCall {})?;
+        let events = latest.events(self.contract)?;
+        let deposits = events
+            .iter()
+            .filter_map(|event| event.decode::<Deposited>(address));
+        let roots = Vec::from_iter(deposits.map(|deposit| deposit.root));
+        let is_known = match roots.last() {
+            Some(&root) => self
+                .profile
+                .latest()?
+                .view(address, &isKnownRootCall { root })?,
+            None => true,
+        };
+        if is_known && expected == U256::from(roots.len()) {
+            return Ok(events);
+        }
+        Err(Error::new(format_args!(
+            "the node's events do not match the contract's {expected} deposits: try again. If that fails, remove the cache {}, and use a node that has all events",
+            self.profile.reader().directory().join("events").display()
+        )))
+    }
+
+    /// Returns the commitment and the root of each deposit.
+    pub(super) fn deposits(&self, events: &[Event]) -> Vec<(Fr, Fr)> {
+        let deposits = events
+            .iter()
+            .filter_map(|event| event.decode::<Deposited>(self.contract.address));
+        deposits
+            .map(|it| (number(it.commitment), number(it.root)))
+            .collect()
+    }
+
+    /// Returns the withdrawal of the note with this nullifier hash.
+    pub(super) fn withdrawal(&self, events: &[Event], nullifier_hash: Fr) -> Option<Withdrawn> {
+        let mut all = events
+            .iter()
+            .filter_map(|event| event.decode::<Withdrawn>(self.contract.address));
+        all.find(|event| event.nullifierHash == word(nullifier_hash))
+    }
+
+    /// Opens the stored tree, and updates it from the contract's events. A deposit must not call
+    /// this: see [`Mixer::follow`].
+    pub(super) fn tree(&self, events: &[Event]) -> Result<Mixer<Box<dyn Engine>>> {
+        let store = self.profile.shared_store(NAME)?;
+        let mut tree = if self.profile.is_store_private(NAME)? {
+            Mixer::in_private_store(store)
+        } else {
+            Mixer::new(store)
+        };
+        tree.follow(&self.deposits(events))?;
+        Ok(tree)
+    }
+
+    /// Reads the existing deposits, so that later commands need only the new ones.
+    pub(super) fn catch_up(&self) -> Result<()> {
+        let events = self.events()?;
+        if self.profile.is_store_private(NAME)? {
+            self.tree(&events)?;
+        }
+        Ok(())
+    }
+
+    /// Deposits ether with a new note. Saves the note first, in a new file of mode 0600, so that no
+    /// deposit is lost if the program stops.
+    pub(super) fn deposit(&mut self, file: &Path) -> Result<Report> {
+        // A deposit without a usable key would be lost.
+        self.profile.check_key::<Withdraw>()?;
+        if file.is_file() {
+            return self.complete_deposit(file);
+        }
+        let note = Note::random(
+            self.chain_id,
+            self.contract.address.into_array(),
+            &mut OsRng,
+        );
+        let prepared = self.prepare_deposit(file, &note)?;
+        write_secret(file, &note.to_text())?;
+        self.send_deposit(file, &note, prepared)
+    }
+
+    /// Deposits an existing note, unless that has already happened. The contract accepts each
+    /// commitment only once.
+    fn complete_deposit(&mut self, file: &Path) -> Result<Report> {
+        let taken = |why| {
+            Error::file(file)(format!(
+                "the file already exists, and {why}: choose another name"
+            ))
+        };
+        let note = read_secret::<Note>(file).ok();
+        let note = note.filter(|note| {
+            self.contract.address == note.contract && note.chain_id == self.chain_id
+        });
+        let note = note.ok_or_else(|| taken("is not a private note of this mixer"))?;
+        let mut events = self.events()?;
+        if self.withdrawal(&events, note.nullifier_hash()).is_some() {
+            return Err(taken("its deposit was withdrawn"));
+        }
+        if self.index_of(&note, &events).is_none() {
+            // The command that wrote the note may have been killed before its sync. Not every file
+            // system can sync.
+            for path in [file, &file.with_file_name(".")] {
+                let _ = File::open(path).and_then(|file| file.sync_all());
+            }
+            let error = match self.prepare_deposit(file, &note) {
+                Ok(prepared) => return self.send_deposit(file, &note, prepared),
+                Err(error) => error,
+            };
+            // The first attempt may have arrived in the meantime.
+            events = self.events().unwrap_or_default();
+            self.index_of(&note, &events).ok_or(error)?;
+        }
+        self.report_deposit(file, &note, &events, None)
+    }
+
+    fn prepare_deposit(&self, file: &Path, note: &Note) -> Result<Prepared> {
+        let what = format!(
+            "the deposit of {} ether for {}",
+            self.denomination,
+            file.display()
+        );
+        let call = depositCall {
+            commitment: word(note.commitment()),
+        };
+        self.profile.prepare(
+            &what,
+            self.contract.address,
+            U256::from(self.denomination.0),
+            &call,
+        )
+    }
+
+    fn send_deposit(&mut self, file: &Path, note: &Note, prepared: Prepared) -> Result<Report> {
+        let receipt = self.profile.send_unlocked(prepared)?;
+        self.report_deposit(file, note, &receipt.events, Some(receipt.gas))
+    }
+
+    fn index_of(&self, note: &Note, events: &[Event]) -> Option<u64> {
+        let commitment = word(note.commitment());
+        let mut all = events
+            .iter()
+            .filter_map(|event| event.decode::<Deposited>(self.contract.address));
+        Some(
+            all.find(|deposit| deposit.commitment == commitment)?
+                .index
+                .saturating_to(),
+        )
+    }
+
+    /// `gas` is `None` if an earlier command has sent the deposit.
+    fn report_deposit(
+        &self,
+        file: &Path,
+        note: &Note,
+        events: &[Event],
+        gas: Option<u64>,
+    ) -> Result<Report> {
+        let index = self
+            .index_of(note, events)
+            .ok_or_else(|| Error::new("the node's receipt has no deposit"))?;
+        let (file, amount) = (file.to_string_lossy(), self.denomination);
+        let cost = match gas {
+            Some(gas) => format!("({gas} gas)."),
+            None => "with an earlier command. Nothing was paid now: another deposit needs another --note.".to_owned(),
+        };
+        let text = format!(
+            "Deposited {amount} ether as leaf {index} {cost}\n\
+             Keep {file} safe and secret: it is the only key to this deposit."
+        );
+        Ok(Report::from_parts(
+            text,
+            &json!({ "note": file, "index": index, "gas": gas }),
+        ))
+    }
+}

@@ -1,0 +1,220 @@
+//! Proving and sending a withdrawal.
+
+use std::path::Path;
+
+use alloy_primitives::U256;
+use application::{
+    Amount, Error, Event, Profile, Report, Result, SMALL_ANONYMITY_SET, TimedProof, json,
+};
+use ark_bn254::Fr;
+use proof::files::json;
+use proof::verify::Proof;
+use relayer::{Included, Route};
+use smart_contracts::abi::Mixer as contract;
+use smart_contracts::words::{proof_argument, word};
+
+use super::Payment;
+use super::pool::Pool;
+use crate::{ExtData, Note, Private, Public, Withdraw};
+
+/// A withdrawal whose recipient, relayer and fee are fixed.
+pub(super) struct Withdrawal<'p> {
+    pool: Pool<'p>,
+    /// The contract's events before the withdrawal.
+    events: Vec<Event>,
+    route: Route,
+    call: ExtData,
+}
+
+impl Payment {
+    /// Returns the fee in wei.
+    fn fee(&self, route: &Route, denomination: Amount) -> Result<u128> {
+        let limit = self.max_fee.map_or(denomination.0 / 10, |limit| limit.0);
+        let fee = match self.fee {
+            Some(Amount(1..)) if route.relayer.is_zero() => {
+                return Err(Error::new("--fee needs --relayer"));
+            }
+            Some(Amount(fee)) => fee,
+            None => route.fee(limit, |wei| format!("{} ether", Amount(wei)))?,
+        };
+        if fee >= denomination.0 {
+            return Err(Error::new(format_args!(
+                "the fee must be less than the deposit, {denomination} ether"
+            )));
+        }
+        Ok(fee)
+    }
+}
+
+impl<'p> Withdrawal<'p> {
+    pub(super) fn open(profile: &'p mut Profile, payment: &Payment) -> Result<Self> {
+        let pool = Pool::open(profile)?;
+        let route = payment.route.route(pool.profile, pool.contract)?;
+        let call = ExtData {
+            chain_id: pool.chain_id,
+            contract: pool.contract.address.into_array(),
+            recipient: payment.to.into_array(),
+            relayer: route.relayer.into_array(),
+            fee: payment.fee(&route, pool.denomination)?,
+        };
+        Ok(Self {
+            events: pool.events()?,
+            pool,
+            route,
+            call,
+        })
+    }
+
+    /// Fails if the note with this nullifier hash was withdrawn. The error names the recipient,
+    /// because another account may have sent a copy of the user's own proof.
+    fn refuse_spent(&self, nullifier_hash: Fr) -> Result<()> {
+        match self.pool.withdrawal(&self.events, nullifier_hash) {
+            Some(event) => Err(Error::new(format_args!(
+                "the note was already withdrawn, to {}",
+                event.recipient
+            ))),
+            None => Ok(()),
+        }
+    }
+
+    /// Returns the inputs of the proof for a withdrawal.
+    pub(super) fn input(&self, note: &Note) -> Result<(Public, Private)> {
+        self.refuse_spent(note.nullifier_hash())?;
+        Ok(self.pool.tree(&self.events)?.withdrawal(note, &self.call)?)
+    }
+
+    /// Creates the proof for a withdrawal.
+    pub(super) fn prove(&self, note: &Note) -> Result<(TimedProof, Public)> {
+        let (public, private) = self.input(note)?;
+        let prover = self.pool.profile.load_prover::<Withdraw>()?;
+        Ok((prover.prove(&public, &private)?, public))
+    }
+
+    /// Reads the proof that `zk-prove prove` wrote to `directory`, and checks that it is valid for
+    /// this withdrawal.
+    pub(super) fn read_proof(&self, directory: &Path) -> Result<(Proof, Public)> {
+        let path = directory.join("proof.json");
+        let proof =
+            json::read_proof(application::read(&path)?.as_bytes()).map_err(Error::file(&path))?;
+        let path = directory.join("public.json");
+        let inputs =
+            json::read_public(application::read(&path)?.as_bytes()).map_err(Error::file(&path))?;
+        let [root, nullifier_hash, context] = inputs[..] else {
+            return Err(Error::file(&path)(
+                "expected the 3 public inputs of the statement `mixer`",
+            ));
+        };
+        if context != self.call.context() {
+            return Err(Error::file(&path)(
+                "the proof is for another recipient, relayer, fee or mixer: pass the same --to, --relayer, --fee and --dir as to `zk-prove mixer input`",
+            ));
+        }
+        self.pool
+            .profile
+            .reader()
+            .verifier::<Withdraw>()?
+            .verify(&inputs, &proof)
+            .map_err(|_| {
+                let keys = self.pool.profile.keys_path::<Withdraw>();
+                Error::file(directory)(format!(
+                    "the proof is not valid for the contract's key: create it with `--keys {}`",
+                    keys.display()
+                ))
+            })?;
+        self.refuse_spent(nullifier_hash)?;
+        Ok((
+            proof,
+            Public {
+                root,
+                nullifier_hash,
+                context,
+            },
+        ))
+    }
+
+    /// Returns the number of deposits to which a proof for `root` could belong: those up to this
+    /// root, since the mixer was last empty.
+    fn anonymity_set(&self, root: Fr) -> u64 {
+        let (address, root) = (self.pool.contract.address, word(root));
+        let (mut candidates, mut held, mut is_in_root) = (0, 0, true);
+        for event in &self.events {
+            if let Some(deposit) = event.decode::<contract::Deposited>(address) {
+                held += 1;
+                candidates += u64::from(is_in_root);
+                is_in_root &= deposit.root != root;
+            } else if event.decode::<contract::Withdrawn>(address).is_some() {
+                held -= 1;
+                if held == 0 {
+                    candidates = 0;
+                }
+            }
+        }
+        candidates
+    }
+
+    /// Sends the withdrawal, and waits for its block.
+    pub(super) fn send(&mut self, proof: &Proof, public: &Public) -> Result<Included> {
+        let call = contract::withdrawCall {
+            proof: proof_argument(proof),
+            root: word(public.root),
+            nullifierHash: word(public.nullifier_hash),
+            recipient: self.call.recipient.into(),
+            relayer: self.route.relayer,
+            fee: U256::from(self.call.fee),
+        };
+        let what = format!(
+            "the withdrawal\nof {} to {}",
+            call.nullifierHash, call.recipient
+        );
+        self.route
+            .submit(self.pool.profile, &what, self.pool.contract, &call)
+    }
+
+    /// Sends the withdrawal, and reports how well it is hidden. `timed` is `None` for a proof from
+    /// a file.
+    pub(super) fn finish(
+        mut self,
+        proof: &Proof,
+        public: &Public,
+        timed: Option<&TimedProof>,
+    ) -> Result<Report> {
+        let count = self.anonymity_set(public.root);
+        let included = self.send(proof, public)?;
+        let pool = &self.pool;
+        // An earlier attempt with another relayer and fee may have come first.
+        let event = included
+            .event
+            .decode::<contract::Withdrawn>(pool.contract.address);
+        let contract::Withdrawn {
+            recipient,
+            relayer,
+            fee,
+            ..
+        } = event.ok_or_else(|| Error::new("the node's receipt has no withdrawal"))?;
+        let (relayer, fee) = (
+            (!relayer.is_zero()).then_some(relayer),
+            Amount(fee.saturating_to()),
+        );
+        let paid = Amount(pool.denomination.0.saturating_sub(fee.0));
+        let mut text = format!("Paid {paid} ether to {recipient} ({included}).\n");
+        if let Some(relayer) = relayer {
+            text += &format!("The relayer {relayer} kept {fee} ether.\n");
+        } else if included.gas.is_some() && !pool.profile.is_built_in() {
+            text +=
+                "WARNING: your account paid the gas, so everyone can link it to this withdrawal.\n";
+        }
+        text += &match count {
+            ..=1 => "WARNING: the mixer held no other deposit, so everyone can see which deposit was withdrawn.".to_owned(),
+            2..SMALL_ANONYMITY_SET => format!("WARNING: among only {count} deposits, an observer can guess which was yours."),
+            _ => format!("The withdrawal is hidden among at most {count} deposits."),
+        };
+        let json = json!({
+            "recipient": recipient, "paid": paid, "relayer": relayer, "fee": fee, "gas": included.gas,
+            "block": included.event.block, "deposits": pool.deposits(&self.events).len(), "anonymity_set": count,
+        });
+        Ok(match timed {
+            Some(timed) => Report::proved(&text, json, timed),
+            None => Report::from_parts(text, &json),
+        })
+    }
+}

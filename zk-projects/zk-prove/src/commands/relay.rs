@@ -1,0 +1,160 @@
+//! `relay`: attaches to deployments, and pays the gas of their users' anonymous calls.
+
+use std::path::{Path, PathBuf};
+
+use application::{
+    Amount, AttachArgs, Blueprint, Contract, Error, Profile, ProfileArgs, Report, Result, json,
+    notice,
+};
+use relayer::{Kind, Offer, Relayer};
+use web::{ListenArgs, Origin, Request};
+
+use super::Outcome;
+use crate::error::CliError;
+use crate::output::Output;
+
+pub(crate) const EXAMPLES: &str = "\
+Examples, on the node in ETH_RPC_URL:
+  zk-prove relay mixer-deployment --dir rex --account rex
+  zk-prove relay merkle-deployment vote-deployment --budget 0.1ether --dir rex --account rex
+
+Users pass the printed URL as --relayer.";
+
+#[derive(Debug, clap::Args)]
+pub(crate) struct Relay {
+    /// Public folders of a mixer, a token, a group (merkle) or votes
+    #[arg(required = true, value_name = "FOLDER")]
+    folders: Vec<PathBuf>,
+    /// Total that the relayer may spend on gas that no fee in ether pays back, including its
+    /// earlier runs for these deployments. Optional only for a mixer
+    #[arg(long, value_name = "ETHER")]
+    budget: Option<Amount>,
+    /// Fee for a withdrawal from the mixer. Default: about 1.5 times the current cost of its gas
+    #[arg(long, value_name = "ETHER", value_parser = Amount::parse_or_zero)]
+    fee: Option<Amount>,
+    /// Fee for a transfer of the token
+    #[arg(long, value_name = "TOKENS", default_value = "0")]
+    token_fee: token_transfer::cli::Tokens,
+    /// Accept development keys, whose creator can forge proofs. Not needed on chain 31337
+    #[arg(long)]
+    allow_insecure_keys: bool,
+    #[command(flatten)]
+    listen: ListenArgs,
+    #[command(flatten)]
+    place: ProfileArgs,
+}
+
+/// Attaches to a folder, and returns its contract with this name.
+fn attach<B: Blueprint>(
+    profile: &mut Profile,
+    folder: &AttachArgs,
+    contract: &str,
+) -> Result<Contract> {
+    notice(&*profile.attach::<B>(folder)?.text);
+    let (_, name) = folder.names()?;
+    Ok(profile.deployment::<B>(&name)?.contract(contract))
+}
+
+impl Relay {
+    /// Serves until the process ends.
+    pub(super) fn run(&self, output: Output) -> std::result::Result<Outcome, CliError> {
+        let mut started = None;
+        let report = self.place.run(|profile| {
+            let offers = self
+                .folders
+                .iter()
+                .map(|folder| self.offer(profile, folder));
+            let offers = offers.collect::<Result<_>>()?;
+            let relayer =
+                Relayer::start(profile, offers, self.budget.unwrap_or(Amount(u128::MAX)))?;
+            let site = self.listen.bind("relayer", 8004)?;
+            let report = self.report(profile, &relayer, &site.api_url());
+            started = Some((relayer, site));
+            report
+        })?;
+        output.either(&report.text, &report.json)?;
+        let (relayer, site) = started.expect("the relayer has started");
+        let url = site.url.clone();
+        let handle = move |request: &Request| {
+            if Origin(&url).admits_api(request) {
+                relayer.answer(request).unwrap_or_else(web::not_found)
+            } else {
+                Origin(&url).refusal(request)
+            }
+        };
+        match site.serve(handle).map_err(Error::from)? {}
+    }
+
+    fn offer(&self, profile: &mut Profile, path: &Path) -> Result<Offer> {
+        let folder = &AttachArgs {
+            folder: path.to_owned(),
+            allow_insecure_keys: self.allow_insecure_keys,
+        };
+        let (kind, contract, fee) = match folder.names()?.0.as_str() {
+            "token" | "merkle" | "vote" if self.budget.is_none() => {
+                return Err(Error::file(path)(
+                    "its calls pay no ether for their gas: limit your expenses, such as with --budget 0.1ether",
+                ));
+            }
+            "mixer" => {
+                let contract = attach::<mixer::cli::Parameters>(profile, folder, "mixer")?;
+                (Kind::Mixer, contract, self.fee.map(|fee| fee.0))
+            }
+            "token" => {
+                use token_transfer::cli::{POOL, Parameters, units};
+                let contract = attach::<Parameters>(profile, folder, POOL)?;
+                (
+                    Kind::Token,
+                    contract,
+                    Some(units(profile, &self.token_fee)?),
+                )
+            }
+            "merkle" => {
+                use merkle_proof::cli::Parameters;
+                (
+                    Kind::Membership,
+                    attach::<Parameters>(profile, folder, Parameters::CONTRACT)?,
+                    None,
+                )
+            }
+            "vote" => {
+                use vote::cli::{CONTRACT, Parameters};
+                (
+                    Kind::Vote,
+                    attach::<Parameters>(profile, folder, CONTRACT)?,
+                    None,
+                )
+            }
+            _ => {
+                return Err(Error::file(path)(
+                    "a relayer serves only deployments of mixer, token, merkle and vote",
+                ));
+            }
+        };
+        Ok(Offer {
+            contract,
+            kind,
+            fee,
+        })
+    }
+
+    fn report(&self, profile: &Profile, relayer: &Relayer, url: &str) -> Result<Report> {
+        let account = profile.sender()?;
+        if !profile.is_built_in() && profile.latest()?.balance(account)?.is_zero() {
+            return Err(Error::new(format_args!(
+                "too little ether: {account} cannot pay any gas: add ether to the account"
+            )));
+        }
+        let mut text =
+            format!("The relayer is at {url}, and pays from {account}. Ctrl-C stops it.");
+        let left = self
+            .budget
+            .map(|_| relayer.remaining_budget())
+            .transpose()?;
+        text.extend(left.map(|left| format!("\nRemaining budget: {left} ether.")));
+        Ok(Report::from_parts(
+            text,
+            &json!({ "url": url, "account": account, "remaining_budget": left }),
+        ))
+    }
+}
