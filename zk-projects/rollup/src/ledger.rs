@@ -1,20 +1,24 @@
 //! The accounts and the queue of a rollup, rebuilt from the events of its contract. This needs
 //! nothing from the operator.
+//!
+//! A reorganisation can undo a batch, and can give the number of a new account to a stranger. So
+//! the ledger knows the block of each opening and of each used nonce, and which blocks are final.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
-use alloy_primitives::{Address, Bytes};
+use alloy_primitives::{Address, Bytes, keccak256};
+use alloy_sol_types::SolValue;
 use ark_bn254::Fr;
+use chain::{Contract, Event, Snapshot};
 use smart_contracts::abi::Rollup::{self, Request};
-use smart_contracts::evm::{CallError, Evm};
 use smart_contracts::words::{number, word};
 
-use crate::operation::{Operation, Order};
+use crate::operation::{Operation, Order, Transfer, Wallet};
 use crate::state::{Accounts, State};
 use crate::statement::Steps;
 
-/// The public state of a rollup.
-#[derive(Debug, Clone)]
+/// The public state of a rollup at one block.
+#[derive(Debug, Clone, Default)]
 pub struct Ledger {
     /// The address of the contract.
     pub contract: Address,
@@ -26,8 +30,12 @@ pub struct Ledger {
     pub batch_size: usize,
     /// Seconds that a request may wait until anyone can freeze the rollup.
     pub exit_delay: u64,
-    /// True if the rollup has stopped for good.
+    /// True if the rollup has stopped.
     pub frozen: bool,
+    /// The number of the chain's last final block.
+    pub final_block: u64,
+    /// All events of the contract. While they are the same, so is the rollup's state.
+    pub events: Vec<Event>,
     /// The operations of each batch.
     pub batches: Vec<Vec<Operation>>,
     /// All requests, by their index.
@@ -36,6 +44,51 @@ pub struct Ledger {
     processed: usize,
     /// The indexes of the requests that `escape` or `refund` has paid out.
     paid_out: BTreeSet<u64>,
+    /// The openings of the accounts from 1 on.
+    openings: Vec<Opening>,
+    /// The transfers and forced exits of each sender, the oldest first.
+    debits: BTreeMap<u16, Vec<Debit>>,
+}
+
+/// The first deposit of an account, which gives the account its number, its owner and its key.
+#[derive(Debug, Clone)]
+pub struct Opening {
+    /// The account's number. It can change until `block` is final.
+    pub account: u16,
+    /// The block that contains the request.
+    pub block: u64,
+    /// The request. Its sender owns the account.
+    pub request: Request,
+}
+
+impl Opening {
+    /// Returns the call that adds ether to this account. The contract refuses it if a
+    /// reorganisation has changed the opening.
+    #[must_use]
+    pub fn deposit_call(&self) -> Rollup::depositCall {
+        Rollup::depositCall {
+            account: self.account,
+            openingIndex: self.request.index,
+            openingHash: keccak256(self.request.abi_encode()),
+        }
+    }
+}
+
+/// An operation of a batch that has raised its sender's nonce.
+#[derive(Debug, Clone)]
+struct Debit {
+    operation: Operation,
+    next_nonce: u64,
+    block: u64,
+}
+
+/// The outcome of a signed transfer whose nonce is used.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Outcome {
+    /// False if a forced exit or another transfer has used the nonce.
+    pub is_executed: bool,
+    /// The block of the batch. Until it is final, the transfer can become valid again.
+    pub block: u64,
 }
 
 /// The error for events that do not lead to the contract's root. This cannot happen with
@@ -47,42 +100,71 @@ pub struct Ledger {
 pub struct MissingData;
 
 impl Ledger {
-    /// Reads the state of a contract.
+    /// Reads the state of a contract. `final_block` must have been final before the snapshot was
+    /// taken.
     ///
     /// # Errors
     ///
-    /// If the contract is not a rollup.
-    pub fn read(chain: &Evm, contract: Address) -> Result<Self, CallError> {
-        let anyone = Address::ZERO;
-        let operations = |event: Rollup::Batch| {
-            event
-                .operations
-                .into_iter()
-                .map(Operation::from_word)
-                .collect()
-        };
-        Ok(Self {
-            contract,
-            domain: number(chain.view(anyone, contract, &Rollup::domainCall {})?),
-            root: number(chain.view(anyone, contract, &Rollup::rootCall {})?),
+    /// If the chain cannot be read, or the contract is not a rollup.
+    pub fn read(chain: &Snapshot, contract: Contract, final_block: u64) -> chain::Result<Self> {
+        let address = contract.address;
+        let mut ledger = Self {
+            contract: address,
+            domain: number(chain.view(address, &Rollup::domainCall {})?),
+            root: number(chain.view(address, &Rollup::rootCall {})?),
             batch_size: chain
-                .view(anyone, contract, &Rollup::batchSizeCall {})?
+                .view(address, &Rollup::batchSizeCall {})?
                 .saturating_to(),
             exit_delay: chain
-                .view(anyone, contract, &Rollup::exitDelayCall {})?
+                .view(address, &Rollup::exitDelayCall {})?
                 .saturating_to(),
-            frozen: chain.view(anyone, contract, &Rollup::frozenCall {})?,
-            batches: chain.events_of(contract).map(operations).collect(),
-            requests: chain
-                .events_of::<Rollup::Queued>(contract)
-                .map(|event| event.request)
-                .collect(),
-            processed: chain.view(anyone, contract, &Rollup::processedCall {})? as usize,
-            paid_out: chain
-                .events_of::<Rollup::PaidOut>(contract)
-                .map(|event| event.index)
-                .collect(),
-        })
+            frozen: chain.view(address, &Rollup::frozenCall {})?,
+            processed: chain.view(address, &Rollup::processedCall {})? as usize,
+            final_block,
+            ..Self::default()
+        };
+        for event in chain.events(contract)? {
+            ledger.record(event);
+        }
+        let has_gap = (0..)
+            .zip(&ledger.requests)
+            .any(|(index, it)| it.index != index);
+        if has_gap || ledger.processed > ledger.requests.len() {
+            let problem = "the node has left out events of the rollup: use another node";
+            return Err(chain::Error::Other(problem.to_owned()));
+        }
+        Ok(ledger)
+    }
+
+    fn record(&mut self, event: Event) {
+        let block = event.block;
+        if let Some(Rollup::Queued { request }) = event.decode(self.contract) {
+            self.requests.push(request.clone());
+            let Operation {
+                opens, to: account, ..
+            } = Operation::from_word(request.operation);
+            self.openings.extend(opens.then_some(Opening {
+                account,
+                block,
+                request,
+            }));
+        } else if let Some(Rollup::Batch { operations, .. }) = event.decode(self.contract) {
+            let batch = Vec::from_iter(operations.into_iter().map(Operation::from_word));
+            for &operation in batch.iter().filter(|it| it.from != 0) {
+                let debits = self.debits.entry(operation.from).or_default();
+                let nonce = debits.last().map_or(0, |last| last.next_nonce);
+                let next_nonce = nonce + operation.nonce_step();
+                debits.push(Debit {
+                    operation,
+                    next_nonce,
+                    block,
+                });
+            }
+            self.batches.push(batch);
+        } else if let Some(Rollup::PaidOut { index }) = event.decode(self.contract) {
+            self.paid_out.insert(index);
+        }
+        self.events.push(event);
     }
 
     /// Applies all published operations, and returns the accounts.
@@ -101,7 +183,7 @@ impl Ledger {
     /// Returns all published operations except the empty ones, each with the key of its new account
     /// or two zeros.
     pub fn operations(&self) -> impl Iterator<Item = (Operation, [Fr; 2])> {
-        let mut openings = self.openings();
+        let mut openings = self.openings.iter();
         let operations = self
             .batches
             .iter()
@@ -112,7 +194,7 @@ impl Ledger {
             (
                 *operation,
                 opening
-                    .map(|(_, request)| request.key.map(number))
+                    .map(|opening| opening.request.key.map(number))
                     .unwrap_or_default(),
             )
         })
@@ -136,6 +218,28 @@ impl Ledger {
         &self.requests[self.processed..]
     }
 
+    /// Returns the operations of the [waiting](Self::waiting) requests.
+    #[must_use]
+    pub fn waiting_operations(&self) -> impl DoubleEndedIterator<Item = Operation> {
+        self.waiting()
+            .iter()
+            .map(|request| Operation::from_word(request.operation))
+    }
+
+    /// Returns whether a forced exit of an account is in the queue.
+    #[must_use]
+    pub fn has_waiting_exit(&self, account: u16) -> bool {
+        self.waiting_operations()
+            .any(|operation| operation.from == account)
+    }
+
+    /// Returns the wei that wait in the queue for an account.
+    #[must_use]
+    pub fn waiting_deposits(&self, account: u16) -> u128 {
+        let deposits = self.waiting_operations().filter(|it| it.to == account);
+        deposits.map(|deposit| deposit.amount).sum()
+    }
+
     /// Returns the orders for the [waiting](Self::waiting) requests.
     pub fn waiting_orders(&self) -> impl Iterator<Item = Order> {
         let order = |request: &Request| {
@@ -152,23 +256,71 @@ impl Ledger {
     /// that is still valid.
     #[must_use]
     pub fn is_funded_since_exit(&self, account: u16) -> bool {
-        let waiting = self
-            .waiting()
-            .iter()
-            .map(|request| Operation::from_word(request.operation));
+        let waiting = self.waiting_operations();
         let newest_first = self.batches.iter().flatten().copied().chain(waiting).rev();
         let mut since_exit =
             newest_first.take_while(|it| !(it.is_forced_exit() && it.from == account));
         since_exit.any(|operation| operation.to == account)
     }
 
-    /// Returns the number of each account from 1 on, with the request that opens it. The last ones
-    /// may still be waiting.
-    pub fn openings(&self) -> impl Iterator<Item = (u16, &Request)> {
-        self.requests.iter().filter_map(|request| {
-            let operation = Operation::from_word(request.operation);
-            operation.opens.then_some((operation.to, request))
+    /// Returns the openings of the accounts from 1 on. The last ones may still be waiting.
+    #[must_use]
+    pub fn openings(&self) -> &[Opening] {
+        &self.openings
+    }
+
+    /// Returns the opening of an account. Account 0 has none.
+    #[must_use]
+    pub fn opening(&self, account: u16) -> Option<&Opening> {
+        self.openings.get(usize::from(account.checked_sub(1)?))
+    }
+
+    /// Returns the openings of a wallet. It has several only if two first deposits were under way
+    /// at the same time.
+    #[must_use]
+    pub fn openings_of(&self, wallet: &Wallet) -> Vec<&Opening> {
+        let user = (wallet.owner(), wallet.public_key().map(word));
+        let is_own = |it: &&Opening| (it.request.sender, it.request.key) == user;
+        self.openings.iter().filter(is_own).collect()
+    }
+
+    /// Returns the block of the batch with an account's last forced exit.
+    #[must_use]
+    pub fn last_exit_block(&self, account: u16) -> Option<u64> {
+        let mut debits = self.debits.get(&account)?.iter();
+        Some(debits.rfind(|it| it.operation.is_forced_exit())?.block)
+    }
+
+    /// Returns whether the key of the sender's account has signed a transfer.
+    #[must_use]
+    pub fn is_signed(&self, transfer: &Transfer) -> bool {
+        let sender = self.opening(transfer.operation.from);
+        sender.is_some_and(|it| transfer.is_signed_by(it.request.key.map(number), self.domain))
+    }
+
+    /// Returns the outcome of a transfer, or `None` if no batch has used its nonce.
+    #[must_use]
+    pub fn outcome(&self, transfer: &Transfer) -> Option<Outcome> {
+        let debits = self.debits.get(&transfer.operation.from)?;
+        let debit = debits.get(debits.partition_point(|it| it.next_nonce <= transfer.nonce))?;
+        Some(Outcome {
+            is_executed: debit.operation == transfer.operation,
+            block: debit.block,
         })
+    }
+
+    /// Returns whether a final block has used the nonce of a transfer, so that it can be forgotten.
+    #[must_use]
+    pub fn is_settled(&self, transfer: &Transfer) -> bool {
+        self.outcome(transfer)
+            .is_some_and(|it| it.block <= self.final_block)
+    }
+
+    /// Returns whether a final block has frozen the rollup.
+    #[must_use]
+    pub fn is_frozen_for_good(&self) -> bool {
+        let mut events = self.events.iter().filter(|it| it.block <= self.final_block);
+        events.any(|event| event.decode::<Rollup::Frozen>(self.contract).is_some())
     }
 
     /// Returns whether `escape` or `refund` has paid out a request.

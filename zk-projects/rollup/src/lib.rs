@@ -9,6 +9,7 @@
 //! | [`statement`] | the statement for a batch |
 //! | [`state`] | all accounts |
 //! | [`ledger`] | the state and the queue, from the contract's events |
+//! | [`pending`] | the rules for a new transfer, which its sender and the operator check |
 //! | [`operator`] | the operator's store, and the choice of the next batch |
 //! | [`folding`] | all operations as the steps of one folded proof |
 //!
@@ -20,6 +21,7 @@ pub mod folding;
 pub mod ledger;
 pub mod operation;
 pub mod operator;
+pub mod pending;
 pub mod state;
 pub mod statement;
 pub mod step;

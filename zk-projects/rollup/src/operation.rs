@@ -10,10 +10,10 @@
 
 use std::str::FromStr;
 
-use alloy_primitives::{Address, U256, keccak256};
+use alloy_primitives::{Address, U256};
 use ark_bn254::Fr;
 use ark_std::rand::{CryptoRng, Rng, RngCore};
-use gadgets::babyjubjub::eddsa::{Signature, SigningKey};
+use gadgets::babyjubjub::eddsa::{self, Signature, SigningKey};
 use gadgets::encoding::{ChecksumTextError, decode_checksummed, encode_checksummed};
 use gadgets::poseidon::hash;
 use serde::{Deserialize, Serialize};
@@ -31,7 +31,7 @@ pub(crate) const OPENS: usize = 161;
 /// the user's next deposit.
 pub(crate) const EXIT_NONCE_STEP: u64 = 1 << 32;
 
-const PREFIX: &str = "keyproof-rollup-1-";
+const PREFIX: &str = "keyproof-rollup-2-";
 
 /// Amounts as decimal strings, for serde. Most programs cannot read numbers of 128 bits from JSON.
 pub(crate) mod wei_text {
@@ -132,44 +132,73 @@ pub enum Order {
 
 /// A signed transfer. It stays valid until the sender's account has used its nonce, or has had a
 /// forced exit.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
 pub struct Transfer {
     /// Amount, sender and receiver.
     pub operation: Operation,
     /// The nonce that the sender's account must have.
     pub nonce: u64,
     /// The sender's signature of [`Operation::message`].
+    #[serde(with = "SignatureText")]
     pub signature: Signature,
 }
 
-/// The seed of a user. Wiped when dropped, never printed.
+#[derive(Serialize, Deserialize)]
+#[serde(remote = "Signature", deny_unknown_fields)]
+struct SignatureText {
+    #[serde(with = "proof::field_text")]
+    r: [Fr; 2],
+    #[serde(with = "proof::field_text")]
+    s: Fr,
+}
+
+impl Transfer {
+    /// Returns whether `key` has signed this transfer, and it has no flag that only the contract
+    /// may set.
+    #[must_use]
+    pub fn is_signed_by(&self, key: [Fr; 2], domain: Fr) -> bool {
+        let has_flags = self.operation.queued || self.operation.opens;
+        let message = self.operation.message(self.nonce, domain);
+        !has_flags && eddsa::verify(key, message, &self.signature)
+    }
+}
+
+/// The seed of a user, which is wiped when dropped and never printed, and the user's Ethereum
+/// account. Both together identify the user: a stranger can open an account with a copy of the
+/// public key.
 #[derive(Clone)]
-pub struct Wallet(Zeroizing<[u8; 32]>);
+pub struct Wallet {
+    seed: Zeroizing<[u8; 32]>,
+    owner: Address,
+}
 
 proof::secret_debug!(Wallet);
 
 impl Wallet {
-    /// Creates a random seed.
-    pub fn random<R: RngCore + CryptoRng>(random: &mut R) -> Self {
-        Self(Zeroizing::new(random.r#gen()))
+    /// Creates a random seed for the Ethereum account `owner`.
+    pub fn random<R: RngCore + CryptoRng>(owner: Address, random: &mut R) -> Self {
+        let seed = Zeroizing::new(random.r#gen());
+        Self { seed, owner }
     }
 
-    /// Returns the seed as text.
+    /// Returns the seed and the owner as text.
     #[must_use]
     pub fn to_text(&self) -> Zeroizing<String> {
-        encode_checksummed(PREFIX, &*self.0)
+        let content = Zeroizing::new([&self.seed[..], &self.owner[..]].concat());
+        encode_checksummed(PREFIX, &content)
     }
 
     /// Returns the public key of the user's account.
     #[must_use]
     pub fn public_key(&self) -> [Fr; 2] {
-        SigningKey::from_seed(&self.0).public_key()
+        SigningKey::from_seed(&self.seed).public_key()
     }
 
-    /// Returns the user's address on a local chain, which checks no signatures.
+    /// Returns the Ethereum account that deposits, and gets all exits.
     #[must_use]
     pub fn owner(&self) -> Address {
-        Address::from_word(keccak256(keccak256(*self.0)))
+        self.owner
     }
 
     /// Signs a transfer of `amount` wei between two accounts.
@@ -184,7 +213,7 @@ impl Wallet {
         Transfer {
             operation,
             nonce,
-            signature: SigningKey::from_seed(&self.0).sign(operation.message(nonce, domain)),
+            signature: SigningKey::from_seed(&self.seed).sign(operation.message(nonce, domain)),
         }
     }
 }
@@ -193,6 +222,10 @@ impl FromStr for Wallet {
     type Err = ChecksumTextError;
 
     fn from_str(text: &str) -> Result<Self, ChecksumTextError> {
-        decode_checksummed(PREFIX, text).map(Self)
+        let content = decode_checksummed::<{ 32 + 20 }>(PREFIX, text)?;
+        Ok(Self {
+            seed: Zeroizing::new(std::array::from_fn(|index| content[index])),
+            owner: Address::from_slice(&content[32..]),
+        })
     }
 }

@@ -2,7 +2,7 @@
 //!
 //! ```text
 //! rollup/DOMAIN/account/NUMBER       key.x, key.y, balance (16 bytes), nonce (8)
-//! rollup/DOMAIN/pending/FROM NONCE   amount (16 bytes), to (2), R.x, R.y, s
+//! rollup/DOMAIN/pending/FROM NONCE   amount (16 bytes), to (2), R.x, R.y, s; removed when a final block has used the nonce
 //! rollup/DOMAIN/signed/FROM NONCE AMOUNT TO     the same; never removed, because the chain has no signatures, and `fold` needs them
 //! ```
 //!
@@ -21,6 +21,7 @@ use storage::{Batch, Direction, Engine, KeyRange};
 
 use crate::ledger::{Ledger, MissingData};
 use crate::operation::{Operation, Order, Transfer};
+use crate::pending::{self, MAX_PENDING, Refusal};
 use crate::state::{Accounts, OperationError, State};
 use crate::step::Account;
 
@@ -46,6 +47,9 @@ const AMOUNT_AND_RECEIVER: usize = 18;
 /// Length of the first two fields of its key, in bytes.
 const SENDER_AND_NONCE: usize = 10;
 
+/// The key of a stored transfer, and the transfer unless it is damaged.
+type Entry = (Vec<u8>, Option<Transfer>);
+
 /// The accounts and the pending transfers of one rollup, in a storage engine.
 #[derive(Debug)]
 pub struct Store<E> {
@@ -69,6 +73,9 @@ pub enum OperatorError {
     /// The engine has exceeded the time limit of a scan.
     #[error("the store answers too slowly")]
     TooSlow,
+    /// A new transfer breaks a rule.
+    #[error(transparent)]
+    Refused(#[from] Refusal),
 }
 
 /// The work that waits for the operator.
@@ -80,8 +87,6 @@ pub struct Plan {
     pub orders: Vec<Order>,
     /// The accounts after all orders.
     pub outcome: Accounts,
-    /// The senders that may have further pending transfers, which a later plan will verify.
-    pub postponed: Vec<u16>,
 }
 
 impl Plan {
@@ -105,8 +110,34 @@ impl Plan {
             state,
             orders,
             outcome,
-            postponed: Vec::new(),
         })
+    }
+
+    /// Appends the transfers that can be applied, and returns the others.
+    fn append(&mut self, mut pending: Vec<Entry>, domain: Fr) -> Vec<Entry> {
+        // A transfer may need the ether of one that comes later in the list, so repeat until none
+        // can be applied.
+        loop {
+            let before = self.orders.len();
+            pending.retain_mut(|(_, transfer)| {
+                let Some(order) = transfer.map(Order::Signed) else {
+                    return true;
+                };
+                match self.outcome.apply(&order, domain) {
+                    Ok(_) => {
+                        self.orders.push(order);
+                        return false;
+                    }
+                    // A wrong signature stays wrong, and checking it takes long.
+                    Err(OperationError::Signature) => *transfer = None,
+                    Err(_) => {}
+                }
+                true
+            });
+            if self.orders.len() == before {
+                return pending;
+            }
+        }
     }
 
     /// Returns the operations of the pending transfers.
@@ -135,7 +166,44 @@ impl<E: Engine> Store<E> {
         Self { clock, ..self }
     }
 
-    /// Stores a transfer for a later batch. It replaces a transfer with the same sender and nonce.
+    /// Checks a user's transfer, and stores it. A transfer that is already stored or executed is
+    /// accepted again and changes nothing, so a user can repeat a request whose reply was lost.
+    ///
+    /// # Errors
+    ///
+    /// [`OperatorError`]. If the engine fails, the transfer may be stored nevertheless.
+    pub fn accept(&self, ledger: &Ledger, transfer: &Transfer) -> Result<(), OperatorError> {
+        if !ledger.is_signed(transfer) {
+            return Err(Refusal::Signature.into());
+        }
+        let pending = self.pending(ledger, transfer.operation.from)?;
+        if pending.contains(transfer) || ledger.outcome(transfer).is_some_and(|it| it.is_executed) {
+            return Ok(());
+        }
+        let nonce = pending::next_nonce(ledger, &pending, transfer.operation)?;
+        if transfer.nonce != nonce {
+            return Err(Refusal::Nonce(nonce).into());
+        }
+        Ok(self.add(transfer)?)
+    }
+
+    /// Returns the first [`MAX_PENDING`] transfers of a sender whose nonces no batch has used.
+    ///
+    /// # Errors
+    ///
+    /// [`OperatorError`].
+    pub fn pending(&self, ledger: &Ledger, sender: u16) -> Result<Vec<Transfer>, OperatorError> {
+        let entries = self.scan("pending", &sender.to_be_bytes(), MAX_READ, read_transfer)?;
+        Ok(entries
+            .into_iter()
+            .filter_map(|(_, transfer)| transfer)
+            .filter(|transfer| ledger.outcome(transfer).is_none())
+            .take(MAX_PENDING)
+            .filter(|transfer| ledger.is_signed(transfer))
+            .collect())
+    }
+
+    /// Stores a transfer without any check. It replaces a transfer with the same sender and nonce.
     ///
     /// # Errors
     ///
@@ -157,7 +225,7 @@ impl<E: Engine> Store<E> {
     ///
     /// [`OperatorError`].
     pub fn transfers(&self) -> Result<Vec<Transfer>, OperatorError> {
-        let entries = self.scan("signed", self.max_signed, |key, value| {
+        let entries = self.scan("signed", &[], self.max_signed, |key, value| {
             read_transfer(key.get(..SENDER_AND_NONCE)?, value)
         })?;
         Ok(entries
@@ -166,41 +234,38 @@ impl<E: Engine> Store<E> {
             .collect())
     }
 
-    /// Returns whether the store contains a transfer. This is much faster than [`Self::plan`].
+    /// Returns whether [`Self::plan`] has a transfer to apply or to remove. This is much faster
+    /// than a plan.
     ///
     /// # Errors
     ///
-    /// If the engine fails.
-    pub fn has_transfers(&self) -> storage::Result<bool> {
-        let range = KeyRange::prefix(&self.prefix("pending"));
-        Ok(self
-            .engine
-            .scan_keys(&range, Direction::Forward)
-            .next()
-            .transpose()?
-            .is_some())
+    /// [`OperatorError`].
+    pub fn has_work(&self, ledger: &Ledger) -> Result<bool, OperatorError> {
+        Ok(!self.work(ledger)?.is_empty())
+    }
+
+    /// Returns the pending transfers, except those that are only kept for a reorganisation.
+    fn work(&self, ledger: &Ledger) -> Result<Vec<Entry>, OperatorError> {
+        let mut pending = self.scan("pending", &[], MAX_READ, read_transfer)?;
+        pending.retain(|(_, transfer)| {
+            transfer.is_none_or(|it| ledger.outcome(&it).is_none() || ledger.is_settled(&it))
+        });
+        Ok(pending)
     }
 
     /// Returns the operator's work. Brings the stored accounts up to date, and removes the
-    /// transfers that are done or cannot be applied.
+    /// transfers that are settled or forged.
     ///
     /// # Errors
     ///
     /// [`OperatorError`].
     pub fn plan(&self, ledger: &Ledger) -> Result<Plan, OperatorError> {
-        let Plan {
-            state,
-            mut orders,
-            mut outcome,
-            ..
-        } = Plan::from_queue(self.state(ledger)?, ledger)?;
-        let mut pending = self.scan("pending", MAX_READ, read_transfer)?;
-        // The scan goes by sender, so it may have missed transfers of its last sender and of all
-        // later ones.
-        let last = pending
-            .get(MAX_READ - 1)
-            .map(|(_, transfer)| transfer.map_or(0, |it| it.operation.from));
-        let unread = last.into_iter().flat_map(|first| first..=u16::MAX);
+        let mut plan = Plan::from_queue(self.state(ledger)?, ledger)?;
+        let mut pending = self.work(ledger)?;
+        // A node that lags behind may not know the sender yet.
+        pending.retain(|(_, transfer)| {
+            transfer.is_none_or(|it| plan.outcome.get(it.operation.from).is_ok())
+        });
         // The senders take turns. In each turn, the sender whose last transfer is the oldest comes
         // first.
         let senders = ledger.operations().map(|(operation, _)| operation.from);
@@ -208,49 +273,24 @@ impl<E: Engine> Store<E> {
         let turn = |Transfer {
                         operation, nonce, ..
                     }| {
-            let turn = nonce.checked_sub(outcome.get(operation.from).ok()?.nonce)?;
+            let turn = nonce.checked_sub(plan.outcome.get(operation.from).ok()?.nonce)?;
             Some((turn, last_served.get(&operation.from).copied()))
         };
         pending.sort_by_key(|(_, transfer)| transfer.and_then(turn));
-        let postponed = pending.split_off(pending.len().min(MAX_VERIFIED));
-        // A transfer may need the ether of one that comes later in the list, so repeat until none
-        // can be applied.
-        loop {
-            let before = orders.len();
-            pending.retain_mut(|(_, transfer)| {
-                let Some(order) = transfer.map(Order::Signed) else {
-                    return true;
-                };
-                match outcome.apply(&order, self.domain) {
-                    Ok(_) => {
-                        orders.push(order);
-                        return false;
-                    }
-                    // A wrong signature stays wrong, and checking it takes long.
-                    Err(OperationError::Signature) => *transfer = None,
-                    Err(_) => {}
-                }
-                true
-            });
-            if orders.len() == before {
-                break;
-            }
-        }
-        self.write(pending.into_iter().map(|(key, _)| (key, None)).collect())?;
-        let postponed = postponed
-            .into_iter()
-            .filter_map(|(_, transfer)| Some(transfer?.operation.from));
-        Ok(Plan {
-            state,
-            orders,
-            outcome,
-            postponed: postponed.chain(unread).collect(),
-        })
+        pending.truncate(MAX_VERIFIED);
+        // A genuine transfer that cannot be applied now stays: a reorganisation may have taken
+        // away its ether, or may take away the exit that cancels it.
+        let mut useless = plan.append(pending, self.domain);
+        useless.retain(|(_, transfer)| {
+            transfer.is_none_or(|it| ledger.is_settled(&it) || !ledger.is_signed(&it))
+        });
+        self.write(useless.into_iter().map(|(key, _)| (key, None)).collect())?;
+        Ok(plan)
     }
 
     /// Returns the state at the contract's root: from the store, or else from the chain.
     fn state(&self, ledger: &Ledger) -> Result<State, OperatorError> {
-        let stored = self.scan("account", ledger.openings().count() + 1, |_, value| {
+        let stored = self.scan("account", &[], ledger.openings().len() + 1, |_, value| {
             read_account(value)
         })?;
         let accounts = stored.iter().map_while(|(_, account)| *account);
@@ -295,19 +335,21 @@ impl<E: Engine> Store<E> {
         format!("rollup/{}/{kind}/", self.domain).into_bytes()
     }
 
-    /// Returns the first `limit` keys of a kind with their content. `read` gets the key without its
-    /// prefix, and the value.
+    /// Returns the first `limit` keys of a kind that continue with `start`, with their content.
+    /// `read` gets the key without the kind's prefix, and the value.
     fn scan<T>(
         &self,
         kind: &str,
+        start: &[u8],
         limit: usize,
         read: fn(&[u8], &[u8]) -> T,
     ) -> Result<Vec<(Vec<u8>, T)>, OperatorError> {
         let mut deadline = (self.clock)() + SCAN_TIME;
         let prefix = self.prefix(kind);
-        let entries = self
-            .engine
-            .scan(&KeyRange::prefix(&prefix), Direction::Forward);
+        let entries = self.engine.scan(
+            &KeyRange::prefix(&[&prefix[..], start].concat()),
+            Direction::Forward,
+        );
         let (mut found, mut long_key_bytes) = (Vec::new(), 0);
         for entry in entries.take(limit) {
             let (key, value) = entry?;

@@ -2,7 +2,6 @@
 
 use ark_bn254::Fr;
 use ark_ff::AdditiveGroup;
-use gadgets::babyjubjub::eddsa;
 use gadgets::merkle::Tree;
 
 use crate::operation::{Operation, Order};
@@ -77,9 +76,7 @@ impl Accounts {
                     return Err(OperationError::Balance);
                 }
                 self.get(transfer.operation.to)?;
-                let message = transfer.operation.message(transfer.nonce, domain);
-                let has_flags = transfer.operation.queued || transfer.operation.opens;
-                if has_flags || !eddsa::verify(sender.key, message, &transfer.signature) {
+                if !transfer.is_signed_by(sender.key, domain) {
                     return Err(OperationError::Signature);
                 }
                 (transfer.operation, [Fr::ZERO; 2])

@@ -11,6 +11,7 @@
 //!
 //! The operator cannot keep the words secret: the contract needs them to compute the public inputs.
 
+use alloy_primitives::Address;
 use ark_bn254::Fr;
 use ark_ff::{AdditiveGroup, UniformRand};
 use ark_std::rand::{CryptoRng, Rng, RngCore};
@@ -111,7 +112,7 @@ impl Steps {
 
     /// Creates `size` random transfers between two accounts.
     fn example<R: RngCore + CryptoRng>(size: usize, random: &mut R) -> Self {
-        let (wallet, domain) = (Wallet::random(random), Fr::rand(random));
+        let (wallet, domain) = (Wallet::random(Address::ZERO, random), Fr::rand(random));
         let mut accounts = Accounts::default();
         for to in [1, 2] {
             let deposit = Operation {

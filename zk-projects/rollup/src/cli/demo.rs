@@ -1,51 +1,98 @@
 //! The demo tells the same story twice: Ben pays Ann, and the operator disappears. Only with the
 //! data on the chain can Ann leave.
 
+use std::fmt;
+
 use alloy_primitives::{Address, U256};
+use alloy_sol_types::SolValue;
 use application::{
-    Amount, DemoCost, DemoReport, Profile, Error, LoadedProver, OPERATOR, Result, abbreviate,
+    Amount, Blueprint, DemoCost, DemoReport, Error, LoadedProver, Plan, Profile, Result, abbreviate,
 };
 use ark_std::rand::rngs::OsRng;
-use smart_contracts::abi::Validium;
-use smart_contracts::contracts::{ROLLUP, VALIDIUM};
+use serde::{Deserialize, Serialize};
+use smart_contracts::abi::{Rollup, Validium};
+use smart_contracts::contracts::VALIDIUM;
 use smart_contracts::words::{proof_argument, word};
 
-use super::{run, show, user};
+use super::deployment::{Deployed, Parameters};
+use super::receiver::Receiver;
+use super::send::Payment;
+use super::{NAME, run, show, user};
 use crate::Batch;
 use crate::ledger::{Ledger, escape_call};
 use crate::operation::{Order, Wallet};
 use crate::statement::{HiddenTransfer, Roots, Steps};
 
-const EXIT_DELAY: u64 = 3 * 86_400;
+const EXIT_DELAY: u32 = 3 * 86_400;
 const PAYMENT: Amount = Amount::whole(2);
 
-struct Story<'d> {
-    profile: &'d mut Profile,
+/// The parameters of the contract that accepts transfers without their data.
+#[derive(Serialize, Deserialize)]
+struct WithoutData {
+    operator: Address,
+}
+
+impl fmt::Display for WithoutData {
+    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+        out.write_str("a rollup without data")
+    }
+}
+
+impl Blueprint for WithoutData {
+    const APPLICATION: &str = NAME;
+    const HOLDS_MONEY: bool = true;
+
+    fn plan(&self, plan: &mut Plan) -> Result<()> {
+        let (batch, hidden) = (
+            plan.verifier::<Batch<2>>()?,
+            plan.verifier::<HiddenTransfer>()?,
+        );
+        let arguments = (batch, hidden, self.operator, 2_u32, EXIT_DELAY);
+        plan.contract(NAME, VALIDIUM, &arguments.abi_encode())
+            .map(drop)
+    }
+}
+
+struct Story<'p> {
+    profile: &'p mut Profile,
     prover: LoadedProver<Batch<2>>,
-    contract: Address,
+    rollup: Deployed,
+    operator: Address,
     ann: Wallet,
     ben: Wallet,
 }
 
 pub(super) fn run(profile: &mut Profile) -> Result<DemoReport> {
     let (prover, hidden) = (profile.load_prover()?, profile.load_prover()?);
-    let (verifier, second) = (profile.verifier(&prover)?, profile.verifier(&hidden)?);
-    let (size, delay) = (U256::from(2), U256::from(EXIT_DELAY));
-    let arguments = (verifier, second, OPERATOR, size, delay);
-    let validium = profile.contract("validium", VALIDIUM, &arguments)?;
+    let operator = profile.sender()?;
+    let parameters = Parameters {
+        operator,
+        batch_size: 2,
+        exit_delay: EXIT_DELAY,
+    };
+    profile.deployment_or(NAME, |_| Ok(parameters))?;
+    let validium =
+        profile.deployment_or("rollup-without-data", |_| Ok(WithoutData { operator }))?;
     let mut story = Story {
-        contract: profile.contract("rollup", ROLLUP, &(verifier, OPERATOR, size, delay))?,
-        ann: Wallet::random(&mut OsRng),
-        ben: Wallet::random(&mut OsRng),
+        rollup: Deployed::of(profile)?,
+        ann: Wallet::random(Address::repeat_byte(0xaa), &mut OsRng),
+        ben: Wallet::random(Address::repeat_byte(0xbb), &mut OsRng),
+        operator,
         profile,
         prover,
     };
-    let ledger = story.deposit()?;
-    let ann = user::Receiver::Owner(story.ann.owner());
-    user::send(story.profile, &ledger, &story.ben, (ann, PAYMENT), false)?;
-    let (cost, ledger) = (story.submit_batch()?, story.ledger()?);
+    story.deposit()?;
+    let to = Receiver::Owner(story.ann.owner(), None);
+    let payment = Payment {
+        to,
+        amount: PAYMENT,
+        operator: None,
+        again: false,
+    };
+    payment.send(story.profile, &story.rollup, &story.ben)?;
+    let (cost, ledger) = (story.submit_batch()?, story.rollup.ledger()?);
     let paid = story.leave_without_operator()?.paid;
-    story.contract = validium;
+    story.rollup.contract = validium.contract(NAME);
     story.without_data(&hidden)?;
 
     let operations = ledger.batches.iter().flatten().filter_map(show::describe);
@@ -68,34 +115,34 @@ pub(super) fn run(profile: &mut Profile) -> Result<DemoReport> {
 }
 
 impl Story<'_> {
-    fn ledger(&self) -> Result<Ledger> {
-        Ok(Ledger::read(self.profile.chain(), self.contract)?)
-    }
-
     /// Deposits 5 ether each for Ann and Ben, submits the batch, and returns the new state.
     fn deposit(&mut self) -> Result<Ledger> {
+        let (contract, value) = (self.rollup.contract.address, U256::from(Amount::whole(5).0));
         for wallet in [&self.ann, &self.ben] {
-            let ledger = self.ledger()?;
-            user::deposit(self.profile, &ledger, wallet, Amount::whole(5))?;
+            let key = wallet.public_key().map(word);
+            self.profile.act_as(wallet.owner());
+            self.profile
+                .submit("a deposit", contract, value, &Rollup::openCall { key })?;
         }
         self.submit_batch()?;
-        self.ledger()
+        self.rollup.ledger()
     }
 
     fn submit_batch(&mut self) -> Result<DemoCost> {
-        let ledger = self.ledger()?;
-        let batch = run::next_batch(self.profile, &ledger)?.expect("the demo has queued work");
+        let (store, ledger) = (self.profile.store_handle(NAME), self.rollup.ledger()?);
+        let batch = run::next_batch(&store, &ledger)?.expect("the demo has queued work");
         let timed = self.prover.prove(&batch.public(), &batch)?;
-        Ok(timed.cost(run::submit(self.profile, &ledger, &batch, &timed)?))
+        let call = ledger.submit_call(&batch, proof_argument(&timed.proof));
+        self.profile.act_as(self.operator);
+        Ok(timed.cost(self.profile.call(ledger.contract, &call)?.gas))
     }
 
     /// Lets Ann ask for her exit, waits for the operator in vain, and lets her try again.
     fn leave_without_operator(&mut self) -> Result<user::Exit> {
-        let ledger = self.ledger()?;
-        user::exit(self.profile, &ledger, &self.ann)?;
-        self.profile.skip_time(EXIT_DELAY);
-        let ledger = self.ledger()?;
-        user::exit(self.profile, &ledger, &self.ann)
+        self.profile.act_as(self.ann.owner());
+        user::exit(self.profile, &self.rollup, None)?;
+        self.profile.skip_time(EXIT_DELAY.into())?;
+        user::exit(self.profile, &self.rollup, None)
     }
 
     /// Submits Ben's payment without its data. Fails if Ann can leave, even with her old path.
@@ -107,11 +154,14 @@ impl Story<'_> {
             proof: proof_argument(&hidden.prove(&Roots::of(&steps), &steps)?.proof),
             newRoot: word(steps.new_root),
         };
-        self.profile.send(self.contract, &call)?;
+        self.profile.call(ledger.contract, &call)?;
         let exit = self.leave_without_operator();
-        let old_path = escape_call(&ledger.state()?, user::account(&ledger, &self.ann)?.1);
+        let old_path = escape_call(
+            &ledger.state()?,
+            &user::openings(&ledger, &self.ann)?[0].request,
+        );
         let old_path = old_path.expect("Ann has an account");
-        let escape = self.profile.call(self.ann.owner(), self.contract, &old_path);
+        let escape = self.profile.call(ledger.contract, &old_path);
         if exit.is_ok() || escape.is_ok() {
             return Err(Error::new("Ann has left without the data"));
         }

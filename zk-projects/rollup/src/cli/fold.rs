@@ -8,18 +8,20 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
 use application::{Error, Report, Result, StoreArgs, find_program};
+use chain::Snapshot;
 use clap::Args;
 use command_line::print_to_stderr;
 use proof::files::r1cs::{self, Labels};
 use proof::files::wtns;
 use serde::Serialize;
 use serde_json::Value;
-use smart_contracts::evm::Evm;
 use tempfile::TempDir;
 
-use super::{ledger, show, store};
+use super::deployment::Deployed;
+use super::{NAME, show};
 use crate::folding;
 use crate::ledger::Ledger;
+use crate::operator::Store;
 
 /// Gas of a transaction that only verifies a proof with three inputs, from
 /// `smart-contracts/tests/golden/gas.txt`.
@@ -99,13 +101,22 @@ impl fmt::Display for Folded {
 
 impl Fold {
     pub(super) fn run(&self) -> Result<Report> {
-        // Read all data first, so that the operator can continue while the proof is created.
+        // Read all data first, so that other commands can run while the proof is created.
+        let (chain, ledger) = Deployed::new(self.place.reader()?)?.read()?;
         let profile = self.place.open()?;
-        let (ledger, keys) = (ledger(&profile)?, profile.reader().keys_path("rollup-fold"));
+        let (keys, store) = (
+            profile.reader().keys_path("rollup-fold"),
+            profile.store_handle(NAME),
+        );
+        if !self.verify && !store.was_used() {
+            return Err(Error::new(
+                "only the operator has the signatures for this proof: pass its --dir, or check its proof with --verify",
+            ));
+        }
         let transfers = (!self.verify)
-            .then(|| Ok::<_, Error>(store(&profile, &ledger)?.transfers()?))
+            .then(|| store.with(|engine| Ok(Store::new(engine, &ledger).transfers()?)))
             .transpose()?;
-        let costs = Costs::of(profile.chain(), &ledger);
+        let costs = Costs::of(&chain, &ledger)?;
         drop(profile);
         if costs.operations == 0 {
             return Err(Error::new("the rollup has no batch yet"));
@@ -258,12 +269,12 @@ struct Costs {
 }
 
 impl Costs {
-    fn of(chain: &Evm, ledger: &Ledger) -> Self {
-        Self {
+    fn of(chain: &Snapshot, ledger: &Ledger) -> Result<Self> {
+        Ok(Self {
             batches: ledger.batches.len(),
             operations: ledger.operations().count(),
-            gas: show::batch_gas(chain, ledger).sum(),
-        }
+            gas: show::batch_gas(chain, ledger)?.iter().sum(),
+        })
     }
 
     /// Returns the gas for proofs, and for data and storage.

@@ -1,28 +1,31 @@
 //! The command `zk-prove rollup`.
 
+mod balance;
 mod demo;
+mod deployment;
 mod fold;
+mod inbox;
+mod outbox;
+mod receiver;
 mod run;
+mod send;
+mod service;
 mod show;
 mod user;
 
 use std::path::{Path, PathBuf};
 
-use alloy_primitives::U256;
 use application::{
-    Amount, Application, DemoReport, Profile, ProfileArgs, Error, OPERATOR, Report, Result,
-    StoreArgs, parse_duration, read_secret, write_secret,
+    Amount, Application, AttachArgs, DemoReport, DeployArgs, Profile, ProfileArgs, Report, Result,
+    StoreArgs, notice, parse_duration, read_secret,
 };
-use ark_std::rand::rngs::OsRng;
 use clap::builder::{PossibleValuesParser, TypedValueParser};
 use clap::{ArgMatches, Args, CommandFactory, FromArgMatches, Parser};
-use smart_contracts::contracts::ROLLUP;
-use storage::Engine;
 
-use self::run::BatchProver;
+use self::deployment::{Deployed, Parameters};
 use crate::ledger::Ledger;
 use crate::operation::Wallet;
-use crate::operator::Store;
+use crate::pending::Refusal;
 
 const EXAMPLES: &str = "Examples:
   zk-prove rollup deploy --batch-size 2
@@ -34,17 +37,18 @@ const EXAMPLES: &str = "Examples:
   zk-prove rollup show
   zk-prove rollup exit --wallet ann.wallet      # works without the operator";
 
-/// Name of the contract, and of the operator's store.
+/// Name of the deployment, of its contract, and of the operator's store.
 const NAME: &str = "rollup";
 
 /// Pay outside of the chain, with one proof for each batch
 #[derive(Debug, Parser)]
 #[command(name = "rollup", after_help = EXAMPLES)]
 enum Command {
-    /// Create the key, and deploy the contract
+    /// Create the key, and deploy the contract. The signer becomes the operator
+    #[command(
+        after_help = "Examples:\n  zk-prove rollup deploy --batch-size 2\n  zk-prove rollup deploy --rpc-url URL --account olga --broadcast"
+    )]
     Deploy {
-        #[command(flatten)]
-        place: StoreArgs,
         /// Number of operations in a batch. The key has 320 MB for 16, and 40 MB for 2
         #[arg(long, value_name = "N", default_value = "16", value_parser = PossibleValuesParser::new(["2", "16"]).try_map(|text| text.parse::<usize>()))]
         batch_size: usize,
@@ -52,51 +56,77 @@ enum Command {
         /// rollup and leave
         #[arg(long, value_name = "DURATION", default_value = "3d", value_parser = parse_duration)]
         exit_delay: u32,
-    },
-    /// Deposit ether of the local chain. The first deposit creates the wallet, and opens its
-    /// account
-    Deposit {
         #[command(flatten)]
-        user: UserArgs,
+        options: DeployArgs,
+        #[command(flatten)]
+        place: StoreArgs,
+    },
+    /// Check the operator's public folder against the chain, and use its rollup
+    #[command(after_help = "Example:\n  zk-prove rollup attach rollup-deployment --rpc-url URL")]
+    Attach {
+        #[command(flatten)]
+        options: AttachArgs,
+        #[command(flatten)]
+        place: ProfileArgs,
+    },
+    /// Deposit ether. The first deposit creates the wallet, and opens an account that the signer
+    /// owns
+    #[command(after_help = "Example:\n  zk-prove rollup deposit --wallet ann.wallet 5")]
+    Deposit {
+        /// File with the user's seed; only you can read it
+        #[arg(long, value_name = "FILE")]
+        wallet: PathBuf,
         /// Amount in ether, at least 0.01
         amount: Amount,
+        #[command(flatten)]
+        place: ProfileArgs,
     },
     /// Print the address to which others can send ether
+    #[command(after_help = "Example:\n  zk-prove rollup address --wallet ben.wallet")]
     Address {
         /// File with the user's seed
         #[arg(long, value_name = "FILE")]
         wallet: PathBuf,
     },
-    /// Sign a transfer, and give it to the operator. All transfers are public
+    /// Sign a transfer, and give it to the operator. It is public, and costs you no gas
+    #[command(
+        after_help = "Examples:\n  zk-prove rollup send --wallet ann.wallet --to $ben 1.5\n  zk-prove rollup send --wallet ann.wallet --to outside 1 --operator http://127.0.0.1:8007"
+    )]
     Send {
-        #[command(flatten)]
-        place: StoreArgs,
         /// File with the sender's seed
         #[arg(long, value_name = "FILE")]
         wallet: PathBuf,
-        /// The receiver's address. With `outside`, the amount leaves the rollup, and `withdraw`
-        /// collects it
-        #[arg(long, value_name = "ADDRESS", env = "ZK_PROVE_TO_ACCOUNT")]
-        to: user::Receiver,
-        /// Amount in ether
-        amount: Amount,
-        /// Send although the same transfer is already waiting for a batch
-        #[arg(long)]
-        again: bool,
-    },
-    /// Collect the ether that you have sent with `--to outside`
-    Withdraw(UserArgs),
-    /// Be the operator: prove and submit a batch whenever there is work
-    Run {
+        #[command(flatten)]
+        payment: send::Payment,
         #[command(flatten)]
         place: StoreArgs,
-        /// Stop when there is no more work
-        #[arg(long)]
-        once: bool,
     },
+    /// Show your ether, from the chain's latest block
+    #[command(after_help = "Example:\n  zk-prove rollup balance --wallet ann.wallet --wait")]
+    Balance {
+        /// File with the user's seed
+        #[arg(long, value_name = "FILE")]
+        wallet: PathBuf,
+        /// First wait until batches contain your deposits, your exit, and the transfers that you
+        /// have sent
+        #[arg(long)]
+        wait: bool,
+        #[command(flatten)]
+        place: ProfileArgs,
+    },
+    /// Collect the ether that you have sent with `--to outside`
+    #[command(after_help = "Example:\n  zk-prove rollup withdraw --wallet ann.wallet")]
+    Withdraw(OwnerArgs),
+    /// Be the operator: accept transfers, and prove and submit a batch whenever there is work
+    #[command(
+        after_help = "Examples:\n  zk-prove rollup run --once\n  zk-prove rollup run --account olga --listen 127.0.0.1:8007"
+    )]
+    Run(run::Run),
     /// Take all your ether out. Each call takes the next step, and says what to wait for
-    Exit(UserArgs),
-    /// Show accounts and batches from the chain, and the transfers that wait in the store
+    #[command(after_help = "Example:\n  zk-prove rollup exit --wallet ann.wallet")]
+    Exit(OwnerArgs),
+    /// Show all accounts and batches. The operator also sees the waiting transfers
+    #[command(after_help = "Example:\n  zk-prove rollup show")]
     Show(StoreArgs),
     /// Prove all batches at once with Nova, and compare the gas. Needs the separate program
     /// zk-prove-fold
@@ -107,12 +137,23 @@ enum Command {
 }
 
 #[derive(Debug, Args)]
-struct UserArgs {
+struct OwnerArgs {
+    /// File with the user's seed. Default: all wallets of the signer, including lost ones
+    #[arg(long, value_name = "FILE")]
+    wallet: Option<PathBuf>,
     #[command(flatten)]
     place: ProfileArgs,
-    /// File with the user's seed; only you can read it
-    #[arg(long, value_name = "FILE")]
-    wallet: PathBuf,
+}
+
+impl OwnerArgs {
+    fn run(
+        &self,
+        command: fn(&mut Profile, &Deployed, Option<&Wallet>) -> Result<Report>,
+    ) -> Result<Report> {
+        let wallet = self.wallet.as_deref().map(read_secret).transpose()?;
+        self.place
+            .run(|profile| command(profile, &Deployed::of(profile)?, wallet.as_ref()))
+    }
 }
 
 /// The command `zk-prove rollup`.
@@ -127,57 +168,54 @@ impl Application for App {
     fn run(&self, arguments: &ArgMatches) -> Result<Report> {
         match Command::from_arg_matches(arguments)? {
             Command::Deploy {
-                place,
                 batch_size,
                 exit_delay,
-            } => place.run(|profile| deploy(profile, batch_size, exit_delay)),
-            Command::Deposit { user, amount } => user.place.run(|profile| {
-                let ledger = ledger(profile)?;
-                BatchProver::check(profile, ledger.batch_size)?;
-                // Save the seed before the ether leaves.
-                if !user
-                    .wallet
-                    .try_exists()
-                    .map_err(Error::file(&user.wallet))?
-                {
-                    write_secret(&user.wallet, &Wallet::random(&mut OsRng).to_text())?;
-                    command_line::print_to_stderr(format_args!(
-                        "Created the wallet {}. Keep a copy: it is the only key to its ether.",
-                        user.wallet.display()
-                    ));
+                options,
+                place,
+            } => place.run(|profile| {
+                let parameters = Parameters {
+                    operator: profile.sender()?,
+                    batch_size,
+                    exit_delay,
+                };
+                // Open the store now, so that the profile remembers --store.
+                profile.store_handle(NAME).with(|_| Ok(()))?;
+                if profile.is_built_in() && !profile.has_deployment(NAME) {
+                    notice("Preparing the key. This can take a minute ...");
                 }
-                user::deposit(profile, &ledger, &read_secret(&user.wallet)?, amount)
+                profile.deploy(NAME, &parameters, &options)
             }),
+            Command::Attach { options, place } => {
+                place.run(|profile| profile.attach::<Parameters>(&options))
+            }
+            Command::Deposit {
+                wallet,
+                amount,
+                place,
+            } => place
+                .run(|profile| user::deposit(profile, &Deployed::of(profile)?, &wallet, amount)),
             Command::Address { wallet } => Ok(Report::value(
                 "address",
-                read_secret::<Wallet>(&wallet)?.owner(),
+                receiver::address(&read_secret(&wallet)?),
             )),
             Command::Send {
-                place,
                 wallet,
-                to,
-                amount,
-                again,
+                payment,
+                place,
             } => {
                 let wallet = read_secret(&wallet)?;
-                place.run(|profile| {
-                    user::send(profile, &ledger(profile)?, &wallet, (to, amount), again)
-                })
+                place.run(|profile| payment.send(profile, &Deployed::of(profile)?, &wallet))
             }
-            Command::Withdraw(user) => {
-                let wallet = read_secret(&user.wallet)?;
-                user.place
-                    .run(|profile| user::withdraw(profile, &ledger(profile)?, &wallet))
-            }
-            Command::Exit(user) => {
-                let wallet = read_secret(&user.wallet)?;
-                user.place
-                    .run(|profile| Report::new(&user::exit(profile, &ledger(profile)?, &wallet)?))
-            }
-            Command::Run { place, once } => run::operate(&place, once),
-            Command::Show(place) => {
-                place.run(|profile| Report::new(&show::Overview::of(profile, &ledger(profile)?)?))
-            }
+            Command::Balance {
+                wallet,
+                wait,
+                place,
+            } => balance::run(&place, &read_secret(&wallet)?, wait),
+            Command::Withdraw(owner) => owner.run(user::withdraw),
+            Command::Exit(owner) => owner
+                .run(|profile, rollup, wallet| Report::new(&user::exit(profile, rollup, wallet)?)),
+            Command::Run(run) => run.run(),
+            Command::Show(place) => place.run(|profile| Report::new(&show::Overview::of(profile)?)),
             Command::Fold(fold) => fold.run(),
         }
     }
@@ -187,45 +225,9 @@ impl Application for App {
     }
 }
 
-fn deploy(profile: &mut Profile, batch_size: usize, exit_delay: u32) -> Result<Report> {
-    if profile.chain().named(NAME).is_some() {
-        return Err(Error::new(
-            "this directory already has a rollup: choose another directory with --dir",
-        ));
-    }
-    // Open the store now, so that the profile remembers --store.
-    profile.shared_store(NAME)?;
-    command_line::print_to_stderr("Creating a development key. This can take a minute ...");
-    let verifier = BatchProver::load(profile, batch_size)?.verifier(profile)?;
-    let arguments = (
-        verifier,
-        OPERATOR,
-        U256::from(batch_size),
-        U256::from(exit_delay),
-    );
-    profile
-        .contract(NAME, ROLLUP, &arguments)
-        .map(Report::deployed)
-}
-
-/// Reads the state of the profile's rollup.
-fn ledger(profile: &Profile) -> Result<Ledger> {
-    let missing = || {
-        Error::new("there is no rollup: run `zk-prove rollup deploy` first, with the same --dir")
-    };
-    let contract = profile.chain().named(NAME).ok_or_else(missing)?;
-    Ok(Ledger::read(profile.chain(), contract)?)
-}
-
-fn store(profile: &Profile, ledger: &Ledger) -> Result<Store<Box<dyn Engine>>> {
-    Ok(Store::new(profile.shared_store(NAME)?, ledger))
-}
-
 fn refuse_frozen(ledger: &Ledger) -> Result<()> {
     if ledger.frozen {
-        Err(Error::new(
-            "the rollup is frozen for good: users take their ether out with `zk-prove rollup exit`",
-        ))
+        Err(Refusal::Frozen.into())
     } else {
         Ok(())
     }

@@ -1,31 +1,33 @@
-//! The operator. It locks the directory only to load the key, to plan and to submit, so users can
-//! work while it proves.
+//! The operator. It locks the directory only to load the key, so other commands work meanwhile.
 //!
-//! It keeps nothing in memory that it needs after a restart: a transfer stays in the store until
-//! the chain shows that its nonce is used.
+//! It keeps nothing in memory that it needs after a restart or a reorganisation: each batch is
+//! planned from the latest block and the store.
 
-use std::time::{Duration, Instant};
+use std::sync::Arc;
+use std::thread;
+use std::time::Duration;
 
-use alloy_primitives::Address;
 use application::{
-    Profile, ErrorKind, LoadedProver, OPERATOR, Report, Result, StoreArgs, TimedProof, json,
-    milliseconds,
+    Error, LoadedProver, Profile, Report, Result, Sender, StoreArgs, StoreHandle, TimedProof, json,
+    milliseconds, notice,
 };
 use ark_bn254::Fr;
-use command_line::print_to_stderr;
+use clap::Args;
 use smart_contracts::words::proof_argument;
+use web::{ListenArgs, Origin, Site};
 
-use super::{ledger, refuse_frozen, store};
+use super::deployment::{Deployed, Parameters};
+use super::inbox::Inbox;
+use super::{NAME, refuse_frozen, service};
 use crate::Batch;
 use crate::ledger::Ledger;
-use crate::operator::Plan;
+use crate::operator::{Plan, Store};
 use crate::statement::Steps;
 
-/// Minimum time between two looks for work. The operator also pauses for as long as it has kept the
-/// directory locked, so that a slow store does not lock users out.
+const DEFAULT_PORT: u16 = 8007;
+/// Time between two looks for work. It doubles after each error, up to [`MAX_PAUSE`].
 const PAUSE: Duration = Duration::from_millis(500);
-/// Time until the operator tries again after an error.
-const PAUSE_AFTER_ERROR: Duration = Duration::from_secs(10);
+const MAX_PAUSE: Duration = Duration::from_secs(10);
 
 /// The key for one of the batch sizes.
 pub(super) enum BatchProver {
@@ -34,7 +36,7 @@ pub(super) enum BatchProver {
 }
 
 impl BatchProver {
-    pub(super) fn load(profile: &Profile, batch_size: usize) -> Result<Self> {
+    fn load(profile: &Profile, batch_size: usize) -> Result<Self> {
         match batch_size {
             2 => profile.load_prover().map(Self::Two),
             _ => profile.load_prover().map(Self::Sixteen),
@@ -49,13 +51,6 @@ impl BatchProver {
         }
     }
 
-    pub(super) fn verifier(&self, profile: &mut Profile) -> Result<Address> {
-        match self {
-            Self::Two(prover) => profile.verifier(prover),
-            Self::Sixteen(prover) => profile.verifier(prover),
-        }
-    }
-
     fn prove(&self, batch: &Steps) -> Result<TimedProof> {
         match self {
             Self::Two(prover) => prover.prove(&batch.public(), batch),
@@ -64,125 +59,153 @@ impl BatchProver {
     }
 }
 
-struct Operator<'a> {
-    place: &'a StoreArgs,
+#[derive(Debug, Args)]
+pub(super) struct Run {
+    /// Stop when there is no more work, and do not listen for transfers
+    #[arg(long, conflicts_with = "listen")]
+    once: bool,
+    #[command(flatten)]
+    site: ListenArgs,
+    #[command(flatten)]
+    place: StoreArgs,
+}
+
+impl Run {
+    pub(super) fn run(&self) -> Result<Report> {
+        let rollup = Deployed::new(self.place.reader()?)?;
+        let profile = self.place.open()?;
+        let mut operator = Operator::new(&profile, rollup)?;
+        // On the built-in chain, `send` can write to the store by itself.
+        if !self.once && (self.site.has_address() || !profile.is_built_in()) {
+            serve(self.site.bind(NAME, DEFAULT_PORT)?, operator.inbox.clone());
+        }
+        drop(profile);
+        notice("The operator is running.");
+        if !self.once {
+            return operator.work_until_frozen();
+        }
+        let mut batches = 0;
+        while operator.work()? {
+            batches += 1;
+        }
+        let text = format!("No work is left. Batches submitted: {batches}");
+        Ok(Report::from_parts(text, &json!({ "batches": batches })))
+    }
+}
+
+/// Accepts the users' transfers in the background.
+fn serve(site: Site, inbox: Arc<Inbox>) {
+    notice(format_args!(
+        "Users send transfers with --operator {}",
+        site.api_url()
+    ));
+    let url = site.url.clone();
+    thread::spawn(move || {
+        let Err(error) = site.serve(move |request| {
+            if Origin(&url).admits_api(request) {
+                service::answer(&inbox, request)
+            } else {
+                Origin(&url).refusal(request)
+            }
+        });
+        notice(format_args!("The operator accepts no transfers: {error}"));
+    });
+}
+
+struct Operator {
+    inbox: Arc<Inbox>,
+    sender: Sender,
     prover: BatchProver,
     /// The root for which the store's accounts are known to be up to date.
     stored_root: Option<Fr>,
-    /// The time for which the last look for work has locked the directory.
-    locked_for: Duration,
 }
 
-/// Proves and submits batches until the process ends or the rollup is frozen. With `once`, returns
-/// when there is no work, or at an error.
-pub(super) fn operate(place: &StoreArgs, once: bool) -> Result<Report> {
-    let mut profile = wait_for(place)?;
-    let first = ledger(&profile)?;
-    refuse_frozen(&first)?;
-    print_to_stderr("Loading the key ...");
-    let prover = BatchProver::load(&profile, first.batch_size)?;
-    prover.verifier(&mut profile)?;
-    let reader = profile.reader();
-    drop(profile);
-    print_to_stderr("The operator is running.");
+impl Operator {
+    fn new(profile: &Profile, rollup: Deployed) -> Result<Self> {
+        let Parameters {
+            operator,
+            batch_size,
+            ..
+        } = profile.deployment(NAME)?.parameters;
+        let (sender, inbox) = (profile.sender_handle()?, Inbox::new(profile, rollup)?);
+        if sender.address() != operator {
+            return Err(Error::new(format_args!(
+                "the operator is {operator}, not {}: sign with the account that deployed the rollup",
+                sender.address()
+            )));
+        }
+        refuse_frozen(&*inbox.ledger(Duration::MAX)?)?;
+        notice("Loading the key ...");
+        let prover = BatchProver::load(profile, batch_size)?;
+        Ok(Self {
+            inbox: Arc::new(inbox),
+            sender,
+            prover,
+            stored_root: None,
+        })
+    }
 
-    let mut operator = Operator {
-        place,
-        prover,
-        stored_root: None,
-        locked_for: Duration::ZERO,
-    };
-    let mut batches = 0;
-    loop {
-        // A new directory has another rollup, for which the loaded key does not fit.
-        reader.check_directory()?;
-        let outcome = operator.work();
-        let pause = pause_after(&outcome, operator.locked_for);
-        match outcome {
-            Ok(true) => batches += 1,
-            Ok(false) if once => {
-                let text = format!("No work is left. Batches submitted: {batches}");
-                return Ok(Report::from_parts(text, &json!({ "batches": batches })));
-            }
-            Ok(false) => {}
-            Err(error) if once => return Err(error),
-            Err(error) => {
-                if let Ok(chain) = reader.chain() {
-                    refuse_frozen(&Ledger::read(&chain, first.contract)?)?;
+    /// Submits batches, and tries again after an error.
+    fn work_until_frozen(&mut self) -> Result<Report> {
+        let mut pause = PAUSE;
+        loop {
+            // A new directory has another rollup, for which the loaded key does not fit.
+            self.inbox.rollup.reader.check_directory()?;
+            pause = match self.work() {
+                Ok(true) => Duration::ZERO,
+                Ok(false) if self.inbox.rollup.reader.network().is_local() => PAUSE,
+                // Providers limit the number of requests, and a block takes longer anyway.
+                Ok(false) => MAX_PAUSE,
+                Err(error) => {
+                    // A reorganisation can undo a freeze.
+                    if self.inbox.ledger(Duration::MAX)?.is_frozen_for_good() {
+                        return Err(error);
+                    }
+                    notice(format_args!("The operator will try again: {error}"));
+                    (2 * pause).clamp(PAUSE, MAX_PAUSE)
                 }
-                print_to_stderr(format_args!("The operator will try again: {error}"));
-            }
+            };
+            thread::sleep(pause);
         }
-        std::thread::sleep(pause);
-    }
-}
-
-/// Returns the time for which the operator leaves the directory to the users, after an outcome of
-/// [`Operator::work`].
-fn pause_after(outcome: &Result<bool>, locked_for: Duration) -> Duration {
-    match outcome {
-        // The directory was also free during the proof.
-        Ok(true) => locked_for.saturating_sub(PAUSE),
-        Ok(false) => PAUSE.max(locked_for),
-        Err(_) => PAUSE_AFTER_ERROR.max(locked_for),
-    }
-}
-
-/// Opens the profile as soon as no other command uses it.
-fn wait_for(place: &StoreArgs) -> Result<Profile> {
-    loop {
-        match place.open() {
-            Err(error) if error.kind() == ErrorKind::InUse => {
-                print_to_stderr("Waiting for another command ...");
-            }
-            outcome => return outcome,
-        }
-    }
-}
-
-impl Operator<'_> {
-    /// Returns the next batch with the state that it is for, or `None` if there is no work.
-    fn find_work(&mut self, profile: &Profile) -> Result<Option<(Ledger, Steps)>> {
-        let ledger = ledger(profile)?;
-        refuse_frozen(&ledger)?;
-        let is_quiet = self.stored_root == Some(ledger.root) && ledger.waiting().is_empty();
-        if is_quiet && !store(profile, &ledger)?.has_transfers()? {
-            return Ok(None);
-        }
-        let batch = next_batch(profile, &ledger)?;
-        self.stored_root = batch.is_none().then_some(ledger.root);
-        Ok(batch.map(|batch| (ledger, batch)))
     }
 
     /// Proves and submits one batch. Returns false if there is no work.
     fn work(&mut self) -> Result<bool> {
-        let (profile, began) = (wait_for(self.place)?, Instant::now());
-        let found = self.find_work(&profile);
-        drop(profile);
-        self.locked_for = began.elapsed();
-        let Some((ledger, batch)) = found? else {
+        self.sender.chain().settle()?;
+        let ledger = self.inbox.ledger(Duration::ZERO)?;
+        refuse_frozen(&ledger)?;
+        let is_quiet = self.stored_root == Some(ledger.root) && ledger.waiting().is_empty();
+        let has_work = |engine| Ok(Store::new(engine, &ledger).has_work(&ledger)?);
+        if is_quiet && !self.inbox.store.with(has_work)? {
+            return Ok(false);
+        }
+        let Some(batch) = next_batch(&self.inbox.store, &ledger)? else {
+            self.stored_root = Some(ledger.root);
             return Ok(false);
         };
         let timed = self.prover.prove(&batch)?;
-        let gas = submit(&mut wait_for(self.place)?, &ledger, &batch, &timed)?;
+        // The proof names the old root and the requests, so the contract refuses a batch that is
+        // repeated, or that a reorganisation has made obsolete.
+        let call = ledger.submit_call(&batch, proof_argument(&timed.proof));
+        let gas = self.sender.call(ledger.contract, &call)?.gas;
         let (number, time) = (
             ledger.batches.len() + 1,
             milliseconds(timed.witness + timed.proving),
         );
-        print_to_stderr(format_args!(
+        notice(format_args!(
             "Batch {number} is on the chain: proved in {time} ms, {gas} gas."
         ));
         Ok(true)
     }
 }
 
-/// Returns the next batch, or `None` if there is no work.
-pub(super) fn next_batch(profile: &Profile, ledger: &Ledger) -> Result<Option<Steps>> {
-    let mut plan = match store(profile, ledger).and_then(|store| Ok(store.plan(ledger)?)) {
+/// Returns the batch that follows `ledger`, or `None` if there is no work.
+pub(super) fn next_batch(store: &StoreHandle, ledger: &Ledger) -> Result<Option<Steps>> {
+    let mut plan = match store.with(|engine| Ok(Store::new(engine, ledger).plan(ledger)?)) {
         // Requests need only the chain. If they waited for the store, users could freeze the
         // rollup.
         Err(error) if !ledger.waiting().is_empty() => {
-            print_to_stderr(format_args!(
+            notice(format_args!(
                 "The next batch has no transfers, because the store failed: {error}"
             ));
             Plan::from_queue(ledger.state()?, ledger)?
@@ -198,33 +221,4 @@ pub(super) fn next_batch(profile: &Profile, ledger: &Ledger) -> Result<Option<St
         ledger.batch_size,
         ledger.domain,
     )?))
-}
-
-/// Sends a batch to the contract, and returns the gas.
-pub(super) fn submit(
-    profile: &mut Profile,
-    ledger: &Ledger,
-    batch: &Steps,
-    timed: &TimedProof,
-) -> Result<u64> {
-    let call = ledger.submit_call(batch, proof_argument(&timed.proof));
-    Ok(profile.call(OPERATOR, ledger.contract, &call)?.gas)
-}
-
-#[cfg(test)]
-mod tests {
-    use application::Error;
-
-    use super::*;
-
-    #[test]
-    fn operator_pauses_for_as_long_as_a_slow_store_took() {
-        let pauses = |locked_ms| {
-            let outcomes = [Ok(true), Ok(false), Err(Error::new("the store failed"))];
-            outcomes
-                .map(|outcome| pause_after(&outcome, Duration::from_millis(locked_ms)).as_millis())
-        };
-        assert_eq!(pauses(20), [0, 500, 10_000]);
-        assert_eq!(pauses(30_000), [29_500, 30_000, 30_000]);
-    }
 }

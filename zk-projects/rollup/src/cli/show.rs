@@ -4,19 +4,21 @@ use std::fmt;
 
 use alloy_primitives::Address;
 use application::{Amount, Profile, Result};
+use chain::{Event, Snapshot};
 use serde::Serialize;
 use smart_contracts::abi::Rollup;
-use smart_contracts::evm::{Evm, Event};
 
-use super::{store, user};
+use super::deployment::Deployed;
+use super::{NAME, user};
 use crate::ledger::Ledger;
 use crate::operation::Operation;
+use crate::operator::Store;
 
 #[derive(Serialize)]
 pub(super) struct Overview {
     frozen: bool,
     waiting_requests: usize,
-    /// The transfers that no batch contains yet; `None` if the store cannot be read.
+    /// The transfers that no batch contains yet; `None` without the operator's store.
     pending: Option<Vec<String>>,
     accounts: Vec<AccountRow>,
     batches: Vec<BatchRow>,
@@ -38,11 +40,13 @@ struct BatchRow {
 }
 
 impl Overview {
-    pub(super) fn of(profile: &Profile, ledger: &Ledger) -> Result<Self> {
+    pub(super) fn of(profile: &Profile) -> Result<Self> {
+        let (chain, ledger) = &Deployed::of(profile)?.read()?;
         let state = ledger.state()?;
-        let accounts = ledger.openings().filter_map(|(number, opening)| {
+        let accounts = ledger.openings().iter().filter_map(|opening| {
+            let (number, opening) = (opening.account, &opening.request);
             let account = state.accounts().get(number).ok()?;
-            Some(user::owed(profile, ledger, number).map(|owed| AccountRow {
+            Some(user::owed(chain, ledger, number).map(|owed| AccountRow {
                 account: number,
                 balance: Amount(if ledger.is_paid_out(opening) {
                     0
@@ -53,18 +57,21 @@ impl Overview {
                 owner: opening.sender,
             }))
         });
-        let batches =
-            batch_gas(profile.chain(), ledger)
-                .zip(&ledger.batches)
-                .map(|(gas, operations)| BatchRow {
-                    gas,
-                    operations: operations.iter().filter_map(describe).collect(),
-                });
-        let plan = store(profile, ledger).and_then(|store| Ok(store.plan(ledger)?));
+        let batches = batch_gas(chain, ledger)?
+            .into_iter()
+            .zip(&ledger.batches)
+            .map(|(gas, operations)| BatchRow {
+                gas,
+                operations: operations.iter().filter_map(describe).collect(),
+            });
+        let store = profile.store_handle(NAME);
+        let plan = store
+            .was_used()
+            .then(|| store.with(|engine| Ok(Store::new(engine, ledger).plan(ledger)?)));
         Ok(Self {
             frozen: ledger.frozen,
             waiting_requests: ledger.waiting().len(),
-            pending: plan.ok().map(|plan| {
+            pending: plan.and_then(Result::ok).map(|plan| {
                 plan.transfers()
                     .filter_map(|transfer| describe(&transfer))
                     .collect()
@@ -76,13 +83,10 @@ impl Overview {
 }
 
 /// Returns the gas of each batch.
-pub(super) fn batch_gas(chain: &Evm, ledger: &Ledger) -> impl Iterator<Item = u64> {
+pub(super) fn batch_gas(chain: &Snapshot, ledger: &Ledger) -> Result<Vec<u64>> {
     let is_batch = |event: &&Event| event.decode::<Rollup::Batch>(ledger.contract).is_some();
-    chain
-        .events()
-        .iter()
-        .filter(is_batch)
-        .map(|event| event.gas)
+    let batches = ledger.events.iter().filter(is_batch);
+    batches.map(|event| Ok(chain.gas_of(event)?)).collect()
 }
 
 pub(super) fn describe(operation: &Operation) -> Option<String> {
@@ -136,7 +140,7 @@ impl fmt::Display for Overview {
         match self.pending.as_deref() {
             None => writeln!(
                 out,
-                "Transfers that wait for a batch: unknown, because the store cannot be read"
+                "Transfers that wait for a batch: unknown without the operator's store"
             ),
             Some([]) => writeln!(out, "Transfers that wait for a batch: none"),
             Some(pending) => writeln!(

@@ -1,92 +1,105 @@
-//! The commands of a user.
+//! A user's transactions. None of them needs the operator.
 
 use std::fmt;
-use std::str::FromStr;
+use std::path::Path;
 
 use alloy_primitives::{Address, U256};
-use application::{Amount, Profile, Error, OPERATOR, Report, Result, json, parse_address};
+use application::{
+    Amount, Error, Profile, Report, Result, json, notice, read_secret, write_secret,
+};
+use ark_std::rand::rngs::OsRng;
+use chain::{Receipt, Snapshot};
 use serde::Serialize;
-use smart_contracts::abi::Rollup::{self, Request};
+use smart_contracts::abi::Rollup;
+use smart_contracts::words::word;
 
-use super::{refuse_frozen, store};
-use crate::ledger::{Ledger, escape_call};
+use super::deployment::Deployed;
+use super::receiver::address;
+use super::refuse_frozen;
+use super::run::BatchProver;
+use crate::ledger::{Ledger, Opening, escape_call};
 use crate::operation::{Operation, Wallet};
-use crate::operator::Plan;
-use crate::step::Account;
 
-/// Maximum number of pending transfers of one sender.
-const MAX_PENDING: usize = 16;
-
-/// Returns the wallet's account, and the request that opens it.
-pub(super) fn account<'l>(ledger: &'l Ledger, wallet: &Wallet) -> Result<(u16, &'l Request)> {
-    account_of(ledger, wallet.owner()).ok_or_else(|| {
+/// Returns the openings of a wallet's accounts; at least one.
+pub(super) fn openings<'l>(ledger: &'l Ledger, wallet: &Wallet) -> Result<Vec<&'l Opening>> {
+    let found = Some(ledger.openings_of(wallet)).filter(|found| !found.is_empty());
+    found.ok_or_else(|| {
         Error::new("this wallet has no account in the rollup: run `zk-prove rollup deposit` first")
     })
 }
 
-fn account_of(ledger: &Ledger, owner: Address) -> Option<(u16, &Request)> {
-    ledger
-        .openings()
-        .find(|(_, request)| request.sender == owner)
-}
-
-/// The receiver of a transfer. Users do not name an account by its number, because a wrong digit
-/// would pay a stranger.
-#[derive(Debug, Clone, Copy)]
-pub(super) enum Receiver {
-    /// The account that this address has opened.
-    Owner(Address),
-    /// Account 0.
-    Outside,
-}
-
-impl FromStr for Receiver {
-    type Err = &'static str;
-
-    fn from_str(text: &str) -> std::result::Result<Self, Self::Err> {
-        match text {
-            "outside" => Ok(Self::Outside),
-            _ if text.starts_with("0x") => parse_address(text).map(Self::Owner),
-            _ => Err(
-                "expected `outside`, or the address that `zk-prove rollup address` prints for the receiver",
-            ),
-        }
+/// Returns the openings of the signer's accounts: those of `wallet`, or else all.
+fn own_openings<'l>(
+    ledger: &'l Ledger,
+    signer: Address,
+    wallet: Option<&Wallet>,
+) -> Result<Vec<&'l Opening>> {
+    if let Some(wallet) = wallet {
+        require_owner(signer, wallet)?;
+        return openings(ledger, wallet);
     }
-}
-
-impl Receiver {
-    fn account(self, ledger: &Ledger) -> Result<u16> {
-        let Self::Owner(owner) = self else {
-            return Ok(0);
-        };
-        let missing = || {
-            Error::new(format_args!(
-                "{owner} has no account in the rollup: check the address, or ask the receiver to deposit first"
-            ))
-        };
-        Ok(account_of(ledger, owner).ok_or_else(missing)?.0)
+    let found = Vec::from_iter(
+        ledger
+            .openings()
+            .iter()
+            .filter(|it| it.request.sender == signer),
+    );
+    if found.is_empty() {
+        return Err(Error::new(format_args!(
+            "{signer} has no account in the rollup: sign with the account that made the first deposit"
+        )));
     }
+    Ok(found)
 }
 
-/// Creates ether for the wallet's owner on the local chain, and deposits it.
+fn require_owner(signer: Address, wallet: &Wallet) -> Result<()> {
+    let owner = wallet.owner();
+    if signer == owner {
+        return Ok(());
+    }
+    Err(Error::new(format_args!(
+        "the wallet belongs to {owner}, not to {signer}: sign with the account that made the first deposit"
+    )))
+}
+
+/// Deposits the signer's ether to the wallet in `path`, which is created if it does not exist.
 pub(super) fn deposit(
     profile: &mut Profile,
-    ledger: &Ledger,
-    wallet: &Wallet,
+    rollup: &Deployed,
+    path: &Path,
     amount: Amount,
 ) -> Result<Report> {
-    refuse_frozen(ledger)?;
-    let (owner, value) = (wallet.owner(), U256::from(amount.0));
-    profile.fund(owner, value);
-    let gas = if let Ok((account, _)) = account(ledger, wallet) {
-        let call = Rollup::depositCall { account };
-        profile.submit(owner, ledger.contract, value, &call)?.gas
+    let (signer, ledger) = (profile.sender()?, rollup.ledger()?);
+    refuse_frozen(&ledger)?;
+    BatchProver::check(profile, ledger.batch_size)?;
+    let is_new = !path.try_exists().map_err(Error::file(path))?;
+    let wallet = if is_new {
+        Wallet::random(signer, &mut OsRng)
     } else {
-        let key = wallet.public_key().map(smart_contracts::words::word);
-        let call = Rollup::openCall { key };
-        profile.submit(owner, ledger.contract, value, &call)?.gas
+        read_secret(path)?
     };
-    let account = account(&Ledger::read(profile.chain(), ledger.contract)?, wallet)?.0;
+    require_owner(signer, &wallet)?;
+
+    // Both calls have the same description, because the repetition of `open` would be `deposit`.
+    let what = format!("the deposit of {amount} ether to {}", address(&wallet));
+    let value = U256::from(amount.0);
+    let receipt = if let Some(opening) = ledger.openings_of(&wallet).first() {
+        let prepared = profile.prepare(&what, ledger.contract, value, &opening.deposit_call())?;
+        profile.send_unlocked(prepared)?
+    } else {
+        let key = wallet.public_key().map(word);
+        let prepared = profile.prepare(&what, ledger.contract, value, &Rollup::openCall { key })?;
+        if is_new {
+            write_secret(path, &wallet.to_text())?;
+            notice(format_args!(
+                "Created the wallet {}. Keep a copy: it signs your transfers.",
+                path.display()
+            ));
+        }
+        // Keep the directory's lock, so that a simultaneous deposit does not open a second account.
+        profile.send(prepared)?
+    };
+    let (account, gas) = (credited_account(&receipt, ledger.contract)?, receipt.gas);
     Ok(Report::from_parts(
         format!(
             "Deposited {amount} ether to account {account} ({gas} gas). The next batch credits it."
@@ -95,101 +108,56 @@ pub(super) fn deposit(
     ))
 }
 
-/// Signs a transfer, and stores it for the operator. Without `again`, refuses a copy of a pending
-/// transfer.
-pub(super) fn send(
-    profile: &mut Profile,
-    ledger: &Ledger,
-    wallet: &Wallet,
-    (receiver, amount): (Receiver, Amount),
-    again: bool,
-) -> Result<Report> {
-    refuse_frozen(ledger)?;
-    let (from, store) = (account(ledger, wallet)?.0, store(profile, ledger)?);
-    let (to, plan) = (receiver.account(ledger)?, store.plan(ledger)?);
-    let sender = check_transfer(ledger, &plan, [from, to], amount, again)
-        .map_err(|problem| Error::new(format_args!("{problem}. Nothing was sent")))?;
-    let transfer = wallet.sign([from, to], amount.0, sender.nonce, ledger.domain);
-    profile.take_effect(|| store.add(&transfer))?;
-    Ok(Report::from_parts(
-        format!(
-            "Signed {amount} ether from account {from} to account {to}. It is final when a batch contains it."
-        ),
-        &json!({ "from": from, "to": to, "amount": amount, "nonce": sender.nonce }),
-    ))
-}
-
-/// Checks that a transfer may be signed now, and returns the sender's account after its pending
-/// operations.
-fn check_transfer(
-    ledger: &Ledger,
-    plan: &Plan,
-    [from, to]: [u16; 2],
-    amount: Amount,
-    again: bool,
-) -> Result<Account> {
-    let own: Vec<Operation> = plan
-        .transfers()
-        .filter(|pending| pending.from == from)
-        .collect();
-    let is_same = |pending: &Operation| (pending.to, pending.amount) == (to, amount.0);
-    // Do not count on ether from pending transfers: `exit` concludes from the chain that an empty
-    // account has signed nothing.
-    let certain = Plan::from_queue(plan.state.clone(), ledger)?
-        .outcome
-        .get(from)?
-        .balance;
-    let free = Amount(certain.saturating_sub(own.iter().map(|pending| pending.amount).sum()));
-    let problem = if has_waiting_exit(ledger, from) {
-        "your exit is waiting for the operator".to_owned()
-    } else if !again && own.iter().any(is_same) {
-        "the same transfer is already waiting for a batch: to pay a second time, pass --again"
-            .to_owned()
-    } else if own.len() >= MAX_PENDING || plan.postponed.contains(&from) {
-        "too many of your transfers are waiting: try again after the operator's next batch"
-            .to_owned()
-    } else if plan.state.accounts().get(to).is_err() {
-        "no batch contains the receiver's first deposit yet: try again after the operator's next batch".to_owned()
-    } else if amount.0 > free.0 {
-        format!(
-            "after your waiting transfers, you can send at most {free} ether. Transfers to you count when a batch contains them"
-        )
-    } else {
-        return Ok(plan.outcome.get(from)?);
-    };
-    Err(Error::new(problem))
-}
-
-fn has_waiting_exit(ledger: &Ledger, account: u16) -> bool {
-    let mut waiting = ledger.waiting().iter();
-    waiting.any(|request| Operation::from_word(request.operation).from == account)
+fn credited_account(receipt: &Receipt, contract: Address) -> Result<u16> {
+    let event = receipt
+        .events
+        .iter()
+        .find_map(|it| it.decode::<Rollup::Queued>(contract));
+    let event =
+        event.ok_or_else(|| Error::new("the node's receipt does not contain the deposit"))?;
+    Ok(Operation::from_word(event.request.operation).to)
 }
 
 /// Returns the ether that has left an account, and waits in the contract for the owner.
-pub(super) fn owed(profile: &Profile, ledger: &Ledger, account: u16) -> Result<Amount> {
+pub(super) fn owed(chain: &Snapshot, ledger: &Ledger, account: u16) -> Result<Amount> {
     let call = Rollup::owedCall {
         account: U256::from(account),
     };
-    Ok(Amount(
-        profile
-            .chain()
-            .view(OPERATOR, ledger.contract, &call)?
-            .saturating_to(),
-    ))
+    Ok(Amount(chain.view(ledger.contract, &call)?.saturating_to()))
 }
 
-/// Collects the ether that has left the wallet's account.
-pub(super) fn withdraw(profile: &mut Profile, ledger: &Ledger, wallet: &Wallet) -> Result<Report> {
-    let (number, opening) = account(ledger, wallet)?;
-    let paid = owed(profile, ledger, number)?;
-    if paid.0 > 0 {
-        let opening = opening.clone();
-        profile.call(
-            wallet.owner(),
-            ledger.contract,
-            &Rollup::withdrawCall { opening },
-        )?;
+/// Withdraws the ether that the contract owes to some accounts, and returns the sum.
+fn collect(
+    profile: &mut Profile,
+    chain: &Snapshot,
+    ledger: &Ledger,
+    own: &[&Opening],
+) -> Result<Amount> {
+    let mut paid = Amount(0);
+    for opening in own {
+        let Amount(wei) = owed(chain, ledger, opening.account)?;
+        if wei > 0 {
+            let (opening, amount) = (opening.request.clone(), U256::from(wei));
+            profile.call(ledger.contract, &Rollup::withdrawCall { opening, amount })?;
+            paid.0 += wei;
+        }
     }
+    Ok(paid)
+}
+
+/// Collects the ether that has left the signer's accounts.
+pub(super) fn withdraw(
+    profile: &mut Profile,
+    rollup: &Deployed,
+    wallet: Option<&Wallet>,
+) -> Result<Report> {
+    let (signer, (chain, ledger)) = (profile.sender()?, rollup.read()?);
+    let paid = collect(
+        profile,
+        &chain,
+        &ledger,
+        &own_openings(&ledger, signer, wallet)?,
+    )?;
     let text = match paid.0 {
         0 => "Nothing is ready: no batch contains a new transfer from you with `--to outside`. To take out everything, run `zk-prove rollup exit`.".to_owned(),
         _ => format!("The contract has paid you {paid} ether."),
@@ -230,54 +198,81 @@ impl fmt::Display for Exit {
     }
 }
 
-/// Takes the next step of an exit. It never uses the operator's store.
-pub(super) fn exit(profile: &mut Profile, ledger: &Ledger, wallet: &Wallet) -> Result<Exit> {
-    let (owner, (number, opening)) = (wallet.owner(), account(ledger, wallet)?);
-    let (before, now) = (
-        profile.chain().balance(owner),
-        profile.chain().block().timestamp,
-    );
-    let has_asked = has_waiting_exit(ledger, number);
-    // An account that transfers have emptied needs an exit too, because only that cancels its other
-    // signatures.
-    let needs_exit = ledger.is_funded_since_exit(number);
-    let deadline = ledger.waiting().first().map_or(now, |oldest| oldest.time) + ledger.exit_delay;
-
-    let mut exit = Exit::default();
-    if ledger.frozen || (has_asked && deadline <= now) {
-        exit.frozen = true;
-        exit.escape_gas = leave_frozen(profile, ledger, opening)?;
-    } else {
-        withdraw(profile, ledger, wallet)?;
-        if needs_exit && !has_asked {
-            let opening = opening.clone();
-            profile.call(owner, ledger.contract, &Rollup::requestExitCall { opening })?;
-        }
-        exit.seconds_left = (needs_exit || has_asked).then(|| deadline.saturating_sub(now));
+/// Takes the next step of an exit.
+pub(super) fn exit(
+    profile: &mut Profile,
+    rollup: &Deployed,
+    wallet: Option<&Wallet>,
+) -> Result<Exit> {
+    let (signer, (chain, ledger)) = (profile.sender()?, rollup.read()?);
+    let own = own_openings(&ledger, signer, wallet)?;
+    let mut is_waiting = own.iter().any(|it| ledger.has_waiting_exit(it.account));
+    let since = ledger
+        .waiting()
+        .first()
+        .map_or(chain.now(), |oldest| oldest.time);
+    let seconds_left = (since + ledger.exit_delay).saturating_sub(chain.now());
+    if ledger.frozen || (is_waiting && seconds_left == 0) {
+        freeze(profile, rollup, &ledger)?;
+        return leave_frozen(profile, rollup, wallet);
     }
-    exit.paid = Amount((profile.chain().balance(owner) - before).saturating_to());
-    Ok(exit)
+
+    let paid = collect(profile, &chain, &ledger, &own)?;
+    for Opening {
+        account, request, ..
+    } in own
+    {
+        // An account that transfers have emptied needs an exit too, because only that cancels its
+        // other signatures.
+        if ledger.is_funded_since_exit(*account) && !ledger.has_waiting_exit(*account) {
+            let opening = request.clone();
+            profile.call(ledger.contract, &Rollup::requestExitCall { opening })?;
+            is_waiting = true;
+        }
+    }
+    Ok(Exit {
+        paid,
+        seconds_left: is_waiting.then_some(seconds_left),
+        ..Exit::default()
+    })
 }
 
-/// Freezes the rollup unless it is frozen, and takes out the account's balance and the owner's
-/// waiting deposits. Returns the gas of `escape`.
-fn leave_frozen(profile: &mut Profile, ledger: &Ledger, opening: &Request) -> Result<Option<u64>> {
-    let (owner, contract) = (opening.sender, ledger.contract);
-    if let (false, Some(oldest)) = (ledger.frozen, ledger.waiting().first()) {
-        let oldest = oldest.clone();
-        profile.call(owner, contract, &Rollup::freezeCall { oldest })?;
+/// Freezes the rollup, unless another user is faster.
+fn freeze(profile: &mut Profile, rollup: &Deployed, ledger: &Ledger) -> Result<()> {
+    if !ledger.frozen
+        && let Some(oldest) = ledger.waiting().first().cloned()
+        && let Err(error) = profile.call(ledger.contract, &Rollup::freezeCall { oldest })
+        && !rollup.ledger().is_ok_and(|ledger| ledger.frozen)
+    {
+        return Err(error);
     }
+    Ok(())
+}
+
+/// Takes the signer's balances and waiting deposits out of a frozen rollup.
+fn leave_frozen(profile: &mut Profile, rollup: &Deployed, wallet: Option<&Wallet>) -> Result<Exit> {
+    // Read again, because a batch may have come just before the freeze.
+    let (signer, (chain, ledger)) = (profile.sender()?, rollup.read()?);
+    let own = own_openings(&ledger, signer, wallet)?;
+    let mut exit = Exit {
+        frozen: true,
+        ..Exit::default()
+    };
     for request in ledger.waiting() {
-        let is_deposit = Operation::from_word(request.operation).amount > 0;
-        if is_deposit && request.sender == owner && !ledger.is_paid_out(request) {
+        let Operation { amount, to, .. } = Operation::from_word(request.operation);
+        let is_wanted = wallet.is_none() || own.iter().any(|it| it.account == to);
+        if amount > 0 && is_wanted && request.sender == signer && !ledger.is_paid_out(request) {
             let request = request.clone();
-            profile.call(owner, contract, &Rollup::refundCall { request })?;
+            profile.call(ledger.contract, &Rollup::refundCall { request })?;
+            exit.paid.0 += amount;
         }
     }
-    match escape_call(&ledger.state()?, opening) {
-        Some(call) if !ledger.is_paid_out(opening) => {
-            Ok(Some(profile.call(owner, contract, &call)?.gas))
+    let state = ledger.state()?;
+    for opening in own.iter().filter(|it| !ledger.is_paid_out(&it.request)) {
+        if let Some(call) = escape_call(&state, &opening.request) {
+            exit.paid.0 += call.balance + owed(&chain, &ledger, opening.account)?.0;
+            exit.escape_gas = Some(profile.call(ledger.contract, &call)?.gas);
         }
-        _ => Ok(None),
     }
+    Ok(exit)
 }

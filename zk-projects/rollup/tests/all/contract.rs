@@ -17,8 +17,8 @@ use rollup::ledger::{Ledger, escape_call};
 use rollup::operation::{Operation, Order};
 use rollup::statement::Steps;
 use smart_contracts::abi::Rollup::{self, Request};
-use smart_contracts::evm::{CallError, Evm, assert_reverts};
 use smart_contracts::contracts::ROLLUP;
+use smart_contracts::evm::{Block, CallError, Evm, assert_reverts};
 use smart_contracts::words::{number, word};
 use testkit::contract::{ALICE as OPERATOR, ContractFixture, assert_gas, create, is_rejected};
 
@@ -99,8 +99,20 @@ impl Scene {
         scene
     }
 
+    /// Returns the ledger, in which all blocks are final.
     pub(crate) fn ledger(&self) -> Ledger {
-        Ledger::read(&self.chain, self.contract).unwrap()
+        Ledger::read(&(&self.chain).into(), self.contract.into(), u64::MAX).unwrap()
+    }
+
+    /// Runs `step` in a new block, and returns the ledger in which only that block is not final.
+    pub(crate) fn in_new_block(&mut self, step: impl FnOnce(&mut Self)) -> Ledger {
+        let last = self.chain.block();
+        self.chain.set_block(Block {
+            number: last.number + 1,
+            ..last
+        });
+        step(self);
+        Ledger::read(&(&self.chain).into(), self.contract.into(), last.number).unwrap()
     }
 
     /// Sends a call with `wei` from the owner of an account, and returns the gas.
@@ -121,7 +133,7 @@ impl Scene {
         self.pay(user, 0, call)
     }
 
-    fn open(&mut self, user: u16) -> Result<u64, CallError> {
+    pub(crate) fn open(&mut self, user: u16) -> Result<u64, CallError> {
         self.pay(
             user,
             5 * ETHER,
@@ -132,12 +144,16 @@ impl Scene {
     }
 
     fn opening(&self, user: u16) -> Request {
-        self.ledger()
-            .openings()
-            .nth(usize::from(user) - 1)
-            .unwrap()
-            .1
-            .clone()
+        self.ledger().opening(user).unwrap().request.clone()
+    }
+
+    pub(crate) fn deposit_call(&self, account: u16) -> Rollup::depositCall {
+        self.ledger().opening(account).unwrap().deposit_call()
+    }
+
+    fn withdraw(&mut self, user: u16, account: u16, wei: u128) -> Result<u64, CallError> {
+        let (opening, amount) = (self.opening(account), U256::from(wei));
+        self.send(user, &Rollup::withdrawCall { opening, amount })
     }
 
     pub(crate) fn request_exit(&mut self, user: u16) -> Result<u64, CallError> {
@@ -197,7 +213,7 @@ impl Scene {
 #[test]
 fn ether_comes_in_moves_and_leaves() {
     let mut scene = Scene::funded();
-    assert_gas(scene.open(3).unwrap(), 56_300);
+    assert_gas(scene.open(3).unwrap(), 54_300);
     scene
         .run(&[
             scene.transfer(1, 3, 2 * ETHER, 0),
@@ -207,27 +223,32 @@ fn ether_comes_in_moves_and_leaves() {
     scene.request_exit(3).unwrap();
     assert_reverts(scene.request_exit(3), &Rollup::ExitWaiting);
     scene.run(&[]).unwrap();
-    assert_reverts(
-        scene.send(
-            2,
-            &Rollup::withdrawCall {
-                opening: scene.opening(3),
-            },
-        ),
-        &Rollup::NotOwner,
-    );
-    for user in [1, 2, 3, 3] {
-        scene
-            .send(
-                user,
-                &Rollup::withdrawCall {
-                    opening: scene.opening(user),
-                },
-            )
-            .unwrap();
+    assert_reverts(scene.withdraw(2, 3, ETHER), &Rollup::NotOwner);
+    for (user, ether) in [(1, 1), (3, 3), (3, 4)] {
+        scene.withdraw(user, user, ether * ETHER).unwrap();
+    }
+    for user in [1, 2, 3] {
+        assert_reverts(scene.withdraw(user, user, 1), &Rollup::NotOwed);
     }
     assert_eq!([1, 2, 3].map(|user| scene.ether_of(user)), [1, 0, 7]);
     scene.request_exit(3).unwrap();
+}
+
+#[test]
+fn deposit_is_refused_if_its_number_went_to_a_stranger() {
+    let (mut scene, mut reorganised) = (Scene::new(), Scene::new());
+    scene.open(3).unwrap();
+    let deposit = scene.deposit_call(3);
+    assert_gas(scene.pay(3, ETHER, &deposit).unwrap(), 55_900);
+
+    // The stranger even copies the key.
+    let key = wallet(3).public_key().map(word);
+    reorganised
+        .pay(9, 5 * ETHER, &Rollup::openCall { key })
+        .unwrap();
+    reorganised.open(3).unwrap();
+    assert_reverts(reorganised.pay(3, ETHER, &deposit), &Rollup::UnknownAccount);
+    assert_eq!(reorganised.ledger().openings_of(&wallet(3))[0].account, 4);
 }
 
 #[test]
@@ -236,7 +257,7 @@ fn full_batch_of_transfers_costs_the_documented_gas() {
     let transfers: Vec<Order> = (0..16)
         .map(|nonce| scene.transfer(1, 2, ETHER / 7, nonce))
         .collect();
-    assert_gas(scene.run(&transfers).unwrap(), 258_400);
+    assert_gas(scene.run(&transfers).unwrap(), 260_400);
 }
 
 #[test]
@@ -330,20 +351,25 @@ fn requests_that_cannot_be_proved_are_not_queued() {
     );
     for account in [0, 3] {
         assert_reverts(
-            scene.pay(1, ETHER, &Rollup::depositCall { account }),
+            scene.pay(
+                1,
+                ETHER,
+                &Rollup::depositCall {
+                    account,
+                    ..scene.deposit_call(1)
+                },
+            ),
             &Rollup::UnknownAccount,
         );
     }
     for wei in [ETHER / 100 - 1, u128::MAX] {
         assert_reverts(
-            scene.pay(1, wei, &Rollup::depositCall { account: 1 }),
+            scene.pay(1, wei, &scene.deposit_call(1)),
             &Rollup::InvalidAmount,
         );
     }
     // A deposit to an account does not make its sender the owner.
-    scene
-        .pay(2, ETHER, &Rollup::depositCall { account: 1 })
-        .unwrap();
+    scene.pay(2, ETHER, &scene.deposit_call(1)).unwrap();
     let opening = scene.ledger().waiting()[2].clone();
     assert_reverts(
         scene.send(2, &Rollup::requestExitCall { opening }),
@@ -406,7 +432,7 @@ fn frozen_rollup_pays_each_wei_once() {
     assert_reverts(scene.send(2, &processed), &Rollup::UnknownRequest);
     assert_reverts(scene.send(2, &waiting), &Rollup::NotOwner);
     scene.send(1, &first).unwrap();
-    assert_gas(scene.send(2, &second).unwrap(), 286_400);
+    assert_gas(scene.send(2, &second).unwrap(), 288_400);
     scene.send(3, &waiting).unwrap();
     assert_reverts(scene.send(1, &first), &Rollup::UnknownRequest);
     assert_reverts(scene.send(3, &waiting), &Rollup::UnknownRequest);

@@ -4,9 +4,10 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
 use rollup::folding::{self, HistoryError};
+use rollup::ledger::Ledger;
 use rollup::operation::{Order, Transfer};
 use rollup::operator::{OperatorError, Plan, Store};
-use smart_contracts::abi::Rollup::depositCall;
+use rollup::pending::Refusal;
 use storage::kvs::{LogEngine, Options};
 use storage::{Direction, Engine, KeyRange, MemoryEngine, Reader};
 
@@ -107,22 +108,104 @@ fn exit_is_needed_from_each_credit_to_the_next_forced_exit() {
 }
 
 #[test]
-fn transfer_stays_in_the_store_until_a_batch_contains_it() {
+fn transfer_stays_in_the_store_until_its_batch_is_final() {
     let mut scene = Scene::funded();
     let (store, transfer) = (
         Store::new(MemoryEngine::new(), &scene.ledger()),
         sign(&scene, 1, 2, 0),
     );
     store.add(&transfer).unwrap();
-    for _ in 0..2 {
-        assert_eq!(
-            store.plan(&scene.ledger()).unwrap().orders,
-            [Order::Signed(transfer)]
-        );
-    }
-    scene.run(&[Order::Signed(transfer)]).unwrap();
+    let (reorganised, orders) = (scene.ledger(), [Order::Signed(transfer)]);
+    let unfinished = scene.in_new_block(|scene| assert!(scene.run(&orders).is_ok()));
+    assert!(!store.has_work(&unfinished).unwrap());
+    assert_eq!(store.plan(&unfinished).unwrap().orders, []);
+    assert_eq!(store.plan(&reorganised).unwrap().orders, orders);
     assert_eq!(store.plan(&scene.ledger()).unwrap().orders, []);
-    assert!(!store.has_transfers().unwrap());
+    assert!(!store.has_work(&reorganised).unwrap());
+}
+
+#[test]
+fn transfer_waits_for_ether_that_a_reorganisation_took() {
+    let mut scene = Scene::funded();
+    let reorganised = scene.ledger();
+    let store = Store::new(MemoryEngine::new(), &reorganised);
+    scene.pay(1, ETHER, &scene.deposit_call(1)).unwrap();
+    store
+        .accept(&scene.ledger(), &sign(&scene, 1, 6, 0))
+        .unwrap();
+    assert_eq!(planned(&store.plan(&reorganised).unwrap()), []);
+    assert_eq!(planned(&store.plan(&scene.ledger()).unwrap()), [(1, 6)]);
+}
+
+/// Gives a transfer to the store, and returns the refusal.
+fn offer(store: &Store<MemoryEngine>, ledger: &Ledger, transfer: Transfer) -> Option<Refusal> {
+    store
+        .accept(ledger, &transfer)
+        .err()
+        .map(|error| match error {
+            OperatorError::Refused(refusal) => refusal,
+            other => panic!("{other}"),
+        })
+}
+
+#[test]
+fn operator_accepts_only_the_senders_next_valid_transfer() {
+    let mut scene = Scene::funded();
+    let (ledger, first) = (scene.ledger(), sign(&scene, 1, 2, 0));
+    let (store, domain) = (Store::new(MemoryEngine::new(), &ledger), ledger.domain);
+    for (transfer, refusal) in [
+        (first, None),
+        (first, None),
+        (sign(&scene, 1, 1, 0), Some(Refusal::Nonce(1))),
+        (sign(&scene, 1, 1, u64::MAX), Some(Refusal::Nonce(1))),
+        (sign(&scene, 1, 4, 1), Some(Refusal::Balance(3 * ETHER))),
+        (sign(&scene, 1, 0, 1), Some(Refusal::NoAmount)),
+        (
+            wallet(1).sign([1, 3], 1, 1, domain),
+            Some(Refusal::NewReceiver),
+        ),
+        (
+            wallet(2).sign([1, 2], 1, 1, domain),
+            Some(Refusal::Signature),
+        ),
+        (
+            wallet(1).sign([0, 1], 1, 0, domain),
+            Some(Refusal::Signature),
+        ),
+        (
+            wallet(1).sign([1, 2], 1, 1, -domain),
+            Some(Refusal::Signature),
+        ),
+    ] {
+        assert_eq!(offer(&store, &ledger, transfer), refusal, "{transfer:?}");
+    }
+    assert_eq!(store.transfers().unwrap(), [first]);
+    scene.run(&[Order::Signed(first)]).unwrap();
+    let ledger = scene.ledger();
+    assert_eq!(offer(&store, &ledger, first), None);
+    assert_eq!(store.plan(&ledger).unwrap().orders, []);
+    for nonce in 1..=17 {
+        let refusal = offer(&store, &ledger, wallet(1).sign([1, 2], 1, nonce, domain));
+        assert_eq!(refusal, (nonce == 17).then_some(Refusal::TooMany));
+    }
+}
+
+#[test]
+fn numbers_in_a_transfer_must_be_final() {
+    let mut scene = Scene::funded();
+    let ledger = scene.in_new_block(|scene| {
+        scene.open(3).unwrap();
+        scene.request_exit(2).unwrap();
+        scene.pay(2, ETHER, &scene.deposit_call(2)).unwrap();
+        scene.run(&[]).unwrap();
+    });
+    let store = Store::new(MemoryEngine::new(), &ledger);
+    for (from, to, nonce) in [(1, 3, 0), (3, 1, 0), (2, 1, 1 << 32)] {
+        let transfer = wallet(from).sign([from, to], 1, nonce, ledger.domain);
+        let refusal = offer(&store, &ledger, transfer);
+        assert!(matches!(refusal, Some(Refusal::NotFinal(_))), "{refusal:?}");
+        assert_eq!(offer(&store, &scene.ledger(), transfer), None);
+    }
 }
 
 #[test]
@@ -130,9 +213,7 @@ fn forced_exit_cancels_signed_transfers_for_good() {
     let mut scene = Scene::funded();
     let store = Store::new(MemoryEngine::new(), &scene.ledger());
     scene.request_exit(1).unwrap();
-    scene
-        .pay(1, 5 * ETHER, &depositCall { account: 1 })
-        .unwrap();
+    scene.pay(1, 5 * ETHER, &scene.deposit_call(1)).unwrap();
     scene.run(&[]).unwrap();
     for nonce in 0..3 {
         store.add(&sign(&scene, 1, 1, nonce)).unwrap();

@@ -3,6 +3,7 @@
 
 use std::sync::LazyLock;
 
+use alloy_primitives::Address;
 use ark_bn254::Fr;
 use ark_std::rand::SeedableRng;
 use ark_std::rand::rngs::StdRng;
@@ -23,7 +24,8 @@ const DOMAIN: u64 = 77;
 const NO_KEY: [Fr; 2] = [ark_ff::MontFp!("0"); 2];
 
 pub(crate) fn wallet(account: u16) -> Wallet {
-    Wallet::random(&mut StdRng::seed_from_u64(account.into()))
+    let owner = Address::right_padding_from(&account.to_be_bytes());
+    Wallet::random(owner, &mut StdRng::seed_from_u64(account.into()))
 }
 
 /// Returns the state in which the accounts 1 and 2 have 100 wei each.

@@ -1,0 +1,107 @@
+//! `rollup balance`: a wallet's ether at one block, without the operator.
+
+use std::fmt;
+use std::time::{Duration, Instant};
+
+use application::{Amount, Error, ProfileArgs, Report, Result, notice};
+use serde::Serialize;
+
+use super::deployment::Deployed;
+use super::outbox::Outbox;
+use super::user;
+use crate::operation::Wallet;
+
+/// Reports the balance; with `wait`, as soon as the wallet does not wait for a batch.
+pub(super) fn run(place: &ProfileArgs, wallet: &Wallet, wait: bool) -> Result<Report> {
+    let rollup = Deployed::new(place.reader()?)?;
+    // Opening the profile sends the transactions again that a reorganisation has removed.
+    let timeout = place.open()?.node_options().timeout;
+    let (mut balance, began) = (Balance::read(&rollup, wallet)?, Instant::now());
+    if wait && balance.is_waiting() {
+        notice("Waiting for the operator's batch ...");
+    }
+    while wait && balance.is_waiting() {
+        if began.elapsed() > timeout {
+            return Err(Error::new(
+                "the batch has not come within --timeout: wait again, or leave with `zk-prove rollup exit`",
+            ));
+        }
+        std::thread::sleep(Duration::from_millis(500));
+        balance = Balance::read(&rollup, wallet)?;
+    }
+    Report::new(&balance)
+}
+
+#[derive(Default, Serialize)]
+struct Balance {
+    block: u64,
+    balance: Amount,
+    /// The ether that waits for `withdraw`.
+    owed: Amount,
+    waiting_deposits: Amount,
+    /// The sum of the transfers from this directory that no batch contains.
+    waiting_transfers: Amount,
+    exit_waiting: bool,
+    frozen: bool,
+}
+
+impl Balance {
+    fn read(rollup: &Deployed, wallet: &Wallet) -> Result<Self> {
+        let (chain, ledger) = rollup.read()?;
+        let (state, outbox) = (
+            ledger.state()?,
+            Outbox::load(&rollup.reader, &ledger, wallet)?,
+        );
+        let mut total = Self {
+            block: chain.block().number,
+            frozen: ledger.frozen,
+            ..Self::default()
+        };
+        for opening in user::openings(&ledger, wallet)? {
+            let account = opening.account;
+            if ledger.is_paid_out(&opening.request) {
+                continue;
+            }
+            total.balance.0 += state.accounts().get(account).map_or(0, |it| it.balance);
+            total.owed.0 += user::owed(&chain, &ledger, account)?.0;
+            total.waiting_deposits.0 += ledger.waiting_deposits(account);
+            total.exit_waiting |= ledger.has_waiting_exit(account);
+            for transfer in outbox.pending(account) {
+                total.waiting_transfers.0 += transfer.operation.amount;
+            }
+        }
+        Ok(total)
+    }
+
+    fn is_waiting(&self) -> bool {
+        !self.frozen
+            && (self.exit_waiting || self.waiting_deposits.0 > 0 || self.waiting_transfers.0 > 0)
+    }
+}
+
+impl fmt::Display for Balance {
+    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+        writeln!(out, "You have {} ether in the rollup.", self.balance)?;
+        for (label, amount) in [
+            ("Ready for `withdraw`", self.owed),
+            ("Deposits that wait for a batch", self.waiting_deposits),
+            (
+                "Your transfers that wait for a batch",
+                self.waiting_transfers,
+            ),
+        ] {
+            if amount.0 > 0 {
+                writeln!(out, "{label}: {amount} ether")?;
+            }
+        }
+        if self.frozen {
+            writeln!(
+                out,
+                "The rollup is frozen: only `zk-prove rollup exit` can move ether."
+            )?;
+        } else if self.exit_waiting {
+            writeln!(out, "Your exit waits for the operator.")?;
+        }
+        Ok(())
+    }
+}
