@@ -9,11 +9,14 @@ use proof::solidity::{self, ExportError};
 use proof::verify::Proof;
 use smart_contracts::abi::{IVerifier, Verifier};
 use smart_contracts::evm::{CallError, Evm, Receipt};
-use smart_contracts::verifier::{MAX_INPUTS, VerifierError, creation_code};
+use smart_contracts::verifier::{MAX_INPUTS, MAX_TEMPLATE_INPUTS, VerifierError, creation_code};
 
 use crate::support::{
     ALICE, Prover, arbitrary, arbitrary_inputs, assert_reverts, new_chain, number, order, view,
 };
+
+/// A number of public inputs that has no template, and whose inputs are passed as an array.
+const GENERIC: usize = 9;
 
 /// Calls `verify` with the words of `proof` and `inputs`, which may be invalid.
 fn call(
@@ -45,7 +48,7 @@ fn q() -> U256 {
 
 #[test]
 fn valid_proof_is_accepted_within_documented_gas() {
-    for count in 1..=MAX_INPUTS {
+    for count in 1..=MAX_TEMPLATE_INPUTS {
         let (mut chain, prover, inputs) = (new_chain(), Prover::of(count), arbitrary_inputs(count));
         let verifier = prover.deploy(&mut chain);
         let receipt = call(&mut chain, verifier, &prover.prove_words(&inputs), &inputs).unwrap();
@@ -62,7 +65,7 @@ fn valid_proof_is_accepted_within_documented_gas() {
 
 #[test]
 fn generic_interface_accepts_only_a_valid_proof_of_exact_length() {
-    for count in 1..=MAX_INPUTS {
+    for count in 1..=GENERIC {
         let (mut chain, prover, inputs) = (new_chain(), Prover::of(count), arbitrary_inputs(count));
         let verifier = prover.deploy(&mut chain);
         let verify = |proof: &[u8], inputs: &[U256]| {
@@ -90,7 +93,7 @@ fn generic_interface_accepts_only_a_valid_proof_of_exact_length() {
 
 #[test]
 fn proof_with_any_changed_public_input_is_rejected() {
-    for count in 1..=MAX_INPUTS {
+    for count in 1..=GENERIC {
         let (mut chain, prover, inputs) = (new_chain(), Prover::of(count), arbitrary_inputs(count));
         let verifier = prover.deploy(&mut chain);
         let proof = prover.prove_words(&inputs);
@@ -111,7 +114,7 @@ fn proof_with_any_changed_public_input_is_rejected() {
 
 #[test]
 fn public_inputs_must_be_below_the_field_modulus() {
-    for count in 1..=MAX_INPUTS {
+    for count in 1..=GENERIC {
         let (mut chain, prover) = (new_chain(), Prover::of(count));
         let verifier = prover.deploy(&mut chain);
         let largest = vec![order() - U256::ONE; count];
@@ -133,28 +136,30 @@ fn public_inputs_must_be_below_the_field_modulus() {
 
 #[test]
 fn changed_or_malformed_proof_is_rejected() {
-    let (mut chain, prover, inputs) = (new_chain(), Prover::of(2), arbitrary_inputs(2));
-    let verifier = prover.deploy(&mut chain);
-    let proof = prover.prove(&inputs);
-    let words = words_of(&proof);
-    for (a, c) in [(proof.c, proof.a), (-proof.a, proof.c), (proof.a, -proof.c)] {
-        let words = words_of(&Proof { a, c, ..proof });
-        let outcome = call(&mut chain, verifier, &words, &inputs);
-        assert_reverts(outcome, &Verifier::ProofRejected);
-    }
-    for at in 0..8 {
-        for changed in [words[at] + U256::ONE, words[at] + q(), q(), U256::MAX] {
-            let mut words = words;
-            words[at] = changed;
+    for count in [2, GENERIC] {
+        let (mut chain, prover, inputs) = (new_chain(), Prover::of(count), arbitrary_inputs(count));
+        let verifier = prover.deploy(&mut chain);
+        let proof = prover.prove(&inputs);
+        let words = words_of(&proof);
+        for (a, c) in [(proof.c, proof.a), (-proof.a, proof.c), (proof.a, -proof.c)] {
+            let words = words_of(&Proof { a, c, ..proof });
             let outcome = call(&mut chain, verifier, &words, &inputs);
-            assert_reverts(outcome, &Verifier::PrecompileFailed);
+            assert_reverts(outcome, &Verifier::ProofRejected);
         }
-    }
-    // Replace points of the proof by the point at infinity, whose coordinates are 0.
-    for (from, to) in [(0, 2), (2, 6), (6, 8), (0, 8)] {
-        let mut words = words;
-        words[from..to].fill(U256::ZERO);
-        call(&mut chain, verifier, &words, &inputs).unwrap_err();
+        for at in 0..8 {
+            for changed in [words[at] + U256::ONE, words[at] + q(), q(), U256::MAX] {
+                let mut words = words;
+                words[at] = changed;
+                let outcome = call(&mut chain, verifier, &words, &inputs);
+                assert_reverts(outcome, &Verifier::PrecompileFailed);
+            }
+        }
+        // Replace points of the proof by the point at infinity, whose coordinates are 0.
+        for (from, to) in [(0, 2), (2, 6), (6, 8), (0, 8)] {
+            let mut words = words;
+            words[from..to].fill(U256::ZERO);
+            call(&mut chain, verifier, &words, &inputs).unwrap_err();
+        }
     }
 }
 
@@ -216,24 +221,26 @@ fn without_precompile(code: &Bytes, precompile: u8) -> Bytes {
 
 #[test]
 fn no_proof_is_accepted_without_precompiles() {
-    let (mut chain, prover, inputs) = (new_chain(), Prover::of(2), arbitrary_inputs(2));
-    let verifier = prover.deploy(&mut chain);
-    let code = chain.code(verifier);
-    let honest = prover.prove_words(&inputs);
-    // The pairing precompile writes its result over the x coordinate of -A. If this coordinate is
-    // 1, it already looks like the result "valid".
-    let mut forged = honest;
-    forged[0] = U256::ONE;
-    forged[1] = U256::from(2);
-    for precompile in [6, 7, 8] {
-        chain.put_code(verifier, without_precompile(&code, precompile));
-        for proof in [&honest, &forged] {
-            call(&mut chain, verifier, proof, &inputs).unwrap_err();
+    for count in [2, GENERIC] {
+        let (mut chain, prover, inputs) = (new_chain(), Prover::of(count), arbitrary_inputs(count));
+        let verifier = prover.deploy(&mut chain);
+        let code = chain.code(verifier);
+        let honest = prover.prove_words(&inputs);
+        // The pairing precompile writes its result over the x coordinate of -A. If this coordinate
+        // is 1, it already looks like the result "valid".
+        let mut forged = honest;
+        forged[0] = U256::ONE;
+        forged[1] = U256::from(2);
+        for precompile in [6, 7, 8] {
+            chain.put_code(verifier, without_precompile(&code, precompile));
+            for proof in [&honest, &forged] {
+                call(&mut chain, verifier, proof, &inputs).unwrap_err();
+            }
         }
+        chain.put_code(verifier, without_precompile(&code, 8));
+        let outcome = call(&mut chain, verifier, &forged, &inputs);
+        assert_reverts(outcome, &Verifier::PrecompileFailed);
     }
-    chain.put_code(verifier, without_precompile(&code, 8));
-    let outcome = call(&mut chain, verifier, &forged, &inputs);
-    assert_reverts(outcome, &Verifier::PrecompileFailed);
 }
 
 /// Returns code that calls `precompile` with the received call data, and returns or reverts with
@@ -252,21 +259,23 @@ fn stand_in(precompile: u8, returned: u8, end: u8) -> Bytes {
 /// The stand-in for the precompile writes the right output and then reverts.
 #[test]
 fn verification_fails_if_a_precompile_reverts() {
-    const RETURN: u8 = 0xf3;
-    const REVERT: u8 = 0xfd;
-    let (mut chain, prover, inputs) = (new_chain(), Prover::of(2), arbitrary_inputs(2));
-    let verifier = prover.deploy(&mut chain);
-    let code = chain.code(verifier);
-    let proof = prover.prove_words(&inputs);
-    for (precompile, returned) in [(6, 0x40), (7, 0x40), (8, 0x20)] {
-        chain.put_code(verifier, without_precompile(&code, precompile));
-        let mut outcome = |end| {
-            let code = stand_in(precompile, returned, end);
-            chain.put_code(Address::with_last_byte(STAND_IN), code);
-            call(&mut chain, verifier, &proof, &inputs)
-        };
-        outcome(RETURN).unwrap();
-        assert_reverts(outcome(REVERT), &Verifier::PrecompileFailed);
+    for count in [2, GENERIC] {
+        const RETURN: u8 = 0xf3;
+        const REVERT: u8 = 0xfd;
+        let (mut chain, prover, inputs) = (new_chain(), Prover::of(count), arbitrary_inputs(count));
+        let verifier = prover.deploy(&mut chain);
+        let code = chain.code(verifier);
+        let proof = prover.prove_words(&inputs);
+        for (precompile, returned) in [(6, 0x40), (7, 0x40), (8, 0x20)] {
+            chain.put_code(verifier, without_precompile(&code, precompile));
+            let mut outcome = |end| {
+                let code = stand_in(precompile, returned, end);
+                chain.put_code(Address::with_last_byte(STAND_IN), code);
+                call(&mut chain, verifier, &proof, &inputs)
+            };
+            outcome(RETURN).unwrap();
+            assert_reverts(outcome(REVERT), &Verifier::PrecompileFailed);
+        }
     }
 }
 
@@ -285,18 +294,20 @@ fn proof_is_not_accepted_when_a_precompile_runs_out_of_gas() {
 
 #[test]
 fn verifier_returns_its_key_hash_and_kind_of_setup() {
-    let mut chain = new_chain();
-    let key = Prover::of(3).verifying_key();
-    for origin in [Origin::Insecure, Origin::Ceremony] {
-        let code = creation_code(&key, origin).unwrap();
-        let verifier = chain.deploy(ALICE, &code, &[]).unwrap().created;
-        let hash = view(&chain, verifier, &Verifier::keyHashCall {});
-        assert_eq!(hash.0, solidity::key_hash(&key).unwrap());
-        let found = view(&chain, verifier, &Verifier::setupCall {});
-        assert_eq!(found.0, solidity::origin_word(origin));
+    for count in [2, GENERIC] {
+        let mut chain = new_chain();
+        let key = Prover::of(count).verifying_key();
+        for origin in [Origin::Insecure, Origin::Ceremony] {
+            let code = creation_code(&key, origin).unwrap();
+            let verifier = chain.deploy(ALICE, &code, &[]).unwrap().created;
+            let hash = view(&chain, verifier, &Verifier::keyHashCall {});
+            assert_eq!(hash.0, solidity::key_hash(&key).unwrap());
+            let found = view(&chain, verifier, &Verifier::setupCall {});
+            assert_eq!(found.0, solidity::origin_word(origin));
+        }
+        let other = Prover::with_seed(count, 9).verifying_key();
+        assert_ne!(solidity::key_hash(&key), solidity::key_hash(&other));
     }
-    let other = Prover::with_seed(3, 9).verifying_key();
-    assert_ne!(solidity::key_hash(&key), solidity::key_hash(&other));
 }
 
 #[test]
@@ -323,9 +334,29 @@ fn keys_that_allow_forged_proofs_are_not_exported_as_contracts() {
         refused,
         ExportError::Key(KeyError::Identity(Element::Alpha))
     );
-    let large = Prover::of(7).verifying_key();
-    assert_eq!(
-        creation_code(&large, Origin::Insecure).unwrap_err(),
-        VerifierError::Inputs(7)
-    );
+}
+
+#[test]
+fn verifier_exists_from_no_input_up_to_the_size_limit() {
+    for count in [0, MAX_INPUTS] {
+        let (mut chain, inputs) = (new_chain(), arbitrary_inputs(count));
+        let prover = Prover::with_seed(count, 1);
+        let (verifier, proof) = (prover.deploy(&mut chain), prover.prove(&inputs));
+        call(&mut chain, verifier, &words_of(&proof), &inputs).unwrap();
+        let forged = words_of(&Proof {
+            a: -proof.a,
+            ..proof
+        });
+        let outcome = call(&mut chain, verifier, &forged, &inputs);
+        assert_reverts(outcome, &Verifier::ProofRejected);
+        // A function that the contract does not have must not look like a valid proof.
+        let unknown = [&[0; 4], &prover.calldata(&inputs)[4..]].concat();
+        chain
+            .send(ALICE, verifier, U256::ZERO, unknown.into())
+            .unwrap_err();
+    }
+    let mut large = Prover::of(1).verifying_key();
+    large.ic.resize(MAX_INPUTS + 2, large.ic[0]);
+    let refused = creation_code(&large, Origin::Insecure).unwrap_err();
+    assert_eq!(refused, VerifierError::Inputs(MAX_INPUTS + 1));
 }

@@ -8,7 +8,7 @@ use crate::support::assert_generated;
 
 #[test]
 fn verifier_contract_sources_match_their_generator() {
-    for inputs in 1..=smart_contracts::verifier::MAX_INPUTS {
+    for inputs in 1..=smart_contracts::verifier::MAX_TEMPLATE_INPUTS {
         let path = format!("contracts/generated/Verifier{inputs}.sol");
         assert_generated(&path, &proof::solidity::template(inputs));
     }

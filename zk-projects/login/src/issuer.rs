@@ -14,7 +14,7 @@ use crate::wallet::Enrolment;
 #[derive(Debug, Clone)]
 pub struct Issuer {
     list: Tree<3>,
-    /// For each leaf: its holder, or 0 after revocation.
+    /// For each leaf: its holder. A revoked leaf is 0, and keeps its holder.
     holders: Vec<Fr>,
 }
 
@@ -56,7 +56,13 @@ impl Issuer {
     /// Returns the number of credentials that are not revoked.
     #[must_use]
     pub fn holders(&self) -> usize {
-        self.holders.iter().filter(|id| **id != Fr::ZERO).count()
+        self.listed().count()
+    }
+
+    /// Returns the ids of the holders whose credential is not revoked.
+    fn listed(&self) -> impl Iterator<Item = Fr> {
+        let entries = self.holders.iter().zip(self.list.all_leaves());
+        entries.filter_map(|(id, leaf)| (*leaf != Fr::ZERO).then_some(*id))
     }
 
     /// Adds a credential. The caller must have checked its attributes, and that this person has no
@@ -66,7 +72,7 @@ impl Issuer {
     ///
     /// [`IssuerError::AlreadyListed`] or [`IssuerError::Full`].
     pub fn issue(&mut self, enrolment: &Enrolment) -> Result<(), IssuerError> {
-        if enrolment.holder() == Fr::ZERO || self.holders.contains(&enrolment.holder()) {
+        if enrolment.holder() == Fr::ZERO || self.listed().any(|id| id == enrolment.holder()) {
             return Err(IssuerError::AlreadyListed(enrolment.holder()));
         }
         let appended = self.list.append(&[enrolment.leaf()]);
@@ -76,22 +82,26 @@ impl Issuer {
     }
 
     /// Removes the credential of the holder whose [id](long_name) begins with `digits`, and returns
-    /// this id.
+    /// this id. A repeated call changes nothing.
     ///
     /// # Errors
     ///
     /// [`IssuerError::UnknownHolder`] or [`IssuerError::SeveralHolders`].
     pub fn revoke(&mut self, digits: &str) -> Result<Fr, IssuerError> {
-        let is_meant =
-            |id: Fr| digits.len() >= 8 && id != Fr::ZERO && long_name(id).starts_with(digits);
-        let mut found = (0..self.holders.len()).filter(|index| is_meant(self.holders[*index]));
-        let index = found.next().ok_or(IssuerError::UnknownHolder)?;
-        if found.next().is_some() {
+        let is_meant = |id: &Fr| digits.len() >= 8 && long_name(*id).starts_with(digits);
+        // A holder can get a new credential after a revocation, so the last entry counts.
+        let index = self.holders.iter().rposition(is_meant);
+        let index = index.ok_or(IssuerError::UnknownHolder)?;
+        let holder = self.holders[index];
+        if self.holders[..index]
+            .iter()
+            .any(|id| *id != holder && is_meant(id))
+        {
             return Err(IssuerError::SeveralHolders);
         }
         let removed = self.list.set(index as u64, Fr::ZERO);
         removed.expect("each holder has a leaf");
-        Ok(std::mem::take(&mut self.holders[index]))
+        Ok(holder)
     }
 
     /// Returns the public list and the private ids as bytes.
@@ -105,20 +115,18 @@ impl Issuer {
     /// does not have the root `root`.
     #[must_use]
     pub fn from_bytes(list: &[u8], holders: &[u8], root: Fr) -> Option<Self> {
-        let mut computed = Tree::new(TREE);
-        computed
-            .append(Tree::from_bytes(TREE, list)?.all_leaves())
-            .ok()?;
+        let list = verified_list(list, root)?;
         let holders: Vec<Fr> = holders.chunks(32).map(read_number).collect::<Option<_>>()?;
-        let is_zero = |number: &Fr| *number == Fr::ZERO;
-        let fits = computed.root() == root
-            && holders
-                .iter()
-                .map(is_zero)
-                .eq(computed.all_leaves().iter().map(is_zero));
-        fits.then_some(Self {
-            list: computed,
-            holders,
-        })
+        let fits = holders.len() == list.all_leaves().len() && !holders.contains(&Fr::ZERO);
+        fits.then_some(Self { list, holders })
     }
+}
+
+/// Reads a public list, and computes its inner nodes again. Returns `None` unless the leaves have
+/// the root `root`.
+pub(crate) fn verified_list(bytes: &[u8], root: Fr) -> Option<Tree<3>> {
+    let mut list = Tree::new(TREE);
+    list.append(Tree::from_bytes(TREE, bytes)?.all_leaves())
+        .ok()?;
+    (list.root() == root).then_some(list)
 }

@@ -37,9 +37,12 @@ pub enum GroupError {
     Store(#[from] StoreError),
     /// The store does not contain the leaves of the group's root.
     #[error(
-        "the stored leaves do not lead to the group's root: restore the store from a backup, or add the group's files again, in their original order"
+        "the stored leaves do not lead to the group's root: import an exported list with `add --list`, or add the group's files again, in their original order"
     )]
     LeavesLost,
+    /// An imported list does not have the group's root.
+    #[error("the list does not lead to the group's root")]
+    WrongList,
     /// The store has the leaves of an earlier root again, but not yet those of the group's root.
     #[error("the first {leaves} leaves are restored: add the group's next file")]
     PartlyRestored {
@@ -106,6 +109,45 @@ impl<E: Engine> Group<E> {
         self
     }
 
+    /// Closes the group, and returns its store.
+    pub fn into_engine(self) -> E {
+        self.engine
+    }
+
+    /// Returns the leaves in their order, for [`Self::import`].
+    ///
+    /// # Errors
+    ///
+    /// [`GroupError::LeavesLost`], or [`GroupError::Store`] if the store fails.
+    pub fn all_leaves(&self) -> Result<Vec<Fr>, GroupError> {
+        Ok(self.load()?.all_leaves().to_vec())
+    }
+
+    /// Returns the leaves that belong to public values, sorted.
+    ///
+    /// # Errors
+    ///
+    /// If the store fails.
+    pub fn value_leaves(&self) -> Result<Vec<Fr>, GroupError> {
+        Ok(self.values.all(&self.engine)?)
+    }
+
+    /// Stores the leaves from another person's copy of the group.
+    ///
+    /// # Errors
+    ///
+    /// [`GroupError::WrongList`], or [`GroupError::Store`] if the store fails.
+    pub fn import(&self, leaves: &[Fr], value_leaves: &[Fr]) -> Result<(), GroupError> {
+        let mut tree = Tree::new(TREE);
+        tree.append(leaves).map_err(StoreError::from)?;
+        if tree.root() != self.root()? {
+            return Err(GroupError::WrongList);
+        }
+        let tree = self.without_trailing_zeros(tree)?;
+        self.mark_as_values(value_leaves)?;
+        Ok(LEAVES.follow(&self.engine, tree.all_leaves(), tree.root())?)
+    }
+
     /// Returns the number of leaves in the tree: members and public values. Returns 0 if the leaves
     /// are lost.
     ///
@@ -128,7 +170,7 @@ impl<E: Engine> Group<E> {
     ///
     /// If the store fails.
     pub fn members(&self) -> Result<u64, GroupError> {
-        let values = self.values.all(&self.engine)?;
+        let values = self.value_leaves()?;
         let tree = self.load()?;
         let members = tree
             .all_leaves()
@@ -246,6 +288,11 @@ impl<E: Engine> Group<E> {
     /// As [`Self::add`].
     pub fn add_values(&mut self, values: &[Fr]) -> Result<Fr, GroupError> {
         let leaves: Vec<Fr> = values.iter().copied().map(leaf_of_value).collect();
+        self.mark_as_values(&leaves)?;
+        self.add(&leaves)
+    }
+
+    fn mark_as_values(&self, leaves: &[Fr]) -> Result<(), GroupError> {
         for piece in leaves.chunks(PIECE) {
             let mut transaction = Transaction::new(&self.engine);
             for leaf in piece {
@@ -253,7 +300,7 @@ impl<E: Engine> Group<E> {
             }
             transaction.commit().map_err(StoreError::from)?;
         }
-        self.add(&leaves)
+        Ok(())
     }
 
     /// Returns the inputs of the proof with which a member sends a message (signal).

@@ -34,6 +34,14 @@ impl Output {
         self.either(plain, &format!("{json:#}"))
     }
 
+    /// Prints the report of a command that may have sent a transaction.
+    pub(crate) fn finish(self, report: &application::Report) -> Result<Outcome, CliError> {
+        match self.either(&report.text, &report.json) {
+            Err(error) if report.took_effect => Err(application::Error::took_effect(error).into()),
+            outcome => outcome,
+        }
+    }
+
     /// Prints a message about the current step, if standard error is a terminal.
     pub(crate) fn note(self, what: &str) {
         if !self.json && io::stderr().is_terminal() {

@@ -1,42 +1,76 @@
 //! The demo: Ann gets a pass from two contracts that admit only adults.
 
-use alloy_primitives::U256;
-use application::{DemoReport, Profile, OPERATOR, Result, abbreviate};
+use std::fmt;
+
+use alloy_primitives::{Address, U256};
+use alloy_sol_types::SolValue;
+use application::{Blueprint, DemoReport, Plan, Profile, Result, abbreviate, verifier_name};
 use ark_std::rand::rngs::OsRng;
 use gadgets::merkle::Tree;
+use serde::{Deserialize, Serialize};
 use smart_contracts::abi::Pass;
 use smart_contracts::contracts::PASS;
 use smart_contracts::words::{number, proof_argument, word};
 
-use super::list;
+use super::issuer;
+use super::list::{self, NAME, Parameters};
 use crate::Credential;
 use crate::region::Regions;
 use crate::statement::{Public, TREE};
 use crate::wallet::Wallet;
 
+const REGIONS: &str = "EU";
+
+/// A service that is a contract.
+#[derive(Serialize, Deserialize)]
+struct AdultsOnly {
+    verifier: Address,
+    list: Address,
+}
+
+impl Blueprint for AdultsOnly {
+    const APPLICATION: &str = "pass";
+    const HOLDS_MONEY: bool = false;
+
+    fn plan(&self, plan: &mut Plan) -> Result<()> {
+        let regions = word(REGIONS.parse::<Regions>()?.number());
+        let arguments = (self.verifier, self.list, U256::from(18), regions);
+        plan.contract("pass", PASS, &arguments.abi_encode())?;
+        Ok(())
+    }
+}
+
+impl fmt::Display for AdultsOnly {
+    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+        out.write_str("a pass for adults")
+    }
+}
+
 pub(super) fn run(profile: &mut Profile) -> Result<DemoReport> {
     let ann = Wallet::random("2001-05-14".parse()?, "DE".parse()?, &mut OsRng);
     let ben = Wallet::random("1990-01-31".parse()?, "FR".parse()?, &mut OsRng);
-    list::issue(profile, &ann.enrolment())?;
-    list::issue(profile, &ben.enrolment())?;
-    let (bytes, root) = list::read(&profile.reader())?;
+    issuer::issue(profile, &ann.enrolment())?;
+    issuer::issue(profile, &ben.enrolment())?;
+    let roots = list::contract(&profile.reader())?;
+    let (bytes, root) = list::read(&profile.reader(), roots, None)?;
     let tree = Tree::from_bytes(TREE, &bytes).expect("the demo has written the list");
     let prover = profile.load_prover::<Credential>()?;
-    let (verifier, roots) = (profile.verifier(&prover)?, list::address(profile.chain())?);
-    let regions = "EU".parse::<Regions>()?.number();
-    let arguments = (verifier, roots, U256::from(18), word(regions));
+    let deployment = profile.deployment::<Parameters>(NAME)?;
+    let verifier = deployment.contract(&verifier_name::<Credential>()).address;
+    let (list, regions) = (roots.address, REGIONS.parse::<Regions>()?.number());
 
     let mut enter = |service| -> Result<_> {
-        let pass = profile.contract(service, PASS, &arguments)?;
-        let (chain, sender) = (profile.chain(), OPERATOR);
-        let scope = number(chain.view(sender, pass, &Pass::scopeCall {})?);
+        let deployment = profile.deployment_or(service, |_| Ok(AdultsOnly { verifier, list }))?;
+        let pass = deployment.contract("pass").address;
+        let (chain, sender) = (profile.latest()?, profile.sender()?);
+        let scope = number(chain.view(pass, &Pass::scopeCall {})?);
         let public = Public {
             root,
             pseudonym: ann.pseudonym(scope),
             scope,
-            born_until: number(chain.view(sender, pass, &Pass::bornUntilCall {})?),
+            born_until: number(chain.view(pass, &Pass::bornUntilCall {})?),
             regions,
-            context: number(chain.view(sender, pass, &Pass::contextOfCall { sender })?),
+            context: number(chain.view(pass, &Pass::contextOfCall { sender })?),
         };
         let timed = prover.prove(&public, &ann.private(&tree, root)?)?;
         let call = Pass::enterCall {
@@ -44,7 +78,7 @@ pub(super) fn run(profile: &mut Profile) -> Result<DemoReport> {
             root: word(root),
             pseudonym: word(public.pseudonym),
         };
-        let gas = profile.send(pass, &call)?;
+        let gas = profile.call(pass, &call)?.gas;
         Ok((abbreviate(public.pseudonym), timed.cost(gas)))
     };
     let ((at_shop, _), (at_forum, cost)) = (enter("shop")?, enter("forum")?);

@@ -1,174 +1,167 @@
-//! The issuer's list on the profile: its root is in the contract `Roots`, and its content in two
-//! files that are named after the root.
-//!
-//! A change writes the new files first, then the root, and then removes the old files. After a
-//! crash, the contract's root has its files.
+//! The issuer's list as holders and services see it: the contract `Roots` has its root, and a
+//! public file has its content.
+
+use std::fmt;
 
 use alloy_primitives::{Address, U256};
-use application::{Profile, ProfileReader, Error, OPERATOR, Report, Result, json};
+use alloy_sol_types::SolValue;
+use application::{
+    Blueprint, Contract, Error, ListSource, Plan, Profile, ProfileReader, Result, Snapshot, chain,
+};
 use ark_bn254::Fr;
+use serde::{Deserialize, Serialize};
 use smart_contracts::abi::Roots;
-use smart_contracts::evm::{CallError, Evm};
 use smart_contracts::contracts::ROOTS;
 use smart_contracts::words::{number, word};
 
 use crate::Credential;
-use crate::issuer::{Issuer, IssuerError};
+use crate::issuer::{Issuer, verified_list};
 use crate::protocol::long_name;
-use crate::wallet::Enrolment;
 
-/// Name of the contract, and of the folder with the files.
-const NAME: &str = "login-list";
-/// The extensions of the two files.
-const KINDS: [&str; 2] = ["list", "holders"];
+/// Name of the deployment.
+pub(super) const NAME: &str = "login";
+/// Name of the list's contract in the deployment.
+const CONTRACT: &str = "list";
+/// The folder with the issuer's files.
+pub(super) const FOLDER: &str = "login-list";
+/// The start of an exported list. The bytes of the tree follow.
+pub(super) const HEADER: &str = "keyproof-login-list-1\n";
 /// Seconds for which a replaced root stays valid.
 const GRACE: u64 = 600;
+/// Seconds by which the time of a running chain may differ from a service's clock.
+const CLOCK_TOLERANCE: u64 = 60;
 
-/// Returns the address of the contract. The first call deploys it.
-pub(super) fn deploy(profile: &mut Profile) -> Result<Address> {
-    // Services and wallets need the key.
-    let prover = profile.load_prover::<Credential>()?;
-    profile.verifier(&prover)?;
-    let empty = word(Issuer::default().list().root());
-    profile.contract(NAME, ROOTS, &(OPERATOR, empty, U256::from(GRACE)))
+/// The public parameters of a deployment.
+#[derive(Serialize, Deserialize)]
+pub(super) struct Parameters {
+    issuer: Address,
 }
 
-pub(super) fn issue(profile: &mut Profile, enrolment: &Enrolment) -> Result<Report> {
-    deploy(profile)?;
-    change(profile, "issued", |issuer| {
-        issuer.issue(enrolment).map(|()| enrolment.holder())
-    })
-}
-
-pub(super) fn revoke(profile: &mut Profile, digits: &str) -> Result<Report> {
-    change(profile, "revoked", |issuer| issuer.revoke(digits))
-}
-
-/// Changes the list with `edit`, which returns the holder's id, and publishes the result.
-fn change(
-    profile: &mut Profile,
-    action: &'static str,
-    edit: impl FnOnce(&mut Issuer) -> std::result::Result<Fr, IssuerError>,
-) -> Result<Report> {
-    let (contract, root) = (address(profile.chain())?, root(profile.chain())?);
-    let mut issuer = Issuer::default();
-    if root != issuer.list().root() {
-        let [list, holders] = names(root).map(|name| profile.reader().file(NAME, &name));
-        issuer = Issuer::from_bytes(&list?, &holders?, root).ok_or_else(|| {
-            Error::new(format_args!(
-                "the files in the folder {NAME} are damaged: restore the whole directory from a backup, and repeat all later revocations"
-            ))
-        })?;
+impl Parameters {
+    pub(super) fn of_sender(profile: &mut Profile) -> Result<Self> {
+        Ok(Self {
+            issuer: profile.sender()?,
+        })
     }
-    let holder = edit(&mut issuer)?;
-    let root = issuer.list().root();
-    for (name, bytes) in names(root).iter().zip(issuer.to_bytes()) {
-        profile.write_file(NAME, name, &bytes)?;
+}
+
+impl Blueprint for Parameters {
+    const APPLICATION: &str = NAME;
+    const HOLDS_MONEY: bool = false;
+
+    fn plan(&self, plan: &mut Plan) -> Result<()> {
+        // Services that are contracts, such as `Pass`, call this verifier.
+        plan.verifier::<Credential>()?;
+        let empty = word(Issuer::default().list().root());
+        let arguments = (self.issuer, empty, U256::from(GRACE));
+        plan.contract(CONTRACT, ROOTS, &arguments.abi_encode())?;
+        Ok(())
     }
-    let call = Roots::setRootCall { root_: word(root) };
-    let gas = profile.send(contract, &call)?;
-    let is_old = |name: &str| {
-        let is_own = name
-            .split('.')
-            .nth(1)
-            .is_some_and(|kind| KINDS.contains(&kind));
-        is_own && names(root).iter().all(|current| current != name)
-    };
-    profile.remove_files(NAME, is_old)?;
-    let (holder, holders) = (long_name(holder), issuer.holders());
-    Ok(Report::from_parts(
-        format!(
-            "The credential of holder {holder} is {action}.\nCredentials on the list: {holders}"
-        ),
-        &json!({ "action": action, "holder": holder, "holders": holders, "gas": gas }),
+}
+
+impl fmt::Display for Parameters {
+    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(out, "a list of credentials with the issuer {}", self.issuer)
+    }
+}
+
+/// Returns the list's contract.
+pub(super) fn contract(profile: &ProfileReader) -> Result<Contract> {
+    Ok(profile.deployment::<Parameters>(NAME)?.contract(CONTRACT))
+}
+
+/// Returns the current root.
+pub(super) fn root(chain: &Snapshot, list: Contract) -> Result<Fr> {
+    Ok(number(chain.view(list.address, &Roots::rootCall {})?))
+}
+
+/// Returns the current list as bytes, and its root from the chain. Without a `source`, the profile
+/// must be the issuer's.
+pub(super) fn read(
+    profile: &ProfileReader,
+    list: Contract,
+    source: Option<&ListSource>,
+) -> Result<(Vec<u8>, Fr)> {
+    let mut current = root(&profile.latest()?, list)?;
+    loop {
+        let bytes = match source {
+            Some(source) => import(source, current),
+            None => read_own(profile, current),
+        };
+        // The issuer may have replaced the list in the meantime.
+        let earlier = current;
+        if bytes.is_err() {
+            current = root(&profile.latest()?, list)?;
+        }
+        if current == earlier {
+            return Ok((bytes?, current));
+        }
+    }
+}
+
+/// Reads an exported list, and checks all of it. Otherwise its server could damage the paths of
+/// some holders, and watch whether the login fails.
+fn import(source: &ListSource, root: Fr) -> Result<Vec<u8>> {
+    let bytes = source.read()?;
+    let tree = bytes.strip_prefix(HEADER.as_bytes());
+    let tree = tree.and_then(|tree| verified_list(tree, root));
+    Ok(tree.ok_or_else(|| source.mismatch())?.to_bytes())
+}
+
+fn read_own(profile: &ProfileReader, root: Fr) -> Result<Vec<u8>> {
+    let empty = Issuer::default();
+    if root == empty.list().root() {
+        return Ok(empty.list().to_bytes());
+    }
+    profile.file(FOLDER, &file_names(root)[0]).map_err(|_| Error::new(
+        "this directory does not have the current list: pass the issuer's file from `zk-prove login export` with --list FILE_OR_URL",
     ))
 }
 
-/// Returns the current list as bytes, and its root from the chain.
-pub(super) fn read(profile: &ProfileReader) -> Result<(Vec<u8>, Fr)> {
-    let mut current = root(&profile.chain()?)?;
-    loop {
-        let list = profile.file(NAME, &names(current)[0]);
-        // The issuer may have replaced the list in the meantime.
-        let earlier = current;
-        if list.is_err() {
-            current = root(&profile.chain()?)?;
-        }
-        if current == earlier {
-            return Ok((list?, current));
-        }
+/// Returns whether a service whose clock shows `now` accepts a root. A replaced root does not
+/// expire on a chain that stands still, so only the current root counts if the chain shows another
+/// time.
+pub(super) fn is_valid_root(
+    chain: &Snapshot,
+    list: Contract,
+    candidate: Fr,
+    now: u64,
+) -> Result<bool> {
+    if chain.block().timestamp.abs_diff(now) > CLOCK_TOLERANCE {
+        return Ok(candidate == root(chain, list)?);
     }
-}
-
-/// Returns whether the contract accepts a root at the time of the chain's next block.
-pub(super) fn is_valid_root(chain: &Evm, root: Fr) -> Result<bool> {
-    let call = Roots::requireValidCall {
-        candidate: word(root),
-    };
-    match chain.view(OPERATOR, address(chain)?, &call) {
-        Err(CallError::Reverted { .. }) => Ok(false),
+    let candidate = word(candidate);
+    match chain.view(list.address, &Roots::requireValidCall { candidate }) {
+        Err(chain::Error::Reverted { .. }) => Ok(false),
         outcome => Ok(outcome.map(|_| true)?),
     }
 }
 
-/// Like [`is_valid_root`], for a service whose clock shows `now`. A chain that is ahead of the
-/// clock stands still, so a replaced root would not expire. Then only the current root counts.
-pub(super) fn is_valid_root_at(chain: &Evm, candidate: Fr, now: u64) -> Result<bool> {
-    if application::is_ahead(chain, now) {
-        Ok(candidate == root(chain)?)
-    } else {
-        is_valid_root(chain, candidate)
-    }
-}
-
-/// Returns the address of the contract.
-pub(super) fn address(chain: &Evm) -> Result<Address> {
-    let missing =
-        "there is no list of credentials: run `zk-prove login issue` first, with the same --dir";
-    chain.named(NAME).ok_or_else(|| Error::new(missing))
-}
-
-/// Returns the current root.
-pub(super) fn root(chain: &Evm) -> Result<Fr> {
-    Ok(number(chain.view(
-        OPERATOR,
-        address(chain)?,
-        &Roots::rootCall {},
-    )?))
-}
-
-/// Returns the names of the files with the list and with the holders' ids.
-fn names(root: Fr) -> [String; 2] {
-    KINDS.map(|kind| format!("{}.{kind}", long_name(root)))
+/// Returns the names of the issuer's files with the list and with the holders' ids.
+pub(super) fn file_names(root: Fr) -> [String; 2] {
+    ["list", "holders"].map(|kind| format!("{}.{kind}", long_name(root)))
 }
 
 #[cfg(test)]
 mod tests {
-    use smart_contracts::evm::Block;
+    use smart_contracts::evm::{Block, Evm};
 
     use super::*;
 
     #[test]
-    fn replaced_root_is_refused_while_the_chain_is_ahead_of_the_clock() {
-        let (timestamp, [old, new]) = (1_800_000_000, [1, 2].map(Fr::from));
-        let mut chain = Evm::new(
-            1,
-            Block {
-                number: 1,
-                timestamp,
-            },
-        );
-        let arguments = (OPERATOR, word(old), U256::from(GRACE));
-        let contract = testkit::contract::create(&mut chain, ROOTS, &arguments);
-        chain.set_name(NAME, contract);
+    fn replaced_root_is_refused_while_the_chain_stands_still() {
+        let (number, timestamp, [old, new]) = (1, 1_800_000_000, [1, 2].map(Fr::from));
+        let mut evm = Evm::new(1, Block { number, timestamp });
+        let issuer = Address::repeat_byte(1);
+        let arguments = (issuer, word(old), U256::from(GRACE));
+        let list = testkit::contract::create(&mut evm, ROOTS, &arguments);
         let replace = Roots::setRootCall { root_: word(new) };
-        chain
-            .call(OPERATOR, contract, U256::ZERO, &replace)
-            .unwrap();
-        let valid = |now| [old, new].map(|root| is_valid_root_at(&chain, root, now).unwrap());
-        assert_eq!(
-            [valid(timestamp), valid(timestamp - 3_600)],
-            [[true, true], [false, true]]
-        );
+        evm.call(issuer, list, U256::ZERO, &replace).unwrap();
+        let chain = Snapshot::from(&evm);
+        let valid =
+            |now| [old, new].map(|root| is_valid_root(&chain, list.into(), root, now).unwrap());
+        assert_eq!(valid(timestamp), [true, true]);
+        assert_eq!(valid(timestamp - 3_600), [false, true]);
+        assert_eq!(valid(timestamp + 3_600), [false, true]);
     }
 }

@@ -1,6 +1,7 @@
 //! The command `zk-prove login`.
 
 mod demo;
+mod issuer;
 mod list;
 mod service_site;
 mod wallet_site;
@@ -8,14 +9,15 @@ mod wallet_site;
 use std::path::{Path, PathBuf};
 
 use application::{
-    Application, DemoReport, Profile, ProfileArgs, Error, Report, Result, SMALL_ANONYMITY_SET,
-    Unechoed, json, read_secret, write_secret,
+    Application, AttachArgs, DemoReport, DeployArgs, Error, ListSource, Profile, ProfileArgs,
+    Report, Result, SMALL_ANONYMITY_SET, Unechoed, json, read_secret, write_secret,
 };
 use ark_std::rand::rngs::OsRng;
 use clap::{ArgMatches, Args, CommandFactory, FromArgMatches, Parser};
 use storage::{Engine, Reader};
 use web::ListenArgs;
 
+use self::list::{NAME, Parameters};
 use crate::Credential;
 use crate::day::Day;
 use crate::protocol::{AGES, Address, Policy, Request, long_name, short_name};
@@ -30,12 +32,32 @@ Examples:
 
 Other users of this machine can see arguments. To hide date and region, pass them in ZK_PROVE_BORN and ZK_PROVE_REGION.";
 
+const NODE_EXAMPLES: &str = "\
+Examples, with the node's URL in ETH_RPC_URL:
+  zk-prove login deploy --dir olga --account olga --broadcast
+  zk-prove login export --dir olga --out credentials.list
+  zk-prove login attach login-deployment --dir ann";
+
 /// Prove your age and region to a web site, under a pseudonym
 #[derive(Debug, Parser)]
 #[command(name = "login", after_help = EXAMPLES)]
 enum Command {
-    /// Create a development key, and deploy the contract. The first use does this too
-    Deploy(ProfileArgs),
+    /// As the issuer: deploy the contracts. The built-in chain does this at the first use
+    #[command(after_help = NODE_EXAMPLES)]
+    Deploy {
+        #[command(flatten)]
+        options: DeployArgs,
+        #[command(flatten)]
+        place: ProfileArgs,
+    },
+    /// Check the issuer's public folder against the chain, and use its contracts
+    #[command(after_help = NODE_EXAMPLES)]
+    Attach {
+        #[command(flatten)]
+        options: AttachArgs,
+        #[command(flatten)]
+        place: ProfileArgs,
+    },
     /// Create a wallet, and an enrolment file for the issuer. The issuer then never sees your
     /// secret
     #[command(
@@ -73,6 +95,15 @@ enum Command {
         /// The id that `issue` printed, or at least its first 8 digits
         #[arg(long, value_name = "ID")]
         holder: String,
+    },
+    /// As the issuer: write the current list into a public file, which the holders need
+    #[command(after_help = NODE_EXAMPLES)]
+    Export {
+        /// File to write; an earlier export is replaced
+        #[arg(long, value_name = "FILE", default_value = "credentials.list")]
+        out: PathBuf,
+        #[command(flatten)]
+        place: ProfileArgs,
     },
     /// As a service: run a web site with a login page, and with /check for a reverse proxy. Default
     /// port: 8001
@@ -118,6 +149,10 @@ enum Command {
         /// more about you
         #[arg(long)]
         accept_new_conditions: bool,
+        /// The issuer's list from `export`, which is compared with the root on the chain. Not
+        /// needed in the issuer's --dir
+        #[arg(long, value_name = "FILE_OR_URL")]
+        list: Option<ListSource>,
         #[command(flatten)]
         listen: ListenArgs,
     },
@@ -149,8 +184,12 @@ impl Application for App {
 
     fn run(&self, arguments: &ArgMatches) -> Result<Report> {
         match Command::from_arg_matches(arguments)? {
-            Command::Deploy(place) => {
-                place.run(|profile| list::deploy(profile).map(Report::deployed))
+            Command::Deploy { options, place } => place.run(|profile| {
+                let parameters = Parameters::of_sender(profile)?;
+                profile.deploy(NAME, &parameters, &options)
+            }),
+            Command::Attach { options, place } => {
+                place.run(|profile| profile.attach::<Parameters>(&options))
             }
             Command::Enrol {
                 wallet,
@@ -167,9 +206,12 @@ impl Application for App {
                     (Some(path), _) => attributes.check(read_secret(&path)?, &path)?,
                     (None, path) => attributes.open_wallet(&path.unwrap_or_default())?,
                 };
-                place.run(|profile| list::issue(profile, &enrolment))
+                place.run(|profile| issuer::issue(profile, &enrolment))
             }
-            Command::Revoke { place, holder } => place.run(|profile| list::revoke(profile, &holder)),
+            Command::Revoke { place, holder } => {
+                place.run(|profile| issuer::revoke(profile, &holder))
+            }
+            Command::Export { out, place } => place.run(|profile| issuer::export(profile, &out)),
             Command::Serve {
                 place,
                 min_age,
@@ -186,15 +228,22 @@ impl Application for App {
                 service,
                 wallet,
                 accept_new_conditions,
+                list,
                 listen,
             } => {
                 let (Some(request), Some(service), Some(wallet)) = (request, service, wallet)
                 else {
-                    return wallet_site::serve(place.reader()?, &listen);
+                    return wallet_site::serve(place.reader()?, list, &listen);
                 };
                 let wallet = read_secret(&wallet)?;
                 place.run(|profile| {
-                    answer(profile, &wallet, (&service, &request), accept_new_conditions)
+                    answer(
+                        profile,
+                        &wallet,
+                        (&service, &request),
+                        list.as_ref(),
+                        accept_new_conditions,
+                    )
                 })
             }
         }
@@ -216,7 +265,7 @@ impl Attributes {
             let wallet = Wallet::random(self.born, self.region, &mut OsRng);
             write_secret(path, &wallet.to_text())?;
             command_line::print_to_stderr(format_args!(
-                "Created {}. Choose this file only on the issuer's wallet page (by default http://wallet.localhost:8002), and check its address each time: a service can lead you to a copy that steals the wallet.",
+                "Created {}. Choose this file only on a wallet page that you trust (by default http://wallet.localhost:8002), and check its address each time: a service can lead you to a copy that steals the wallet.",
                 path.display()
             ));
         }
@@ -251,6 +300,7 @@ fn answer(
     profile: &Profile,
     wallet: &Wallet,
     (service, request): (&Address, &Request),
+    source: Option<&ListSource>,
     accept_new_conditions: bool,
 ) -> Result<Report> {
     let (store, history) = (
@@ -266,7 +316,8 @@ fn answer(
     }
     // Check the history first. Otherwise the time of a refusal would show whether the holder meets
     // the new conditions.
-    let (list, root) = list::read(&profile.reader())?;
+    let reader = profile.reader();
+    let (list, root) = list::read(&reader, list::contract(&reader)?, source)?;
     let prepared = wallet.prepare(service, request, (&list, root), application::now())?;
     let (pseudonym, policy) = (prepared.public.pseudonym, request.policy.to_string());
     store.put(history.key().as_bytes(), disclosure.entry.as_bytes())?;

@@ -11,7 +11,7 @@
 //! Browsers send fragments to no server, so requests and answers appear in no log.
 
 use alloy_primitives::hex;
-use application::{ProfileReader, Error, Report, Result, now};
+use application::{Contract, Error, ProfileReader, Report, Result, now};
 use ark_bn254::Fr;
 use ark_std::rand::Rng;
 use ark_std::rand::rngs::OsRng;
@@ -37,6 +37,7 @@ const SESSION: &str = "session";
 struct ServiceSite {
     service: Service,
     profile: ProfileReader,
+    list: Contract,
     wallet: Address,
 }
 
@@ -47,7 +48,7 @@ pub(super) fn serve(
     wallet: Address,
     listen: &ListenArgs,
 ) -> Result<Report> {
-    list::address(&profile.chain()?)?;
+    let list = list::contract(&profile)?;
     let verifier = profile.verifier::<Credential>()?;
     let server = listen.bind("service", 8001)?;
     let address = server.url.parse::<Address>();
@@ -68,6 +69,7 @@ pub(super) fn serve(
     let site = ServiceSite {
         service: Service::new(address, policy, verifier, OsRng.r#gen()),
         profile,
+        list,
         wallet,
     };
     match server.serve(move |request| site.handle(request))? {}
@@ -133,9 +135,8 @@ impl ServiceSite {
         let answer: Answer = text.replace('+', " ").replace("%0D%0A", " ").parse()?;
         let session: Token = OsRng.r#gen();
         let is_valid_root = |root| {
-            let valid = self
-                .profile
-                .with_chain(|chain| list::is_valid_root_at(chain, root, now()));
+            let chain = self.profile.latest();
+            let valid = chain.and_then(|chain| list::is_valid_root(&chain, self.list, root, now()));
             valid.unwrap_or_else(|error| {
                 print_to_stderr(format_args!(
                     "A login was refused, because the chain cannot be read: {error}"

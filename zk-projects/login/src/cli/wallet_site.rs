@@ -3,7 +3,7 @@
 
 use std::sync::{Mutex, PoisonError};
 
-use application::{ProfileReader, Error, Report, Result};
+use application::{Contract, Error, ListSource, ProfileReader, Report, Result};
 use askama::Template;
 use command_line::print_to_stderr;
 use gadgets::encoding::number_bytes;
@@ -25,9 +25,21 @@ struct WalletPage {
 }
 
 /// Serves the site until the process ends.
-pub(super) fn serve(profile: ProfileReader, listen: &ListenArgs) -> Result<Report> {
-    list::address(&profile.chain()?)?;
+pub(super) fn serve(
+    profile: ProfileReader,
+    source: Option<ListSource>,
+    listen: &ListenArgs,
+) -> Result<Report> {
+    let contract = list::contract(&profile)?;
     let (key, digest) = profile.zkey::<Credential>()?;
+    let list = CurrentList {
+        profile,
+        contract,
+        source,
+        cache: Mutex::default(),
+    };
+    // Report a missing or wrong --list now, and not at the first login.
+    list.load()?;
     // The name of the key's file contains its digest, so browsers may keep it for ever.
     let key = with_header(
         CACHE_CONTROL,
@@ -44,14 +56,13 @@ pub(super) fn serve(profile: ProfileReader, listen: &ListenArgs) -> Result<Repor
         "The wallet is at {address} (listening on {}). Begin the login at a service. Ctrl-C stops the wallet.",
         server.address
     ));
-    let cache = Mutex::default();
     let handle = move |request: &Request| {
         let origin = Origin(address.as_str());
         match request.uri().path() {
             _ if !origin.admits(request) => origin.refusal(request),
             "/" => respond(HTML, page.clone()),
             "/wallet.js" => respond(JAVASCRIPT, include_str!("wallet.js")),
-            "/list" => current_list(&profile, &cache),
+            "/list" => list.response(),
             path if path == key_path => key.clone(),
             path => web::shared_file(path),
         }
@@ -59,26 +70,33 @@ pub(super) fn serve(profile: ProfileReader, listen: &ListenArgs) -> Result<Repor
     match server.serve(handle)? {}
 }
 
-/// Returns the root from the chain, followed by the whole list. A request for one path would show
-/// the server who logs in. All responses for the same root share the memory in `cache`.
-fn current_list(profile: &ProfileReader, cache: &Mutex<Response>) -> Response {
-    let mut cached = cache.lock().unwrap_or_else(PoisonError::into_inner);
-    let mut refresh = || -> Result<()> {
-        if !cached
-            .body()
-            .starts_with(&number_bytes(profile.with_chain(list::root)?))
-        {
-            let (list, root) = list::read(profile)?;
+/// The root from the chain, followed by the whole list. A request for one path would show the
+/// server who logs in.
+struct CurrentList {
+    profile: ProfileReader,
+    contract: Contract,
+    source: Option<ListSource>,
+    /// All responses for the same root share this memory.
+    cache: Mutex<Response>,
+}
+
+impl CurrentList {
+    /// Reads the list again if the root has changed.
+    fn load(&self) -> Result<Response> {
+        let root = list::root(&self.profile.latest()?, self.contract)?;
+        let mut cached = self.cache.lock().unwrap_or_else(PoisonError::into_inner);
+        if !cached.body().starts_with(&number_bytes(root)) {
+            let (list, root) = list::read(&self.profile, self.contract, self.source.as_ref())?;
             *cached = respond(BINARY, [&number_bytes(root)[..], &list].concat());
         }
-        Ok(())
-    };
-    match refresh() {
-        Ok(()) => cached.clone(),
-        Err(error) => {
+        Ok(cached.clone())
+    }
+
+    fn response(&self) -> Response {
+        self.load().unwrap_or_else(|error| {
             print_to_stderr(error);
-            let response = respond(TEXT, "the issuer's list cannot be read");
+            let response = respond(TEXT, "the issuer's current list cannot be read");
             with_status(StatusCode::SERVICE_UNAVAILABLE, response)
-        }
+        })
     }
 }

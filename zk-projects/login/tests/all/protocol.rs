@@ -160,13 +160,20 @@ fn issuer_lists_a_holder_once_until_the_revocation() {
     );
     assert_eq!(issuer.revoke(&long_name(holder)[..8]), Ok(holder));
     let ([list, holders], root) = (issuer.to_bytes(), issuer.list().root());
-    let issuer = Issuer::from_bytes(&list, &holders, root).unwrap();
+    let mut issuer = Issuer::from_bytes(&list, &holders, root).unwrap();
     assert_eq!(
         ann.private(issuer.list(), root).err(),
         Some(Refusal::NotListed)
     );
     assert!(ben.private(issuer.list(), root).is_ok());
     assert!(Issuer::from_bytes(&list, &holders[32..], root).is_none());
+
+    // A second credential of the same holder can be revoked too, and twice.
+    issuer.issue(&ann.enrolment()).unwrap();
+    for _ in 0..2 {
+        assert_eq!(issuer.revoke(&long_name(holder)), Ok(holder));
+        assert_eq!(issuer.list().root(), root);
+    }
 }
 
 #[test]

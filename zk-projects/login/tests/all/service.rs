@@ -9,8 +9,8 @@ use login::service::{LoginError, SESSION_LIFETIME, Service, Token};
 use login::statement::Public;
 use login::wallet::Wallet;
 use smart_contracts::abi::{Pass, Roots};
-use smart_contracts::evm::{Block, Evm, assert_reverts};
 use smart_contracts::contracts::{PASS, ROOTS};
+use smart_contracts::evm::{Block, Evm, assert_reverts};
 use smart_contracts::words::{number, word};
 use testkit::contract::{ALICE, BOB, ContractFixture, NOW_S, assert_gas, create, is_rejected};
 

@@ -12,8 +12,8 @@ use smart_contracts::abi::Membership::{
     AlreadySignalled, Signalled, UnknownRoot, setRootCall, signalCall,
 };
 use smart_contracts::abi::Verifier::InputNotInField;
-use smart_contracts::evm::{CallError, Evm, assert_reverts};
 use smart_contracts::contracts;
+use smart_contracts::evm::{CallError, Evm, assert_reverts};
 use smart_contracts::words::word;
 use storage::MemoryEngine;
 use testkit::contract::{ALICE, BOB, CHAIN_ID, ContractFixture, create, is_rejected};

@@ -262,7 +262,8 @@ pub fn calldata_as(abi: Abi, proof: &Proof, inputs: &[Fr]) -> Vec<u8> {
 }
 
 /// Returns the signature of the function that verifies a proof with `inputs` public inputs.
-fn signature(abi: Abi, inputs: usize) -> String {
+#[must_use]
+pub fn signature(abi: Abi, inputs: usize) -> String {
     let snarkjs = "verifyProof(uint256[2],uint256[2][2],uint256[2]";
     match (abi, inputs) {
         (Abi::Snarkjs, 0) => format!("{snarkjs})"),

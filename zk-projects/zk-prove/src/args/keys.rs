@@ -2,6 +2,8 @@
 
 use std::path::PathBuf;
 
+use alloy_primitives::Address;
+use application::{NodeArgs, ProfileArgs, parse_address};
 use clap::Args;
 
 use crate::source;
@@ -14,6 +16,13 @@ pub(crate) const EXAMPLES: &str = "Examples:
   zk-prove export calldata
 
 For your own circuit, write its file in place of `mixer`.";
+
+pub(crate) const CONTRACT_EXAMPLES: &str = "Examples, after `setup` and `prove`:
+  zk-prove verify --keys keys
+  zk-prove deploy --keys keys --rpc-url $url --account me --broadcast
+  zk-prove verify --keys keys --rpc-url $url --contract $address
+
+Without a node, `deploy` and `verify --contract` use the built-in chain.";
 
 pub(crate) const GROTH16_EXAMPLES: &str = "Examples:
   zk-prove groth16 witness my_js/my.wasm input.json my.wtns
@@ -61,6 +70,29 @@ pub(crate) struct Verify {
     pub(crate) keys: PathBuf,
     #[command(flatten)]
     pub(crate) files: ProofFiles,
+    /// Verifier contract from `deploy` that must accept the proof too. The call costs nothing
+    #[arg(long, value_name = "ADDRESS", value_parser = parse_address)]
+    pub(crate) contract: Option<Address>,
+    /// The --dir of `deploy`, if you chose one
+    #[arg(long, value_name = "DIR")]
+    pub(crate) dir: Option<PathBuf>,
+    #[command(flatten)]
+    pub(crate) node: NodeArgs,
+}
+
+#[derive(Debug, Args)]
+pub(crate) struct Deploy {
+    /// Directory that `setup` wrote
+    #[arg(long, value_name = "DIR", default_value = "keys")]
+    pub(crate) keys: PathBuf,
+    /// Send the transaction to the node. Default: only show its cost
+    #[arg(long)]
+    pub(crate) broadcast: bool,
+    /// Accept a development key, whose creator can forge proofs. Not needed on chain 31337
+    #[arg(long)]
+    pub(crate) allow_insecure_keys: bool,
+    #[command(flatten)]
+    pub(crate) place: ProfileArgs,
 }
 
 #[derive(Debug, Args)]

@@ -3,6 +3,7 @@
 use std::path::Path;
 use std::time::Instant;
 
+use alloy_primitives::Address;
 use application::{checked_keys, milliseconds};
 use ark_bn254::Fr;
 use ark_std::rand::rngs::OsRng;
@@ -14,7 +15,7 @@ use proof::setup;
 use proof::verify::{Proof, Verifier};
 use serde_json::json;
 
-use super::Outcome;
+use super::{Outcome, contract};
 use crate::args::keys::{ProofFiles, Prove, Setup, Verify};
 use crate::error::CliError;
 use crate::formats::{self, read_proof, read_public};
@@ -119,11 +120,23 @@ pub(super) fn save_proof(
 }
 
 pub(super) fn verify(arguments: &Verify, output: Output) -> Result<Outcome, CliError> {
+    if arguments.contract.is_none() && arguments.node.is_explicit() {
+        return Err(CliError::Misuse(
+            "to verify on a node, pass --contract ADDRESS",
+        ));
+    }
     let source = arguments.circuit.as_deref().map(Source::open).transpose()?;
     let circuit = source.map(Source::circuit).transpose()?;
     let (verifier, manifest) =
         KeyDirectory::new(&arguments.keys).load_verifier(circuit.as_ref())?;
-    print_verdict(&verifier, &arguments.files, manifest.origin, output)
+    let files = &arguments.files;
+    let Some(address) = arguments.contract else {
+        return print_verdict(&verifier, files, manifest.origin, output);
+    };
+    let (public, proof) = (read_public(&files.public)?, read_proof(&files.proof)?);
+    let chain = arguments.node.snapshot(arguments.dir.as_deref())?;
+    let refusal = contract::refusal(&chain, address, &verifier, &public, &proof)?;
+    print_result(refusal, Some(address), files, manifest.origin, output)
 }
 
 /// Verifies a proof, and prints the result.
@@ -134,12 +147,40 @@ pub(super) fn print_verdict(
     output: Output,
 ) -> Result<Outcome, CliError> {
     let result = verifier.verify(&read_public(&files.public)?, &read_proof(&files.proof)?);
+    let refusal = result.err().map(|reason| reason.to_string());
+    print_result(refusal, None, files, origin, output)
+}
+
+fn print_result(
+    refusal: Option<String>,
+    contract: Option<Address>,
+    files: &ProofFiles,
+    origin: Origin,
+    output: Output,
+) -> Result<Outcome, CliError> {
     let (proof, warning) = (files.proof.to_string_lossy(), warning(origin));
-    let mut json = json!({ "accepted": result.is_ok(), "key": origin, "proof": proof });
-    let Err(reason) = result else {
-        return output.report(&format!("{proof}: accepted\n{warning}"), &json);
+    let mut json = json!({ "accepted": refusal.is_none(), "key": origin, "proof": proof });
+    let mut by = String::new();
+    if let Some(contract) = contract {
+        by = format!(" by the contract {contract}");
+        json["contract"] = json!(contract);
+    }
+    let Some(reason) = refusal else {
+        return output.report(
+            &format!(
+                "{proof}: accepted{by}
+{warning}"
+            ),
+            &json,
+        );
     };
-    json["reason"] = reason.to_string().into();
-    output.report(&format!("{proof}: REFUSED: {reason}\n{warning}"), &json)?;
+    json["reason"] = json!(reason);
+    output.report(
+        &format!(
+            "{proof}: REFUSED{by}: {reason}
+{warning}"
+        ),
+        &json,
+    )?;
     Ok(Outcome::Rejected)
 }

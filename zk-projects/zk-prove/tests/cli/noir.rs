@@ -63,6 +63,18 @@ mod with_noir {
     }
 
     #[test]
+    fn deployed_verifier_accepts_a_noir_proof() {
+        for name in ["age", "letters"] {
+            let prove = format!(
+                r#"install -m 600 "$SOURCES"/zk-projects/lib/frontends/noir/samples/{name}.* .
+                zk-prove setup {name}.json
+                zk-prove prove {name}.json --input {name}.toml"#
+            );
+            verifier::deploy_and_verify(&prove, "");
+        }
+    }
+
+    #[test]
     fn program_with_an_oracle_needs_a_witness_file() {
         let place = with_samples(&["oracle"]);
         let at = place.path();

@@ -1,0 +1,222 @@
+//! The command `zk-prove merkle`: members of a group send messages without showing which member
+//! sent them.
+
+mod group;
+mod list;
+
+use std::path::{Path, PathBuf};
+
+use application::{
+    Application, AttachArgs, DemoReport, DeployArgs, Error, ListSource, Profile, Report, Result,
+    StoreArgs, abbreviate, notice, read_secret,
+};
+use ark_bn254::Fr;
+use ark_std::rand::rngs::OsRng;
+use clap::builder::NonEmptyStringValueParser;
+use clap::{ArgMatches, CommandFactory, FromArgMatches, Parser};
+use relayer::RouteArgs;
+
+pub use self::group::Parameters;
+use self::group::{GroupContract, NAME, Sent};
+use crate::Identity;
+
+const EXAMPLES: &str = "\
+Examples:
+  zk-prove merkle new-identity --secret ann.secret >> leaves.txt
+  zk-prove merkle add --leaves leaves.txt
+  ZK_PROVE_MESSAGE=yes zk-prove merkle signal --secret ann.secret --scope budget
+  zk-prove merkle messages --scope budget
+
+Other users of this machine can see arguments, but not environment variables. They also see when you run a command.";
+
+const NODE_EXAMPLES: &str = "\
+Examples, with the node's URL in ETH_RPC_URL:
+  zk-prove merkle deploy --dir olga --account olga --broadcast
+  zk-prove merkle export --dir olga --out members.txt
+  zk-prove merkle attach merkle-deployment --dir ann";
+
+/// Send a message as one of the members of a group
+#[derive(Debug, Parser)]
+#[command(name = "merkle", after_help = EXAMPLES)]
+enum Command {
+    /// As the administrator: deploy the contracts. The built-in chain does this at the first use
+    #[command(after_help = NODE_EXAMPLES)]
+    Deploy {
+        #[command(flatten)]
+        options: DeployArgs,
+        #[command(flatten)]
+        place: StoreArgs,
+    },
+    /// Check the administrator's public folder against the chain, and use its contracts
+    #[command(after_help = NODE_EXAMPLES)]
+    Attach {
+        #[command(flatten)]
+        options: AttachArgs,
+        #[command(flatten)]
+        place: StoreArgs,
+    },
+    /// Create an identity: save its secret in a new file, and print its leaf for the group
+    #[command(alias = "member")]
+    NewIdentity {
+        /// File to create for the secret; only you can read it
+        #[arg(long, value_name = "FILE")]
+        secret: PathBuf,
+    },
+    /// Add leaves to the group, and publish the new root in the contract. Leaves that the group
+    /// contains already are skipped
+    #[command(alias = "build")]
+    Add {
+        #[command(flatten)]
+        place: StoreArgs,
+        /// File with one number on each line
+        #[arg(long, value_name = "FILE")]
+        leaves: PathBuf,
+        /// Add the numbers as public values, not as leaves printed by `new-identity`
+        #[arg(long)]
+        values: bool,
+        /// The last list from `export`, to restore a lost store
+        #[arg(long, value_name = "FILE_OR_URL")]
+        list: Option<ListSource>,
+    },
+    /// As the administrator: write the current list into a public file, which the members need
+    #[command(after_help = NODE_EXAMPLES)]
+    Export {
+        /// File to write; an earlier export is replaced
+        #[arg(long, value_name = "FILE", default_value = "members.txt")]
+        out: PathBuf,
+        #[command(flatten)]
+        place: StoreArgs,
+    },
+    /// Prove membership, and send a message to the contract as a member of the group
+    #[command(alias = "prove")]
+    Signal {
+        #[command(flatten)]
+        place: StoreArgs,
+        /// File with the member's secret
+        #[arg(long, value_name = "FILE", required_unless_present = "value")]
+        secret: Option<PathBuf>,
+        /// Prove that this public value is in the tree, instead of proving membership. Only the
+        /// position of the value is hidden
+        #[arg(long, value_name = "NUMBER", value_parser = proof::field_text::parse::<Fr>, conflicts_with = "secret")]
+        value: Option<Fr>,
+        /// Subject of the message. A member can send only one message on each subject
+        #[arg(long, alias = "topic", required_unless_present = "value", value_parser = NonEmptyStringValueParser::new())]
+        scope: Option<String>,
+        /// The message. The proof is valid only for this message
+        #[arg(long, required_unless_present = "value", value_parser = NonEmptyStringValueParser::new())]
+        message: Option<String>,
+        /// The administrator's list from `export`. It is compared with the root on the chain, and
+        /// stored; pass it again when the group has changed
+        #[arg(long, value_name = "FILE_OR_URL")]
+        list: Option<ListSource>,
+        #[command(flatten)]
+        route: RouteArgs,
+    },
+    /// Print the messages that members have sent on a subject
+    Messages {
+        /// Subject of the messages
+        #[arg(long, alias = "topic")]
+        scope: String,
+        #[command(flatten)]
+        place: StoreArgs,
+    },
+}
+
+/// The command `zk-prove merkle`.
+#[derive(Debug, Clone, Copy)]
+pub struct App;
+
+impl Application for App {
+    fn command(&self) -> clap::Command {
+        Command::command()
+    }
+
+    fn run(&self, arguments: &ArgMatches) -> Result<Report> {
+        match Command::from_arg_matches(arguments)? {
+            Command::Deploy { options, place } => place.run(|profile| {
+                let parameters = Parameters::of_sender(profile)?;
+                profile.deploy(NAME, &parameters, &options)
+            }),
+            Command::Attach { options, place } => {
+                place.run(|profile| profile.attach::<Parameters>(&options))
+            }
+            Command::NewIdentity { secret } => new_identity(&secret),
+            Command::Add {
+                place,
+                leaves,
+                values,
+                list,
+            } => {
+                let leaves = leaves_of(&leaves)?;
+                place.run(|profile| {
+                    profile.deployment_or(NAME, Parameters::of_sender)?;
+                    GroupContract::open(profile, list.as_ref())?.add(&leaves, values)
+                })
+            }
+            Command::Export { out, place } => {
+                place.run(|profile| GroupContract::open(profile, None)?.export(&out))
+            }
+            Command::Messages { scope, place } => {
+                place.run(|profile| GroupContract::open(profile, None)?.messages(&scope))
+            }
+            Command::Signal {
+                place,
+                secret,
+                value,
+                scope,
+                message,
+                list,
+                route,
+            } => {
+                let (scope, message) = (scope.unwrap_or_default(), message.unwrap_or_default());
+                let member = secret.as_deref().map(read_secret).transpose()?;
+                place.run(|profile| {
+                    let mut group = GroupContract::open(profile, list.as_ref())?;
+                    match member {
+                        Some(member) => group.signal(&member, &scope, &message, &route),
+                        None => group.prove_value(value.unwrap_or_default(), &message),
+                    }
+                })
+            }
+        }
+    }
+
+    fn demo(&self, profile: &mut Profile, _: &Path) -> Result<DemoReport> {
+        profile.deployment_or(NAME, Parameters::of_sender)?;
+        let members = [(); 10].map(|()| Identity::random(&mut OsRng));
+        GroupContract::open(profile, None)?.add(&members.each_ref().map(Identity::leaf), false)?;
+        let mut group = GroupContract::open(profile, None)?;
+        let Sent {
+            timed,
+            public,
+            included,
+        } = group.send(&members[7], "budget", "yes", &RouteArgs::default())?;
+        let [root, nullifier] = [public.root, public.nullifier].map(abbreviate);
+        Ok(DemoReport {
+            story: "Ann, the eighth of ten members, says yes to the budget.".into(),
+            hidden: "Ann hides which member she is.",
+            chain_sees: format!(
+                "\"yes\", from a member of the group with the root {root}
+                the nullifier {nullifier}, which stops a second answer"
+            ),
+            cost: timed.cost(included.gas.unwrap_or_default()),
+            next: "merkle new-identity --secret ann.secret >> leaves.txt",
+        })
+    }
+}
+
+/// Creates an identity. Standard output gets only its leaf, so that it can be appended to a list.
+fn new_identity(secret: &Path) -> Result<Report> {
+    let member = Identity::random(&mut OsRng);
+    application::write_secret(secret, &member.to_text())?;
+    notice(format_args!(
+        "Saved the secret in {}. The output is its public leaf, for `zk-prove merkle add --leaves FILE`.",
+        secret.display()
+    ));
+    Ok(Report::value("leaf", member.leaf()))
+}
+
+/// Reads the leaves in a file.
+fn leaves_of(path: &Path) -> Result<Vec<Fr>> {
+    proof::field_text::parse_lines(&application::read(path)?).map_err(Error::file(path))
+}

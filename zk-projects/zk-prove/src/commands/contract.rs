@@ -1,0 +1,120 @@
+//! `deploy` and `verify --contract`: the verifier contract of any circuit.
+
+use std::fmt;
+
+use alloy_primitives::{Address, B256, Bytes, hex, keccak256};
+use application::{Blueprint, DeployArgs, Error, Plan, Report, Result, Snapshot, chain};
+use ark_bn254::Fr;
+use program::KeyDirectory;
+use proof::key::{Origin, VerifyingKey};
+use proof::solidity::key_hash;
+use proof::verify::{Proof, Verifier};
+use serde::{Deserialize, Serialize};
+use smart_contracts::abi::{self, IVerifier};
+use smart_contracts::contracts::describe_revert;
+use smart_contracts::verifier::creation_code;
+use smart_contracts::words::{proof_argument, word};
+
+use crate::args::keys::Deploy;
+
+/// Name of the contract in its deployment.
+const CONTRACT: &str = "verifier";
+
+/// The deployment of one verifier.
+#[derive(Serialize, Deserialize)]
+struct VerifierContract {
+    key_hash: B256,
+    origin: Origin,
+    /// The creation code. It follows from the key, so it is not recorded.
+    #[serde(skip)]
+    code: Bytes,
+}
+
+impl Blueprint for VerifierContract {
+    const APPLICATION: &str = "verifier";
+    const HOLDS_MONEY: bool = false;
+    const IS_SHARED: bool = false;
+
+    fn plan(&self, plan: &mut Plan) -> Result<()> {
+        plan.note_origin(self.origin)?;
+        plan.creation_code(CONTRACT, &self.code).map(drop)
+    }
+}
+
+impl fmt::Display for VerifierContract {
+    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(out, "key hash: {}", self.key_hash)
+    }
+}
+
+/// Deploys the verifier of a key directory, once on each chain.
+pub(super) fn deploy(arguments: &Deploy) -> Result<Report> {
+    let (verifier, manifest) = KeyDirectory::new(&arguments.keys).load_verifier(None)?;
+    let contract = VerifierContract {
+        key_hash: key_hash(verifier.key())?.into(),
+        origin: manifest.origin,
+        code: creation_code(verifier.key(), manifest.origin)?.into(),
+    };
+    let name = format!("verifier-{}", hex::encode(&keccak256(&contract.code)[..4]));
+    let options = DeployArgs {
+        broadcast: arguments.broadcast,
+        allow_insecure_keys: arguments.allow_insecure_keys,
+        ..DeployArgs::default()
+    };
+    arguments.place.with_default_per_node("zk-verifiers")?.run(|profile| {
+        let mut report = profile.deploy(&name, &contract, &options)?;
+        if profile.has_deployment(&name) {
+            report.text.push_str(if profile.is_built_in() {
+                "\nCheck a proof with `zk-prove verify --contract ADDRESS`."
+            } else {
+                "\nCheck a proof with one of these commands:\n  zk-prove verify --contract ADDRESS --rpc-url URL\n  cast call ADDRESS $(zk-prove export calldata) --rpc-url URL"
+            });
+        }
+        Ok(report)
+    })
+}
+
+/// Calls a verifier contract. Returns the reason why it refuses the proof, or `None` if it accepts
+/// it. Fails if the contract has another key, or decides differently from `verifier`.
+pub(super) fn refusal(
+    chain: &Snapshot,
+    contract: Address,
+    verifier: &Verifier,
+    public: &[Fr],
+    proof: &Proof,
+) -> Result<Option<String>> {
+    check_contract(chain, contract, verifier.key())?;
+    let call = IVerifier::verifyCall {
+        proof: proof_argument(proof),
+        publicInputs: public.iter().copied().map(word).collect(),
+    };
+    let refusal = match chain.view(contract, &call) {
+        Ok(_) => None,
+        Err(chain::Error::Reverted { data, .. }) => Some(describe_revert(&data, &[])),
+        Err(error) => return Err(error.into()),
+    };
+    // Any contract can return the right key hash, and a node can lie.
+    match (verifier.verify(public, proof), refusal) {
+        (Err(reason), None) => Err(Error::new(format_args!(
+            "the proof is invalid ({reason}), but the contract at {contract} does not refuse it: do not use this contract"
+        ))),
+        (Ok(()), Some(reason)) => Err(Error::new(format_args!(
+            "the proof is valid, but the contract at {contract} refuses it ({reason}). If it was exported with `--abi snarkjs`, use `cast call`"
+        ))),
+        (_, refusal) => Ok(refusal),
+    }
+}
+
+/// Checks that an address has a contract which names `key` as its key.
+fn check_contract(chain: &Snapshot, contract: Address, key: &VerifyingKey) -> Result<()> {
+    let problem = match chain.view(contract, &abi::Verifier::keyHashCall {}) {
+        Ok(found) if found == key_hash(key)? => return Ok(()),
+        Ok(_) => "is not the verifier of this key: check --contract and --keys",
+        Err(chain::Error::NoContract(_)) => "has no contract: check --contract and --rpc-url",
+        Err(chain::Error::Reverted { .. }) => {
+            "is not a verifier: pass the address that `zk-prove deploy` printed"
+        }
+        Err(error) => return Err(error.into()),
+    };
+    Err(Error::new(format_args!("{contract} {problem}")))
+}

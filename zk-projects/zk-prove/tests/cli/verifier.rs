@@ -1,0 +1,87 @@
+//! Tests of `deploy` and `verify --contract`.
+
+use test_support::Anvil;
+
+use crate::shell::{Shell, run_script_on_node};
+
+const CIRCOM_PROOF: &str = r#"
+    install -m 600 "$SOURCES"/zk-projects/proof/tests/golden/ranges/{circuit.*,input.json} .
+    zk-prove setup circuit.r1cs
+    zk-prove prove circuit.r1cs --input input.json"#;
+
+/// Defines `deploy`, which prints only the address, and changes the first public input.
+const PREPARE: &str = r#"
+    deploy() { zk-prove deploy "$@" | sed -n 's/^  verifier: //p'; }
+    sed '2s/[0-9][0-9]*/12345/' proof/public.json > changed.json"#;
+
+/// Deploys with a keystore from `cast`, and verifies with both programs.
+pub(crate) fn deploy_and_verify(create_proof: &str, more: &str) {
+    let script = r#"
+        node="--rpc-url $ETH_RPC_URL"; unset ETH_RPC_URL
+        verifier=$(deploy --keys keys $node --account ann --broadcast)
+        zk-prove verify --contract $verifier $node | grep 'accepted by'
+        refused ProofRejected zk-prove verify --contract $verifier $node --public changed.json
+        call="cast call --account ann $node $verifier"
+        test "$($call $(zk-prove export calldata))" = 0x
+        refused c3b0d8cd $call $(zk-prove export calldata --public changed.json)"#;
+    run_script_on_node(&[], &[create_proof, PREPARE, script, more].concat());
+}
+
+#[test]
+fn circom_proof_is_accepted_only_by_its_verifier() {
+    let more = r#"
+        test "$(deploy $node --account ann --broadcast)" = $verifier
+        test "$(cast nonce $node $(cast wallet address --account ann))" = 1
+
+        other=0x1111111111111111111111111111111111111111
+        verify="zk-prove verify $node --contract $other"
+        refused 'no contract' $verify
+        cast rpc $node anvil_setCode $other 0x00 # accepts every call
+        refused 'invalid answer' $verify
+        cast rpc $node anvil_setCode $other 0x5f5ffd # reverts
+        refused 'not a verifier' $verify
+        hash=$($call 'keyHash()')
+        cast rpc $node anvil_setCode $other 0x7f${hash#0x}5f5260205ff3 # always returns the hash
+        refused 'do not use' $verify --public changed.json
+
+        zk-prove setup circuit.r1cs --out second
+        unlocked=$(cast rpc $node eth_accounts | cut -d '"' -f 2)
+        second=$(deploy --keys second $node --unlocked --from $unlocked --broadcast)
+        refused 'of this key' zk-prove verify $node --contract $second"#;
+    // An earlier use of the built-in chain must not be in the way.
+    deploy_and_verify(
+        &format!("{CIRCOM_PROOF}\nenv -u ETH_RPC_URL zk-prove deploy"),
+        more,
+    );
+}
+
+#[test]
+fn verifier_works_on_the_built_in_chain() {
+    let script = "
+        verifier=$(deploy)
+        zk-prove verify circuit.r1cs --contract $verifier --json | grep '\"accepted\": true'
+        refused ProofRejected zk-prove verify --contract $verifier --public changed.json
+        (zk-prove verify --rpc-url http://127.0.0.1:1 2>&1 || true) | grep -e --contract";
+    Shell::new().run(&[CIRCOM_PROOF, PREPARE, script].concat());
+}
+
+#[test]
+fn page_for_sepolia_works_with_its_chain_id() {
+    let Some(anvil) = Anvil::start(&["--chain-id", "11155111", "--block-time", "1"]) else {
+        return;
+    };
+    let page = std::fs::read_to_string(test_support::root().join("docs/sepolia.md")).unwrap();
+    let node_and_faucet = format!(
+        "sh\nexport ETH_RPC_URL={}\ncast rpc anvil_setBalance $me $(cast to-hex $(cast to-wei 0.01))",
+        anvil.url()
+    );
+    let page = page.replace(
+        "text\nexport ETH_RPC_URL=https://YOUR_NODE",
+        &node_and_faucet,
+    );
+    let more =
+        "refused c3b0d8cd cast call $verifier $(zk-prove export calldata --public changed.json)
+        refused --allow-insecure-keys zk-prove deploy --dir other
+        refused 'wrong chain' zk-prove verify --contract $verifier --chain mainnet";
+    Shell::new().follow(&page, more);
+}
