@@ -58,6 +58,12 @@ pub fn max_voters(options: usize) -> Option<u64> {
     radix.map(|radix: u64| TREE.capacity().min(radix - 1))
 }
 
+/// Returns the name under which the result page lists a ballot: the last 8 bytes of its nullifier.
+#[must_use]
+pub fn receipt(nullifier: Fr) -> String {
+    format!("{:016x}", nullifier.into_bigint().0[0])
+}
+
 /// The statement: a voter has encrypted one of the options.
 #[derive(Debug, Clone, Copy)]
 pub struct Ballot;

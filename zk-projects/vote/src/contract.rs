@@ -1,13 +1,12 @@
 //! The calls of `Vote.sol`, and the record that its events contain.
 
-use alloy_primitives::{Address, U256, keccak256};
-use alloy_sol_types::SolValue;
-use ark_bn254::Fr;
+use alloy_primitives::{Address, U256};
+use alloy_sol_types::{SolEvent, SolValue};
+use chain::{Contract, Event, Snapshot};
 use proof::payload::Payload;
 use proof::solidity::proof_words;
 use proof::verify::Proof;
 use smart_contracts::abi::Vote;
-use smart_contracts::evm::Evm;
 use smart_contracts::words::{number, word};
 
 use crate::record::{Cast, Proved, Record, Share};
@@ -23,24 +22,34 @@ pub struct Published {
     pub record: Record,
     /// The end of the vote in seconds since 1970; `None` until all trustees have confirmed.
     pub end: Option<u64>,
-    /// True after `close`.
-    pub is_closed: bool,
+    /// The number of the block with `close`; `None` before it.
+    pub closed_in: Option<u64>,
 }
 
 impl Published {
-    /// Reads the events of a contract. Returns `None` if it is not a vote.
-    #[must_use]
-    pub fn read(chain: &Evm, contract: Address) -> Option<Self> {
-        let setup = chain.events_of::<Vote::Created>(contract).next()?.setup;
-        let mut joined: Vec<Vote::Joined> = chain.events_of(contract).collect();
+    /// Reads the events of a contract. Returns `None` if there is no such vote at this block.
+    ///
+    /// # Errors
+    ///
+    /// If the chain cannot be read.
+    pub fn read(chain: &Snapshot, contract: Contract) -> Result<Option<Self>, chain::Error> {
+        let events = chain.events(contract)?;
+        Ok(Self::from_events(
+            chain.chain_id(),
+            contract.address,
+            &events,
+        ))
+    }
+
+    fn from_events(chain_id: u64, contract: Address, events: &[Event]) -> Option<Self> {
+        let setup = decoded::<Vote::Created>(events).next()?.setup;
+        let mut joined: Vec<Vote::Joined> = decoded(events).collect();
         joined.sort_by_key(|event| event.number);
-        let mut shared: Vec<Vote::Shared> = chain.events_of(contract).collect();
+        let mut shared: Vec<Vote::Shared> = decoded(events).collect();
         shared.sort_by_key(|event| event.number);
-        let counts = chain
-            .events_of::<Vote::Result>(contract)
-            .flat_map(|event| event.counts);
+        let counts = decoded::<Vote::Result>(events).flat_map(|event| event.counts);
         let record = Record {
-            chain_id: chain.chain_id(),
+            chain_id,
             contract: contract.into_array(),
             question: setup.question.clone(),
             options: setup.options.clone(),
@@ -53,21 +62,28 @@ impl Published {
                 .map(|key| key.map(number))
                 .collect(),
             dealings: joined.into_iter().map(dealing).collect(),
-            ballots: chain
-                .events_of(contract)
-                .map(|event| ballot(&event))
-                .collect(),
+            ballots: decoded(events).map(|event| ballot(&event)).collect(),
             shares: shared.iter().map(share).collect(),
             counts: counts.map(|count| count.saturating_to()).collect(),
         };
-        let opened = chain.events_of::<Vote::Opened>(contract).next();
-        let closed = chain.events_of::<Vote::Closed>(contract).next();
+        let opened = decoded::<Vote::Opened>(events).next();
+        let closed = events
+            .iter()
+            .find(|event| event.decode::<Vote::Closed>(contract).is_some());
         Some(Self {
             setup,
             record,
             end: opened.map(|event| event.end.saturating_to()),
-            is_closed: closed.is_some(),
+            closed_in: closed.map(|event| event.block),
         })
+    }
+
+    /// Returns for how many seconds after `now` a ballot can still arrive, or `None` if none can.
+    #[must_use]
+    pub fn open_for(&self, now: u64) -> Option<u64> {
+        let seconds = self.end?.saturating_sub(now);
+        let is_complete = self.record.ballots.len() >= self.record.voters as usize;
+        (seconds > 0 && !is_complete && self.closed_in.is_none()).then_some(seconds)
     }
 
     /// Returns the dealings of the trustees that have joined.
@@ -93,6 +109,12 @@ impl Published {
             shares: shares.collect(),
         }
     }
+}
+
+fn decoded<E: SolEvent>(events: &[Event]) -> impl Iterator<Item = E> {
+    events
+        .iter()
+        .filter_map(|event| event.decode(event.log.address))
 }
 
 fn dealing(event: Vote::Joined) -> Proved<Dealing> {
@@ -132,13 +154,6 @@ fn share(event: &Vote::Shared) -> Proved<Share> {
         values,
         proof: event.proof.abi_encode(),
     }
-}
-
-/// Returns the account from which a trustee calls the contract on a local chain, which checks no
-/// signatures.
-#[must_use]
-pub fn account_of(encryption_key: [Fr; 2]) -> Address {
-    Address::from_word(keccak256(encryption_key.map(word).abi_encode()))
 }
 
 /// Returns the call with which a trustee joins.

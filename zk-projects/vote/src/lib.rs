@@ -16,6 +16,7 @@ pub mod cli;
 #[cfg(feature = "contract")]
 pub mod contract;
 pub mod decryption;
+pub mod paper;
 pub mod record;
 pub mod trustee;
 

@@ -1,11 +1,14 @@
 //! The demo: three voters, and two of three trustees.
 
-use application::{DemoReport, Profile, Result, abbreviate};
+use application::{DemoReport, DeployArgs, Profile, Result, abbreviate};
 use ark_std::rand::rngs::OsRng;
 use gadgets::identity::Identity;
+use relayer::RouteArgs;
 use smart_contracts::words::number;
 
-use super::election::{Election, Plan};
+use super::election::Election;
+use super::lists::Trustee;
+use super::parameters::{Parameters, Terms};
 use crate::trustee::TrusteeKey;
 
 const YES: usize = 0;
@@ -14,20 +17,25 @@ const NO: usize = 1;
 pub(super) fn run(profile: &mut Profile) -> Result<DemoReport> {
     let voters = [(); 3].map(|()| Identity::random(&mut OsRng));
     let trustees = [(); 3].map(|()| TrusteeKey::random(&mut OsRng));
-    let plan = Plan {
+    let terms = Terms {
         question: "Move the meeting?".to_owned(),
         options: ["yes", "no"].map(str::to_owned).to_vec(),
-        leaves: voters.iter().map(Identity::leaf).collect(),
-        trustees: trustees.iter().map(TrusteeKey::encryption_key).collect(),
+        trustees: trustees
+            .iter()
+            .map(|key| Trustee::of(profile, key))
+            .collect::<Result<_>>()?,
         threshold: 2,
         duration: 1_200,
     };
-    let mut election = Election::deploy(profile, "demo", &plan)?;
+    let parameters = Parameters::store(profile, terms, &voters.each_ref().map(Identity::leaf))?;
+    profile.deploy("vote", &parameters, &DeployArgs::default())?;
+    let mut election = Election::find(profile, "vote")?;
+    let route = election.route(&RouteArgs::default())?;
     trustees.iter().try_for_each(|key| election.join(key))?;
     trustees.iter().try_for_each(|key| election.confirm(key))?;
     let mut cast = |voter: usize, choice| -> Result<_> {
         let (call, timed) = election.prove(&election.ballot(&voters[voter], choice)?)?;
-        let cost = timed.cost(election.cast(&call)?);
+        let cost = timed.cost(election.cast(&route, &call)?.gas.unwrap_or_default());
         Ok((abbreviate(number(call.ciphertexts[0])), cost))
     };
     let [(ann, _), (ben, _), (cy, cost)] = [cast(0, YES)?, cast(1, NO)?, cast(2, YES)?];

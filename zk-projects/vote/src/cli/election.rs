@@ -1,187 +1,77 @@
-//! One vote on the profile. The chain has all its data, except for the tree of voters, which is in a
+//! One deployed vote. The chain has all its data, except for the tree of voters, which is in a
 //! file.
 
-use alloy_primitives::Address;
-use alloy_sol_types::{SolCall, SolValue};
-use application::{
-    Profile, ProfileReader, Error, LoadedProver, OPERATOR, Result, TimedProof, created_from,
-};
-use ark_bn254::Fr;
+use alloy_sol_types::SolCall;
+use application::{Blueprint, Error, LoadedProver, Profile, Result, TimedProof};
 use ark_std::rand::rngs::OsRng;
+use chain::{Contract, Snapshot};
 use gadgets::identity::Identity;
 use gadgets::merkle::Tree;
 use proof::circuit::R1csCircuit;
 use proof::payload::Payload;
 use proof::verify::Verifier;
+use relayer::{Included, Route, RouteArgs};
 use smart_contracts::abi::Vote;
-use smart_contracts::evm::Evm;
-use smart_contracts::contracts::VOTE;
-use smart_contracts::words::{number, word};
 
-use super::texts;
+use super::parameters::{CONTRACT, Parameters};
 use crate::ballot::{self, TREE};
-use crate::contract::{Published, account_of, cast_call, join_call, share_call};
+use crate::contract::{Published, cast_call, join_call, share_call};
 use crate::decryption::{self, Step};
 use crate::record::Record;
 use crate::trustee::TrusteeKey;
 use crate::{Ballot, Decryption};
 
-/// The folder with the trees of voters. Each file is named after its root.
-const FOLDER: &str = "vote-voters";
 /// With more ballots, a command says that it will take some time.
 const MANY_BALLOTS: usize = 1_000;
 
-/// The organiser's choices.
-pub(super) struct Plan {
-    pub(super) question: String,
-    pub(super) options: Vec<String>,
-    pub(super) leaves: Vec<Fr>,
-    /// The trustees' encryption keys.
-    pub(super) trustees: Vec<[Fr; 2]>,
-    pub(super) threshold: u8,
-    /// In seconds.
-    pub(super) duration: u32,
-}
-
 pub(super) struct Election<'d> {
     profile: &'d mut Profile,
-    address: Address,
+    contract: Contract,
+    pub(super) parameters: Parameters,
     pub(super) published: Published,
+    /// The chain's time in seconds since 1970.
+    pub(super) now: u64,
     ballot_prover: Option<LoadedProver<Ballot>>,
     trustee_prover: Option<LoadedProver<Decryption>>,
 }
 
-/// Returns the contract and the state of the vote `name`.
-pub(super) fn locate(chain: &Evm, name: &str) -> Result<(Address, Published)> {
-    let address = chain.named(&contract_name(name));
-    let found = address.and_then(|address| Some((address, Published::read(chain, address)?)));
-    found.ok_or_else(|| {
+/// Reads a vote that must exist at the block of `chain`.
+pub(super) fn read(chain: &Snapshot, contract: Contract) -> Result<Published> {
+    Published::read(chain, contract)?.ok_or_else(|| {
         Error::new(format_args!(
-            "there is no vote {name:?}: check --dir and --vote, or run `zk-prove vote deploy`"
+            "the chain has no vote at {}: the organiser must repeat the deployment",
+            contract.address
         ))
     })
 }
 
-/// Checks that a vote and its verifiers were created from the code and with the trustees' accounts
-/// that `deploy` uses. Otherwise the organiser could refuse all ballots but one, and read this one
-/// in the result.
-pub(super) fn check_genuine(
-    reader: &ProfileReader,
-    chain: &Evm,
-    name: &str,
-    setup: &Vote::Setup,
-) -> Result<()> {
-    let verifiers = reader
-        .genuine_verifier::<Ballot>(chain)?
-        .zip(reader.genuine_verifier::<Decryption>(chain)?);
-    let created = verifiers.and_then(|(ballots, trustees)| {
-        let arguments = (ballots, trustees, setup.clone()).abi_encode_params();
-        created_from(
-            chain,
-            &contract_name(name),
-            &VOTE.creation_code(),
-            &arguments,
-        )
-    });
-    let accounts = setup
-        .encryptionKeys
-        .iter()
-        .map(|key| account_of(key.map(number)));
-    if created.is_some()
-        && accounts.eq(setup.trustees.iter().copied())
-        && texts::check(&setup.question, &setup.options).is_ok()
-    {
-        return Ok(());
-    }
-    Err(Error::new(format_args!(
-        "this version of `zk-prove vote deploy` has not created the vote {name:?}, or not with these keys: do not take part in it"
-    )))
-}
-
-/// Returns the tree of voters.
-pub(super) fn tree_of(leaves: &[Fr]) -> Result<Tree<3>> {
-    let mut tree = Tree::new(TREE);
-    tree.append(leaves)?;
-    Ok(tree)
-}
-
-fn contract_name(name: &str) -> String {
-    format!("vote/{name}")
-}
-
 /// Returns the prover in `slot`. Loads it first if the slot is empty.
 fn prover<'s, S: R1csCircuit>(
-    profile: &mut Profile,
+    profile: &Profile,
     slot: &'s mut Option<LoadedProver<S>>,
 ) -> Result<&'s LoadedProver<S>> {
     let loaded = slot.take().map_or_else(|| profile.load_prover(), Ok)?;
-    profile.verifier(&loaded)?;
     Ok(slot.insert(loaded))
 }
 
 impl<'d> Election<'d> {
     pub(super) fn find(profile: &'d mut Profile, name: &str) -> Result<Self> {
-        let (address, published) = locate(profile.chain(), name)?;
-        check_genuine(&profile.reader(), profile.chain(), name, &published.setup)?;
+        let deployment = profile.deployment::<Parameters>(name)?;
+        let (contract, latest) = (deployment.contract(CONTRACT), profile.latest()?);
         Ok(Self {
             profile,
-            address,
-            published,
+            contract,
+            parameters: deployment.parameters,
+            published: read(&latest, contract)?,
+            now: latest.now(),
             ballot_prover: None,
             trustee_prover: None,
         })
     }
 
-    /// Stores the tree of voters, and deploys the contract. If the same vote exists, only stores
-    /// the tree again.
-    pub(super) fn deploy(profile: &'d mut Profile, name: &str, plan: &Plan) -> Result<Self> {
-        let (tree, keys) = (tree_of(&plan.leaves)?, &plan.trustees);
-        let setup = Vote::Setup {
-            question: plan.question.clone(),
-            options: plan.options.clone(),
-            root: word(tree.root()),
-            voters: tree.leaves().try_into()?,
-            duration: plan.duration,
-            threshold: plan.threshold,
-            trustees: keys.iter().copied().map(account_of).collect(),
-            encryptionKeys: keys.iter().map(|key| key.map(word)).collect(),
-        };
-        profile.write_file(FOLDER, &tree.root().to_string(), &tree.to_bytes())?;
-        let (ballots, trustees) = (profile.load_prover()?, profile.load_prover()?);
-        if profile.chain().named(&contract_name(name)).is_none() {
-            let arguments = (
-                profile.verifier(&ballots)?,
-                profile.verifier(&trustees)?,
-                setup.clone(),
-            );
-            profile.deploy(
-                &contract_name(name),
-                &VOTE.creation_code(),
-                &arguments.abi_encode_params(),
-            )?;
-        }
-        let election = Self {
-            ballot_prover: Some(ballots),
-            trustee_prover: Some(trustees),
-            ..Self::find(profile, name)?
-        };
-        if election.published.setup == setup {
-            Ok(election)
-        } else {
-            Err(Error::new(format_args!(
-                "this directory already has another vote with the name {name:?}: pass a new name with --vote"
-            )))
-        }
-    }
-
     /// Returns whether all trustees have published their polynomials.
     pub(super) fn have_all_joined(&self) -> bool {
         self.published.record.dealings.len() == self.published.setup.trustees.len()
-    }
-
-    /// Returns the chain's time in seconds since 1970.
-    pub(super) fn now(&self) -> u64 {
-        self.profile.chain().block().timestamp
     }
 
     fn ballot_prover(&mut self) -> Result<&LoadedProver<Ballot>> {
@@ -190,12 +80,12 @@ impl<'d> Election<'d> {
 
     /// Publishes a trustee's polynomial, unless it is published.
     pub(super) fn join(&mut self, key: &TrusteeKey) -> Result<()> {
-        if self.step_of(key)? < Step::Join as u8 {
+        if self.begin_as(key)? < Step::Join as u8 {
             let (dealing, private) = key.deal(&self.published.record.committee())?;
             let public = Payload::of(&private.words());
             let timed = prover(self.profile, &mut self.trustee_prover)?.prove(&public, &private)?;
             let call = join_call(&dealing, public, &timed.proof);
-            self.send(account_of(key.encryption_key()), &call)?;
+            self.send(&call)?;
         }
         Ok(())
     }
@@ -207,8 +97,8 @@ impl<'d> Election<'d> {
             &self.published.record.committee(),
             &self.published.dealings(),
         )?;
-        if self.step_of(key)? == Step::Join as u8 {
-            self.send(account_of(key.encryption_key()), &Vote::confirmCall {})?;
+        if self.begin_as(key)? == Step::Join as u8 {
+            self.send(&Vote::confirmCall {})?;
         }
         Ok(())
     }
@@ -221,31 +111,20 @@ impl<'d> Election<'d> {
             ));
         }
         let rules = self.audit_key()?;
+        let file = self.parameters.tree_file();
         let bytes = self
             .profile
             .reader()
-            .file(FOLDER, &rules.root.to_string())
+            .file(Parameters::APPLICATION, &file)
             .unwrap_or_default();
-        let stored = Tree::from_bytes(TREE, &bytes).unwrap_or_else(|| Tree::new(TREE));
-        let Some(path) = stored
-            .path_of(voter.leaf())
-            .filter(|path| path.root(voter.leaf()) == rules.root)
-        else {
-            let tree = tree_of(stored.all_leaves())?;
-            return Err(Error::new(
-                if tree.root() == rules.root && tree.to_bytes() == bytes {
-                    "this member is not on the list of voters"
-                } else {
-                    "the stored list of voters is missing or damaged: the organiser must repeat `zk-prove vote deploy` with the same arguments"
-                },
-            ));
+        let path = Tree::from_bytes(TREE, &bytes).and_then(|tree| tree.path_of(voter.leaf()));
+        let Some(path) = path.filter(|path| path.root(voter.leaf()) == rules.root) else {
+            return Err(Error::new(if self.parameters.has_tree(&bytes) {
+                "this member is not on the list of voters"
+            } else {
+                "the stored list of voters is missing or damaged: repeat `zk-prove vote attach`, or as the organiser `zk-prove vote deploy`"
+            }));
         };
-        // With too small a number of voters, the vote could be closed after the first ballots.
-        if stored.leaves() != u64::from(self.published.record.voters) {
-            return Err(Error::new(
-                "the contract has another number of voters than the list; nothing was sent",
-            ));
-        }
         Ok(ballot::Private::new(rules, voter, path, choice, &mut OsRng))
     }
 
@@ -257,32 +136,48 @@ impl<'d> Election<'d> {
         Ok((cast_call(ballot, &timed.proof), timed))
     }
 
-    /// Sends a ballot, and returns the gas. All ballots come from the same account, which therefore
-    /// does not show the voter.
-    pub(super) fn cast(&mut self, call: &Vote::castCall) -> Result<u64> {
-        // Without this key, the trustees could not decrypt the total.
-        self.profile.check_key::<Decryption>()?;
-        let gas = self.profile.send(self.address, call)?;
-        self.refresh();
-        Ok(gas)
+    pub(super) fn route(&mut self, arguments: &RouteArgs) -> Result<Route> {
+        arguments.route(self.profile, self.contract)
     }
 
-    /// Closes the vote, unless it is closed.
-    pub(super) fn close(&mut self) -> Result<()> {
-        let Published {
-            record,
-            end,
-            is_closed,
-            ..
-        } = &self.published;
-        let missing = record.voters as usize - record.ballots.len();
-        match end.map(|end| end.saturating_sub(self.now())) {
-            Some(seconds @ 1..) if missing > 0 => Err(Error::new(format_args!(
-                "the vote is still open: it ends in {} min, or when all voters have voted (missing: {missing})",
-                seconds.div_ceil(60)
-            ))),
-            _ if *is_closed => Ok(()),
-            _ => self.send(OPERATOR, &Vote::closeCall {}),
+    /// Sends a ballot, and waits until it is in a block.
+    pub(super) fn cast(&mut self, route: &Route, call: &Vote::castCall) -> Result<Included> {
+        // Without this key, the trustees could not decrypt the total.
+        self.profile.check_key::<Decryption>()?;
+        // An earlier attempt may have had another choice, so it must not pass for this one.
+        let what = format!("the ballot\n{}", call.commitment);
+        route.submit(self.profile, &what, self.contract, call)
+    }
+
+    /// Closes the vote, unless it is closed. Returns the number of the block with `close`.
+    pub(super) fn close(&mut self) -> Result<u64> {
+        self.refresh()?;
+        loop {
+            if let Some(block) = self.published.closed_in {
+                return Ok(block);
+            }
+            if let Some(seconds) = self.published.open_for(self.now) {
+                let record = &self.published.record;
+                return Err(Error::new(format_args!(
+                    "the vote is still open: it ends in {} min, or when all voters have voted (missing: {})",
+                    seconds.div_ceil(60),
+                    record.voters as usize - record.ballots.len()
+                )));
+            }
+            self.send_first(&Vote::closeCall {}, |vote| vote.closed_in.is_some())?;
+        }
+    }
+
+    /// Closes the vote, and returns it as a final block has it. Before that, a reorganisation could
+    /// change the ballots, and the difference of two decrypted totals would reveal them.
+    fn close_for_good(&mut self) -> Result<Published> {
+        loop {
+            let block = self.close()?;
+            self.profile.wait_until_final(block)?;
+            let vote = Published::read(&self.profile.finalized()?, self.contract)?;
+            if let Some(vote) = vote.filter(|vote| vote.closed_in.is_some()) {
+                return Ok(vote);
+            }
         }
     }
 
@@ -295,10 +190,10 @@ impl<'d> Election<'d> {
     ) -> Result<()> {
         let committee = self.published.record.committee();
         let context = Step::Share.context(committee.scope, key.number(&committee)?);
-        self.close()?;
-        if self.step_of(key)? == Step::Share as u8 {
+        if self.begin_as(key)? == Step::Share as u8 {
             return Ok(());
         }
+        self.published = self.close_for_good()?;
         self.audit_ballots()?;
         approve(&self.published.record)?;
         let secret = key.share(&committee, &self.published.dealings())?;
@@ -307,7 +202,7 @@ impl<'d> Election<'d> {
         let public = Payload::of(&private.words());
         let timed = prover(self.profile, &mut self.trustee_prover)?.prove(&public, &private)?;
         let call = share_call(&private, &timed.proof);
-        self.send(account_of(key.encryption_key()), &call)
+        self.send(&call)
     }
 
     /// Publishes the result, unless shares are missing or the
@@ -321,7 +216,7 @@ impl<'d> Election<'d> {
             command_line::print_to_stderr("Decrypting the totals. This can take some seconds ...");
         }
         let call = self.published.tally_call(&record.tally()?);
-        self.send(OPERATOR, &call)
+        self.send_first(&call, |vote| !vote.record.counts.is_empty())
     }
 
     fn audit_key(&self) -> Result<ballot::Rules> {
@@ -373,25 +268,46 @@ impl<'d> Election<'d> {
                 .is_some_and(LoadedProver::is_insecure)
     }
 
-    /// Returns the number of the last step that a trustee has taken.
-    fn step_of(&self, key: &TrusteeKey) -> Result<u8> {
-        let call = Vote::trusteesCall(account_of(key.encryption_key()));
+    /// Checks that the sender is this trustee's account, and returns the number of the last step
+    /// that the trustee has taken.
+    fn begin_as(&mut self, key: &TrusteeKey) -> Result<u8> {
+        let number = key.number(&self.published.record.committee())?;
+        let account = self.published.setup.trustees[usize::from(number) - 1];
+        if self.profile.is_built_in() {
+            self.profile.act_as(account);
+        }
+        let sender = self.profile.sender()?;
+        if sender != account {
+            return Err(Error::new(format_args!(
+                "this trustee is listed with the account {account}, not {sender}: pass that one with --account"
+            )));
+        }
+        let call = Vote::trusteesCall(account);
         Ok(self
             .profile
-            .chain()
-            .view(OPERATOR, self.address, &call)?
+            .latest()?
+            .view(self.contract.address, &call)?
             .step)
     }
 
     /// Sends a transaction that the command may repeat, and reads the new state.
-    fn send(&mut self, from: Address, call: &impl SolCall) -> Result<()> {
-        self.profile.call(from, self.address, call)?;
-        self.refresh();
-        Ok(())
+    fn send(&mut self, call: &impl SolCall) -> Result<()> {
+        self.profile.call(self.contract.address, call)?;
+        self.refresh()
     }
 
-    fn refresh(&mut self) {
-        self.published =
-            Published::read(self.profile.chain(), self.address).expect("the contract is a vote");
+    /// Sends a call that the contract accepts only once, from any account. Also succeeds if
+    /// `is_done` shows that another person was faster.
+    fn send_first(&mut self, call: &impl SolCall, is_done: fn(&Published) -> bool) -> Result<()> {
+        match self.send(call) {
+            Err(_) if self.refresh().is_ok() && is_done(&self.published) => Ok(()),
+            outcome => outcome,
+        }
+    }
+
+    fn refresh(&mut self) -> Result<()> {
+        let latest = self.profile.latest()?;
+        (self.published, self.now) = (read(&latest, self.contract)?, latest.now());
+        Ok(())
     }
 }

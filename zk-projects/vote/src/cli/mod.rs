@@ -1,33 +1,37 @@
 //! The command `zk-prove vote`.
 
+mod cast;
 mod decryption_log;
 mod demo;
 mod deploy;
 mod election;
+mod host;
+mod lists;
 mod page;
+mod parameters;
+mod status;
 mod texts;
 
-use std::fmt;
 use std::io::Write;
 use std::path::{Path, PathBuf};
 
 use application::{
-    Application, DemoReport, Profile, ProfileArgs, Error, Report, Result, ask_secret, json,
-    read_secret,
+    AccountArgs, Application, AttachArgs, Blueprint, DemoReport, Error, Profile, ProfileArgs,
+    Report, Result, read_secret,
 };
 use clap::{ArgMatches, Args, CommandFactory, FromArgMatches, Parser};
 use command_line::print_to_stderr;
-use gadgets::identity::Identity;
-use gadgets::nullifier;
-use serde::Serialize;
-use zeroize::Zeroizing;
+use relayer::RouteArgs;
 
 use self::deploy::Deploy;
 use self::election::Election;
-use crate::contract::Published;
-use crate::record::Record;
+use self::host::Serve;
+pub use self::parameters::{CONTRACT, Parameters};
+use self::status::Status;
 
 const EXAMPLES: &str = r"Examples:
+  zk-prove vote serve --vote lunch --question Lunch? --option pizza --option soup
+
   zk-prove vote deploy --question 'Move the meeting?' --option yes --option no \
     --voters 2 --trustees 1
   ZK_PROVE_CHOICE=yes zk-prove vote cast --member voter-1.secret
@@ -41,24 +45,38 @@ const TRUSTEE_EXAMPLES: &str = r"Examples:
     --voters 2 --trustee-list trustees.txt
   zk-prove vote join --trustee tia.key";
 
-/// The variable with a voter's choice. The choice is never an argument, because other users of the
-/// machine can see arguments.
-const CHOICE: &str = "ZK_PROVE_CHOICE";
+const ATTACH_EXAMPLES: &str = r"Examples:
+  zk-prove vote attach vote-deployment --dir ann --rpc-url http://127.0.0.1:8545
+  zk-prove vote cast --dir ann --member ann.secret --relayer http://127.0.0.1:8004";
 
 /// Hold a secret vote whose result anyone can check
 #[derive(Debug, Parser)]
 #[command(name = "vote", after_help = EXAMPLES)]
 enum Command {
-    /// As a trustee: create your key, and print its public part for the organiser
+    /// Hold a whole vote on a web page: share the link, and voters register and vote in their
+    /// browsers. If the command is interrupted, repeat it
+    Serve(Box<Serve>),
+    /// As a trustee: create your key, and print its public part for the organiser. For a vote on a
+    /// node, pass the --account with which you will sign
     #[command(after_help = TRUSTEE_EXAMPLES)]
     NewTrustee {
         /// File to create for the key; only you can read it
         #[arg(long, value_name = "FILE")]
         trustee: PathBuf,
+        #[command(flatten)]
+        account: AccountArgs,
     },
     /// Create a vote. It opens when all trustees have joined. If the command is interrupted, repeat
     /// it
     Deploy(Box<Deploy>),
+    /// Check an organiser's public folder against the chain, and use its vote in your directory
+    #[command(after_help = ATTACH_EXAMPLES)]
+    Attach {
+        #[command(flatten)]
+        folder: AttachArgs,
+        #[command(flatten)]
+        place: ProfileArgs,
+    },
     /// As a trustee: take part in creating the key of a vote. Run it again when all trustees have
     /// run it once
     #[command(after_help = TRUSTEE_EXAMPLES)]
@@ -77,11 +95,13 @@ enum Command {
         /// File with the voter's secret
         #[arg(long, value_name = "FILE")]
         member: PathBuf,
+        #[command(flatten)]
+        route: RouteArgs,
     },
     /// Close a vote whose time is over, or in which all voters have voted
     Close(VoteArgs),
-    /// As a trustee: publish your share of the decryption. The last share that is needed also
-    /// publishes the result
+    /// As a trustee: wait until the ballots are final, and publish your share of the decryption.
+    /// The last share that is needed also publishes the result
     Tally {
         #[command(flatten)]
         vote: VoteArgs,
@@ -109,11 +129,19 @@ enum Command {
 
 #[derive(Debug, Args)]
 struct VoteArgs {
+    /// Name of the vote, if the directory has more than one
+    #[arg(long = "vote", value_name = "NAME", value_parser = parse_name)]
+    name: Option<String>,
     #[command(flatten)]
     place: ProfileArgs,
-    /// Name of the vote. A directory can have several votes
-    #[arg(long = "vote", value_name = "NAME", default_value = "first")]
-    name: String,
+}
+
+fn parse_name(text: &str) -> std::result::Result<String, &'static str> {
+    let is_allowed = |byte: u8| byte.is_ascii_alphanumeric() || b"-_".contains(&byte);
+    let is_valid = (1..=50).contains(&text.len()) && text.bytes().all(is_allowed);
+    is_valid
+        .then(|| text.to_owned())
+        .ok_or("expected 1 to 50 letters, digits, - or _")
 }
 
 /// The command `zk-prove vote`.
@@ -127,7 +155,13 @@ impl Application for App {
 
     fn run(&self, arguments: &ArgMatches) -> Result<Report> {
         match Command::from_arg_matches(arguments)? {
-            Command::NewTrustee { trustee } => deploy::new_trustee(&trustee),
+            Command::Serve(serve) => serve.run(),
+            Command::NewTrustee { trustee, account } => {
+                deploy::new_trustee(&trustee, account.address()?)
+            }
+            Command::Attach { folder, place } => {
+                place.run(|profile| profile.attach::<Parameters>(&folder))
+            }
             Command::Deploy(deploy) => deploy.run(),
             Command::Join { vote, trustee } => {
                 let key = read_secret(&trustee)?;
@@ -142,7 +176,11 @@ impl Application for App {
                     Report::new(&Status::of(election))
                 })
             }
-            Command::Cast { vote, member } => cast(&vote, &read_secret(&member)?),
+            Command::Cast {
+                vote,
+                member,
+                route,
+            } => cast::run(&vote, &read_secret(&member)?, &route),
             Command::Close(vote) => vote.run(|election| {
                 election.close()?;
                 Report::new(&Status::of(election))
@@ -162,30 +200,14 @@ impl Application for App {
                 trustee_list,
             } => vote.run(|election| {
                 if let Some(path) = voter_list {
-                    deploy::check_voters(&path, &election.published.record)?;
+                    lists::check_voters(&path, &election.published.record)?;
                     print_to_stderr("The voters are those in your list.");
                 }
                 if let Some(path) = trustee_list {
-                    deploy::check_trustees(&path, &election.published.record.trustees)?;
+                    lists::check_trustees(&path, &election.parameters.terms.trustees)?;
                     print_to_stderr("The trustees are those in your list.");
                 }
-                if page.is_none() && election.published.record.counts.is_empty() {
-                    if election.have_all_joined() {
-                        election.audit_ballots()?;
-                    }
-                    return Report::new(&Status::of(election));
-                }
-                let verifiers = election.audit()?;
-                if let Some(path) = page {
-                    write_page(
-                        &path,
-                        &page::render(&election.published, &verifiers, election.is_insecure())?,
-                    )?;
-                }
-                Report::new(&Status {
-                    audited: true,
-                    ..Status::of(election)
-                })
+                audit(election, page.as_deref())
             }),
         }
     }
@@ -196,77 +218,38 @@ impl Application for App {
 }
 
 impl VoteArgs {
+    /// Returns the name of the vote's deployment.
+    fn deployment(&self) -> String {
+        match &self.name {
+            Some(name) => format!("{}-{name}", Parameters::APPLICATION),
+            None => Parameters::APPLICATION.to_owned(),
+        }
+    }
+
     fn run(&self, command: impl FnOnce(&mut Election<'_>) -> Result<Report>) -> Result<Report> {
         self.place
-            .run(|profile| command(&mut Election::find(profile, &self.name)?))
+            .run(|profile| command(&mut Election::find(profile, &self.deployment())?))
     }
 }
 
-fn cast(vote: &VoteArgs, voter: &Identity) -> Result<Report> {
-    // Ask before the directory is locked, because the voter may take a while.
-    let reader = vote.place.reader()?;
-    let chain = reader.chain()?;
-    let (_, published) = election::locate(&chain, &vote.name)?;
-    election::check_genuine(&reader, &chain, &vote.name, &published.setup)?;
-    let nullifier = nullifier::scoped(voter.secret(), published.record.scope());
-    if published
-        .record
-        .ballots
-        .iter()
-        .any(|ballot| ballot.values.nullifier == nullifier)
-    {
-        let receipt = page::receipt(nullifier);
-        return Err(Error::new(format_args!(
-            "you have already voted. The result page will list your ballot as {receipt}"
-        )));
-    }
-    let status = Status::at(&published, chain.block().timestamp);
-    if status.seconds_left.is_none_or(|seconds| seconds == 0) {
-        return Err(Error::new(format_args!(
-            "the vote is not open, so nothing was sent.\n{status}"
-        )));
-    }
-    print_to_stderr(status.to_string().trim_end());
-    let choice = choose(&published.record)?;
-    vote.run(|election| {
-        // A new directory may have a vote with the same name and other options.
-        reader.check_directory()?;
-        let ballot = election.ballot(voter, choice)?;
-        let (call, _) = election.prove(&ballot)?;
-        let (gas, ballot) = (election.cast(&call)?, page::receipt(nullifier));
-        Ok(Report::from_parts(
-            format!(
-                "Your ballot is counted ({gas} gas). The result page will list it as {ballot}."
-            ),
-            &json!({ "ballot": ballot, "gas": gas }),
-        ))
-    })
-}
-
-/// Returns the index of the option that the voter chooses.
-fn choose(record: &Record) -> Result<usize> {
-    let options = record.options.join(" | ");
-    let typed = match std::env::var(CHOICE) {
-        Ok(text) => {
-            print_to_stderr(format_args!("Your choice is taken from {CHOICE}."));
-            Zeroizing::new(text)
+/// Verifies all that the vote has published so far, and writes the result page to `page`.
+fn audit(election: &mut Election<'_>, page: Option<&Path>) -> Result<Report> {
+    if page.is_none() && election.published.record.counts.is_empty() {
+        if election.have_all_joined() {
+            election.audit_ballots()?;
         }
-        Err(_) => ask_secret("Your choice (not shown): ").map_err(|error| {
-            Error::new(format_args!(
-                "cannot ask for your choice ({error}): set {CHOICE} to one of {options}"
-            ))
-        })?,
-    };
-    let typed = Zeroizing::new(typed.trim().to_lowercase());
-    let found = record
-        .options
-        .iter()
-        .position(|option| option.to_lowercase() == *typed);
-    found.ok_or_else(|| {
-        Error::new(format_args!(
-            "your choice is not one of {options}; nothing was sent"
-        ))
-    })
+        return Report::new(&Status::of(election));
+    }
+    let verifiers = election.audit()?;
+    if let Some(path) = page {
+        write_page(
+            path,
+            &page::render(&election.published, &verifiers, election.is_insecure())?,
+        )?;
+    }
+    let mut status = Status::of(election);
+    status.audited = true;
+    Report::new(&status)
 }
 
 /// Writes a new file. Removes it again if it is incomplete.
@@ -282,124 +265,4 @@ fn write_page(path: &Path, html: &str) -> Result<()> {
         path.display()
     ));
     Ok(())
-}
-
-/// The state of a vote.
-#[derive(Serialize)]
-struct Status {
-    question: String,
-    options: Vec<String>,
-    voters: u32,
-    ballots: usize,
-    duration_s: u32,
-    /// Seconds until the end; `None` after `close`.
-    seconds_left: Option<u64>,
-    /// True until all trustees have joined and confirmed.
-    waits_for_trustees: bool,
-    shares: usize,
-    threshold: u8,
-    /// The trustees' public keys.
-    trustees: Vec<String>,
-    /// Number of trustees that have published their part of the key.
-    joined: usize,
-    /// The votes for each option; empty before the tally.
-    counts: Vec<u64>,
-    audited: bool,
-}
-
-impl Status {
-    fn of(election: &Election<'_>) -> Self {
-        Self::at(&election.published, election.now())
-    }
-
-    fn at(published: &Published, now: u64) -> Self {
-        let record = &published.record;
-        let end = published.end.filter(|_| !published.is_closed);
-        Self {
-            question: record.question.clone(),
-            options: record.options.clone(),
-            voters: record.voters,
-            ballots: record.ballots.len(),
-            seconds_left: end.map(|end| end.saturating_sub(now)),
-            duration_s: published.setup.duration,
-            waits_for_trustees: published.end.is_none(),
-            shares: record.shares.len(),
-            threshold: record.threshold,
-            trustees: record
-                .trustees
-                .iter()
-                .copied()
-                .map(deploy::public_key_text)
-                .collect(),
-            joined: record.dealings.len(),
-            counts: record.counts.clone(),
-            audited: false,
-        }
-    }
-}
-
-impl fmt::Display for Status {
-    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Self {
-            voters,
-            ballots,
-            shares,
-            threshold,
-            ..
-        } = self;
-        writeln!(out, "{}", self.question)?;
-        let (trustees, joined) = (self.trustees.len(), self.joined);
-        if self.waits_for_trustees || self.seconds_left.is_some() {
-            let options = self.options.join(" | ");
-            writeln!(
-                out,
-                "Options: {options}. Voters: {voters}. Duration: {} s. Any {threshold} of {trustees} trustees can decrypt.",
-                self.duration_s
-            )?;
-            return match self.seconds_left {
-                None if joined < trustees => writeln!(
-                    out,
-                    "Trustees that have run `zk-prove vote join`: {joined} of {trustees}."
-                ),
-                None => writeln!(
-                    out,
-                    "All trustees have joined. Those who have not confirmed the key must run `zk-prove vote join` again."
-                ),
-                Some(0) => writeln!(
-                    out,
-                    "The time is over. The trustees can run `zk-prove vote tally`."
-                ),
-                Some(seconds) => {
-                    writeln!(out, "The vote is open for {} min.", seconds.div_ceil(60))
-                }
-            };
-        }
-        let width = self
-            .options
-            .iter()
-            .map(|name| name.chars().count())
-            .max()
-            .unwrap_or(0);
-        for (option, count) in self.options.iter().zip(&self.counts) {
-            let bar = "#".repeat((count * 30).div_ceil(*ballots.max(&1) as u64) as usize);
-            writeln!(out, "  {option:width$}  {count:>4}  {bar}")?;
-        }
-        writeln!(
-            out,
-            "The vote is closed: {ballots} of {voters} voters took part."
-        )?;
-        if self.counts.is_empty() {
-            writeln!(
-                out,
-                "{shares} of the {threshold} required trustees have run `zk-prove vote tally`."
-            )?;
-        }
-        if self.audited {
-            writeln!(
-                out,
-                "All proofs are valid, and the counts are the decrypted sum of the ballots."
-            )?;
-        }
-        Ok(())
-    }
 }

@@ -1,23 +1,16 @@
 //! The result page: one file with the counts, the whole record, and the program that audits the
 //! record.
 
-use alloy_primitives::{Address, hex};
+use alloy_primitives::Address;
 use application::Result;
-use ark_bn254::Fr;
 use askama::Template;
 use base64::prelude::{BASE64_STANDARD, Engine};
-use gadgets::encoding::number_bytes;
 use proof::files::json::write_verifying_key;
 use proof::verify::Verifier;
 use web::{INSTANCE_JS, PROVER_WASM};
 
 use crate::contract::Published;
 use crate::record::Record;
-
-/// Returns the name under which the page lists a ballot: the last 8 bytes of its nullifier.
-pub(super) fn receipt(nullifier: Fr) -> String {
-    hex::encode(&number_bytes(nullifier)[24..])
-}
 
 /// Returns the page for a vote that has a result. `verifiers` are those of ballots and of trustees.
 pub(super) fn render(

@@ -29,7 +29,8 @@ pub(super) fn check(question: &str, options: &[String]) -> Result<()> {
     }
 }
 
-fn is_invisible(character: char) -> bool {
+/// Returns whether a reader could overlook this character.
+pub(super) fn is_invisible(character: char) -> bool {
     match character {
         '"' | '\'' | '\\' => false,
         // These fillers and selectors count as letters or accents, but show nothing. The last one

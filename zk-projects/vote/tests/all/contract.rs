@@ -13,12 +13,12 @@ use gadgets::identity::Identity;
 use gadgets::merkle::Tree;
 use proof::payload::Payload;
 use smart_contracts::abi::Vote;
-use smart_contracts::evm::{CallError, Evm, assert_reverts};
 use smart_contracts::contracts::VOTE;
+use smart_contracts::evm::{CallError, Evm, assert_reverts};
 use smart_contracts::words::{number, word};
 use testkit::contract::{ALICE, ContractFixture, assert_gas, is_rejected};
 use testkit::prove;
-use vote::contract::{Published, account_of, cast_call, join_call, share_call};
+use vote::contract::{Published, cast_call, join_call, share_call};
 use vote::decryption::Step;
 use vote::record::{AuditError, Record};
 use vote::trustee::TrusteeKey;
@@ -69,10 +69,7 @@ fn setup(keys: &[TrusteeKey]) -> Vote::Setup {
         voters: VOTERS,
         duration: DURATION,
         threshold: 3,
-        trustees: keys
-            .iter()
-            .map(|key| account_of(key.encryption_key()))
-            .collect(),
+        trustees: (1..).take(keys.len()).map(Address::repeat_byte).collect(),
         encryptionKeys: keys
             .iter()
             .map(|key| key.encryption_key().map(word))
@@ -100,7 +97,9 @@ impl Scene {
     }
 
     fn published(&self) -> Published {
-        Published::read(&self.chain, self.contract).unwrap()
+        Published::read(&(&self.chain).into(), self.contract.into())
+            .unwrap()
+            .unwrap()
     }
 }
 

@@ -2,14 +2,18 @@
 
 use std::process::Command;
 
-use test_support::{is_installed, root, skip, stderr};
+use test_support::{Anvil, is_installed, root, skip, stderr};
 
 fn run(scenario: &str) {
+    run_with(Command::new("node"), scenario);
+}
+
+fn run_with(mut node: Command, scenario: &str) {
     let projects = root().join("zk-projects");
     if !projects.join("node_modules/playwright-core").exists() || !is_installed("chromium") {
         return skip("needs chromium, and `npm ci` in zk-projects");
     }
-    let output = Command::new("node")
+    let output = node
         .arg(projects.join("lib/runtime/browser/tests/pages.mjs"))
         .arg(scenario)
         .env("ZK_PROVE", env!("CARGO_BIN_EXE_zk-prove"))
@@ -31,4 +35,20 @@ fn prover_page_proves_without_a_network() {
 #[test]
 fn result_page_verifies_its_own_counts() {
     run("vote");
+}
+
+#[test]
+fn served_vote_waits_for_its_trustee() {
+    run("voteWithTrustee");
+}
+
+#[test]
+fn three_browsers_vote_once_each_despite_faults() {
+    let Some(anvil) = Anvil::start(&["--slots-in-an-epoch", "1"]) else {
+        return;
+    };
+    let mut node = Command::new("node");
+    anvil.account("olga");
+    anvil.configure(&mut node);
+    run_with(node, "voteOnNode");
 }

@@ -19,6 +19,9 @@ function ask(method, ...values) {
 /** Resolves when the prover needs no more files of this package, so that the network can be switched off. */
 export const ready = ask("ready");
 
+/** Runs one of the operations in ../src/operations.rs that need no key. */
+export const run = (...values) => ask("run", ...values);
+
 async function read(file) {
   if (file instanceof Blob) return file.arrayBuffer();
   if (typeof file !== "string" && !(file instanceof URL)) return file;

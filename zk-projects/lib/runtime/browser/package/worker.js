@@ -8,6 +8,7 @@ const instances = new Map();
 
 const methods = {
   ready: () => program.then(() => true),
+  run: async (...values) => (await instantiate(await program)).call(...values),
   async load(key, zkey) {
     const instance = await instantiate(await program);
     const description = instance.call("load", zkey);

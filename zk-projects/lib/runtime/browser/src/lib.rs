@@ -11,6 +11,7 @@
 #![allow(unsafe_code, reason = "exports functions to JavaScript")]
 
 mod operations;
+mod voting;
 
 use std::cell::RefCell;
 

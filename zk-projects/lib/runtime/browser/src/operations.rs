@@ -11,14 +11,14 @@ use login::wallet::{Prepared, Wallet};
 use proof::circuit::witness;
 use proof::files::{json, wtns, zkey};
 use proof::prove::Prover;
-use proof::verify::Verifier;
 use ptau::source::Source;
 use rand_chacha::ChaCha20Rng;
 use serde_json::json;
-use vote::record::Record;
 use zeroize::Zeroizing;
 
-type Result<T> = std::result::Result<T, Box<dyn Error>>;
+use crate::voting;
+
+pub(crate) type Result<T> = std::result::Result<T, Box<dyn Error>>;
 
 /// Runs the operation that the first argument names, and returns its result as JSON. `loaded` is
 /// the key of the last `load`.
@@ -73,12 +73,13 @@ pub(crate) fn run(loaded: &mut Option<Prover>, arguments: &[&[u8]]) -> Result<St
                 prepared.answer(prover.prove(&wires, random)?)
             ))
         }
+        ("vote-new-voter", [], _) => Ok(voting::new_voter(random)),
+        ("vote-ballot", [secret, paper, choice], Some(prover)) => {
+            let (voter, choice) = (parse("the secret", secret)?, parse("the choice", choice)?);
+            voting::ballot(prover, &voter, paper, choice, random)
+        }
         ("vote-audit", [record, ballot_key, trustee_key], _) => {
-            let record: Record = serde_json::from_slice(record)?;
-            let ballots = Verifier::new(json::read_verifying_key(ballot_key)?)?;
-            let trustees = Verifier::new(json::read_verifying_key(trustee_key)?)?;
-            record.audit(&ballots, &trustees)?;
-            Ok("true".to_owned())
+            voting::audit(record, ballot_key, trustee_key)
         }
         (name, ..) => {
             Err(format!("`{name}` is unknown, has other arguments, or needs a key").into())

@@ -3,13 +3,14 @@ import assert from "node:assert/strict";
 import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { fileURLToPath, pathToFileURL } from "node:url";
+import { voteOnNode, voteWithTrustee } from "./served-vote.mjs";
 import { checkLook, launch, place, run, serve } from "./support.mjs";
 
 const golden = (name) => fileURLToPath(new URL(`../../../../proof/tests/golden/ranges/${name}`, import.meta.url));
 const browser = await launch();
 
-async function newPage() {
-  const context = await browser.newContext();
+async function newPage(options) {
+  const context = await browser.newContext(options);
   context.setDefaultTimeout(120_000);
   return context.newPage();
 }
@@ -148,7 +149,7 @@ async function vote() {
 }
 
 try {
-  await { login, prover, vote }[process.argv[2]]();
+  await { login, prover, vote, voteOnNode, voteWithTrustee }[process.argv[2]](newPage);
 } finally {
   await browser.close();
 }

@@ -5,6 +5,7 @@ import { mkdirSync, readFileSync, writeFileSync } from "node:fs";
 import { createServer } from "node:net";
 import { dirname, join } from "node:path";
 import { fileURLToPath, pathToFileURL } from "node:url";
+import { logIn, register } from "./served-vote.mjs";
 import { launch, place, run, serve } from "./support.mjs";
 
 const root = fileURLToPath(new URL("../../../../..", import.meta.url));
@@ -49,6 +50,37 @@ async function vote() {
   await click("Verify");
   await page.getByText("All proofs are valid").waitFor();
   await save("vote", { last: "#verdict" });
+}
+
+/** Saves three pages of a served vote side by side, each at a phone's width. */
+async function ballot() {
+  const variables = { ZK_PROVE_QUESTION: "When do we meet?" };
+  const url = await serve("vote serve --vote day --option Monday --option Friday --until 10m", { variables, port: 8006 });
+  const phone = async () => {
+    const page = await browser.newPage({ viewport: { width: 392, height: 810 }, deviceScaleFactor: 1.25 });
+    page.setDefaultTimeout(120_000);
+    await page.goto(url);
+    return page;
+  };
+  const [olga, ...voters] = [await phone(), await phone(), await phone(), await phone()];
+  let html = "";
+  const take = async (page) => (html += `<img width="392" src="data:image/png;base64,${(await page.screenshot()).toString("base64")}">`);
+  for (const [index, name] of ["Ann", "Ben", "Cy"].entries()) await register(voters[index], name);
+  await logIn(olga, url, "vote-day");
+  await olga.getByText("Voters (3)").waitFor();
+  await take(olga);
+  await olga.getByRole("button", { name: "Open" }).click();
+  for (const [index, choice] of ["Friday", "Monday", "Friday"].entries()) {
+    await voters[index].getByLabel(choice).check();
+    if (index === 0) await take(voters[0]);
+    await voters[index].getByRole("button", { name: "Cast" }).click();
+  }
+  await voters[0].getByText("part of this result").waitFor();
+  await take(voters[0]);
+  await page.goto("about:blank");
+  await page.setViewportSize({ width: 3 * 392, height: 810 });
+  await page.setContent(`<body style="display: flex; margin: 0">${html}`);
+  await page.screenshot({ path: join(images, "ballot.png") });
 }
 
 async function rollup() {
@@ -119,7 +151,7 @@ async function overview() {
 }
 
 // Arguments select some of the pictures.
-const pictures = { login, vote, rollup, prover, overview };
+const pictures = { login, vote, ballot, rollup, prover, overview };
 mkdirSync(images, { recursive: true });
 try {
   for (const name of process.argv.length > 2 ? process.argv.slice(2) : Object.keys(pictures)) await pictures[name]();

@@ -23,12 +23,25 @@ export function run(command, variables) {
   return execFileSync(process.env.ZK_PROVE, command.split(" "), { ...options(variables), encoding: "utf8", stdio: "pipe" }).trim();
 }
 
-/** Starts a server on a free port, and returns its URL. */
-export async function serve(command) {
-  const server = spawn(process.env.ZK_PROVE, `${command} --listen 127.0.0.1:0`.split(" "), options());
+/** Starts a server, by default on a free port, and returns its URL. */
+export function serve(command, { port = 0, variables } = {}) {
+  const server = spawn(process.env.ZK_PROVE, `${command} --listen 127.0.0.1:${port}`.split(" "), options(variables));
   servers.push(server);
-  const [line] = await Promise.race([once(createInterface(server.stderr), "line"), once(server, "close")]);
-  return /http\S+/.exec(line)?.[0] ?? assert.fail(`${command}: ${line}`);
+  return new Promise((resolve, reject) => {
+    server.on("close", () => reject(new Error(`${command} has ended`)));
+    createInterface(server.stderr).on("line", (line) => {
+      console.error(line);
+      server.url ??= /http:\S+\.localhost:\d+/.exec(line)?.[0];
+      if (server.url) resolve(server.url);
+    });
+  });
+}
+
+/** Ends the server at `url` with SIGKILL. */
+export async function kill(url) {
+  const server = servers.findLast((server) => server.url === url);
+  server.kill("SIGKILL");
+  await once(server, "close");
 }
 
 export function launch() {

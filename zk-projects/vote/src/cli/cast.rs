@@ -1,0 +1,92 @@
+//! The command `cast`.
+
+use application::{Error, Report, Result, ask_secret, json};
+use command_line::print_to_stderr;
+use gadgets::identity::Identity;
+use gadgets::nullifier;
+use relayer::RouteArgs;
+use zeroize::Zeroizing;
+
+use super::VoteArgs;
+use super::election::Election;
+use super::status::Status;
+use crate::ballot::receipt;
+use crate::record::Record;
+
+/// The variable with a voter's choice. The choice is never an argument, because other users of the
+/// machine can see arguments.
+const CHOICE: &str = "ZK_PROVE_CHOICE";
+
+pub(super) fn run(vote: &VoteArgs, voter: &Identity, route: &RouteArgs) -> Result<Report> {
+    let mut profile = vote.place.open()?;
+    let reader = profile.reader();
+    let mut election = Election::find(&mut profile, &vote.deployment())?;
+    let route = election.route(route)?;
+    check_turn(&election, voter)?;
+    let record = election.published.record.clone();
+    // Release the directory, because the voter may take a while.
+    drop(profile);
+    let choice = choose(&record)?;
+    vote.run(|election| {
+        // A new directory may have a vote with the same name and other options.
+        reader.check_directory()?;
+        let ballot = election.ballot(voter, choice)?;
+        let (call, _) = election.prove(&ballot)?;
+        let (included, ballot) = (election.cast(&route, &call)?, receipt(ballot.nullifier()));
+        Ok(Report::from_parts(
+            format!(
+                "Your ballot is counted ({included}). The result page will list it as {ballot}."
+            ),
+            &json!({ "ballot": ballot, "block": included.event.block, "gas": included.gas }),
+        ))
+    })
+}
+
+/// Checks that the voter can vote now, and shows the question.
+fn check_turn(election: &Election<'_>, voter: &Identity) -> Result<()> {
+    let (record, status) = (&election.published.record, Status::of(election));
+    let nullifier = nullifier::scoped(voter.secret(), record.scope());
+    if record
+        .ballots
+        .iter()
+        .any(|ballot| ballot.values.nullifier == nullifier)
+    {
+        return Err(Error::new(format_args!(
+            "you have already voted. The result page will list your ballot as {}",
+            receipt(nullifier)
+        )));
+    }
+    if election.published.open_for(election.now).is_none() {
+        return Err(Error::new(format_args!(
+            "the vote is not open, so nothing was sent.\n{status}"
+        )));
+    }
+    print_to_stderr(status.to_string().trim_end());
+    Ok(())
+}
+
+/// Returns the index of the option that the voter chooses.
+fn choose(record: &Record) -> Result<usize> {
+    let options = record.options.join(" | ");
+    let typed = match std::env::var(CHOICE) {
+        Ok(text) => {
+            print_to_stderr(format_args!("Your choice is taken from {CHOICE}."));
+            Zeroizing::new(text)
+        }
+        Err(_) => ask_secret("Your choice (not shown): ").map_err(|error| {
+            Error::new(format_args!(
+                "cannot ask for your choice ({error}): set {CHOICE} to one of {options}"
+            ))
+        })?,
+    };
+    let typed = Zeroizing::new(typed.trim().to_lowercase());
+    let found = record
+        .options
+        .iter()
+        .position(|option| option.to_lowercase() == *typed);
+    found.ok_or_else(|| {
+        Error::new(format_args!(
+            "your choice is not one of {options}; nothing was sent"
+        ))
+    })
+}

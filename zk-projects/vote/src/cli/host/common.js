@@ -1,0 +1,75 @@
+// The parts that the voter's page and the organiser's page share. `State` in state.rs describes the argument `state`.
+
+export const element = (id) => document.getElementById(id);
+export const create = (tag, properties) => Object.assign(document.createElement(tag), properties);
+/** The id of this vote. A later vote can have the same address. */
+export const vote = document.querySelector("main").dataset.vote;
+/** Returns the number by which the organiser can check that a registration belongs to a person. */
+export const numberOf = ({ leaf }) => leaf.slice(-6);
+
+/** Sets a text only if it differs, so that a screen reader does not repeat it. */
+export function show(id, text) {
+  if (element(id).textContent !== text) element(id).textContent = text;
+}
+
+/** Sends a request without cookies. Throws an error with a text for the user. */
+export async function request(path, options) {
+  const response = await fetch(path, { credentials: "omit", signal: AbortSignal.timeout(30_000), ...options }).catch(() => {
+    throw new Error("The organiser's server does not answer.");
+  });
+  if (!response.ok) throw new Error((await response.text()).trim());
+  return response;
+}
+
+/** Returns an event handler that runs `action`, and shows its error. */
+export const handler = (action) => (event) => {
+  event.preventDefault();
+  show("problem", "");
+  action().catch(({ message }) => show("problem", message));
+};
+
+/** Calls `render` with each new state until the result replaces the page. All visitors get the same state. */
+export async function follow(render) {
+  for (let voters = 0; ; ) {
+    try {
+      const state = await (await request("/state")).json();
+      if (state.stage === "result" || state.id !== vote) return location.reload();
+      voters = state.voters.length;
+      show("connection", state.isDelayed ? "The vote is delayed. The organiser's terminal shows the reason." : "");
+      const step = { registration: 0, counting: 2 }[state.stage] ?? 1;
+      [...element("steps").children].forEach((item, index) => (item.ariaCurrent = index === step ? "step" : null));
+      await render(state);
+    } catch ({ message }) {
+      show("connection", `${message} This page keeps trying.`);
+    }
+    // In a large vote, each page asks less often.
+    await new Promise((resolve) => setTimeout(resolve, 1000 + 10 * voters));
+  }
+}
+
+/** Returns what the vote is waiting for. */
+export function describe({ stage, voters, expected, ballots, secondsLeft }) {
+  const turnout = `${Object.keys(ballots).length} of ${voters.length} have voted.`;
+  const minutes = Math.ceil(secondsLeft / 60);
+  const left = minutes > 120 ? `${Math.floor(minutes / 60)} hours` : `${minutes} min`;
+  return {
+    registration: expected ? `${voters.length} of ${expected} have registered. Then the vote opens.` : "The organiser opens the vote when all have registered.",
+    opening: "Registration has ended. The vote opens when its contract and the trustees' key are ready.",
+    voting: `${turnout} The vote ends in ${left}, or when all have voted.`,
+    counting: `The vote has ended: ${turnout} The result appears here when the ballots are final and their sum is decrypted.`,
+  }[stage];
+}
+
+let listed;
+/** Shows the list of voters if it has changed. `extras` returns more elements for a voter's row. */
+export function listVoters({ voters, revision }, extras = () => []) {
+  if (listed === revision) return;
+  listed = revision;
+  show("count", `Voters (${voters.length})`);
+  const rows = voters.map((voter) => {
+    const row = create("li");
+    row.append(create("bdi", { textContent: voter.name }), ...extras(voter));
+    return row;
+  });
+  element("voters").replaceChildren(...rows);
+}

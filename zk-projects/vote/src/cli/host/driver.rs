@@ -1,0 +1,202 @@
+//! The thread that deploys, opens, closes and counts a served vote. It derives each step from the
+//! chain, so it continues after an error, a restart or a reorganisation.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use application::{Amount, ProfileReader, Result, notice};
+use chain::Contract;
+use relayer::{Kind, Offer, Relayer};
+use web::header::{CACHE_CONTROL, CONTENT_SECURITY_POLICY};
+use web::{BINARY, HTML, respond, with_header};
+
+use super::Serve;
+use super::state::{Deployed, Shared, Stage};
+use crate::cli::decryption_log::remember_totals;
+use crate::cli::election::{self, Election};
+use crate::cli::page;
+use crate::cli::parameters::{CONTRACT, Parameters};
+use crate::cli::status::Status;
+use crate::contract::Published;
+use crate::trustee::TrusteeKey;
+use crate::{Ballot, Decryption};
+
+/// Time between two steps, and after a step that failed.
+const PAUSE: Duration = Duration::from_secs(1);
+const PAUSE_AFTER_ERROR: Duration = Duration::from_secs(5);
+
+pub(super) struct Driver {
+    arguments: Serve,
+    reader: ProfileReader,
+    shared: Arc<Shared>,
+    /// The organiser's key, if the organiser is the only trustee.
+    own_key: Option<TrusteeKey>,
+    last_message: String,
+}
+
+impl Driver {
+    pub(super) fn new(
+        arguments: Serve,
+        reader: ProfileReader,
+        shared: Arc<Shared>,
+        own_key: Option<TrusteeKey>,
+    ) -> Self {
+        Self {
+            arguments,
+            reader,
+            shared,
+            own_key,
+            last_message: String::new(),
+        }
+    }
+
+    /// Takes steps until the result page exists.
+    pub(super) fn run(mut self) {
+        while self.shared.result_page.get().is_none() {
+            let outcome = self.step();
+            self.shared.progress().is_delayed = outcome.is_err();
+            if let Err(error) = outcome {
+                self.say(&format!(
+                    "The vote is delayed, and the server keeps trying: {error}"
+                ));
+                std::thread::sleep(PAUSE_AFTER_ERROR);
+            } else {
+                std::thread::sleep(PAUSE);
+            }
+        }
+    }
+
+    fn step(&mut self) -> Result<()> {
+        if !self.shared.roll().is_closed {
+            return Ok(());
+        }
+        let contract = match self.shared.deployed.get() {
+            Some(deployed) => deployed.contract,
+            None => self.deploy()?,
+        };
+        let latest = self.reader.latest()?;
+        let vote = election::read(&latest, contract)?;
+        let rules = vote.end.map(|_| vote.record.rules()).transpose()?;
+        if rules.is_some() && rules != self.shared.progress().rules {
+            // Voters must not encrypt with a key that the named trustees have not signed.
+            vote.record
+                .audit_key(&self.reader.verifier::<Decryption>()?)?;
+        }
+        let stage = self.shared.progress().update(&vote, rules, latest.now());
+        match stage {
+            Stage::Opening => self.open(),
+            Stage::Voting => {
+                self.say("The vote is open.");
+                Ok(())
+            }
+            _ => self.count(&vote),
+        }
+    }
+
+    /// Deploys the vote unless it exists, and starts the relayer.
+    fn deploy(&self) -> Result<Contract> {
+        let Serve {
+            vote, deployment, ..
+        } = &self.arguments;
+        let (roll, name) = (self.shared.roll().clone(), vote.deployment());
+        let mut profile = vote.place.open()?;
+        let parameters = Parameters::store(&profile, roll.terms.clone(), &roll.leaves())?;
+        notice(&*profile.deploy(&name, &parameters, deployment)?.text);
+        let contract = profile.deployment::<Parameters>(&name)?.contract(CONTRACT);
+        let (key, key_digest) = self.reader.zkey::<Ballot>()?;
+        // The name of the key's file contains its digest, so browsers may keep it for ever.
+        let key = with_header(
+            CACHE_CONTROL,
+            "max-age=31536000, immutable",
+            respond(BINARY, key),
+        );
+        // The relayer needs no budget, because the contract accepts one ballot for each voter.
+        let offer = Offer {
+            contract,
+            kind: Kind::Vote,
+            fee: None,
+        };
+        let relayer = Relayer::start(&mut profile, vec![offer], Amount(u128::MAX))?;
+        self.shared.deployed.get_or_init(|| Deployed {
+            contract,
+            relayer,
+            key,
+            key_digest,
+        });
+        Ok(contract)
+    }
+
+    fn open(&mut self) -> Result<()> {
+        let Some(key) = &self.own_key else {
+            self.say("Waiting for the trustees to run `zk-prove vote join`, and again when all have joined.");
+            return Ok(());
+        };
+        self.with_election(|election| {
+            election.join(key)?;
+            election.confirm(key)
+        })
+    }
+
+    /// Takes the next step from the end of the vote to its result.
+    fn count(&mut self, vote: &Published) -> Result<()> {
+        let Some(block) = vote.closed_in else {
+            return self.with_election(|election| election.close().map(drop));
+        };
+        if self.reader.finalized()?.block().number < block {
+            let hint = if self.reader.network().is_local() {
+                "On anvil, `cast rpc anvil_mine 64` ends the wait"
+            } else {
+                "This usually takes 13 to 20 minutes"
+            };
+            self.say(&format!(
+                "The vote is closed. Waiting until block {block} is final. {hint}."
+            ));
+        } else if self.own_key.is_some() || vote.record.shares.len() >= vote.record.threshold.into()
+        {
+            self.with_election(|election| self.publish(election))?;
+        } else {
+            self.say("The vote is closed. Waiting for the trustees to run `zk-prove vote tally`.");
+        }
+        Ok(())
+    }
+
+    /// Decrypts the result, audits it, and creates its page.
+    fn publish(&self, election: &mut Election<'_>) -> Result<()> {
+        if let Some(key) = &self.own_key {
+            election.share(key, |record| remember_totals(key, record))?;
+        }
+        election.tally()?;
+        let verifiers = election.audit()?;
+        let html = page::render(&election.published, &verifiers, election.is_insecure())?;
+        // The page contains its script and the rest of its policy.
+        let page = with_header(
+            CONTENT_SECURITY_POLICY,
+            "frame-ancestors 'none'",
+            respond(HTML, html),
+        );
+        self.shared.result_page.get_or_init(|| page);
+        notice(format_args!(
+            "{}The link now shows the result.",
+            Status::of(election)
+        ));
+        Ok(())
+    }
+
+    /// Locks the profile for one step, so that other commands can use it in between.
+    fn with_election(&self, work: impl FnOnce(&mut Election<'_>) -> Result<()>) -> Result<()> {
+        let vote = &self.arguments.vote;
+        self.reader.check_directory()?;
+        work(&mut Election::find(
+            &mut vote.place.open()?,
+            &vote.deployment(),
+        )?)
+    }
+
+    /// Prints a message, unless it is the same as the last one.
+    fn say(&mut self, message: &str) {
+        if self.last_message != message {
+            notice(message);
+            message.clone_into(&mut self.last_message);
+        }
+    }
+}

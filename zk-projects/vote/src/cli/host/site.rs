@@ -1,0 +1,172 @@
+//! The web site of a vote. It sets no cookie, and keeps no record of requests.
+
+use std::sync::Arc;
+
+use alloy_sol_types::SolCall;
+use askama::Template;
+use secrets::Secret;
+use serde::de::DeserializeOwned;
+use smart_contracts::abi::Vote;
+use web::header::AUTHORIZATION;
+use web::{
+    CSS, HTML, JAVASCRIPT, Method, Origin, Request, Response, StatusCode, TEXT, error, respond,
+};
+
+use super::roll::{Refusal, Roll};
+use super::state::{Shared, json};
+use crate::cli::parameters::Terms;
+use crate::paper::BallotPaper;
+
+#[derive(Template)]
+#[template(path = "voter.html")]
+struct VoterPage<'a> {
+    id: &'a str,
+    terms: &'a Terms,
+    is_sole_trustee: bool,
+}
+
+#[derive(Template)]
+#[template(path = "organiser.html")]
+struct OrganiserPage<'a> {
+    id: &'a str,
+    terms: &'a Terms,
+    url: &'a str,
+}
+
+pub(super) struct VoteSite {
+    shared: Arc<Shared>,
+    url: String,
+    password: Secret,
+    voter_page: Response,
+    organiser_page: Response,
+}
+
+impl VoteSite {
+    pub(super) fn new(
+        shared: Arc<Shared>,
+        url: String,
+        password: Secret,
+        is_sole_trustee: bool,
+    ) -> Self {
+        let Roll { id, terms, .. } = &shared.roll().clone();
+        Self {
+            voter_page: respond(
+                HTML,
+                VoterPage {
+                    id,
+                    terms,
+                    is_sole_trustee,
+                }
+                .to_string(),
+            ),
+            organiser_page: respond(
+                HTML,
+                OrganiserPage {
+                    id,
+                    terms,
+                    url: &url,
+                }
+                .to_string(),
+            ),
+            shared,
+            url,
+            password,
+        }
+    }
+
+    pub(super) fn answer(&self, request: &Request) -> Response {
+        let (origin, path) = (Origin(&self.url), request.uri().path());
+        if !origin.admits(request) {
+            origin.refusal(request)
+        } else if request.method() == Method::POST {
+            self.post(path, request)
+        } else {
+            self.get(path)
+        }
+    }
+
+    fn get(&self, path: &str) -> Response {
+        let result = self.shared.result_page.get();
+        match path {
+            "/" => result.unwrap_or(&self.voter_page).clone(),
+            "/organiser" => result.unwrap_or(&self.organiser_page).clone(),
+            "/state" => self.shared.state(),
+            "/paper" => self.paper(),
+            "/voters.txt" => {
+                let leaves = self.shared.roll().leaves();
+                respond(
+                    TEXT,
+                    String::from_iter(leaves.iter().map(|leaf| format!("{leaf}\n"))),
+                )
+            }
+            "/vote.css" => respond(CSS, include_str!("vote.css")),
+            "/common.js" => respond(JAVASCRIPT, include_str!("common.js")),
+            "/voter.js" => respond(JAVASCRIPT, include_str!("voter.js")),
+            "/organiser.js" => respond(JAVASCRIPT, include_str!("organiser.js")),
+            _ => match self.shared.deployed.get() {
+                Some(deployed) if path == format!("/{}.zkey", deployed.key_digest) => {
+                    deployed.key.clone()
+                }
+                _ => web::shared_file(path),
+            },
+        }
+    }
+
+    fn post(&self, path: &str, request: &Request) -> Response {
+        match path {
+            "/register" => self.edit_roll(request, Roll::register),
+            "/ballot" => self.relay(request.body()),
+            _ if path.starts_with("/organiser/") && !self.is_organiser(request) => {
+                error(StatusCode::FORBIDDEN, "The password is wrong.")
+            }
+            "/organiser/login" => self.shared.state(),
+            "/organiser/remove" => self.edit_roll(request, Roll::remove),
+            "/organiser/open" => self.edit_roll(request, |roll, seen| roll.close(*seen)),
+            _ => web::not_found(),
+        }
+    }
+
+    fn is_organiser(&self, request: &Request) -> bool {
+        let header = request.headers().get(AUTHORIZATION);
+        let given = header.and_then(|header| header.as_bytes().strip_prefix(b"Bearer "));
+        given.is_some_and(|given| self.password.matches(given))
+    }
+
+    /// Calls `edit` with the request's JSON body, and replies with the new state.
+    fn edit_roll<T: DeserializeOwned>(
+        &self,
+        request: &Request,
+        edit: fn(&mut Roll, &T) -> Result<(), Refusal>,
+    ) -> Response {
+        let Ok(body) = serde_json::from_slice(request.body()) else {
+            return error(StatusCode::BAD_REQUEST, "The request is malformed.");
+        };
+        let outcome = edit(&mut self.shared.roll(), &body);
+        match outcome {
+            Ok(()) => self.shared.state(),
+            Err(refusal @ Refusal::NotSaved) => error(StatusCode::SERVICE_UNAVAILABLE, refusal),
+            Err(refusal) => error(StatusCode::CONFLICT, refusal),
+        }
+    }
+
+    fn paper(&self) -> Response {
+        let leaves = self.shared.roll().leaves();
+        let rules = self.shared.progress().rules;
+        rules.map_or_else(not_open, |rules| json(&BallotPaper { rules, leaves }))
+    }
+
+    /// Passes the ABI-encoded arguments of `Vote.cast` to the relayer.
+    fn relay(&self, arguments: &[u8]) -> Response {
+        let call = [&Vote::castCall::SELECTOR, arguments].concat();
+        self.shared
+            .deployed
+            .get()
+            .map_or_else(not_open, |deployed| {
+                deployed.relayer.relay(deployed.contract.address, &call)
+            })
+    }
+}
+
+fn not_open() -> Response {
+    error(StatusCode::CONFLICT, "The vote is not open yet.")
+}

@@ -1,0 +1,110 @@
+//! The vote's commands. `pages.rs` tests `vote serve`.
+
+use std::fs;
+use std::io::{BufRead, BufReader};
+use std::process::Stdio;
+
+use serde_json::json;
+use tempfile::TempDir;
+use test_support::Anvil;
+
+use crate::shell::run_on_node;
+use crate::{command_in, done, ends_with};
+
+const CHAIN: &str = "zk-profile/chain.json";
+
+#[test]
+fn walkthrough_on_a_node_works() {
+    let more = "
+        refused 'already voted' zk-prove vote cast --dir ann --member ann.secret --relayer http://127.0.0.1:8004
+        refused 'listed with the account' zk-prove vote tally --dir tia --trustee tia.key --account tom
+        zk-prove vote audit --dir ben --json | tr -d ' \\n' | grep -F '\"counts\":[1,1]'
+    ";
+    run_on_node("zk-projects/vote/README.md", more);
+}
+
+/// While the trustee waits, the chain loses the only ballot and `close`. A share for the old totals
+/// would have revealed this ballot.
+#[test]
+fn trustee_decrypts_only_final_ballots() {
+    let Some(anvil) = Anvil::start(&[]) else {
+        return;
+    };
+    let place = TempDir::new().unwrap();
+    let command = |line: &str, account: &str| {
+        let mut command = command_in(
+            place.path(),
+            &format!("vote {line} --dir {account} --account {account}"),
+        );
+        anvil.account(account);
+        anvil.configure(command.env("ZK_PROVE_CHOICE", "a"));
+        command
+    };
+    for (line, account) in [
+        (
+            "deploy --question q --option a --option b --voters 1 --trustees 1 --broadcast",
+            "tia",
+        ),
+        ("attach vote-deployment", "ann"),
+        ("cast --member voter-1.secret --pay-gas-myself", "ann"),
+    ] {
+        let output = command(line, account).output().unwrap();
+        assert!(output.status.success(), "{output:?}");
+    }
+    let before = anvil.nonce(&anvil.account("tia"));
+    let mut tally = command("tally --trustee trustee-1.key --json", "tia");
+    let mut child = tally
+        .stdout(Stdio::piped())
+        .stderr(Stdio::piped())
+        .spawn()
+        .unwrap();
+    let mut lines = BufReader::new(child.stderr.take().unwrap())
+        .lines()
+        .map(Result::unwrap);
+    assert!(lines.any(|line| line.starts_with("Waiting until block")));
+    assert_eq!(anvil.nonce(&anvil.account("tia")), before + 1);
+
+    anvil.reorg(2);
+    anvil.rpc("evm_increaseTime", json!([3600]));
+    anvil.mine(64);
+    for line in lines {
+        eprintln!("{line}");
+        if line.starts_with("Waiting until block") {
+            anvil.mine(64);
+        }
+    }
+    let result = crate::json(&test_support::stdout(&child.wait_with_output().unwrap()));
+    assert_eq!(result["counts"], json!([0, 0]));
+}
+
+#[test]
+fn trustee_refuses_a_second_total() {
+    let place = TempDir::new().unwrap();
+    let at = place.path();
+    let options = "--option a --option b --voters 1 --trustees 1";
+    done(at, &format!("vote deploy --question q {options}"));
+    assert!(ends_with(1, at, "vote close").contains("still open"));
+    let backup = fs::read(at.join(CHAIN)).unwrap();
+    let (key, moved) = (
+        at.join("zk-profile/keys/vote-trustee/vote-trustee.zkey"),
+        at.join("moved"),
+    );
+    fs::rename(&key, &moved).unwrap();
+    let mut without_key = command_in(at, "vote cast --member voter-1.secret");
+    let output = without_key.env("ZK_PROVE_CHOICE", "a").output().unwrap();
+    assert!(test_support::stderr(&output).contains("restore the key"));
+    fs::rename(moved, key).unwrap();
+    let cast = || {
+        let cast = command_in(at, "vote cast --member voter-1.secret")
+            .env("ZK_PROVE_CHOICE", "a")
+            .output();
+        assert!(cast.unwrap().status.success());
+    };
+    cast();
+    assert!(ends_with(1, at, "vote cast --member voter-1.secret").contains("already voted"));
+    done(at, "vote tally --trustee trustee-1.key");
+    fs::write(at.join(CHAIN), backup).unwrap();
+    cast();
+    let said = ends_with(1, at, "vote tally --trustee trustee-1.key");
+    assert!(said.contains("already decrypted"), "{said}");
+}
