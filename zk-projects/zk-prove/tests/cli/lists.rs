@@ -6,7 +6,7 @@ use std::{fs, thread};
 
 use test_support::{Anvil, Fault, RpcProxy};
 
-use crate::shell::{Shell, run_on_node};
+use crate::shell::{Shell, run_on_node, run_script_on_node};
 
 const SEND: &str = "eth_sendRawTransaction";
 /// Drops the last block, and lets another transaction take its nonce, so that it cannot return.
@@ -193,4 +193,18 @@ fn no_revocation_is_lost_after_faults() {
         revoke("di"),
         issue("flo")
     ));
+}
+
+/// The new change takes the nonce of a lost one, so the changes after that one follow it.
+#[test]
+fn change_survives_a_reorganisation_of_final_blocks() {
+    let script = "
+        add() { echo $1 > leaf; zk-prove merkle add --leaves leaf --account olga; }
+        zk-prove merkle deploy --account olga --broadcast
+        for leaf in 1 2 3 4; do add $leaf; done
+        cast rpc anvil_reorg 4 '[]'
+        add 5
+        zk-prove merkle export
+        grep -v '#' members.txt | cmp - <(seq 5)";
+    run_script_on_node(&["--slots-in-an-epoch", "1"], script);
 }

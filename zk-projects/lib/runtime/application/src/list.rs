@@ -1,5 +1,6 @@
 //! Lists of which the chain has only the root, in the contract `Roots`.
 
+use std::collections::HashMap;
 use std::fmt;
 use std::fs::File;
 use std::io::Read;
@@ -7,7 +8,7 @@ use std::path::{Path, PathBuf};
 use std::str::FromStr;
 use std::time::Duration;
 
-use alloy_primitives::{Address, U256};
+use alloy_primitives::U256;
 use ark_bn254::Fr;
 use chain::{Contract, Snapshot, http};
 use proof::field_text::parse_lines;
@@ -129,7 +130,7 @@ pub fn published_roots(chain: &Snapshot, contract: Contract) -> Result<Vec<Fr>> 
 #[derive(Debug)]
 pub struct RootHistory {
     folder: &'static str,
-    contract: Address,
+    contract: Contract,
     /// The recorded roots, the oldest first. Never empty.
     sent: Vec<Fr>,
     /// Those of the recorded roots that are on the chain.
@@ -155,7 +156,7 @@ impl RootHistory {
         if files::exists(&path)? {
             let text = String::from_utf8(profile.reader().file(folder, HISTORY)?)?;
             let recorded = parse_lines(&text).map_err(Error::file(&path))?;
-            if is_subsequence(&published, &recorded) {
+            if contains_all(&recorded, &published) {
                 sent = recorded;
             } else {
                 notice(
@@ -165,7 +166,7 @@ impl RootHistory {
         }
         Ok(Self {
             folder,
-            contract: contract.address,
+            contract,
             sent,
             published,
         })
@@ -198,7 +199,7 @@ impl RootHistory {
             Ok(()) => Ok(history),
             Err(chain::Error::AlreadyDone { .. }) => Self::open(profile, folder, contract),
             Err(error) => Err(Error::new(format_args!(
-                "nothing was changed, so repeat this command later: {error}"
+                "this command changed nothing, so repeat it later. It has to wait for an earlier change: {error}"
             ))),
         }
     }
@@ -244,9 +245,20 @@ impl RootHistory {
         if root == self.newest() && self.sent == self.published {
             return Ok(0);
         }
+        let before = self.published.len();
+        let mut gas = self.send(profile, root)?;
+        // After a deep reorganisation, earlier changes can return behind this one, and undo it.
+        *self = Self::open(profile, self.folder, self.contract)?;
+        if self.published.len() > before && self.require_published().is_err() {
+            gas += self.send(profile, root)?;
+        }
+        Ok(gas)
+    }
+
+    fn send(&mut self, profile: &mut Profile, root: Fr) -> Result<u64> {
         let what = self.describe(self.sent.len());
         let call = Roots::setRootCall { root_: word(root) };
-        let prepared = profile.prepare(&what, self.contract, U256::ZERO, &call)?;
+        let prepared = profile.prepare(&what, self.contract.address, U256::ZERO, &call)?;
         if self.require_published().is_err() {
             notice(
                 "The chain does not have the previous change of the list. This transaction includes it.",
@@ -261,7 +273,13 @@ impl RootHistory {
     }
 }
 
-fn is_subsequence(part: &[Fr], whole: &[Fr]) -> bool {
-    let mut rest = whole.iter();
-    part.iter().all(|root| rest.any(|other| other == root))
+/// Returns whether `whole` contains each root at least as often as `part`, in any order.
+fn contains_all(whole: &[Fr], part: &[Fr]) -> bool {
+    let mut surplus = HashMap::<Fr, i64>::new();
+    for (roots, step) in [(whole, 1), (part, -1)] {
+        for root in roots {
+            *surplus.entry(*root).or_default() += step;
+        }
+    }
+    surplus.values().all(|count| *count >= 0)
 }
