@@ -16,8 +16,8 @@ const EXAMPLES: &str = "Examples:
   zk-prove mixer --help
   zk-prove prove --help
 
-Exit codes: 0 done or accepted, 1 failed or refused, 2 wrong command line, 3 the transaction took effect but a later step failed.
-Keys, notes and passwords are read from files or prompts, never from arguments. Only the owner may have access to such a file; the `groth16` commands do not check this.";
+Exit codes: 0 done or accepted, 1 failed or refused, 2 wrong command line, 3 the transaction took effect despite an error, or its outcome is unknown.
+Keys, notes and passwords are read from files or prompts, never from arguments. Only the owner may have access to such a file; this is not checked for a keystore and its password, or by the `groth16` commands.";
 
 /// Zero-knowledge proofs, from a circuit to a contract (Groth16 over BN254)
 #[derive(Debug, Parser)]
@@ -40,7 +40,9 @@ fn help_template() -> String {
         let (name, about) = (command.get_name(), command.get_about().unwrap_or_default());
         page += match name {
             "demo" => "\nStart here:\n",
-            _ if Some(name) == first_application.as_deref() => "\nApplications on a local chain:\n",
+            _ if Some(name) == first_application.as_deref() => {
+                "\nApplications, on the built-in chain or an Ethereum node:\n"
+            }
             "setup" => "\nProofs of a built-in statement, a Circom circuit or a Noir program:\n",
             "groth16" => "\nAs in snarkjs:\n",
             "halo2" => "\nOther proof systems, which are built separately:\n",
@@ -67,6 +69,9 @@ pub(crate) enum Command {
     Demo(crate::demo::Demo),
     #[command(flatten)]
     Application(applications::ApplicationCommand),
+    /// Send other users' anonymous calls, and pay their gas
+    #[command(after_help = crate::commands::relay::EXAMPLES)]
+    Relay(Box<crate::commands::relay::Relay>),
     /// Create the keys of a circuit
     ///
     /// The person who creates a key alone can forge proofs with it, so it is only for development.
@@ -78,8 +83,14 @@ pub(crate) enum Command {
     #[command(after_help = keys::EXAMPLES)]
     Prove(keys::Prove),
     /// Verify a proof; exit code 1 if it is invalid
-    #[command(after_help = keys::EXAMPLES)]
+    #[command(after_help = keys::CONTRACT_EXAMPLES)]
     Verify(keys::Verify),
+    /// Deploy the verifier contract of a key
+    ///
+    /// It needs no Solidity compiler. A repeated command prints the address of the same contract.
+    /// On a node, the default of --dir is a directory in zk-verifiers for the node's chain.
+    #[command(after_help = keys::CONTRACT_EXAMPLES)]
+    Deploy(Box<keys::Deploy>),
     /// Search a circuit for faults that let a prover cheat
     Audit(crate::commands::audit::Audit),
     /// Describe a circuit or a file, or list the built-in statements

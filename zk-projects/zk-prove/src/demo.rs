@@ -1,4 +1,4 @@
-//! `demo`: runs applications, or the user's own circuit, on a temporary local chain.
+//! `demo`: runs applications, or the user's own circuit, on a temporary built-in chain.
 
 use std::path::{Path, PathBuf};
 
@@ -10,7 +10,7 @@ use proof::key::{Origin, VerifyingKey};
 use proof::solidity;
 use proof::verify::Proof;
 use serde_json::json;
-use smart_contracts::evm::{Block, Chain};
+use smart_contracts::evm::{Block, Evm};
 use smart_contracts::verifier::creation_code;
 
 use crate::applications::{self, Entry};
@@ -27,7 +27,7 @@ pub(crate) struct Demo {
     /// One application, or with --input a circuit. Default: all applications
     name: Option<String>,
     /// Inputs as for `prove`: prove the circuit with a temporary key, and call its verifier
-    /// contract. It must have 1 to 6 public inputs
+    /// contract
     #[arg(long, value_name = "FILE", requires = "name")]
     input: Option<PathBuf>,
 }
@@ -48,7 +48,6 @@ pub(crate) fn run(demo: &Demo, output: Output) -> Result<Outcome, CliError> {
 /// Runs demos, and prints each story when it ends. Among several, skips one that lacks a program.
 pub(crate) fn run_applications(entries: &[Entry], output: Output) -> Result<Outcome, CliError> {
     let directory = paths::temporary_directory()?;
-    let mut profile = Profile::open(directory.path(), CheckedKeyCache::disabled(), None)?;
     let mut rows = Vec::new();
     for Entry(application, _) in entries {
         let (story, mut row) = match application.check_demo() {
@@ -58,6 +57,8 @@ pub(crate) fn run_applications(entries: &[Entry], output: Output) -> Result<Outc
             ),
             _ => {
                 let _spinner = Bar::spinner("running the next demo");
+                let mut profile =
+                    Profile::open(directory.path(), CheckedKeyCache::disabled(), None)?;
                 let report = application.demo(&mut profile, directory.path())?;
                 (report.to_string(), json!(report))
             }
@@ -99,7 +100,7 @@ pub(crate) fn call_verifier(
     public: &[Fr],
 ) -> application::Result<(u64, usize)> {
     let (number, timestamp, sender) = (1, 1, Address::repeat_byte(1));
-    let mut chain = Chain::new(1, Block { number, timestamp });
+    let mut chain = Evm::new(1, Block { number, timestamp });
     let code = creation_code(key, Origin::Insecure)?;
     let contract = chain.deploy(sender, &code, &[])?.created;
     let calldata = solidity::calldata(proof, public).into();

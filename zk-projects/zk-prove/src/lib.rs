@@ -1,5 +1,5 @@
 //! `zk-prove`: proves and verifies statements from a shell, creates keys, and runs the applications
-//! against a local EVM.
+//! on the built-in chain or on an Ethereum node.
 //!
 //! # What it guarantees
 //!
@@ -38,7 +38,6 @@ mod progress;
 mod source;
 mod statements;
 
-use std::io::{self, Write};
 use std::os::unix::ffi::OsStrExt;
 use std::process::ExitCode;
 
@@ -48,7 +47,7 @@ pub use statements::{BuiltIn, Proves};
 
 /// Exit code for an invalid command line.
 const MISUSE: u8 = 2;
-/// Exit code for a command that failed after its transaction took effect.
+/// Exit code for a command that failed although its transaction took effect, or may do so.
 const TOOK_EFFECT: u8 = 3;
 
 const PASTED_SECRET: &str = "an argument or a variable ZK_PROVE_* contains a secret, but must be the name of its file. Other users and your shell's history may have seen the secret";
@@ -67,20 +66,20 @@ pub fn main() -> ExitCode {
     let mut values = std::env::args_os().chain(variables.map(|(_, value)| value));
     // Check this first, because errors and help pages repeat these values.
     if values.any(|value| contains_secret(&value.to_string_lossy())) {
-        let _ = writeln!(io::stderr(), "zk-prove: {PASTED_SECRET}");
+        command_line::print_to_stderr(format_args!("zk-prove: {PASTED_SECRET}"));
         return ExitCode::from(MISUSE);
     }
     match commands::run(command_line::parse::<args::Arguments>()) {
         Ok(Outcome::Done) => ExitCode::SUCCESS,
         Ok(Outcome::Rejected) => ExitCode::FAILURE,
         Err(error) => {
-            // `eprintln!` would panic on a full disk, and the exit code would no longer say whether
-            // a transaction took effect.
-            let _ = writeln!(io::stderr(), "zk-prove: {error}");
-            match error.is_misuse() {
-                true => ExitCode::from(MISUSE),
-                false if error.took_effect() => ExitCode::from(TOOK_EFFECT),
-                false => ExitCode::FAILURE,
+            command_line::print_to_stderr(format_args!("zk-prove: {error}"));
+            if error.is_misuse() {
+                ExitCode::from(MISUSE)
+            } else if error.took_effect() {
+                ExitCode::from(TOOK_EFFECT)
+            } else {
+                ExitCode::FAILURE
             }
         }
     }

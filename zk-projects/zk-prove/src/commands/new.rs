@@ -43,7 +43,10 @@ const COPIED_FILES: &[(&str, &str)] = &[
         "smart-contracts/contracts/IVerifier.sol",
         "contracts/IVerifier.sol",
     ),
-    ("smart-contracts/out/Bounty.json", "out/Bounty.json"),
+    (
+        "smart-contracts/artifacts/Bounty.json",
+        "artifacts/Bounty.json",
+    ),
 ];
 
 /// The arguments of `new`.
@@ -87,8 +90,8 @@ pub(super) fn run(arguments: &Arguments, output: Output) -> Result<Outcome, CliE
     let mut files = vec![(".gitignore", "/target\n/zk-profile\n*.secret\n".to_owned())];
     for file in TEMPLATE_FILES {
         let text = read(Path::new(TEMPLATE).join(file))?
-            .replace("../../smart-contracts/out", "out")
-            .replace("../../out", "../out")
+            .replace("../../smart-contracts/artifacts", "artifacts")
+            .replace("../../artifacts", "../artifacts")
             .replace("my-statement", name)
             .replace("my_statement", &name.replace('-', "_"))
             .replace("KEYPROOF", &sources.to_string_lossy());

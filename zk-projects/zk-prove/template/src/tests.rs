@@ -1,7 +1,7 @@
 //! Tests that try to cheat with the circuit and with the contract.
 
 use alloy_primitives::Address;
-use application::{Amount, CheckedKeyCache, Profile, ErrorKind};
+use application::{Amount, CheckedKeyCache, ErrorKind, Profile};
 
 use super::APPLICATIONS;
 use super::cli::Contract;
@@ -33,7 +33,8 @@ fn contract_accepts_the_proof_and_refuses_the_attacks() {
     assert_eq!(claim(thief), Err(ErrorKind::Rejected), "a copied proof");
     claim(ann).unwrap();
     assert_eq!(claim(ann), Err(ErrorKind::Rejected), "a second claim");
-    assert_eq!(profile.chain().balance(ann).to::<u128>(), Amount::whole(1).0);
+    let paid = profile.latest().unwrap().balance(ann).unwrap();
+    assert_eq!(paid.to::<u128>(), Amount::whole(1).0);
 }
 
 #[test]

@@ -3,11 +3,22 @@
 #![allow(clippy::unwrap_used, reason = "every function here is part of a test")]
 
 mod circom;
-mod profile;
+mod deployment;
+mod faults;
+mod light_client;
+mod lists;
 mod new;
 mod noir;
 mod pages;
+mod password;
+mod profile;
+mod relay;
+mod rollup;
+mod shell;
 mod systems;
+mod token;
+mod verifier;
+mod vote;
 mod walkthroughs;
 
 use std::fs;
@@ -37,6 +48,8 @@ fn command_in(directory: &Path, command: &str) -> Command {
         .current_dir(directory)
         .env("XDG_CACHE_HOME", directory.join("cache"))
         .env("XDG_STATE_HOME", directory.join("state"))
+        .env_remove("CHAIN")
+        .env_remove("ETH_RPC_URL")
         .env_remove("ZK_PROVE_DIR");
     program
 }
@@ -168,10 +181,10 @@ fn only_the_completed_registration_can_log_in() {
     let at = place.path();
     write_private(&at.join("password"), "correct horse\n");
     let command =
-        |verb, key| format!("password {verb} --key {key} --user ann --password-file password");
+        |verb, key| format!("password {verb} --key {key} --user ann --user-password-file password");
     done(
         at,
-        "password register --no-key --user ben --password-file password",
+        "password register --no-key --user ben --user-password-file password",
     );
     fails_to_save(at, &command("register", "key"));
     done(at, &command("register", "key"));
@@ -180,7 +193,11 @@ fn only_the_completed_registration_can_log_in() {
     assert_eq!(mode(&at.join("key")), 0o600);
     done(at, &command("login", "key"));
 
-    ends_with(1, at, "password login --user ann --password-file password");
+    ends_with(
+        1,
+        at,
+        "password login --user ann --user-password-file password",
+    );
     write_private(&at.join("password"), "wrong horse\n");
     assert!(ends_with(1, at, &command("login", "key")).contains("wrong"));
 }
@@ -196,7 +213,7 @@ fn merkle_commands_allow_one_message_per_member_and_topic() {
     ends_with(2, at, "merkle signal --secret secret --scope a");
     ends_with(2, at, "merkle signal --secret secret --message yes");
     done(at, &format!("{signal} a"));
-    assert!(ends_with(1, at, &format!("{signal} a")).contains("AlreadySignalled"));
+    assert!(ends_with(1, at, &format!("{signal} a")).contains("already sent"));
     done(at, &format!("{signal} b"));
     fs::write(at.join("values"), "41\n42\n").unwrap();
     done(at, "merkle add --leaves values --values");

@@ -22,8 +22,8 @@ fn new_project_refers_only_to_files_that_exist() {
         assert!(dependency.join("Cargo.toml").exists(), "{dependency:?}");
     }
     assert!(read("src/main.rs").contains("my_app::"));
-    for path in ["\"out/Bounty.json\"", "\"../out/Bounty.json\""] {
+    for path in ["\"artifacts/Bounty.json\"", "\"../artifacts/Bounty.json\""] {
         assert!(read("src/cli.rs").contains(path), "{path}");
     }
-    assert!(read("out/Bounty.json").contains("creation"));
+    assert!(read("artifacts/Bounty.json").contains("creation"));
 }

@@ -16,7 +16,7 @@ fn mixer_sends_a_proof_that_prove_has_created() {
     let place = TempDir::new().unwrap();
     let at = place.path();
     done(at, "mixer deposit --note note");
-    let payment = format!("--to {ACCOUNT} --relayer {ACCOUNT} --fee 0.01");
+    let payment = format!("--to {ACCOUNT} --fee 0");
     let input = done(at, &format!("mixer input --note note {payment}"));
     write_private(&at.join("input.json"), &input);
     done(
@@ -26,12 +26,12 @@ fn mixer_sends_a_proof_that_prove_has_created() {
     let said = ends_with(
         1,
         at,
-        &format!("mixer withdraw --proof proof --to {ACCOUNT}"),
+        "mixer withdraw --proof proof --to 0x00000000000000000000000000000000000000c1",
     );
     assert!(said.contains("another recipient, relayer, fee"), "{said}");
     let send = format!("mixer withdraw --proof proof {payment}");
     let said = done(at, &send);
-    assert!(said.contains("Paid 0.99 ether"), "{said}");
+    assert!(said.contains("Paid 1 ether"), "{said}");
     assert!(said.contains("everyone can see which deposit"), "{said}");
     assert!(ends_with(1, at, &send).contains("already withdrawn, to 0x"));
 
@@ -46,7 +46,7 @@ fn login_succeeds_although_the_shared_store_is_gone() {
     let place = TempDir::new().unwrap();
     let at = place.path();
     write_private(&at.join("password"), "correct horse");
-    let user = "--user ann --key key --password-file password";
+    let user = "--user ann --key key --user-password-file password";
     done(at, &format!("password register {user} --store shared"));
     fs::remove_dir_all(at.join("shared")).unwrap();
     assert!(done(at, &format!("password login {user}")).contains("is logged in"));
@@ -120,7 +120,7 @@ fn nothing_is_deposited_if_key_or_chain_do_not_fit() {
     let chain = fs::read_to_string(at.join(CHAIN)).unwrap();
     fs::write(
         at.join(CHAIN),
-        chain.replacen("\"version\":3", "\"version\":2", 1),
+        chain.replacen("\"version\":4", "\"version\":3", 1),
     )
     .unwrap();
     refused("Start again in a new directory");
@@ -180,7 +180,7 @@ fn login_works_after_changes_of_registration_clock_and_working_directory() {
     let at = place.path();
     write_private(&at.join("password"), "correct horse");
     let register = |user| {
-        let options = "--no-key --password-file password --store data";
+        let options = "--no-key --user-password-file password --store data";
         done(at, &format!("password register --user {user} {options}"));
         fs::read_to_string(at.join(CHAIN)).unwrap()
     };
@@ -194,7 +194,7 @@ fn login_works_after_changes_of_registration_clock_and_working_directory() {
     fs::write(at.join(CHAIN), with_ann.to_string()).unwrap();
     let elsewhere = at.join("elsewhere");
     fs::create_dir(&elsewhere).unwrap();
-    let login = "password login --user ann --password-file ../password --dir ../zk-profile";
+    let login = "password login --user ann --user-password-file ../password --dir ../zk-profile";
     done(&elsewhere, login);
 }
 
@@ -205,18 +205,18 @@ fn links_are_not_followed_and_wallets_are_private() {
     let directory = at.join("zk-profile");
     fs::create_dir(&directory).unwrap();
     fs::write(at.join("thesis"), "years of work").unwrap();
-    for name in ["LOCK", "chain.json.new"] {
+    for name in ["chain.json", "chain.json.new"] {
         symlink("../thesis", directory.join(name)).unwrap();
     }
     let balance = "token balance --wallet ann";
     assert!(ends_with(1, at, balance).contains("links are not followed"));
-    fs::remove_file(directory.join("LOCK")).unwrap();
+    fs::remove_file(directory.join("chain.json")).unwrap();
     fs::set_permissions(&directory, fs::Permissions::from_mode(0o777)).unwrap();
     assert!(ends_with(1, at, balance).contains("a directory of your own"));
     fs::set_permissions(&directory, fs::Permissions::from_mode(0o755)).unwrap();
     done(at, balance);
     assert_eq!(fs::read(at.join("thesis")).unwrap(), b"years of work");
-    for name in ["LOCK", "chain.json"] {
+    for name in ["chain.json", "deployments/token.json"] {
         assert_eq!(mode(&directory.join(name)), 0o600);
     }
     assert_eq!(mode(&directory), 0o700);
@@ -274,46 +274,4 @@ fn each_directory_has_contracts_with_their_own_addresses() {
         &format!("mixer withdraw --note note --to {ACCOUNT} --dir other"),
     );
     assert!(said.contains("another chain or contract"), "{said}");
-}
-
-#[test]
-fn trustee_refuses_a_second_total_and_another_verifier() {
-    let place = TempDir::new().unwrap();
-    let at = place.path();
-    let options = "--option a --option b --voters 1 --trustees 1";
-    done(at, &format!("vote deploy --question q {options}"));
-    assert!(ends_with(1, at, "vote close").contains("still open"));
-    let backup = fs::read(at.join(CHAIN)).unwrap();
-    let (key, moved) = (
-        at.join("zk-profile/keys/vote-trustee/vote-trustee.zkey"),
-        at.join("moved"),
-    );
-    fs::rename(&key, &moved).unwrap();
-    let mut without_key = command_in(at, "vote cast --member voter-1.secret");
-    let output = without_key.env("ZK_PROVE_CHOICE", "a").output().unwrap();
-    assert!(test_support::stderr(&output).contains("restore the key"));
-    fs::rename(moved, key).unwrap();
-    let cast = || {
-        let cast = command_in(at, "vote cast --member voter-1.secret")
-            .env("ZK_PROVE_CHOICE", "a")
-            .output();
-        assert!(cast.unwrap().status.success());
-    };
-    cast();
-    assert!(ends_with(1, at, "vote cast --member voter-1.secret").contains("already voted"));
-    done(at, "vote tally --trustee trustee-1.key");
-    fs::write(at.join(CHAIN), backup).unwrap();
-    cast();
-    let said = ends_with(1, at, "vote tally --trustee trustee-1.key");
-    assert!(said.contains("already decrypted"), "{said}");
-
-    let mut chain = smart_contracts::evm::Chain::load(&at.join("zk-profile")).unwrap();
-    let other = chain.named(&application::verifier_name::<vote::Decryption>());
-    chain.set_name(
-        &application::verifier_name::<vote::Ballot>(),
-        other.unwrap(),
-    );
-    chain.save(&at.join("zk-profile")).unwrap();
-    let said = ends_with(1, at, "vote audit");
-    assert!(said.contains("do not take part"), "{said}");
 }
