@@ -5,7 +5,7 @@ use std::process::Command;
 use std::{env, fs};
 
 use tempfile::TempDir;
-use test_support::{Anvil, Fault, RpcProxy, until, free_ports, root, stderr, stdout};
+use test_support::{Anvil, Fault, RpcProxy, free_ports, root, stderr, stdout, until};
 
 /// Beginnings of lines that are not run: the program is already built, circom and npm may be
 /// missing, and the demo has its own test.
@@ -32,7 +32,7 @@ const PRELUDE: &str = r#"
         local -; set +x
         until (: < /dev/tcp/127.0.0.1/$1) 2> /dev/null; do kill -0 $!; sleep 0.1; done
     }
-    exec 3>&2 2>&1; BASH_XTRACEFD=3
+    exec 3>&2; BASH_XTRACEFD=3; exec 2>&1
 "#;
 
 /// The heading of the section that [`run_on_node`] runs, and [`run_page`] leaves out.

@@ -83,8 +83,14 @@ pub(super) fn estimate(
     transaction: &Transaction,
 ) -> Result<Estimate> {
     node.rpc.require_contract(transaction.to)?;
-    let call = json!([call_object(sender, transaction)]);
-    let gas = node.rpc.number("eth_estimateGas", call)?;
+    let call = call_object(sender, transaction);
+    let gas = match node.rpc.number("eth_estimateGas", json!([call])) {
+        // Hardhat 2.29 tries three times the used gas, and then fails at the limit of EIP-7825.
+        Err(Error::Refused { message, .. }) if message.contains("greater than the cap") => {
+            search_gas(node, call)?
+        }
+        other => other?,
+    };
     let gas_limit = match node.options.gas_limit {
         Some(limit) if limit < gas => {
             return Err(Error::Other(format!(
@@ -110,6 +116,25 @@ pub(super) fn estimate(
         max_gas_price: fees.max,
         tip: fees.tip,
     })
+}
+
+/// Returns the least gas with which a call succeeds, to within 1 %.
+fn search_gas(node: &Node, mut call: Value) -> Result<u64> {
+    let mut simulate = |gas: u64| {
+        call["gas"] = json!(format!("{gas:#x}"));
+        node.rpc.read::<Value>("eth_call", json!([call, "latest"]))
+    };
+    let (mut too_little, mut enough) = (0, GAS_LIMIT);
+    simulate(enough)?;
+    while enough - too_little > 1 + enough / 100 {
+        let gas = u64::midpoint(too_little, enough);
+        match simulate(gas) {
+            Ok(_) => enough = gas,
+            Err(Error::Refused { .. } | Error::Reverted { .. }) => too_little = gas,
+            Err(error) => return Err(error),
+        }
+    }
+    Ok(enough)
 }
 
 /// Estimates a transaction, and checks that the sender can pay for it.

@@ -125,6 +125,7 @@ fn transactions_are_sent_again_until_they_are_final() {
     torn.write_all(b"\n{\"transaction\":").unwrap();
     scene.anvil.reorg(2);
     assert_eq!(scene.minted(), 0);
+    assert!(matches!(scene.mint(2), Err(Error::AlreadyDone { .. })));
     scene.mint(4).unwrap();
     assert_eq!((scene.minted(), scene.journal().len()), (7, 3));
     scene.anvil.mine(64);
@@ -274,4 +275,19 @@ fn receipt_needs_the_chosen_confirmations() {
     );
     scene.anvil.mine(1);
     late.wait().unwrap();
+}
+
+#[test]
+fn gas_is_estimated_although_hardhat_refuses_to() {
+    let Some(scene) = Scene::start(&[]) else {
+        return;
+    };
+    let (node, transaction) = (scene.node(), mint(scene.token, 1));
+    let estimate = || node.estimate(scene.signer.address(), &transaction).unwrap();
+    let exact = estimate().gas;
+    scene.proxy.inject(|request| {
+        let message = "transaction gas limit (18052587) is greater than the cap (16777216)";
+        (request["method"] == "eth_estimateGas").then(|| Fault::Error(message.into()))
+    });
+    assert!((exact..exact + exact / 50).contains(&estimate().gas));
 }
