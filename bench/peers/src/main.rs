@@ -22,6 +22,7 @@ mod server;
 mod shared_store;
 mod stores;
 mod txn;
+mod wallet;
 mod writers;
 mod zk;
 
@@ -82,6 +83,8 @@ struct Arguments {
     /// File to which all samples are written
     #[arg(long, value_name = "FILE")]
     json: Option<PathBuf>,
+    #[command(flatten)]
+    wallet: wallet::Options,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, clap::ValueEnum)]
@@ -102,6 +105,8 @@ enum Target {
     SharedStore,
     /// The prover, compared with snarkjs and ark-groth16
     Zk,
+    /// A mixer's user on anvil, with a large pool and an empty one
+    Wallet,
 }
 
 /// A function that runs one comparison, and adds the results to the section.
@@ -119,6 +124,7 @@ impl Target {
             Self::Txn => &[("txn", txn::section)],
             Self::SharedStore => &[("shared-store", shared_store::section)],
             Self::Zk => &[("zk", zk::section)],
+            Self::Wallet => &[("wallet", wallet::section)],
         }
     }
 }
@@ -181,6 +187,7 @@ pub(crate) struct Bench {
     pub(crate) runs: usize,
     /// Number of times that a leader is killed.
     pub(crate) trials: usize,
+    pub(crate) wallet: wallet::Options,
     dir: PathBuf,
 }
 
@@ -189,12 +196,12 @@ impl Bench {
     /// because the directory is in memory.
     fn new(arguments: &Arguments) -> Result<Self> {
         let quick = arguments.quick;
-        // `txn` and `shared-store` may run in a debug build, because the programs that they measure
-        // are always optimised.
+        // `txn`, `shared-store` and `wallet` may run in a debug build, because they measure only
+        // other programs.
         let measures_itself = arguments
             .targets
             .iter()
-            .any(|target| !matches!(target, Target::Txn | Target::SharedStore));
+            .any(|target| !matches!(target, Target::Txn | Target::SharedStore | Target::Wallet));
         if cfg!(debug_assertions) && measures_itself && !quick {
             return Err("this is an unoptimised build: use `cargo run --release -p bench`, or add --quick to try it".into());
         }
@@ -216,6 +223,7 @@ impl Bench {
             quick,
             runs: arguments.runs.map_or(runs, |runs| runs as usize),
             trials: arguments.trials.map_or(trials, |trials| trials as usize),
+            wallet: arguments.wallet.clone(),
             dir,
         })
     }

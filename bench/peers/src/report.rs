@@ -152,7 +152,7 @@ impl Section {
                     return String::new();
                 };
                 let ratio = self.ratio(subjects[0], subject, figure);
-                match ratio.filter(|_| *subject != subjects[0]) {
+                match ratio.filter(|ratio| ratio.is_finite() && *subject != subjects[0]) {
                     Some(ratio) => format!("{} ({ratio:.2}x)", short(median)),
                     None => short(median),
                 }

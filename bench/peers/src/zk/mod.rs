@@ -8,7 +8,7 @@ mod arkworks;
 mod child;
 mod circuits;
 mod files;
-mod process;
+pub(crate) mod process;
 
 use std::path::{Path, PathBuf};
 use std::process::Command;

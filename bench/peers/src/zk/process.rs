@@ -12,10 +12,10 @@ use crate::{Result, doing};
 
 /// Time and memory that a program needed.
 #[derive(Debug, Clone, Copy)]
-pub(super) struct Taken {
-    pub(super) seconds: f64,
+pub(crate) struct Taken {
+    pub(crate) seconds: f64,
     /// Peak resident memory, in bytes.
-    pub(super) peak_bytes: f64,
+    pub(crate) peak_bytes: f64,
 }
 
 /// Runs a program until it ends. Writes its output to the file `output`, and its error messages to
@@ -23,7 +23,7 @@ pub(super) struct Taken {
 ///
 /// The calling process must use little memory: until the child process has loaded its own program,
 /// the kernel counts the memory of the parent as the child's.
-pub(super) fn run(command: &mut Command, output: &Path) -> Result<Taken> {
+pub(crate) fn run(command: &mut Command, output: &Path) -> Result<Taken> {
     let program = command.get_program().to_string_lossy().into_owned();
     let create =
         |path: &Path| File::create(path).map_err(doing("create a file for what a program prints"));

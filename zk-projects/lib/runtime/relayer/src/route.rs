@@ -170,7 +170,11 @@ impl Route {
             .submit(profile);
         }
         let nullifier = B256::from(decoded.nullifiers()[0]);
-        let what = format!("{} (nullifier {nullifier:#})", first_line(what));
+        // The chain prints the whole description, so the nullifier replaces its private lines.
+        let what = match what.split_once('\n') {
+            Some((public, _)) => format!("{public} (nullifier {nullifier:#})"),
+            None => what.to_owned(),
+        };
         profile.submit(&what, to, U256::ZERO, call)?.try_into()
     }
 }

@@ -287,7 +287,7 @@ impl Relayer {
         thread::Builder::new().spawn(move || {
             relayer
                 .follow(&call, pending, reserved)
-                .unwrap_or_else(warn)
+                .unwrap_or_else(warn);
         })?;
         Ok(transaction)
     }

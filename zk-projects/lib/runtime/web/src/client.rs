@@ -50,6 +50,14 @@ impl FromStr for Url {
     fn from_str(text: &str) -> Result<Self, &'static str> {
         const FORM: &str = "expected a URL, such as https://example.com or http://127.0.0.1:8004";
         let url: http::Url = text.parse().map_err(|_| FORM)?;
+        // Only browsers are sure to resolve NAME.localhost. Our services also answer without NAME.
+        if let Some((name, rest)) = text.split_once(".localhost:")
+            && name
+                .strip_prefix("http://")
+                .is_some_and(|name| !name.contains(['/', '@', '?']))
+        {
+            return format!("http://localhost:{rest}").parse();
+        }
         if url.is_https() || url.is_loopback() {
             Ok(Self(url))
         } else {
@@ -104,6 +112,12 @@ mod tests {
     use super::*;
 
     #[test]
+    fn name_of_a_local_site_needs_no_dns() {
+        let url: Url = "http://vote.localhost:8006/".parse().unwrap();
+        assert_eq!(url.to_string(), "http://localhost:8006");
+    }
+
+    #[test]
     fn only_loopback_may_be_unencrypted() {
         for (text, is_valid) in [
             ("https://example.com/key", true),
@@ -111,7 +125,7 @@ mod tests {
             ("http://[::1]:8004", true),
             ("http://vote.localhost:8004", true),
             ("http://localhost.example.com", false),
-            ("localhost:8004", false),
+            ("ftp://localhost", false),
         ] {
             assert_eq!(text.parse::<Url>().is_ok(), is_valid, "{text}");
         }
