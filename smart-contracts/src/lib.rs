@@ -11,7 +11,7 @@
 //! The README lists what each contract guarantees, and what it does not.
 
 pub mod abi;
-pub mod evm;
 pub mod contracts;
+pub mod evm;
 pub mod verifier;
 pub mod words;

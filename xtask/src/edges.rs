@@ -93,7 +93,10 @@ const TABLE: &[(&str, &str)] = &[
         "zk-prove",
         "storage storage-tikv secrets command-line merkle-store gadgets circuit-audit circom noir program ptau proof smart-contracts testkit application web relayer mixer token-transfer merkle-proof password-verifier login vote rollup light-client",
     ),
-    ("bench", "storage resp test-support gadgets proof smart-contracts mixer"),
+    (
+        "bench",
+        "storage resp test-support gadgets proof smart-contracts mixer",
+    ),
     (
         "benchmarks",
         "project-3 project-4 project-5 raft raft-log percolator proof password-verifier merkle-proof mixer token-transfer",

@@ -4,8 +4,8 @@ use std::fs;
 
 use alloy_primitives::{Address, Bytes, U256};
 use smart_contracts::abi::{DemoToken, Mixer};
-use smart_contracts::evm::{Block, CallError, Evm, ChainFileError};
 use smart_contracts::contracts;
+use smart_contracts::evm::{Block, CallError, ChainFileError, Evm};
 
 use crate::mixer::{NOBODY, scene};
 use crate::support::{

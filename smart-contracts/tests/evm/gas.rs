@@ -4,8 +4,8 @@ use std::fmt::Display;
 
 use alloy_primitives::{Address, B256, U256};
 use smart_contracts::abi::{DemoToken, Hashes, Membership, Registry};
-use smart_contracts::evm::Receipt;
 use smart_contracts::contracts;
+use smart_contracts::evm::Receipt;
 
 use crate::support::{
     ALICE, BOB, CAROL, Prover, arbitrary, arbitrary_inputs, assert_generated, call, deploy, ether,
@@ -173,7 +173,7 @@ fn measure_membership(table: &mut Table) {
 }
 
 fn measure_verifiers(table: &mut Table) {
-    for count in 1..=smart_contracts::verifier::MAX_INPUTS {
+    for count in 1..=smart_contracts::verifier::MAX_TEMPLATE_INPUTS {
         let mut chain = new_chain();
         let prover = Prover::of(count);
         let code = smart_contracts::verifier::creation_code(

@@ -3,8 +3,8 @@
 use alloy_primitives::{Address, B256, Bytes, U256};
 use alloy_sol_types::SolValue;
 use smart_contracts::abi::Membership;
-use smart_contracts::evm::{CallError, Evm, Receipt};
 use smart_contracts::contracts;
+use smart_contracts::evm::{CallError, Evm, Receipt};
 
 use crate::support::{
     ALICE, BOB, CHAIN_ID, Prover, arbitrary, assert_reverts, call, context, deploy, new_chain,

@@ -3,8 +3,8 @@
 use alloy_primitives::{Address, B256, Bytes, U256};
 use alloy_sol_types::SolValue;
 use smart_contracts::abi::{Registry, Verifier};
-use smart_contracts::evm::Evm;
 use smart_contracts::contracts;
+use smart_contracts::evm::Evm;
 
 use crate::support::{
     ALICE, BOB, CHAIN_ID, Prover, arbitrary, assert_reverts, call, context, deploy, new_chain,

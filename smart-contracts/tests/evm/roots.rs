@@ -3,8 +3,8 @@
 use alloy_primitives::{Address, U256};
 use alloy_sol_types::SolValue;
 use smart_contracts::abi::Roots;
-use smart_contracts::evm::Evm;
 use smart_contracts::contracts::ROOTS;
+use smart_contracts::evm::Evm;
 
 use crate::support::{ALICE, arbitrary, assert_reverts, call, deploy, new_chain};
 

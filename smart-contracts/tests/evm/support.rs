@@ -17,9 +17,9 @@ use proof::key::{Origin, VerifyingKey};
 use proof::verify::Proof;
 use rand_chacha::ChaCha20Rng;
 use smart_contracts::abi::Batch;
+use smart_contracts::contracts::Artifact;
 pub(crate) use smart_contracts::evm::assert_reverts;
 use smart_contracts::evm::{Block, CallError, Evm, Receipt};
-use smart_contracts::contracts::Artifact;
 use smart_contracts::verifier;
 pub(crate) use smart_contracts::words::{number, proof_argument, word};
 

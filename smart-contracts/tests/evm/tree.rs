@@ -3,8 +3,8 @@
 use alloy_primitives::U256;
 use gadgets::merkle::{self, Quaternary};
 use smart_contracts::abi::Tree;
-use smart_contracts::evm::Evm;
 use smart_contracts::contracts;
+use smart_contracts::evm::Evm;
 
 use crate::support::{
     ALICE, arbitrary, assert_reverts, call, deploy, new_chain, number, order, view, word,
@@ -44,8 +44,7 @@ fn tree_contract_has_correct_roots_and_accepts_earlier_roots() {
 fn tree_refuses_leaves_outside_the_field_or_beyond_capacity() {
     let mut chain = new_chain();
     let tree = deploy(&mut chain, contracts::TREE, &());
-    let add =
-        |chain: &mut Evm, leaf| chain.call(ALICE, tree, U256::ZERO, &Tree::addCall { leaf });
+    let add = |chain: &mut Evm, leaf| chain.call(ALICE, tree, U256::ZERO, &Tree::addCall { leaf });
     for leaf in [order(), order() + U256::ONE, U256::MAX] {
         assert_reverts(add(&mut chain, leaf), &Tree::LeafNotInField);
     }

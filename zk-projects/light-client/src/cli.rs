@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::fmt;
 use std::path::{Path, PathBuf};
+use std::time::{Duration, Instant};
 
 use alloy_primitives::{Address, Bytes};
 use application::{
@@ -172,16 +173,30 @@ impl LightClient {
                 }
                 // Another person may have sent the same handover first.
                 Err(error) if error.kind() == ErrorKind::Rejected => {
-                    let current = calls::current_committee(&profile.latest()?, self.contract)?;
-                    if current.epoch <= self.committee.epoch {
-                        return Err(error);
-                    }
-                    self.committee = current;
+                    self.committee = self.newer_committee(profile)?.ok_or(error)?;
                 }
                 Err(error) => return Err(error),
             }
         }
         Ok(())
+    }
+
+    /// Returns the contract's committee if it has changed. Waits for one block, because some nodes
+    /// reject a call on account of a transaction that is still pending.
+    fn newer_committee(&self, profile: &Profile) -> Result<Option<Committee>> {
+        let (began, first) = (Instant::now(), profile.latest()?.block().number);
+        loop {
+            let chain = profile.latest()?;
+            let current = calls::current_committee(&chain, self.contract)?;
+            if current.epoch > self.committee.epoch {
+                return Ok(Some(current));
+            }
+            let is_late = began.elapsed() > profile.node_options().timeout;
+            if profile.is_built_in() || chain.block().number > first || is_late {
+                return Ok(None);
+            }
+            std::thread::sleep(Duration::from_millis(250));
+        }
     }
 
     /// Collects the signatures for the current value of `key`. Returns the call that stores it, and

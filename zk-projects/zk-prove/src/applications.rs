@@ -74,11 +74,7 @@ impl ApplicationCommand {
         if self.arguments.subcommand_name() == Some("demo") {
             return crate::demo::run_applications(std::slice::from_ref(entry), output);
         }
-        let report = entry.0.run(&self.arguments)?;
-        match output.either(&report.text, &report.json) {
-            Err(error) if report.took_effect => Err(application::Error::took_effect(error).into()),
-            outcome => outcome,
-        }
+        output.finish(&entry.0.run(&self.arguments)?)
     }
 }
 

@@ -23,7 +23,7 @@ pub(super) fn run(place: &ProfileArgs, wallet: &Wallet, wait: bool) -> Result<Re
     while wait && balance.is_waiting() {
         if began.elapsed() > timeout {
             return Err(Error::new(
-                "the batch has not come within --timeout: wait again, or leave with `zk-prove rollup exit`",
+                "the batch has not come within --timeout: wait again, repeat a `send` that failed, or leave with `zk-prove rollup exit`",
             ));
         }
         std::thread::sleep(Duration::from_millis(500));

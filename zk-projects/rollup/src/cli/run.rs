@@ -62,7 +62,7 @@ impl BatchProver {
 #[derive(Debug, Args)]
 pub(super) struct Run {
     /// Stop when there is no more work, and do not listen for transfers
-    #[arg(long, conflicts_with = "listen")]
+    #[arg(long)]
     once: bool,
     #[command(flatten)]
     site: ListenArgs,

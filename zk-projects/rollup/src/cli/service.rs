@@ -135,5 +135,5 @@ fn retry(
         }
         std::thread::sleep(factor * MAX_AGE);
     }
-    request(url).map_err(|error| Error::new(format_args!("operator {url}: {error}")))
+    request(url).map_err(|error| Error::new(format_args!("request to the operator: {error}")))
 }

@@ -1,6 +1,6 @@
 //! Deposits, transfers and withdrawals. A repeated command continues the earlier payment.
 
-use alloy_primitives::{Address, B256, U256};
+use alloy_primitives::{Address, U256};
 use application::{Error, ErrorKind, Profile, Report, Result, TimedProof, json, notice};
 use ark_std::rand::rngs::OsRng;
 use relayer::{Included, RouteArgs};
@@ -46,7 +46,9 @@ impl Payment {
                 "only the demo token can be minted: use `token deposit`",
             ));
         }
-        Self::once(account, &format!("deposit {units}"), |payment, account| {
+        let purpose = format!("deposit {units}");
+        let what = format!("the deposit {}", account.seed.name(&purpose));
+        Self::once(account, &purpose, |payment, account| {
             let is_first = payment.attempts.is_empty();
             if source == Source::Account {
                 token.require(account.profile, units)?;
@@ -56,10 +58,6 @@ impl Payment {
                 ..empty_request(account)
             };
             let Attempt { proof, t, .. } = payment.attempt(account, request)?;
-            let what = format!(
-                "the deposit of tokens (nullifier {:#})",
-                B256::from(t.nullifiers[0])
-            );
             let profile = &mut *account.profile;
             profile.refuse_repetition(&what)?;
             if source == Source::Mint && (is_first || token.balance(profile)? < units) {
@@ -91,7 +89,7 @@ impl Payment {
                 format!("pay {units} to {recipient}")
             }
         };
-        let what = format!("the transfer\n{}", account.seed.name(&purpose));
+        let what = format!("the transfer {}", account.seed.name(&purpose));
         Self::once(account, &purpose, |payment, account| {
             let route = route.route(account.profile, account.pool)?;
             let show = |fee| format!("{} tokens", account.token.decimals.show(fee));

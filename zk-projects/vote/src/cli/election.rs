@@ -39,7 +39,7 @@ pub(super) struct Election<'d> {
 pub(super) fn read(chain: &Snapshot, contract: Contract) -> Result<Published> {
     Published::read(chain, contract)?.ok_or_else(|| {
         Error::new(format_args!(
-            "the chain has no vote at {}: the organiser must repeat the deployment",
+            "the chain has no vote at {}: after a reorganisation, the organiser's next command sends the deployment again",
             contract.address
         ))
     })

@@ -3,12 +3,14 @@
 pub(crate) mod audit;
 mod browser;
 mod ceremony;
+mod contract;
 mod export;
 mod groth16;
 mod inspect;
 pub(crate) mod new;
 #[cfg(feature = "noir")]
 pub(crate) mod noir;
+pub(crate) mod relay;
 mod statement;
 
 use crate::args::{Arguments, Command};
@@ -42,6 +44,7 @@ pub(crate) fn run(arguments: Arguments) -> Result<Outcome, CliError> {
         Command::Setup(arguments) => statement::setup(&arguments, output),
         Command::Prove(arguments) => statement::prove(&arguments, output),
         Command::Verify(arguments) => statement::verify(&arguments, output),
+        Command::Deploy(arguments) => output.finish(&contract::deploy(&arguments)?),
         Command::Export(what) => export::run(what, output),
         Command::Audit(arguments) => audit::run(&arguments, output),
         Command::Inspect { circuit } => inspect::run(circuit.as_deref(), output),
@@ -54,6 +57,7 @@ pub(crate) fn run(arguments: Arguments) -> Result<Outcome, CliError> {
         Command::Compare(options) => crate::compare::run(&options, output),
         Command::Demo(demo) => crate::demo::run(&demo, output),
         Command::New(arguments) => new::run(&arguments, output),
+        Command::Relay(relay) => relay.run(output),
         Command::Application(command) => command.run(output),
     }
 }

@@ -163,10 +163,12 @@ fn at(method: &'static str, fault: Fault) -> impl FnMut(&Value) -> Option<Fault>
 
 #[test]
 fn deposit_survives_a_kill_at_each_request() {
-    let Some(scene) = Scene::start(&["--slots-in-an-epoch", "0"]) else {
+    let Some(scene) = Scene::start(FAST) else {
         return;
     };
     for step in 0.. {
+        // Old transactions leave the journal, so that each deposit makes the same requests.
+        scene.anvil.mine(64);
         let mut requests = 0..;
         let rule = move |_: &Value| (requests.next() == Some(step)).then_some(Fault::HoldRequest);
         let was_killed = scene.kill(&deposit(step), rule);

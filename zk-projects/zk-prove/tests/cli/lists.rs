@@ -195,7 +195,6 @@ fn no_revocation_is_lost_after_faults() {
     ));
 }
 
-/// The new change takes the nonce of a lost one, so the changes after that one follow it.
 #[test]
 fn change_survives_a_reorganisation_of_final_blocks() {
     let script = "

@@ -64,7 +64,7 @@ mod with_noir {
 
     #[test]
     fn deployed_verifier_accepts_a_noir_proof() {
-        for name in ["age", "letters"] {
+        for name in ["age", "lookup"] {
             let prove = format!(
                 r#"install -m 600 "$SOURCES"/zk-projects/lib/frontends/noir/samples/{name}.* .
                 zk-prove setup {name}.json

@@ -3,7 +3,7 @@
 use std::io::{self, Read};
 use std::net::{Shutdown, TcpListener, TcpStream};
 use std::sync::mpsc::{self, Receiver};
-use std::thread;
+use std::{fs, thread};
 
 use test_support::{Anvil, Fault, Process, RpcProxy, free_ports, until};
 
@@ -25,7 +25,9 @@ const REFUSALS: &str = "
     zk-prove rollup run --once
     zk-prove rollup withdraw --wallet ann.wallet | grep 0.5
     $ann $ben 1
+    rm -r zk-profile/rollup # the next command delivers the lost transfer again
     refused 'already waiting' $ann $ben 1
+    zk-prove rollup show | grep 'batch: 1 from 1 to 2'
     refused 'at most 2 ' $ann $ben 3
     refused 'at most 2.5' zk-prove rollup send --wallet ben.wallet --to outside 3
     mv zk-profile/keys lost-keys
@@ -199,7 +201,8 @@ fn kills_and_lost_replies_pay_once() {
     // sent.
     on_broadcast(&proxy, Fault::HoldRequest);
     let (url, losses) = lose_replies(scene.service.clone());
-    let ben = scene.run("zk-prove rollup address --wallet ben.wallet");
+    scene.run("zk-prove rollup address --wallet ben.wallet > address");
+    let ben = fs::read_to_string(scene.shell.path().join("address")).unwrap();
     let mut ann = scene.spawn(
         "ann",
         &format!("send --wallet ann.wallet --to {ben} 1 --operator {url}"),

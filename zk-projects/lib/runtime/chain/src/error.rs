@@ -79,8 +79,8 @@ pub enum Error {
         /// The reason why the outcome is unknown, and the way to find it out.
         cause: String,
     },
-    /// An interrupted command has already done the same.
-    #[error("{what} of an interrupted command took effect in block {}, so it was not sent again: keep the files of that command. To do it a second time, run this command once more", .receipt.block)]
+    /// An earlier command has done the same, and the user did not know its outcome.
+    #[error("{what} of an earlier command took effect in block {}, so it was not sent again: keep the files of that command. To do it a second time, run this command once more", .receipt.block)]
     AlreadyDone {
         /// The transaction's description.
         what: String,

@@ -168,6 +168,9 @@ impl Error {
                     format!("{cause} (SSL_CERT_FILE names the certificates to trust)"),
                     false,
                 ),
+                Some(rustls::Error::InvalidMessage(_)) => {
+                    ("the server does not use HTTPS".into(), true)
+                }
                 _ if error.kind() == ErrorKind::ConnectionRefused => {
                     (error.kind().to_string(), false)
                 }

@@ -53,7 +53,7 @@ export function describe({ stage, voters, expected, ballots, secondsLeft }) {
   const minutes = Math.ceil(secondsLeft / 60);
   const left = minutes > 120 ? `${Math.floor(minutes / 60)} hours` : `${minutes} min`;
   return {
-    registration: expected ? `${voters.length} of ${expected} have registered. Then the vote opens.` : "The organiser opens the vote when all have registered.",
+    registration: expected ? `${voters.length} of ${expected} have registered. The vote opens when the list is full.` : "The organiser opens the vote when all have registered.",
     opening: "Registration has ended. The vote opens when its contract and the trustees' key are ready.",
     voting: `${turnout} The vote ends in ${left}, or when all have voted.`,
     counting: `The vote has ended: ${turnout} The result appears here when the ballots are final and their sum is decrypted.`,

@@ -99,9 +99,14 @@ impl Driver {
             vote, deployment, ..
         } = &self.arguments;
         let (roll, name) = (self.shared.roll().clone(), vote.deployment());
+        let report = vote.place.run(|profile| {
+            let parameters = Parameters::store(profile, roll.terms.clone(), &roll.leaves())?;
+            profile.deploy(&name, &parameters, deployment)
+        })?;
+        notice(&*report.text);
+        // Until the report is dropped, the deployment counts as interrupted.
+        drop(report);
         let mut profile = vote.place.open()?;
-        let parameters = Parameters::store(&profile, roll.terms.clone(), &roll.leaves())?;
-        notice(&*profile.deploy(&name, &parameters, deployment)?.text);
         let contract = profile.deployment::<Parameters>(&name)?.contract(CONTRACT);
         let (key, key_digest) = self.reader.zkey::<Ballot>()?;
         // The name of the key's file contains its digest, so browsers may keep it for ever.

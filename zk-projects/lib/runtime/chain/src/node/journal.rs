@@ -38,6 +38,8 @@ pub(super) struct Record {
     pub is_refused: bool,
     /// The outcome that the user knows.
     pub reported: Option<Verdict>,
+    /// True if a reorganisation has undone a success that the user knew.
+    pub was_undone: bool,
 }
 
 #[derive(Debug, Default, Serialize, Deserialize)]

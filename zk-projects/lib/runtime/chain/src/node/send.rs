@@ -96,6 +96,7 @@ fn new_record(node: &Node, prepared: &Prepared, nonce: u64) -> Record {
         earlier: Vec::new(),
         is_refused: false,
         reported: None,
+        was_undone: false,
     };
     let fees = Fees {
         max: prepared.estimate.max_gas_price,
@@ -278,6 +279,10 @@ pub(super) fn finish(node: &Node, prepared: &Prepared, mut entry: Entry) -> Resu
             return outcome.result;
         }
         node.journal()?.remove(&entry)?;
+        notice(format_args!(
+            "Another transaction of the account has used nonce {}: trying the next one.",
+            entry.record.nonce
+        ));
         entry = start(node, prepared)?;
     }
 }

@@ -19,6 +19,9 @@ use crate::{Error, Finality, Receipt, Result, Signer};
 
 /// Number of block times for which a command waits for the open transactions of earlier ones.
 const PATIENCE: u32 = 3;
+/// Number of blocks for which a transaction on a local chain stays in the journal, even if it is
+/// final: `anvil_reorg` also replaces final blocks.
+const LOCAL_DEPTH: u64 = 64;
 
 /// The outcomes that this process has learnt, and that the journal does not call reported yet.
 #[derive(Debug, Default)]
@@ -101,7 +104,7 @@ pub(super) fn settle(node: &Node) -> Result<()> {
     let patience = node.options.timeout.min(node.block_time() * PATIENCE);
     let mut settling = Settling {
         node,
-        finalized: node.rpc.head(Finality::Finalized)?.number,
+        finalized: last_safe_block(node)?,
         done: BTreeSet::new(),
     };
     loop {
@@ -115,9 +118,18 @@ pub(super) fn settle(node: &Node) -> Result<()> {
     }
 }
 
+fn last_safe_block(node: &Node) -> Result<u64> {
+    let finalized = node.rpc.head(Finality::Finalized)?.number;
+    if !node.network.is_local() {
+        return Ok(finalized);
+    }
+    let latest = node.rpc.head(Finality::Latest)?.number;
+    Ok(finalized.min(latest.saturating_sub(LOCAL_DEPTH)))
+}
+
 struct Settling<'a> {
     node: &'a Node,
-    /// Number of the last final block.
+    /// Number of the last block that cannot be replaced.
     finalized: u64,
     /// The entries that need no further attention from this command.
     done: BTreeSet<PathBuf>,
@@ -164,6 +176,11 @@ impl Settling<'_> {
             _ if entry.record.is_given_up() => Ok(None),
             Status::Undecided => Ok(Some(UNDECIDED)),
             Status::Open { next_nonce } => {
+                // A user who sees that a payment has vanished is also likely to repeat it.
+                if entry.record.reported.take().is_some() {
+                    entry.record.was_undone = true;
+                    entry.save()?;
+                }
                 resend(self.node, entry)?;
                 require_no_gap(&entry.record, next_nonce)?;
                 Ok(Some("it is not in a block yet"))
@@ -182,9 +199,10 @@ fn announce(node: &Node, entry: &mut Entry, outcome: &Outcome) -> Result<()> {
         return Ok(());
     }
     let what = &record.transaction.what;
-    let occasion = match record.reported {
-        Some(_) => "After a reorganisation of the chain",
-        None => "From an earlier command",
+    let occasion = if record.was_undone || record.reported.is_some() {
+        "After a reorganisation of the chain"
+    } else {
+        "From an earlier command"
     };
     match &outcome.result {
         Ok(Receipt { block, hash, .. }) => {

@@ -1,0 +1,49 @@
+//! Tests of the password registry on an Ethereum node.
+
+use test_support::{Anvil, Fault, RpcProxy};
+
+use crate::shell::{Shell, run_on_node};
+
+#[test]
+fn walkthrough_on_a_node_works() {
+    let more = "
+        export ZK_PROVE_USER_PASSWORD_FILE=ann.password
+        refused 'could try to guess' zk-prove password register --dir ann --account ann --user cy --no-key
+        refused 'already registered' zk-prove password register --dir olga --account olga --user ann --key olga.key
+        zk-prove password login --dir ann --account ben --user ann --key ann.key";
+    run_on_node("zk-projects/password-verifier/README.md", more);
+}
+
+#[test]
+fn interrupted_registration_keeps_its_key_and_salt() {
+    let Some(anvil) = Anvil::start(&[]) else {
+        return;
+    };
+    let proxy = RpcProxy::start(&anvil.url());
+    let shell = Shell::on_node(proxy.url());
+    shell.run(
+        "zk-prove password deploy --account ann --broadcast; umask 077; echo horse > password",
+    );
+    let command = |verb, user| {
+        format!(
+            "zk-prove password {verb} --account ann --user {user} --key {user}.key --user-password-file password"
+        )
+    };
+    shell.kill_while_sending(&proxy, Fault::HoldRequest, &command("register", "killed"));
+    assert!(
+        shell
+            .run(&command("register", "killed"))
+            .contains("by an earlier transaction")
+    );
+
+    let register = command("register", "late");
+    let said = shell.run(&format!(
+        "cast rpc evm_setAutomine false
+        {register} --timeout 1 || [ $? = 3 ]
+        cast rpc evm_mine; cast rpc evm_setAutomine true"
+    ));
+    assert!(said.contains("unknown"), "{said}");
+    for user in ["killed", "late"] {
+        shell.run(&command("login", user));
+    }
+}
