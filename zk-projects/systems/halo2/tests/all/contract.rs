@@ -13,8 +13,8 @@ use merkle_proof::signal::{number_of, scope_of};
 use proof::statement::Statement;
 use rand::rngs::OsRng;
 use smart_contracts::abi::Membership::{AlreadySignalled, signalCall};
-use smart_contracts::evm::assert_reverts;
 use smart_contracts::contracts::MEMBERSHIP;
+use smart_contracts::evm::assert_reverts;
 use smart_contracts::words::word;
 use zk_prove_halo2::contract::{self, Deployed};
 
