@@ -9,6 +9,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use alloy_primitives::{Address, Bytes, keccak256};
 use alloy_sol_types::SolValue;
 use ark_bn254::Fr;
+use ark_ff::PrimeField;
 use chain::{Contract, Event, Snapshot};
 use smart_contracts::abi::Rollup::{self, Request};
 use smart_contracts::words::{number, word};
@@ -151,9 +152,8 @@ impl Ledger {
         } else if let Some(Rollup::Batch { operations, .. }) = event.decode(self.contract) {
             let batch = Vec::from_iter(operations.into_iter().map(Operation::from_word));
             for &operation in batch.iter().filter(|it| it.from != 0) {
+                let next_nonce = self.nonce(operation.from) + operation.nonce_step();
                 let debits = self.debits.entry(operation.from).or_default();
-                let nonce = debits.last().map_or(0, |last| last.next_nonce);
-                let next_nonce = nonce + operation.nonce_step();
                 debits.push(Debit {
                     operation,
                     next_nonce,
@@ -291,11 +291,58 @@ impl Ledger {
         Some(debits.rfind(|it| it.operation.is_forced_exit())?.block)
     }
 
-    /// Returns whether the key of the sender's account has signed a transfer.
+    /// Returns the nonce that an account's next transfer in a batch must have.
+    #[must_use]
+    pub fn nonce(&self, account: u16) -> u64 {
+        let last = self.debits.get(&account).and_then(|debits| debits.last());
+        last.map_or(0, |debit| debit.next_nonce)
+    }
+
+    /// Returns the hash of the owners and keys of an operation's accounts. It leaves out the rest
+    /// of the openings, which changes if the same deposit moves to another block.
+    fn identity(&self, Operation { from, to, .. }: Operation) -> Fr {
+        let users = [from, to].map(|account| {
+            let opening = self.opening(account);
+            opening
+                .map(|it| (it.request.sender, it.request.key))
+                .unwrap_or_default()
+        });
+        Fr::from_be_bytes_mod_order(keccak256(users.abi_encode()).as_slice())
+    }
+
+    /// Signs a transfer of `amount` wei between the users who have two accounts now.
+    #[must_use]
+    pub fn sign(&self, wallet: &Wallet, accounts: [u16; 2], amount: u128, nonce: u64) -> Transfer {
+        let mut transfer = wallet.sign(accounts, amount, nonce, self.domain);
+        let identity = self.identity(transfer.operation);
+        transfer.parties = Some(wallet.sign_parties(&transfer, identity, self.domain));
+        transfer
+    }
+
+    /// Returns whether the numbers in a transfer no longer belong to the users whom it names. This
+    /// happens if a reorganisation replaces final blocks.
+    #[must_use]
+    pub fn is_stale(&self, transfer: &Transfer) -> bool {
+        transfer
+            .parties
+            .is_some_and(|it| it.identity != self.identity(transfer.operation))
+    }
+
+    /// Returns whether a transfer is not stale, and no batch has used its nonce.
+    #[must_use]
+    pub fn is_pending(&self, transfer: &Transfer) -> bool {
+        self.outcome(transfer).is_none() && !self.is_stale(transfer)
+    }
+
+    /// Returns whether the key of the sender's account has signed a transfer and its parties.
     #[must_use]
     pub fn is_signed(&self, transfer: &Transfer) -> bool {
         let sender = self.opening(transfer.operation.from);
-        sender.is_some_and(|it| transfer.is_signed_by(it.request.key.map(number), self.domain))
+        sender.is_some_and(|it| {
+            let key = it.request.key.map(number);
+            transfer.is_signed_by(key, self.domain)
+                && transfer.has_parties_signed_by(key, self.domain)
+        })
     }
 
     /// Returns the outcome of a transfer, or `None` if no batch has used its nonce.

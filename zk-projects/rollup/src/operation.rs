@@ -142,6 +142,22 @@ pub struct Transfer {
     /// The sender's signature of [`Operation::message`].
     #[serde(with = "SignatureText")]
     pub signature: Signature,
+    /// The users whom the sender means. The operator demands them; the circuit does not.
+    #[serde(deserialize_with = "Option::deserialize")]
+    pub parties: Option<Parties>,
+}
+
+/// The users behind the two account numbers of a transfer, at the time of signing.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Parties {
+    /// The hash of the owners and keys of both accounts.
+    #[serde(with = "proof::field_text")]
+    pub identity: Fr,
+    /// The sender's signature of the transfer and `identity`. Pending transfers are public, so a
+    /// stranger could otherwise submit one again with another identity.
+    #[serde(with = "SignatureText")]
+    pub signature: Signature,
 }
 
 #[derive(Serialize, Deserialize)]
@@ -161,6 +177,21 @@ impl Transfer {
         let has_flags = self.operation.queued || self.operation.opens;
         let message = self.operation.message(self.nonce, domain);
         !has_flags && eddsa::verify(key, message, &self.signature)
+    }
+
+    /// Returns whether the transfer names its parties, and `key` has signed them.
+    pub(crate) fn has_parties_signed_by(&self, key: [Fr; 2], domain: Fr) -> bool {
+        self.parties.is_some_and(|it| {
+            eddsa::verify(
+                key,
+                self.parties_message(it.identity, domain),
+                &it.signature,
+            )
+        })
+    }
+
+    fn parties_message(&self, identity: Fr, domain: Fr) -> Fr {
+        hash(&[self.operation.message(self.nonce, domain), identity])
     }
 }
 
@@ -201,7 +232,8 @@ impl Wallet {
         self.owner
     }
 
-    /// Signs a transfer of `amount` wei between two accounts.
+    /// Signs a transfer of `amount` wei between two account numbers, which is enough for the
+    /// circuit. For an operator, use [`Ledger::sign`](crate::ledger::Ledger::sign).
     #[must_use]
     pub fn sign(&self, [from, to]: [u16; 2], amount: u128, nonce: u64, domain: Fr) -> Transfer {
         let operation = Operation {
@@ -214,6 +246,15 @@ impl Wallet {
             operation,
             nonce,
             signature: SigningKey::from_seed(&self.seed).sign(operation.message(nonce, domain)),
+            parties: None,
+        }
+    }
+
+    pub(crate) fn sign_parties(&self, transfer: &Transfer, identity: Fr, domain: Fr) -> Parties {
+        let message = transfer.parties_message(identity, domain);
+        Parties {
+            identity,
+            signature: SigningKey::from_seed(&self.seed).sign(message),
         }
     }
 }

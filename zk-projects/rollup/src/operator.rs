@@ -2,7 +2,7 @@
 //!
 //! ```text
 //! rollup/DOMAIN/account/NUMBER       key.x, key.y, balance (16 bytes), nonce (8)
-//! rollup/DOMAIN/pending/FROM NONCE   amount (16 bytes), to (2), R.x, R.y, s; removed when a final block has used the nonce
+//! rollup/DOMAIN/pending/FROM NONCE   amount (16 bytes), to (2), R.x, R.y, s, parties (identity, R.x, R.y, s); removed when a final block has used the nonce
 //! rollup/DOMAIN/signed/FROM NONCE AMOUNT TO     the same; never removed, because the chain has no signatures, and `fold` needs them
 //! ```
 //!
@@ -20,9 +20,9 @@ use merkle_store::Transaction;
 use storage::{Batch, Direction, Engine, KeyRange};
 
 use crate::ledger::{Ledger, MissingData};
-use crate::operation::{Operation, Order, Transfer};
+use crate::operation::{Operation, Order, Parties, Transfer};
 use crate::pending::{self, MAX_PENDING, Refusal};
-use crate::state::{Accounts, OperationError, State};
+use crate::state::{Accounts, State};
 use crate::step::Account;
 
 /// Maximum number of changes in one transaction, which then stays within the limits of every
@@ -119,20 +119,13 @@ impl Plan {
         // can be applied.
         loop {
             let before = self.orders.len();
-            pending.retain_mut(|(_, transfer)| {
+            pending.retain(|(_, transfer)| {
                 let Some(order) = transfer.map(Order::Signed) else {
                     return true;
                 };
-                match self.outcome.apply(&order, domain) {
-                    Ok(_) => {
-                        self.orders.push(order);
-                        return false;
-                    }
-                    // A wrong signature stays wrong, and checking it takes long.
-                    Err(OperationError::Signature) => *transfer = None,
-                    Err(_) => {}
-                }
-                true
+                let is_applied = self.outcome.apply(&order, domain).is_ok();
+                self.orders.extend(is_applied.then_some(order));
+                !is_applied
             });
             if self.orders.len() == before {
                 return pending;
@@ -176,6 +169,9 @@ impl<E: Engine> Store<E> {
         if !ledger.is_signed(transfer) {
             return Err(Refusal::Signature.into());
         }
+        if ledger.is_stale(transfer) {
+            return Err(Refusal::Stale.into());
+        }
         let pending = self.pending(ledger, transfer.operation.from)?;
         if pending.contains(transfer) || ledger.outcome(transfer).is_some_and(|it| it.is_executed) {
             return Ok(());
@@ -187,7 +183,8 @@ impl<E: Engine> Store<E> {
         Ok(self.add(transfer)?)
     }
 
-    /// Returns the first [`MAX_PENDING`] transfers of a sender whose nonces no batch has used.
+    /// Returns the first [`MAX_PENDING`] transfers of a sender that are
+    /// [pending](Ledger::is_pending).
     ///
     /// # Errors
     ///
@@ -197,7 +194,7 @@ impl<E: Engine> Store<E> {
         Ok(entries
             .into_iter()
             .filter_map(|(_, transfer)| transfer)
-            .filter(|transfer| ledger.outcome(transfer).is_none())
+            .filter(|transfer| ledger.is_pending(transfer))
             .take(MAX_PENDING)
             .filter(|transfer| ledger.is_signed(transfer))
             .collect())
@@ -248,7 +245,7 @@ impl<E: Engine> Store<E> {
     fn work(&self, ledger: &Ledger) -> Result<Vec<Entry>, OperatorError> {
         let mut pending = self.scan("pending", &[], MAX_READ, read_transfer)?;
         pending.retain(|(_, transfer)| {
-            transfer.is_none_or(|it| ledger.outcome(&it).is_none() || ledger.is_settled(&it))
+            transfer.is_none_or(|it| ledger.is_pending(&it) || ledger.is_settled(&it))
         });
         Ok(pending)
     }
@@ -278,12 +275,13 @@ impl<E: Engine> Store<E> {
         };
         pending.sort_by_key(|(_, transfer)| transfer.and_then(turn));
         pending.truncate(MAX_VERIFIED);
+        for (_, transfer) in &mut pending {
+            transfer.take_if(|it| ledger.is_settled(it) || !ledger.is_signed(it));
+        }
         // A genuine transfer that cannot be applied now stays: a reorganisation may have taken
         // away its ether, or may take away the exit that cancels it.
         let mut useless = plan.append(pending, self.domain);
-        useless.retain(|(_, transfer)| {
-            transfer.is_none_or(|it| ledger.is_settled(&it) || !ledger.is_signed(&it))
-        });
+        useless.retain(|(_, transfer)| transfer.is_none());
         self.write(useless.into_iter().map(|(key, _)| (key, None)).collect())?;
         Ok(plan)
     }
@@ -316,17 +314,25 @@ impl<E: Engine> Store<E> {
             operation,
             nonce,
             signature,
+            parties,
         } = transfer;
         let key = [
             &self.prefix(kind)[..],
             &operation.from.to_be_bytes(),
             &nonce.to_be_bytes(),
         ];
-        let signature = [signature.r[0], signature.r[1], signature.s].map(number_bytes);
+        let parties = parties.map(|it| {
+            [
+                &number_bytes(it.identity)[..],
+                &signature_bytes(&it.signature),
+            ]
+            .concat()
+        });
         let value = [
             &operation.amount.to_be_bytes()[..],
             &operation.to.to_be_bytes(),
-            signature.as_flattened(),
+            &signature_bytes(signature),
+            &parties.unwrap_or_default(),
         ];
         (key.concat(), value.concat())
     }
@@ -410,14 +416,27 @@ fn read_transfer(mut key: &[u8], mut value: &[u8]) -> Option<Transfer> {
         to: u16::from_be_bytes(take(&mut value)?),
         ..Operation::default()
     };
-    let r = [take_number(&mut value)?, take_number(&mut value)?];
     Some(Transfer {
         operation,
         nonce: u64::from_be_bytes(key.try_into().ok()?),
-        signature: Signature {
-            r,
-            s: take_number(&mut value)?,
-        },
+        signature: take_signature(&mut value)?,
+        parties: take_number(&mut value).zip(take_signature(&mut value)).map(
+            |(identity, signature)| Parties {
+                identity,
+                signature,
+            },
+        ),
+    })
+}
+
+fn signature_bytes(Signature { r, s }: &Signature) -> Vec<u8> {
+    [r[0], r[1], *s].map(number_bytes).concat()
+}
+
+fn take_signature(bytes: &mut &[u8]) -> Option<Signature> {
+    Some(Signature {
+        r: [take_number(bytes)?, take_number(bytes)?],
+        s: take_number(bytes)?,
     })
 }
 

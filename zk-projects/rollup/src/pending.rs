@@ -3,6 +3,8 @@
 //!
 //! A signature names two accounts and a nonce by their numbers, so these must be final. The balance
 //! need not be: if a reorganisation takes it away, the transfer waits until the ether is back.
+//! In case final blocks are replaced too, a transfer names its
+//! [`Parties`](crate::operation::Parties).
 
 use alloy_primitives::utils::format_ether;
 
@@ -23,6 +25,9 @@ pub enum Refusal {
     /// The sender's account does not exist, or has another key.
     #[error("the signature is not that of the sender's account in this rollup")]
     Signature,
+    /// See [`Ledger::is_stale`].
+    #[error("a reorganisation has changed the account of the sender or the receiver")]
+    Stale,
     /// The transfer would only cost the operator's gas.
     #[error("the amount is 0")]
     NoAmount,

@@ -13,9 +13,10 @@ use crate::operation::Wallet;
 
 /// Reports the balance; with `wait`, as soon as the wallet does not wait for a batch.
 pub(super) fn run(place: &ProfileArgs, wallet: &Wallet, wait: bool) -> Result<Report> {
-    let rollup = Deployed::new(place.reader()?)?;
     // Opening the profile sends the transactions again that a reorganisation has removed.
-    let timeout = place.open()?.node_options().timeout;
+    let profile = place.open()?;
+    let (rollup, timeout) = (Deployed::of(&profile)?, profile.node_options().timeout);
+    drop(profile);
     let (mut balance, began) = (Balance::read(&rollup, wallet)?, Instant::now());
     if wait && balance.is_waiting() {
         notice("Waiting for the operator's batch ...");
@@ -29,6 +30,7 @@ pub(super) fn run(place: &ProfileArgs, wallet: &Wallet, wait: bool) -> Result<Re
         std::thread::sleep(Duration::from_millis(500));
         balance = Balance::read(&rollup, wallet)?;
     }
+    balance.warnings.iter().for_each(notice);
     Report::new(&balance)
 }
 
@@ -39,10 +41,13 @@ struct Balance {
     /// The ether that waits for `withdraw`.
     owed: Amount,
     waiting_deposits: Amount,
-    /// The sum of the transfers from this directory that no batch contains.
+    /// The sum of the transfers from this directory that wait only for a batch.
     waiting_transfers: Amount,
+    /// The sum of the further transfers, which come after an unused nonce.
+    blocked_transfers: Amount,
     exit_waiting: bool,
     frozen: bool,
+    warnings: Vec<String>,
 }
 
 impl Balance {
@@ -55,6 +60,7 @@ impl Balance {
         let mut total = Self {
             block: chain.block().number,
             frozen: ledger.frozen,
+            warnings: outbox.warnings(),
             ..Self::default()
         };
         for opening in user::openings(&ledger, wallet)? {
@@ -66,9 +72,10 @@ impl Balance {
             total.owed.0 += user::owed(&chain, &ledger, account)?.0;
             total.waiting_deposits.0 += ledger.waiting_deposits(account);
             total.exit_waiting |= ledger.has_waiting_exit(account);
-            for transfer in outbox.pending(account) {
-                total.waiting_transfers.0 += transfer.operation.amount;
-            }
+            let [ready, pending] = [outbox.ready(account), outbox.pending(account)]
+                .map(|transfers| transfers.iter().map(|it| it.operation.amount).sum::<u128>());
+            total.waiting_transfers.0 += ready;
+            total.blocked_transfers.0 += pending - ready;
         }
         Ok(total)
     }
@@ -88,6 +95,10 @@ impl fmt::Display for Balance {
             (
                 "Your transfers that wait for a batch",
                 self.waiting_transfers,
+            ),
+            (
+                "Your transfers that wait until a new `send` replaces an undone one",
+                self.blocked_transfers,
             ),
         ] {
             if amount.0 > 0 {

@@ -3,7 +3,7 @@
 //! A transfer is saved here before the operator sees it. A repeated command therefore finds it, and
 //! does not sign the same payment with a second nonce, whatever the operator says.
 
-use application::{Error, Profile, ProfileReader, Report, Result, write_private};
+use application::{Amount, Error, Profile, ProfileReader, Report, Result, write_private};
 use serde::{Deserialize, Serialize};
 
 use super::receiver::address;
@@ -28,15 +28,15 @@ struct Entry {
 }
 
 impl Entry {
-    fn pays(&self, operation: Operation) -> bool {
+    fn pays(&self, ledger: &Ledger, operation: Operation) -> bool {
         let own = self.transfer.operation;
-        (own.to, own.amount) == (operation.to, operation.amount)
+        (own.to, own.amount) == (operation.to, operation.amount) && !ledger.is_stale(&self.transfer)
     }
 }
 
 impl<'l> Outbox<'l> {
     /// Reads a wallet's transfers. Forgets the settled ones, except those whose command the user
-    /// may repeat: the last one, and the unfinished ones.
+    /// may repeat: the last one, and the unfinished ones. Keeps the stale ones for a warning.
     pub(super) fn load(
         reader: &ProfileReader,
         ledger: &'l Ledger,
@@ -58,7 +58,9 @@ impl<'l> Outbox<'l> {
              }| {
                 let is_executed = ledger.outcome(transfer).is_some_and(|it| it.is_executed);
                 let may_be_repeated = !is_finished || last == Some(*transfer);
-                !ledger.is_settled(transfer) || (is_executed && may_be_repeated)
+                ledger.is_stale(transfer)
+                    || !ledger.is_settled(transfer)
+                    || (is_executed && may_be_repeated)
             },
         );
         Ok(Self {
@@ -68,16 +70,35 @@ impl<'l> Outbox<'l> {
         })
     }
 
-    /// Returns the transfers of an account whose nonces no batch has used, ordered by nonce.
+    /// Returns the pending transfers of an account, ordered by nonce.
     pub(super) fn pending(&self, account: u16) -> Vec<Transfer> {
         let mut transfers = Vec::from_iter(self.entries.iter().map(|entry| entry.transfer));
-        transfers.retain(|it| it.operation.from == account && self.ledger.outcome(it).is_none());
+        transfers.retain(|it| it.operation.from == account && self.ledger.is_pending(it));
         transfers.sort_by_key(|transfer| transfer.nonce);
         transfers
     }
 
+    /// Returns the pending transfers up to the first gap in their nonces. A stale transfer leaves
+    /// such a gap, and the next new transfer fills it.
+    pub(super) fn ready(&self, account: u16) -> Vec<Transfer> {
+        let numbered = self
+            .pending(account)
+            .into_iter()
+            .zip(self.ledger.nonce(account)..);
+        numbered
+            .map_while(|(it, nonce)| (it.nonce == nonce).then_some(it))
+            .collect()
+    }
+
+    /// Returns a warning for each stale transfer.
+    pub(super) fn warnings(&self) -> Vec<String> {
+        let transfers = self.entries.iter().map(|entry| &entry.transfer);
+        let stale = transfers.filter(|it| self.ledger.is_stale(it));
+        stale.map(|it| warning(self.ledger, it)).collect()
+    }
+
     /// Adds a pending transfer that a copy of the wallet has signed in another directory.
-    pub(super) fn adopt(&mut self, transfer: Transfer) {
+    pub(super) fn adopt(&mut self, &transfer: &Transfer) {
         let known = self.pending(transfer.operation.from);
         if known.iter().all(|known| known.nonce != transfer.nonce) {
             self.entries.insert(
@@ -96,7 +117,7 @@ impl<'l> Outbox<'l> {
         let last = self
             .entries
             .last()
-            .filter(|it| !it.is_finished && it.pays(operation))?;
+            .filter(|it| !it.is_finished && it.pays(self.ledger, operation))?;
         let outcome = self.ledger.outcome(&last.transfer);
         outcome
             .is_none_or(|it| it.is_executed)
@@ -105,7 +126,11 @@ impl<'l> Outbox<'l> {
 
     /// Fails if a remembered transfer makes the same payment.
     pub(super) fn refuse_repetition(&self, operation: Operation) -> Result<()> {
-        let Some(same) = self.entries.iter().rfind(|entry| entry.pays(operation)) else {
+        let Some(same) = self
+            .entries
+            .iter()
+            .rfind(|entry| entry.pays(self.ledger, operation))
+        else {
             return Ok(());
         };
         let state = match self.ledger.outcome(&same.transfer) {
@@ -118,8 +143,13 @@ impl<'l> Outbox<'l> {
         )))
     }
 
-    /// Saves a new transfer.
-    pub(super) fn add(&mut self, profile: &Profile, transfer: Transfer) -> Result<()> {
+    /// Saves a new transfer. Forgets the stale ones, except those that stay on hold.
+    pub(super) fn add(&mut self, profile: &Profile, &transfer: &Transfer) -> Result<()> {
+        self.entries.retain(|Entry { transfer: old, .. }| {
+            let is_replaced =
+                (old.operation.from, old.nonce) == (transfer.operation.from, transfer.nonce);
+            !self.ledger.is_stale(old) || (is_on_hold(self.ledger, old) && !is_replaced)
+        });
         self.entries.push(Entry {
             transfer,
             is_finished: false,
@@ -137,4 +167,25 @@ impl<'l> Outbox<'l> {
         // If this fails, the next equal command says that it does not pay again.
         profile.after_printing(report, move || drop(write_private(&path, &bytes)))
     }
+}
+
+/// Returns whether a stale transfer has a number that is free, so that its user can get it again.
+fn is_on_hold(ledger: &Ledger, transfer: &Transfer) -> bool {
+    let Operation { from, to, .. } = transfer.operation;
+    ledger.opening(from.max(to)).is_none() && ledger.outcome(transfer).is_none()
+}
+
+fn warning(ledger: &Ledger, stale: &Transfer) -> String {
+    let is_executed = ledger.outcome(stale).is_some_and(|it| it.is_executed);
+    let state = if is_executed && ledger.is_signed(stale) {
+        "A batch contains it nevertheless: see who was paid with `zk-prove rollup show`"
+    } else if is_on_hold(ledger, stale) {
+        "It is on hold until the account is back, or a new transfer takes its place"
+    } else {
+        "It is not paid, and you keep the ether: send it again"
+    };
+    let (amount, to) = (Amount(stale.operation.amount), stale.operation.to);
+    format!(
+        "warning: a reorganisation has changed an account of your transfer of {amount} ether to account {to}. {state}."
+    )
 }

@@ -72,9 +72,8 @@ pub(super) struct Run {
 
 impl Run {
     pub(super) fn run(&self) -> Result<Report> {
-        let rollup = Deployed::new(self.place.reader()?)?;
         let profile = self.place.open()?;
-        let mut operator = Operator::new(&profile, rollup)?;
+        let mut operator = Operator::new(&profile, Deployed::of(&profile)?)?;
         // On the built-in chain, `send` can write to the store by itself.
         if !self.once && (self.site.has_address() || !profile.is_built_in()) {
             serve(self.site.bind(NAME, DEFAULT_PORT)?, operator.inbox.clone());

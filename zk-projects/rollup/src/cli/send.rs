@@ -42,6 +42,7 @@ impl Payment {
         let operator = self.client(profile, rollup)?;
         let (ledger, operation) = self.final_operation(profile, rollup, wallet)?;
         let mut outbox = Outbox::load(&rollup.reader, &ledger, wallet)?;
+        outbox.warnings().iter().for_each(notice);
         let transfer = if let Some(transfer) = outbox.interrupted(operation) {
             notice("An interrupted command has signed this transfer. It is paid only once.");
             if ledger.outcome(&transfer).is_none() {
@@ -58,9 +59,13 @@ impl Payment {
                 outbox.refuse_repetition(operation).map_err(not_sent)?;
             }
             let nonce = next_nonce(&ledger, &outbox.pending(from), operation).map_err(not_sent)?;
-            let transfer = wallet.sign([from, to], amount, nonce, ledger.domain);
-            outbox.add(profile, transfer)?;
+            let transfer = ledger.sign(wallet, [from, to], amount, nonce);
+            outbox.add(profile, &transfer)?;
             operator.deliver(&transfer).map_err(unknown)?;
+            // If the transfer has filled a gap, the operator can now accept those behind it.
+            if outbox.ready(from).last() != Some(&transfer) {
+                synchronise(&operator, &ledger, &mut outbox, from).map_err(unknown)?;
+            }
             transfer
         };
         profile.note_effect();
@@ -126,7 +131,7 @@ fn synchronise(
 ) -> Result<()> {
     let known = operator.pending(ledger, account)?;
     for transfer in outbox
-        .pending(account)
+        .ready(account)
         .iter()
         .filter(|it| !known.contains(it))
     {
@@ -137,7 +142,7 @@ fn synchronise(
         operator.deliver(transfer)?;
     }
     for transfer in known {
-        outbox.adopt(transfer);
+        outbox.adopt(&transfer);
     }
     Ok(())
 }

@@ -89,7 +89,7 @@ impl Client {
             Self::Remote(url) => download(url, ledger.contract, sender)?,
         };
         transfers.retain(|it| {
-            it.operation.from == sender && ledger.outcome(it).is_none() && ledger.is_signed(it)
+            it.operation.from == sender && ledger.is_pending(it) && ledger.is_signed(it)
         });
         Ok(transfers)
     }

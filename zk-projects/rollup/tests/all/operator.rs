@@ -8,6 +8,8 @@ use rollup::ledger::Ledger;
 use rollup::operation::{Order, Transfer};
 use rollup::operator::{OperatorError, Plan, Store};
 use rollup::pending::Refusal;
+use smart_contracts::abi::Rollup;
+use smart_contracts::words::word;
 use storage::kvs::{LogEngine, Options};
 use storage::{Direction, Engine, KeyRange, MemoryEngine, Reader};
 
@@ -15,12 +17,9 @@ use crate::contract::{ETHER, Scene};
 use crate::statement::wallet;
 
 fn sign(scene: &Scene, from: u16, ether: u128, nonce: u64) -> Transfer {
-    wallet(from).sign(
-        [from, 3 - from],
-        ether * ETHER,
-        nonce,
-        scene.ledger().domain,
-    )
+    scene
+        .ledger()
+        .sign(&wallet(from), [from, 3 - from], ether * ETHER, nonce)
 }
 
 /// Returns sender and ether of each planned transfer.
@@ -138,9 +137,9 @@ fn transfer_waits_for_ether_that_a_reorganisation_took() {
 }
 
 /// Gives a transfer to the store, and returns the refusal.
-fn offer(store: &Store<MemoryEngine>, ledger: &Ledger, transfer: Transfer) -> Option<Refusal> {
+fn offer(store: &Store<MemoryEngine>, ledger: &Ledger, transfer: &Transfer) -> Option<Refusal> {
     store
-        .accept(ledger, &transfer)
+        .accept(ledger, transfer)
         .err()
         .map(|error| match error {
             OperatorError::Refused(refusal) => refusal,
@@ -161,31 +160,34 @@ fn operator_accepts_only_the_senders_next_valid_transfer() {
         (sign(&scene, 1, 4, 1), Some(Refusal::Balance(3 * ETHER))),
         (sign(&scene, 1, 0, 1), Some(Refusal::NoAmount)),
         (
-            wallet(1).sign([1, 3], 1, 1, domain),
+            ledger.sign(&wallet(1), [1, 3], 1, 1),
             Some(Refusal::NewReceiver),
         ),
         (
-            wallet(2).sign([1, 2], 1, 1, domain),
+            ledger.sign(&wallet(2), [1, 2], 1, 1),
             Some(Refusal::Signature),
         ),
         (
-            wallet(1).sign([0, 1], 1, 0, domain),
+            ledger.sign(&wallet(1), [0, 1], 1, 0),
             Some(Refusal::Signature),
         ),
         (
-            wallet(1).sign([1, 2], 1, 1, -domain),
+            Transfer {
+                signature: wallet(1).sign([1, 2], ETHER, 1, -domain).signature,
+                ..sign(&scene, 1, 1, 1)
+            },
             Some(Refusal::Signature),
         ),
     ] {
-        assert_eq!(offer(&store, &ledger, transfer), refusal, "{transfer:?}");
+        assert_eq!(offer(&store, &ledger, &transfer), refusal, "{transfer:?}");
     }
     assert_eq!(store.transfers().unwrap(), [first]);
     scene.run(&[Order::Signed(first)]).unwrap();
     let ledger = scene.ledger();
-    assert_eq!(offer(&store, &ledger, first), None);
+    assert_eq!(offer(&store, &ledger, &first), None);
     assert_eq!(store.plan(&ledger).unwrap().orders, []);
     for nonce in 1..=17 {
-        let refusal = offer(&store, &ledger, wallet(1).sign([1, 2], 1, nonce, domain));
+        let refusal = offer(&store, &ledger, &ledger.sign(&wallet(1), [1, 2], 1, nonce));
         assert_eq!(refusal, (nonce == 17).then_some(Refusal::TooMany));
     }
 }
@@ -201,10 +203,44 @@ fn numbers_in_a_transfer_must_be_final() {
     });
     let store = Store::new(MemoryEngine::new(), &ledger);
     for (from, to, nonce) in [(1, 3, 0), (3, 1, 0), (2, 1, 1 << 32)] {
-        let transfer = wallet(from).sign([from, to], 1, nonce, ledger.domain);
-        let refusal = offer(&store, &ledger, transfer);
+        let transfer = ledger.sign(&wallet(from), [from, to], 1, nonce);
+        let refusal = offer(&store, &ledger, &transfer);
         assert!(matches!(refusal, Some(Refusal::NotFinal(_))), "{refusal:?}");
-        assert_eq!(offer(&store, &scene.ledger(), transfer), None);
+        assert_eq!(offer(&store, &scene.ledger(), &transfer), None);
+    }
+}
+
+#[test]
+fn transfer_is_only_for_the_receiver_whom_the_sender_has_named() {
+    let key = wallet(3).public_key().map(word);
+    let [original, copied_key, reopened] = [(3, 1), (4, 1), (3, 2)].map(|(owner, ether)| {
+        let mut scene = Scene::funded();
+        scene
+            .pay(owner, ether * ETHER, &Rollup::openCall { key })
+            .unwrap();
+        scene.run(&[]).unwrap();
+        scene.ledger()
+    });
+    let store = Store::new(MemoryEngine::new(), &original);
+    let [transfer, mut forged] =
+        [&original, &copied_key].map(|it| it.sign(&wallet(1), [1, 3], ETHER, 0));
+    store.accept(&original, &transfer).unwrap();
+    assert_eq!(offer(&store, &copied_key, &transfer), Some(Refusal::Stale));
+    assert_eq!(planned(&store.plan(&copied_key).unwrap()), []);
+    assert_eq!(planned(&store.plan(&reopened).unwrap()), [(1, 1)]);
+
+    forged.parties.as_mut().unwrap().signature = transfer.parties.unwrap().signature;
+    for parties in [forged.parties, None] {
+        let forged = Transfer {
+            parties,
+            ..transfer
+        };
+        assert_eq!(
+            offer(&store, &copied_key, &forged),
+            Some(Refusal::Signature)
+        );
+        store.add(&forged).unwrap();
+        assert_eq!(planned(&store.plan(&copied_key).unwrap()), []);
     }
 }
 

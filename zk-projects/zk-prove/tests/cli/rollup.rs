@@ -134,10 +134,34 @@ fn reorganisation_pays_no_stranger() {
     // Another transaction takes the place of the last batch, so the operator must prove it again.
     scene.anvil.reorg(1);
     scene.run("cast send --account olga $(cast address-zero); has ben 1");
-    let _operator = scene.start_operator(&scene.anvil.url());
+    let operator = scene.start_operator(&scene.anvil.url());
     scene.run("has ann 3; has ben 3");
     scene.anvil.reorg(1);
     scene.run("has ann 3; has ben 3; has cy 3");
+
+    // Final blocks are replaced too, and Tom gets Tia's number. The operator still has Ann's
+    // transfers, and its journal has their batches.
+    scene.run(
+        "for name in tia tom; do by $name attach rollup-deployment; done
+        cast block-number > fork
+        deposit tia 1; has tia 1",
+    );
+    scene.anvil.mine(FINALITY);
+    scene.run("send ann tia 1; send ann cy 0.5; has ann 1.5");
+    drop(operator);
+    scene.run(
+        "cast rpc anvil_reorg $(($(cast block-number) - $(cat fork))) '[]'
+        has ann 3 2>&1 | grep 'on hold'
+        deposit tom 1 | grep 'account 4'
+        by tia balance --wallet tia.wallet 2>&1 | grep -c 'After a reorganisation' | grep -x 1",
+    );
+    scene.anvil.mine(FINALITY);
+    let _operator = scene.start_operator(&scene.anvil.url());
+    scene.run(
+        "has tia 1; has ann 3 2>&1 | grep 'you keep the ether'
+        send ann tia 1
+        has ann 1.5; has tia 2; has cy 3.5; has tom 1",
+    );
 }
 
 /// Starts a proxy that passes requests to `service`, but loses each reply to a `POST`. Returns its
