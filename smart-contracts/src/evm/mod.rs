@@ -66,6 +66,9 @@ pub struct Block {
 pub struct Event {
     /// Number of the block that contains the event.
     pub block: u64,
+    /// Hash of that block on a node. It is zero on an [`Evm`], which never replaces a block.
+    #[serde(skip)]
+    pub block_hash: B256,
     /// Hash of the transaction that emitted the event.
     pub transaction: B256,
     /// The contract that emitted the event, and the event's topics and data.
@@ -447,6 +450,7 @@ impl Evm {
                 let block = self.block.number;
                 let events = logs.into_iter().map(|log| Event {
                     block,
+                    block_hash: B256::ZERO,
                     transaction: hash,
                     log,
                 });

@@ -13,6 +13,7 @@ use smart_contracts::abi::ShieldedToken::firstChainIdCall;
 use storage::kvs::LogEngine;
 use zeroize::Zeroizing;
 
+use super::attempts::reopen_undone;
 use super::erc20::Token;
 use super::pool::{self, Transfers};
 use crate::{Keys, Pool, Wallet};
@@ -52,6 +53,7 @@ impl<'p> Account<'p> {
     /// Updates the wallet to the latest block, and returns the pool's transfers.
     pub(super) fn follow(&mut self) -> Result<Transfers> {
         let transfers = Transfers::latest(self.profile, self.pool)?;
+        reopen_undone(self.profile, &transfers)?;
         let style =
             ProgressStyle::with_template("searching for your notes {wide_bar} {percent} %")?;
         let bar = ProgressBar::new(transfers.events.len() as u64).with_style(style);

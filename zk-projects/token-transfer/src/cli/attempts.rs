@@ -3,9 +3,12 @@
 //! A proof never expires. So each attempt at a payment is saved before it is sent, and all attempts
 //! share a nullifier: the contract accepts at most one of them.
 //!
+//! An equal command is a new payment only while the earlier one is at the place where it was
+//! reported. After a reorganisation, the user may have seen it vanish, even if it is back by now.
+//!
 //! ```text
 //! DIR/token-payments/ID        the attempts at a payment; ID is a hash of seed, recipient and amount
-//! DIR/token-payments/ID.done   the same file, after the user was told that the payment took effect
+//! DIR/token-payments/ID.done   its place on the chain when the user was told that it took effect
 //! ```
 
 use std::fs;
@@ -13,13 +16,13 @@ use std::path::{Path, PathBuf};
 
 use alloy_primitives::{Bytes, U256};
 use alloy_sol_types::SolValue;
-use application::{Error, Profile, Report, Result};
+use application::{Error, Profile, Report, Result, write_private};
 use ark_bn254::Fr;
 use proof::verify::Proof;
 use smart_contracts::abi::ShieldedToken::Transaction;
 use smart_contracts::words::{number, proof_argument, word};
 
-use super::pool::Transfers;
+use super::pool::{Place, Transfers};
 use crate::{PreparedTransfer, TransferRequest};
 
 const FOLDER: &str = "token-payments";
@@ -68,18 +71,18 @@ impl Attempt {
 
     fn state(&self, transfers: &Transfers) -> State {
         let (nullifiers, commitments) = (self.nullifiers(), self.t.commitments.map(number));
-        let mut events = transfers.events.iter();
-        let spender = events.find(|event| {
+        let mut events = transfers.events.iter().zip(&transfers.places);
+        let spender = events.find(|(event, _)| {
             event
                 .nullifiers
                 .iter()
                 .any(|spent| nullifiers.contains(spent))
         });
         match (spender, transfers.roots.get(self.leaves as usize)) {
-            (Some(event), _)
+            (Some((event, place)), _)
                 if (event.nullifiers, event.commitments) == (nullifiers, commitments) =>
             {
-                State::Included
+                State::Included(*place)
             }
             (None, Some(root)) if word(*root) == self.t.root => State::Valid,
             (None, None) => State::RootMissing,
@@ -91,7 +94,7 @@ impl Attempt {
 /// The state of an attempt at one block.
 #[derive(PartialEq)]
 enum State {
-    Included,
+    Included(Place),
     /// The contract would accept the attempt.
     Valid,
     /// The tree lacks leaves that the proof needs. They can still arrive.
@@ -108,18 +111,16 @@ pub(super) struct Attempts {
 
 impl Attempts {
     /// Returns the attempts of earlier commands with the same `id`. Returns none if their payment
-    /// is on the chain and the user knows it: the user then wants to pay again.
+    /// is still where it was reported: the user then wants to pay again.
     pub(super) fn load(profile: &Profile, id: String, transfers: &Transfers) -> Result<Self> {
         let path = path(profile, &id);
-        if let Some(list) = read(&path)? {
-            return Ok(Self { id, list });
+        let list = read(&path)?.unwrap_or_default();
+        let mut attempts = Self { id, list };
+        let reported = read_place(&path.with_extension(DONE));
+        if reported.is_some() && attempts.place(transfers) == reported {
+            attempts.clear();
         }
-        let list = read(&path.with_extension(DONE))?.unwrap_or_default();
-        let mut reported = Self { id, list };
-        if reported.took_effect(transfers) {
-            reported.clear();
-        }
-        Ok(reported)
+        Ok(attempts)
     }
 
     pub(super) fn is_empty(&self) -> bool {
@@ -130,10 +131,14 @@ impl Attempts {
         self.list.clear();
     }
 
-    pub(super) fn took_effect(&self, transfers: &Transfers) -> bool {
+    /// Returns the place of the attempt that took effect, if there is one.
+    pub(super) fn place(&self, transfers: &Transfers) -> Option<Place> {
         self.list
             .iter()
-            .any(|attempt| attempt.state(transfers) == State::Included)
+            .find_map(|attempt| match attempt.state(transfers) {
+                State::Included(place) => Some(place),
+                _ => None,
+            })
     }
 
     /// Returns whether no attempt can take effect after these transfers.
@@ -175,14 +180,34 @@ impl Attempts {
         profile.write_file(FOLDER, &self.id, &Vec::from_iter(rows).abi_encode())
     }
 
-    /// Marks the payment as done once `report` is printed.
-    pub(super) fn finish(&self, profile: &Profile, report: Report) -> Result<Report> {
+    /// Marks the payment as done at `place` once `report` is printed.
+    pub(super) fn finish(&self, profile: &Profile, place: Place, report: Report) -> Result<Report> {
         let path = path(profile, &self.id);
         // If this fails, the next equal command says that it has not paid again.
         profile.after_printing(report, move || {
-            let _ = fs::rename(&path, path.with_extension(DONE));
+            let _ = write_private(&path.with_extension(DONE), place.as_slice());
         })
     }
+}
+
+/// Marks the payments that have left their place as not done, because the same block can return.
+pub(super) fn reopen_undone(profile: &Profile, transfers: &Transfers) -> Result<()> {
+    let Ok(files) = fs::read_dir(profile.reader().directory().join(FOLDER)) else {
+        return Ok(());
+    };
+    for path in files.flatten().map(|file| file.path()) {
+        if path.extension() == Some(DONE.as_ref())
+            && read_place(&path).is_some_and(|place| !transfers.places.contains(&place))
+        {
+            fs::remove_file(&path).map_err(Error::file(&path))?;
+        }
+    }
+    Ok(())
+}
+
+/// Reads a file `ID.done`. If it is missing or damaged, the payment is reported once more.
+fn read_place(path: &Path) -> Option<Place> {
+    Place::try_from(fs::read(path).ok()?.as_slice()).ok()
 }
 
 fn path(profile: &Profile, id: &str) -> PathBuf {

@@ -8,7 +8,7 @@ use smart_contracts::abi::ShieldedToken::{depositCall, transactCall};
 
 use super::account::Account;
 use super::attempts::{Attempt, Attempts};
-use super::pool::Transfers;
+use super::pool::{Transfers, place};
 use crate::{JoinSplit, PreparedTransfer, TransferRequest, WalletError};
 
 /// The recipient of a transfer.
@@ -121,7 +121,7 @@ impl Payment {
             timed: None,
             included: None,
         };
-        if payment.attempts.took_effect(&payment.transfers) {
+        if payment.attempts.place(&payment.transfers).is_some() {
             relayer::settle(account.profile, account.pool)?;
             return Ok(payment);
         }
@@ -135,9 +135,9 @@ impl Payment {
             Ok(included) => payment.included = Some(included),
             // An earlier attempt, or a copy of this one, may have come first.
             Err(error) if is_repeated || error.kind() == ErrorKind::Rejected => {
-                let now = account.follow();
-                if !now.is_ok_and(|now| payment.attempts.took_effect(&now)) {
-                    return Err(error);
+                match account.follow() {
+                    Ok(now) if payment.attempts.place(&now).is_some() => payment.transfers = now,
+                    _ => return Err(error),
                 }
             }
             Err(error) => return Err(error),
@@ -213,7 +213,14 @@ impl Payment {
             Some(timed) => Report::proved(&text, json, timed),
             None => Report::from_parts(text, &json),
         };
-        self.attempts.finish(profile, report)
+        let place = match &self.included {
+            Some(Included { event, .. }) => place(event.block_hash, event.transaction),
+            None => self
+                .attempts
+                .place(&self.transfers)
+                .expect("`once` has found it"),
+        };
+        self.attempts.finish(profile, place, report)
     }
 }
 

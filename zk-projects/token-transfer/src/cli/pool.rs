@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use alloy_primitives::Address;
+use alloy_primitives::{Address, B256, B512};
 use alloy_sol_types::SolValue;
 use application::{Blueprint, Contract, Error, Plan, Profile, Result, Snapshot};
 use ark_bn254::Fr;
@@ -74,9 +74,18 @@ pub(super) fn open(profile: &mut Profile) -> Result<(Contract, Token)> {
     Ok((deployment.contract(POOL), token))
 }
 
+/// The place of a transfer on the chain: the hashes of its block and of its transaction.
+pub(super) type Place = B512;
+
+pub(super) fn place(block: B256, transaction: B256) -> Place {
+    block.concat_const(transaction)
+}
+
 /// The transfers of all users up to one block.
 pub(super) struct Transfers {
     pub(super) events: Vec<Event>,
+    /// The place of each event.
+    pub(super) places: Vec<Place>,
     /// The root of the tree with 0, 1, 2, ... leaves.
     pub(super) roots: Vec<Fr>,
 }
@@ -88,6 +97,7 @@ impl Transfers {
         let (mut events, mut roots) = (Vec::new(), vec![Tree::new(TREE).root()]);
         let no_notes = ([Note::EMPTY.commitment(); 2], [Vec::new(), Vec::new()]);
         let (mut nullifiers, mut notes) = ([Fr::default(); 2], None);
+        let mut places = Vec::new();
         for event in chain.events(pool)? {
             if let Some(spent) = event.decode::<Spent>(pool.address) {
                 nullifiers = [nullifiers[1], number(spent.nullifier)];
@@ -99,6 +109,7 @@ impl Transfers {
                 ));
             } else if let Some(moved) = event.decode::<TokensMoved>(pool.address) {
                 let (commitments, ciphertexts) = notes.take().unwrap_or_else(|| no_notes.clone());
+                places.push(place(event.block_hash, event.transaction));
                 events.push(Event {
                     index: events.len() as u64,
                     commitments,
@@ -109,7 +120,11 @@ impl Transfers {
                 });
             }
         }
-        Ok(Self { events, roots })
+        Ok(Self {
+            events,
+            places,
+            roots,
+        })
     }
 
     /// Reads the transfers up to the latest block, and checks that no leaf is missing.

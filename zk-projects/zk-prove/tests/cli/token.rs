@@ -139,6 +139,37 @@ fn relayer_that_withholds_a_transfer_cannot_make_it_pay_twice() {
 }
 
 #[test]
+fn relayed_payment_that_is_repeated_after_a_reorganisation_is_paid_once() {
+    let Some(anvil) = Anvil::start(&["--slots-in-an-epoch", "1"]) else {
+        return;
+    };
+    let shell = Shell::on_node(anvil.url());
+    shell.run(&format!("{DEPLOY}; {MINT} 100"));
+    let send = send_to_ben(&shell);
+    // `pay` stops the relayer, and `resend` acts for it, so that the order of events is fixed.
+    shell.run(&format!(
+        "zk-prove relay token-deployment --dir rex --account rex --budget 1 --listen 127.0.0.1:8004 &
+        trap 'kill -9 $!' EXIT
+        send() {{ kill -CONT $!; {send} 1 --relayer http://127.0.0.1:8004; }}
+        pay() {{
+            send | grep 'relayed in block'; kill -STOP $!
+            raw=$(cast rpc eth_getRawTransactionByBlockNumberAndIndex latest 0x0 | tr -d '\"')
+        }}
+        resend() {{ cast publish $raw; }}
+        look() {{ zk-prove token balance --wallet ann; }}
+
+        pay; cast rpc anvil_reorg 1 []; look; resend; send | grep '{NOT_AGAIN}'
+        # The payment returns in another block with the same number.
+        pay; cast rpc anvil_rollback 1; cast rpc anvil_setCoinbase {ACCOUNT}; resend; send | grep '{NOT_AGAIN}'
+        # The repetition comes first.
+        pay; cast rpc anvil_reorg 1 []; send
+        # The payment was final.
+        pay; cast rpc anvil_mine 4; look; cast rpc anvil_reorg 5 []; resend; look; send | grep '{NOT_AGAIN}'"
+    ));
+    assert_eq!(balance(&shell, "ben"), "4");
+}
+
+#[test]
 fn wallet_survives_a_reorganisation_that_moves_its_note() {
     let Some((anvil, _proxy, shell)) = start() else {
         return;

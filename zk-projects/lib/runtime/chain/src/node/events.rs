@@ -155,6 +155,7 @@ struct Cache {
 #[derive(RlpEncodable, RlpDecodable)]
 struct CachedEvent {
     block: u64,
+    block_hash: B256,
     transaction: B256,
     log: Log,
 }
@@ -173,6 +174,7 @@ fn load(path: &Path) -> Option<(BlockId, Vec<Event>)> {
     };
     let event = |cached: CachedEvent| Event {
         block: cached.block,
+        block_hash: cached.block_hash,
         transaction: cached.transaction,
         log: cached.log,
     };
@@ -183,6 +185,7 @@ fn load(path: &Path) -> Option<(BlockId, Vec<Event>)> {
 fn save(path: &Path, last: BlockId, events: &[Event]) -> Result<()> {
     let cached = |event: &Event| CachedEvent {
         block: event.block,
+        block_hash: event.block_hash,
         transaction: event.transaction,
         log: event.log.clone(),
     };

@@ -62,6 +62,7 @@ pub(super) struct MinedLog {
     pub block_number: u64,
     #[serde(deserialize_with = "number")]
     pub log_index: u64,
+    block_hash: B256,
     transaction_hash: B256,
     address: Address,
     topics: Vec<B256>,
@@ -72,6 +73,7 @@ impl From<MinedLog> for Event {
     fn from(log: MinedLog) -> Self {
         Self {
             block: log.block_number,
+            block_hash: log.block_hash,
             transaction: log.transaction_hash,
             log: Log::new_unchecked(log.address, log.topics, log.data),
         }
