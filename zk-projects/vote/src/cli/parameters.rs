@@ -138,7 +138,16 @@ impl Blueprint for Parameters {
 
 impl fmt::Display for Parameters {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(out, "question: {}", self.terms.question)
+        let terms = &self.terms;
+        writeln!(out, "question: {}", terms.question)?;
+        for trustee in &terms.trustees {
+            writeln!(out, "trustee: {trustee}")?;
+        }
+        let (threshold, count) = (terms.threshold, terms.trustees.len());
+        write!(
+            out,
+            "threshold: {threshold} of {count} trustees can decrypt"
+        )
     }
 }
 

@@ -16,6 +16,10 @@ const CHAIN: &str = "zk-profile/chain.json";
 #[test]
 fn walkthrough_on_a_node_works() {
     let more = "
+        zk-prove vote attach vote-deployment --dir ann > attached
+        grep -Ff trustees.txt attached; grep 'threshold: 2 of 2' attached
+        refused 'contains another deployment' zk-prove vote serve --dir olga --account olga --vote tea \
+            --question Tea? --option yes --option no --out vote-deployment
         refused 'already voted' zk-prove vote cast --dir ann --member ann.secret --relayer http://127.0.0.1:8004
         refused 'listed with the account' zk-prove vote tally --dir tia --trustee tia.key --account tom
         zk-prove vote audit --dir ben --json | tr -d ' \\n' | grep -F '\"counts\":[1,1]'

@@ -73,14 +73,18 @@ export async function voteOnNode(newPage) {
   await sees(ann, "does not answer");
   await restart();
   await ann.reload();
-  await sees(ann, "You are registered as Ann");
+  await sees(ann, "You are registered as Ann, number 1.");
   await register(ben, "Ben");
   await register(cy, "Cy");
 
   const post = (path, body) => eve.evaluate(async ([path, body]) => (await fetch(path, { method: "POST", body, headers: { authorization: "Bearer guess" } })).text(), [path, body]);
   assert.match(await post("/organiser/open", "1"), /password is wrong/);
+  const { voters } = JSON.parse(await post("/register", '{"name":"Impostor","leaf":"7","number":1}'));
+  assert.equal(new Set(voters.map(({ number }) => number)).size, 5);
   const olga = await newPage();
   await logIn(olga, url);
+  await click(olga, "Remove Impostor");
+  await sees(olga, "Voters (4)");
   await click(olga, "Remove <i>Eve</i>");
   await sees(eve, "You are not on the list");
   await checkLook(olga, "organiser");

@@ -4,8 +4,6 @@ export const element = (id) => document.getElementById(id);
 export const create = (tag, properties) => Object.assign(document.createElement(tag), properties);
 /** The id of this vote. A later vote can have the same address. */
 export const vote = document.querySelector("main").dataset.vote;
-/** Returns the number by which the organiser can check that a registration belongs to a person. */
-export const numberOf = ({ leaf }) => leaf.slice(-6);
 
 /** Sets a text only if it differs, so that a screen reader does not repeat it. */
 export function show(id, text) {

@@ -1,5 +1,5 @@
 // The organiser's page. The password stays in this tab, and is not a cookie: the organiser may also vote in this browser.
-import { create, describe, element, follow, handler, listVoters, numberOf, request, show, vote } from "/common.js";
+import { create, describe, element, follow, handler, listVoters, request, show, vote } from "/common.js";
 
 const PASSWORD = `vote/${vote}/password`;
 let state;
@@ -16,7 +16,7 @@ function controls(voter) {
   const onclick = handler(() => command("remove", voter));
   const remove = create("button", { className: "link", textContent: "Remove", ariaLabel: `Remove ${voter.name}`, onclick });
   remove.hidden = state.stage !== "registration";
-  return [create("code", { textContent: numberOf(voter) }), remove];
+  return [create("code", { textContent: `number ${voter.number}` }), remove];
 }
 
 function render(latest) {

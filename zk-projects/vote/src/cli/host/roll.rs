@@ -20,6 +20,10 @@ pub(super) struct Voter {
     name: String,
     #[serde(with = "proof::field_text")]
     leaf: Fr,
+    /// The number by which the organiser can check that a registration belongs to a person. The
+    /// roll chooses it, and never uses it again.
+    #[serde(default)]
+    number: u64,
 }
 
 #[derive(Clone, Serialize, Deserialize)]
@@ -106,15 +110,24 @@ impl Roll {
 
     /// Adds a voter. A browser may repeat this after a lost reply.
     pub(super) fn register(&mut self, new: &Voter) -> Outcome {
-        if self.voters.contains(new) {
+        if self
+            .voters
+            .iter()
+            .any(|voter| voter.name == new.name && voter.leaf == new.leaf)
+        {
             return Ok(());
         }
-        self.change(|roll| roll.check(new).map(|()| roll.voters.push(new.clone())))?;
-        notice(format_args!("Voter {}: {}", self.voters.len(), new.name));
+        let number = self.revision;
+        let voter = Voter {
+            number,
+            ..new.clone()
+        };
+        self.change(|roll| roll.check(new).map(|()| roll.voters.push(voter)))?;
+        notice(format_args!("Voter {number}: {}", new.name));
         Ok(())
     }
 
-    fn check(&self, Voter { name, leaf }: &Voter) -> Outcome {
+    fn check(&self, Voter { name, leaf, .. }: &Voter) -> Outcome {
         if name.chars().count() > MAX_NAME_CHARACTERS
             || name.chars().any(is_invisible)
             || name.split(' ').any(str::is_empty)

@@ -1,5 +1,5 @@
 // The voter's page. It sends two things: a name with a leaf, and later an encrypted ballot. They have no value in common.
-import { describe, element, follow, handler, listVoters, numberOf, request, show, vote } from "/common.js";
+import { describe, element, follow, handler, listVoters, request, show, vote } from "/common.js";
 import { load, run } from "/prover/index.js";
 
 /** Milliseconds after which a ballot that is not on the chain is sent again. */
@@ -37,7 +37,7 @@ function view() {
   if (ballot) return viewOfBallot(ballot);
   if (state.stage === "voting") return { form: "ballot" };
   if (state.stage === "counting") return { text: "You have not voted in this browser." };
-  return { style: "good", text: `You are registered as ${entry.name}, number ${numberOf(entry)}. Your ballot will appear here.`, isWorking: state.stage === "opening" };
+  return { style: "good", text: `You are registered as ${entry.name}, number ${entry.number}. Your ballot will appear here.`, isWorking: state.stage === "opening" };
 }
 
 function viewOfBallot({ receipt, fingerprint }) {

@@ -110,10 +110,8 @@ impl Profile {
             first_block: record.first_block,
         };
         // A creator with other code could emit the event long after it created the contracts.
-        if CREATOR
-            .creation_code()
-            .ends_with(&latest.code(creator.address)?)
-        {
+        let code = latest.code(creator.address)?;
+        if !code.is_empty() && CREATOR.creation_code().ends_with(&code) {
             let events = latest.events_of::<Creator::Created>(creator)?;
             if matches!(&events[..], [event] if event.digest == record.digest) {
                 return Ok(());

@@ -185,6 +185,9 @@ impl Profile {
     }
 
     fn simulate(&self, request: &Request<'_>) -> Result<Report> {
+        if let Some(folder) = request.folder {
+            folder::check_available(folder, &request.draft)?;
+        }
         let plan = self.plan(request)?;
         let mut record = plan.record();
         let estimate = self

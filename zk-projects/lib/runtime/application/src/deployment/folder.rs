@@ -67,8 +67,8 @@ pub(super) fn read(folder: &Path, relative: &Path, max_bytes: u64) -> Result<Vec
     read().map_err(Error::file(&folder.join(relative)))
 }
 
-/// Creates the folder, unless it exists and is empty or belongs to the same deployment.
-pub(super) fn create(folder: &Path, record: &Record) -> Result<()> {
+/// Checks that the folder is missing, is empty or belongs to the same deployment.
+pub(super) fn check_available(folder: &Path, record: &Record) -> Result<()> {
     if files::exists(folder)? && read_record(folder).ok().as_ref() != Some(record) {
         let mut children = fs::read_dir(folder).map_err(Error::file(folder))?.flatten();
         if children.any(|child| child.file_name() != "deployment.json.unfinished") {
@@ -77,6 +77,12 @@ pub(super) fn create(folder: &Path, record: &Record) -> Result<()> {
             ));
         }
     }
+    Ok(())
+}
+
+/// Creates the folder, if it is available.
+pub(super) fn create(folder: &Path, record: &Record) -> Result<()> {
+    check_available(folder, record)?;
     files::create_public_directory(folder)
 }
 
