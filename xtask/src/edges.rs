@@ -73,7 +73,7 @@ const TABLE: &[(&str, &str)] = &[
     ("testkit", "storage circuit-audit proof smart-contracts"),
     (
         "application",
-        "storage storage-tikv secrets command-line program proof smart-contracts",
+        "storage storage-tikv secrets command-line program proof smart-contracts chain",
     ),
     ("web", "secrets command-line chain"),
     ("relayer", "smart-contracts chain application web"),

@@ -16,7 +16,7 @@ use crate::output::Output;
 pub(crate) const EXAMPLES: &str = "\
 Examples, on the node in ETH_RPC_URL:
   zk-prove relay mixer-deployment --dir rex --account rex
-  zk-prove relay merkle-deployment vote-deployment --budget 0.1ether --dir rex --account rex
+  zk-prove relay merkle-deployment vote-deployment --budget 0.5ether --dir rex --account rex
 
 Users pass the printed URL as --relayer.";
 
@@ -26,9 +26,9 @@ pub(crate) struct Relay {
     #[arg(required = true, value_name = "FOLDER")]
     folders: Vec<PathBuf>,
     /// Total that the relayer may spend on gas that no fee in ether pays back, including its
-    /// earlier runs for these deployments. Optional only for a mixer
-    #[arg(long, value_name = "ETHER")]
-    budget: Option<Amount>,
+    /// earlier runs for these deployments
+    #[arg(long, value_name = "ETHER", default_value = "0.1")]
+    budget: Amount,
     /// Fee for a withdrawal from the mixer. Default: about 1.5 times the current cost of its gas
     #[arg(long, value_name = "ETHER", value_parser = Amount::parse_or_zero)]
     fee: Option<Amount>,
@@ -65,10 +65,9 @@ impl Relay {
                 .iter()
                 .map(|folder| self.offer(profile, folder));
             let offers = offers.collect::<Result<_>>()?;
-            let relayer =
-                Relayer::start(profile, offers, self.budget.unwrap_or(Amount(u128::MAX)))?;
+            let relayer = Relayer::start(profile, offers, self.budget)?;
             let site = self.listen.bind("relayer", 8004)?;
-            let report = self.report(profile, &relayer, &site.api_url());
+            let report = Self::report(profile, &relayer, &site.api_url());
             started = Some((relayer, site));
             report
         })?;
@@ -91,11 +90,6 @@ impl Relay {
             allow_insecure_keys: self.allow_insecure_keys,
         };
         let (kind, contract, fee) = match folder.names()?.0.as_str() {
-            "token" | "merkle" | "vote" if self.budget.is_none() => {
-                return Err(Error::file(path)(
-                    "its calls pay no ether for their gas: limit your expenses, such as with --budget 0.1ether",
-                ));
-            }
             "mixer" => {
                 let contract = attach::<mixer::cli::Parameters>(profile, folder, "mixer")?;
                 (Kind::Mixer, contract, self.fee.map(|fee| fee.0))
@@ -138,20 +132,18 @@ impl Relay {
         })
     }
 
-    fn report(&self, profile: &Profile, relayer: &Relayer, url: &str) -> Result<Report> {
+    fn report(profile: &Profile, relayer: &Relayer, url: &str) -> Result<Report> {
         let account = profile.sender()?;
         if !profile.is_built_in() && profile.latest()?.balance(account)?.is_zero() {
             return Err(Error::new(format_args!(
                 "too little ether: {account} cannot pay any gas: add ether to the account"
             )));
         }
-        let mut text =
-            format!("The relayer is at {url}, and pays from {account}. Ctrl-C stops it.");
-        let left = self
-            .budget
-            .map(|_| relayer.remaining_budget())
-            .transpose()?;
-        text.extend(left.map(|left| format!("\nRemaining budget: {left} ether.")));
+        let left = relayer.remaining_budget()?;
+        let text = format!(
+            "The relayer is at {url}, and pays from {account}. Ctrl-C stops it.\n\
+             Remaining budget: {left} ether."
+        );
         Ok(Report::from_parts(
             text,
             &json!({ "url": url, "account": account, "remaining_budget": left }),

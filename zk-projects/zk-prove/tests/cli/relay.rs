@@ -278,6 +278,25 @@ fn relayer_pays_once_for_valid_calls_within_its_budget() {
 }
 
 #[test]
+fn relayer_pays_for_only_one_failed_withdrawal_of_a_note() {
+    let Some(world) = World::with_notes(&["a"]) else {
+        return;
+    };
+    // This code fails unless the price of gas is 0, as in a simulation.
+    world
+        .anvil
+        .rpc("anvil_setCode", json!([RECIPIENT, "0x3a600557005bfe"]));
+    let (call, (_running, url)) = (world.intercept("a", ETHER / 100), world.relayer(""));
+    until("the relayer refuses the note", || {
+        world
+            .post(&url, &call)
+            .contains("already failed")
+            .then_some(())
+    });
+    assert_eq!(world.anvil.nonce(&world.rex), 1);
+}
+
+#[test]
 fn deposit_that_is_missing_in_the_events_is_noticed() {
     let Some(world) = World::with_notes(&["a"]) else {
         return;

@@ -29,6 +29,9 @@ pub(crate) struct Content {
     /// its highest possible cost until the relayer sees its receipt.
     pub(crate) spent: BTreeMap<Address, u128>,
     pub(crate) pending: Vec<PendingCall>,
+    /// Withdrawals that failed in a block. The code of a recipient can pass each simulation and
+    /// fail on the chain, so a note gets no second attempt at the relayer's cost.
+    pub(crate) failed: Vec<Call>,
 }
 
 /// The open ledger. Other threads and processes wait until it is dropped.

@@ -248,6 +248,15 @@ impl Relayer {
             Err(Refusal::invalid(
                 "the fee is too low, or is not paid to this relayer",
             ))
+        } else if ledger
+            .content
+            .failed
+            .iter()
+            .any(|failed| failed.conflicts_with(call))
+        {
+            Err(Refusal::invalid(
+                "a withdrawal of this note has already failed at this relayer's cost: use another relayer",
+            ))
         } else if prepared.estimate.max_cost() > self.remaining(ledger) {
             warn("refused a call because the budget is used up: restart with a higher --budget");
             Err(Refusal::unavailable("the relayer's budget is used up"))
@@ -299,18 +308,22 @@ impl Relayer {
         } else {
             0
         };
-        let cost = match pending.wait() {
+        let outcome = pending.wait();
+        let mut ledger = Ledger::open(&self.folder)?;
+        let cost = match outcome {
             Ok(receipt) => receipt
                 .gas_price
                 .saturating_mul(receipt.gas.into())
                 .saturating_sub(income),
             Err(error @ chain::Error::Unknown { .. }) => return Err(error.into()),
             Err(error) => {
+                if call.kind() == Kind::Mixer && !matches!(error, chain::Error::NonceTaken(_)) {
+                    ledger.content.failed.push(call.clone());
+                }
                 warn(error);
                 reserved
             }
         };
-        let mut ledger = Ledger::open(&self.folder)?;
         ledger
             .content
             .pending
