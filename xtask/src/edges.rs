@@ -63,7 +63,7 @@ const TABLE: &[(&str, &str)] = &[
     ("bn254", ""),
     ("ptau", "bn254"),
     ("proof", "gadgets bn254 ptau"),
-    ("program", "gadgets ptau proof"),
+    ("program", "secrets gadgets ptau proof"),
     ("circom", "proof program"),
     ("circuit-audit", "proof"),
     ("noir", "gadgets proof program circuit-audit"),

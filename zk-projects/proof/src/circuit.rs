@@ -1,23 +1,37 @@
 //! Statements as rank-1 constraint systems: the circuits that Groth16 proves.
 
 use ark_bn254::Fr;
-use ark_relations::gr1cs::{ConstraintSystem, OptimizationGoal, SynthesisMode};
-use gadgets::circuit::{CircuitBuilder, SynthesisError};
+use ark_relations::gr1cs::SynthesisMode;
+use gadgets::prelude::*;
 
+use crate::arkworks::{new_system, read_r1cs, read_witness};
 use crate::r1cs::R1cs;
 use crate::statement::Statement;
 
 /// A statement that is written as rank-1 constraints.
 pub trait R1csCircuit: Statement {
     /// Allocates the private inputs, and adds the constraints. The constraints must not depend on
-    /// values.
+    /// values, and a variable has a value only inside the closures that allocate variables.
     ///
-    /// `circuit` already contains the public inputs, in the order of [`Statement::public_inputs`].
+    /// `public` contains the public inputs, in the order of [`Statement::public_inputs`].
     ///
     /// # Errors
     ///
     /// If arkworks' constraint system returns an error.
-    fn synthesize(circuit: &CircuitBuilder, private: &Self::Private) -> Result<(), SynthesisError>;
+    fn synthesize(
+        cs: &ConstraintSystemRef<Fr>,
+        public: &[FpVar<Fr>],
+        private: &Self::Private,
+    ) -> Result<(), SynthesisError>;
+}
+
+/// Returns the public inputs as an array: `let [root, context] = unpack(public)`.
+///
+/// # Panics
+///
+/// If the circuit does not have exactly `N` public inputs.
+pub fn unpack<const N: usize>(public: &[FpVar<Fr>]) -> &[FpVar<Fr>; N] {
+    public.try_into().expect("one name for each public input")
 }
 
 /// Returns the constraints of a statement.
@@ -29,8 +43,8 @@ pub fn constraints<S: R1csCircuit>(
     public: &S::Public,
     private: &S::Private,
 ) -> Result<R1cs, SynthesisError> {
-    constraints_of(&S::public_inputs(public), |circuit| {
-        S::synthesize(circuit, private)
+    constraints_of(&S::public_inputs(public), |cs, public| {
+        S::synthesize(cs, public, private)
     })
 }
 
@@ -41,28 +55,24 @@ pub fn constraints<S: R1csCircuit>(
 /// If `synthesize` fails.
 pub fn constraints_of(
     public_inputs: &[Fr],
-    synthesize: impl FnOnce(&CircuitBuilder) -> Result<(), SynthesisError>,
+    synthesize: impl FnOnce(&ConstraintSystemRef<Fr>, &[FpVar<Fr>]) -> Result<(), SynthesisError>,
 ) -> Result<R1cs, SynthesisError> {
     build_constraints(public_inputs, Box::new(synthesize))
 }
 
 /// A boxed closure, so that only this crate compiles arkworks' constraint system.
-type Synthesize<'a> = Box<dyn FnOnce(&CircuitBuilder) -> Result<(), SynthesisError> + 'a>;
+type Synthesize<'a> =
+    Box<dyn FnOnce(&ConstraintSystemRef<Fr>, &[FpVar<Fr>]) -> Result<(), SynthesisError> + 'a>;
 
 fn build_constraints(
     public_inputs: &[Fr],
     synthesize: Synthesize<'_>,
 ) -> Result<R1cs, SynthesisError> {
-    let system = ConstraintSystem::new_ref();
-    system.set_optimization_goal(OptimizationGoal::Constraints);
-    system.set_mode(SynthesisMode::Setup);
-    let circuit = CircuitBuilder::with_public_inputs(&system, public_inputs)?;
-    synthesize(&circuit)?;
-    system.finalize();
-    Ok(R1cs {
-        private_inputs: circuit.private_input_count(),
-        ..R1cs::from_constraint_system(&system)?
-    })
+    let cs = new_system(SynthesisMode::Setup);
+    let public = Vec::new_input(cs.clone(), || Ok(public_inputs))?;
+    synthesize(&cs, &public)?;
+    cs.finalize();
+    read_r1cs(&cs)
 }
 
 /// Computes the values of all wires for an input: the constant 1, the public inputs, all others.
@@ -76,8 +86,8 @@ pub fn witness<S: R1csCircuit>(
     public: &S::Public,
     private: &S::Private,
 ) -> Result<Vec<Fr>, SynthesisError> {
-    witness_of(&S::public_inputs(public), |circuit| {
-        S::synthesize(circuit, private)
+    witness_of(&S::public_inputs(public), |cs, public| {
+        S::synthesize(cs, public, private)
     })
 }
 
@@ -89,7 +99,7 @@ pub fn witness<S: R1csCircuit>(
 /// If `synthesize` fails.
 pub fn witness_of(
     public_inputs: &[Fr],
-    synthesize: impl FnOnce(&CircuitBuilder) -> Result<(), SynthesisError>,
+    synthesize: impl FnOnce(&ConstraintSystemRef<Fr>, &[FpVar<Fr>]) -> Result<(), SynthesisError>,
 ) -> Result<Vec<Fr>, SynthesisError> {
     build_witness(public_inputs, Box::new(synthesize))
 }
@@ -98,13 +108,11 @@ fn build_witness(
     public_inputs: &[Fr],
     synthesize: Synthesize<'_>,
 ) -> Result<Vec<Fr>, SynthesisError> {
-    let system = ConstraintSystem::new_ref();
-    system.set_mode(SynthesisMode::Prove {
+    let cs = new_system(SynthesisMode::Prove {
         construct_matrices: false,
         generate_lc_assignments: false,
     });
-    synthesize(&CircuitBuilder::with_public_inputs(&system, public_inputs)?)?;
-    let mut wires = system.instance_assignment()?;
-    wires.extend(system.witness_assignment()?);
-    Ok(wires)
+    let public = Vec::new_input(cs.clone(), || Ok(public_inputs))?;
+    synthesize(&cs, &public)?;
+    read_witness(&cs)
 }

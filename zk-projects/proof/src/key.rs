@@ -2,7 +2,7 @@
 
 mod check;
 
-use ark_bn254::{Fr, G1Affine, G2Affine};
+use ark_bn254::{Bn254, Fr, G1Affine, G2Affine};
 use ptau::source::Source;
 use serde::{Deserialize, Serialize};
 
@@ -35,6 +35,30 @@ impl VerifyingKey {
     #[must_use]
     pub fn public(&self) -> usize {
         self.ic.len().saturating_sub(1)
+    }
+}
+
+impl From<VerifyingKey> for ark_groth16::VerifyingKey<Bn254> {
+    fn from(key: VerifyingKey) -> Self {
+        Self {
+            alpha_g1: key.alpha_g1,
+            beta_g2: key.beta_g2,
+            gamma_g2: key.gamma_g2,
+            delta_g2: key.delta_g2,
+            gamma_abc_g1: key.ic,
+        }
+    }
+}
+
+impl From<ark_groth16::VerifyingKey<Bn254>> for VerifyingKey {
+    fn from(key: ark_groth16::VerifyingKey<Bn254>) -> Self {
+        Self {
+            alpha_g1: key.alpha_g1,
+            beta_g2: key.beta_g2,
+            gamma_g2: key.gamma_g2,
+            delta_g2: key.delta_g2,
+            ic: key.gamma_abc_g1,
+        }
     }
 }
 

@@ -1,5 +1,6 @@
 //! Groth16 over BN254: statements, snarkjs' files, setup, prove, verify, Solidity.
 
+pub mod arkworks;
 pub mod circuit;
 pub mod digest;
 pub mod field_text;

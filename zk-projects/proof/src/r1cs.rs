@@ -9,6 +9,7 @@ mod digest;
 
 use ark_bn254::Fr;
 use ark_ff::Zero;
+use ark_relations::gr1cs::predicate::{Predicate, PredicateConstraintSystem};
 use ark_relations::gr1cs::{ConstraintSystemRef, R1CS_PREDICATE_LABEL, SynthesisError};
 
 /// One entry of a matrix.
@@ -110,7 +111,8 @@ impl R1cs {
     ///
     /// # Errors
     ///
-    /// If the system was synthesised without matrices.
+    /// [`SynthesisError::PredicateNotFound`] if the system has constraints that are not R1CS.
+    /// Without them, false statements could be proved.
     ///
     /// # Panics
     ///
@@ -118,6 +120,9 @@ impl R1cs {
     pub fn from_constraint_system(
         system: &ConstraintSystemRef<Fr>,
     ) -> Result<Self, SynthesisError> {
+        if unsupported_predicate(system).is_some() {
+            return Err(SynthesisError::PredicateNotFound);
+        }
         let matrices = system.to_matrices()?;
         let [a, b, c] = matrices[R1CS_PREDICATE_LABEL].as_slice() else {
             unreachable!("the R1CS predicate has three matrices");
@@ -159,6 +164,22 @@ impl R1cs {
             (evaluate(a, wires) * evaluate(b, wires) != evaluate(c, wires)).then_some(index)
         })
     }
+}
+
+/// Returns the label of a predicate that [`R1cs`] cannot represent, if the system uses one.
+pub(crate) fn unsupported_predicate(system: &ConstraintSystemRef<Fr>) -> Option<String> {
+    // A circuit can register any polynomial under the label of R1CS.
+    let standard = PredicateConstraintSystem::<Fr>::new_r1cs().expect("arkworks defines R1CS");
+    let is_standard = matches!(
+        (system.get_predicate_type(R1CS_PREDICATE_LABEL), standard.get_predicate()),
+        (Some(Predicate::Polynomial(found)), Predicate::Polynomial(expected))
+            if found.arity() == expected.arity() && found.polynomial == expected.polynomial
+    );
+    if !is_standard {
+        return Some(R1CS_PREDICATE_LABEL.to_owned());
+    }
+    let mut counts = system.get_all_predicates_num_constraints().into_iter();
+    counts.find_map(|(label, count)| (label != R1CS_PREDICATE_LABEL && count > 0).then_some(label))
 }
 
 fn sorted(rows: &[Vec<(Fr, usize)>]) -> Matrix {

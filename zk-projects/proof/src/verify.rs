@@ -16,23 +16,18 @@
 //! The verifier does not guarantee that a proof is new. Anyone can turn a proof into another proof
 //! of the same statement (with A/t and tB). To recognise a repeated proof, use a nullifier.
 //!
-//! e(alpha, beta) and the lines of gamma and delta do not depend on the proof and are computed once
-//! per key. The rest is a product of three Miller loops and one final exponentiation.
+//! ark-groth16 evaluates the equation, so an independent library checks each proof of our prover.
+//! It does not make the checks above: for example, it ignores surplus inputs.
 //!
 //! [Groth16]: https://eprint.iacr.org/2016/260
 
-use std::ops::Neg;
-
-use ark_bn254::{Bn254, Fr, G1Affine, G1Projective, G2Affine};
-use ark_ec::pairing::{Pairing, PairingOutput};
-use ark_ec::{AffineRepr, CurveGroup};
+use ark_bn254::{Bn254, Fr, G1Affine, G2Affine};
 use ark_ff::{BigInteger, PrimeField};
+use ark_groth16::{Groth16, PreparedVerifyingKey, prepare_verifying_key};
 
 use crate::key::{KeyError, VerifyingKey};
 use crate::statement::{Range, Statement};
 use bn254::curve::{EncodingError, Point};
-
-type Prepared = <Bn254 as Pairing>::G2Prepared;
 
 /// A Groth16 proof.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -43,6 +38,18 @@ pub struct Proof {
     pub b: G2Affine,
     /// The point C of the proof.
     pub c: G1Affine,
+}
+
+impl From<Proof> for ark_groth16::Proof<Bn254> {
+    fn from(Proof { a, b, c }: Proof) -> Self {
+        Self { a, b, c }
+    }
+}
+
+impl From<ark_groth16::Proof<Bn254>> for Proof {
+    fn from(ark_groth16::Proof { a, b, c }: ark_groth16::Proof<Bn254>) -> Self {
+        Self { a, b, c }
+    }
 }
 
 /// Reasons why a proof is rejected.
@@ -100,9 +107,7 @@ pub enum VerifierError {
 #[derive(Debug, Clone)]
 pub struct Verifier {
     key: VerifyingKey,
-    alpha_beta: PairingOutput<Bn254>,
-    minus_gamma: Prepared,
-    minus_delta: Prepared,
+    prepared: PreparedVerifyingKey<Bn254>,
     ranges: Vec<(String, Range)>,
 }
 
@@ -121,9 +126,7 @@ impl Verifier {
     /// Prepares a key that was checked before.
     pub(crate) fn from_checked(key: VerifyingKey) -> Self {
         Self {
-            alpha_beta: Bn254::pairing(key.alpha_g1, key.beta_g2),
-            minus_gamma: key.gamma_g2.neg().into(),
-            minus_delta: key.delta_g2.neg().into(),
+            prepared: prepare_verifying_key(&key.clone().into()),
             ranges: Vec::new(),
             key,
         }
@@ -171,16 +174,7 @@ impl Verifier {
     pub fn verify(&self, inputs: &[Fr], proof: &Proof) -> Result<(), VerifyError> {
         self.check_inputs(inputs)?;
         check_points(proof)?;
-        let inputs = self.sum_of_inputs(inputs).into_affine();
-        let product = Bn254::multi_pairing(
-            [proof.a, inputs, proof.c],
-            [
-                proof.b.into(),
-                self.minus_gamma.clone(),
-                self.minus_delta.clone(),
-            ],
-        );
-        if product == self.alpha_beta {
+        if Groth16::<Bn254>::verify_proof(&self.prepared, &(*proof).into(), inputs) == Ok(true) {
             Ok(())
         } else {
             Err(VerifyError::Rejected)
@@ -203,13 +197,6 @@ impl Verifier {
             }
         }
         Ok(())
-    }
-
-    fn sum_of_inputs(&self, inputs: &[Fr]) -> G1Projective {
-        let points = self.key.ic[1..].iter().zip(inputs);
-        points.fold(self.key.ic[0].into_group(), |sum, (point, input)| {
-            sum + *point * input
-        })
     }
 }
 

@@ -17,7 +17,7 @@ const EXAMPLES: &str = "Examples:
   zk-prove prove --help
 
 Exit codes: 0 done or accepted, 1 failed or refused, 2 wrong command line, 3 the transaction took effect despite an error, or its outcome is unknown.
-Keys, notes and passwords are read from files or prompts, never from arguments. Only the owner may have access to such a file; this is not checked for a keystore and its password, or by the `groth16` commands.";
+Keys, notes and passwords are read from files or prompts, never from arguments. Only the owner may have access to such a file; this is not checked for a keystore and its password, for a witness, or by the `groth16` commands.";
 
 /// Zero-knowledge proofs, from a circuit to a contract (Groth16 over BN254)
 #[derive(Debug, Parser)]
@@ -43,7 +43,9 @@ fn help_template() -> String {
             _ if Some(name) == first_application.as_deref() => {
                 "\nApplications, on the built-in chain or an Ethereum node:\n"
             }
-            "setup" => "\nProofs of a built-in statement, a Circom circuit or a Noir program:\n",
+            "setup" => {
+                "\nProofs of a built-in statement, or of your arkworks, Circom or Noir circuit:\n"
+            }
             "groth16" => "\nAs in snarkjs:\n",
             "halo2" => "\nOther proof systems, which are built separately:\n",
             "new" => "\nTools:\n",
@@ -126,7 +128,7 @@ pub(crate) enum Command {
     /// Measure the proof systems, and write a page that compares them
     #[command(after_help = crate::compare::EXAMPLES)]
     Compare(crate::compare::Compare),
-    /// Create a Rust project with your own circuit and contract
+    /// Create a Rust project with your own arkworks circuit
     #[command(after_help = crate::commands::new::EXAMPLES)]
     New(crate::commands::new::Arguments),
     /// Serve a page that proves in your browser

@@ -7,6 +7,7 @@ use application::{CheckedKeyCache, Profile, milliseconds};
 use ark_bn254::Fr;
 use program::KeyDirectory;
 use proof::key::{Origin, VerifyingKey};
+use proof::prove::Backend;
 use proof::solidity;
 use proof::verify::Proof;
 use serde_json::json;
@@ -81,7 +82,12 @@ fn run_circuit(name: &Path, input: &Path, output: Output) -> Result<Outcome, Cli
     let keys = KeyDirectory::new(directory.path());
     let spinner = Bar::spinner("creating the key and the proof");
     keys.create_insecure(program.circuit().expect("a source has its circuit"))?;
-    let proved = keys.prove(&*program, &input, &CheckedKeyCache::disabled())?;
+    let proved = keys.prove(
+        &*program,
+        &input,
+        Backend::Keyproof,
+        &CheckedKeyCache::disabled(),
+    )?;
     let (verifier, _) = keys.load_verifier(None)?;
     let (gas, _) = call_verifier(verifier.key(), &proved.proof, &proved.public)?;
     drop(spinner);

@@ -6,8 +6,8 @@
 //! A proof is verified before it is written, with a key that was checked. Keys and files of a
 //! ceremony are never overwritten. A file gets its name only when it is complete. Files with
 //! secrets can be read only by their owner (mode 0600), and such a file that other users can
-//! read is refused. The `groth16` commands and `audit` do not check the permissions of the files
-//! that they read.
+//! read is refused. The `groth16` commands, `audit` and `--wtns` do not check the permissions of
+//! the files that they read.
 //!
 //! # Limits
 //!

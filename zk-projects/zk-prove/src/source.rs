@@ -1,10 +1,11 @@
-//! The argument CIRCUIT: a built-in statement, a Circom circuit or a Noir program.
+//! The argument CIRCUIT: a built-in statement, a `.r1cs` file or a Noir program.
 
 use std::path::{Path, PathBuf};
 
 use ark_bn254::Fr;
 use circom::Calculator;
 use program::{Circuit, Program, WitnessError};
+use proof::files::wtns;
 use zeroize::Zeroizing;
 
 use crate::error::CliError;
@@ -13,8 +14,7 @@ use crate::paths;
 use crate::statements::{self, BuiltIn};
 
 /// The help of the argument.
-pub(crate) const HELP: &str =
-    "A built-in name (see `zk-prove inspect`), circom's FILE.r1cs, or Noir's target/NAME.json";
+pub(crate) const HELP: &str = "A built-in name (see `zk-prove inspect`), FILE.r1cs from arkworks or circom, or Noir's target/NAME.json";
 
 /// The source of a circuit.
 pub(crate) enum Source {
@@ -68,11 +68,29 @@ impl Source {
             Self::BuiltIn(statement) => Ok(statement.program()?),
             Self::R1cs(path) => Ok(Box::new(Circom(
                 read_circuit(&path)?,
-                read_calculator(&wasm_path(&path))?,
+                read_calculator(&require_wasm(&path)?)?,
             ))),
             #[cfg(feature = "noir")]
             Self::Noir(program) => Ok(program),
         }
+    }
+
+    /// Returns a program whose input is the finished witness, in the format `.wtns`.
+    pub(crate) fn witness_reader(self) -> Result<Box<dyn Program>, CliError> {
+        Ok(Box::new(WitnessReader(self.circuit()?)))
+    }
+}
+
+struct WitnessReader(Circuit);
+
+impl Program for WitnessReader {
+    fn circuit(&self) -> Option<&Circuit> {
+        Some(&self.0)
+    }
+
+    fn witness(&self, input: &[u8]) -> Result<Zeroizing<Vec<Fr>>, WitnessError> {
+        let wires = wtns::read(input).map_err(|error| format!("--wtns: {error}"))?;
+        Ok(Zeroizing::new(wires))
     }
 }
 
@@ -96,6 +114,18 @@ pub(crate) fn wasm_path(r1cs: &Path) -> PathBuf {
     beside
         .filter(|path| path.exists() && !usual.exists())
         .unwrap_or(usual)
+}
+
+/// Like [`wasm_path`], but fails if the file does not exist.
+pub(crate) fn require_wasm(r1cs: &Path) -> Result<PathBuf, application::Error> {
+    let path = wasm_path(r1cs);
+    if !path.exists() {
+        return Err(application::Error::new(format!(
+            "--input needs {} from `circom --wasm`. For an arkworks circuit, pass its witness with --wtns",
+            path.display()
+        )));
+    }
+    Ok(path)
 }
 
 /// Reads a `.r1cs` file. Takes the names of the public inputs from the `.sym` file beside it, if

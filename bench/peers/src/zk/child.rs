@@ -3,9 +3,12 @@
 use std::fs;
 use std::path::Path;
 
+use ark_bn254::Fr;
+use ark_ff::UniformRand;
 use ark_std::rand::rngs::OsRng;
-use proof::prove::Prover;
+use proof::prove::{ArkworksKey, Prover};
 use proof::setup::insecure_setup;
+use proof::verify::Verifier;
 use serde::{Deserialize, Serialize};
 
 use super::arkworks;
@@ -48,9 +51,12 @@ pub(crate) fn run(circuit: Circuit, task: Task, dir: &Path) -> Result<Figures> {
             }
         }
         Task::Arkworks { repeats } => {
-            let (key, wires) = (arkworks::Key::new(files.key()?), files.wires()?);
-            let prove = || Ok(key.prove(&wires)?);
-            all = measure(repeats, prove, |proof| key.verify(&wires, proof))?;
+            let (key, wires) = (files.key()?, files.wires()?);
+            let public = &wires[1..=key.public()];
+            let verifier = Verifier::new(key.verifying.clone())?;
+            let key = ArkworksKey::new(key);
+            let prove = || Ok(key.prove(&wires, &Fr::rand(&mut OsRng), &Fr::rand(&mut OsRng)));
+            all = measure(repeats, prove, |proof| Ok(verifier.verify(public, proof)?))?;
             if circuit == Circuit::Mixer {
                 let (r1cs, _) = circuit.example()?;
                 let setup = || Ok(arkworks::setup(&r1cs)?);

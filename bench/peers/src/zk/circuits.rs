@@ -6,9 +6,9 @@ use ark_bn254::Fr;
 use ark_ff::UniformRand;
 use ark_std::rand::RngCore;
 use ark_std::rand::rngs::OsRng;
-use gadgets::circuit::{CircuitBuilder, SynthesisError, Variable};
 use gadgets::poseidon;
-use gadgets::sha256::{self, Word};
+use gadgets::prelude::*;
+use gadgets::sha256;
 use mixer::Withdraw;
 use proof::circuit;
 use proof::r1cs::{R1cs, Term};
@@ -57,7 +57,7 @@ impl Circuit {
             Self::Sha256 => {
                 let message: [u32; 16] = std::array::from_fn(|_| OsRng.next_u32());
                 let public = sha256_halves(&message);
-                let build = |circuit: &CircuitBuilder| sha256_preimage(circuit, &message);
+                let build = |cs: &_, public: &[_]| sha256_preimage(cs, public, &message);
                 let r1cs = circuit::constraints_of(&public, build)?;
                 (r1cs, circuit::witness_of(&public, build)?)
             }
@@ -70,7 +70,7 @@ impl Circuit {
             }
             Self::Poseidon => {
                 let public = [poseidon::hash(&numbers)];
-                let build = |circuit: &CircuitBuilder| poseidon_preimage(circuit, numbers);
+                let build = |cs: &_, public: &[_]| poseidon_preimage(cs, public, numbers);
                 let r1cs = circuit::constraints_of(&public, build)?;
                 (r1cs, circuit::witness_of(&public, build)?)
             }
@@ -92,23 +92,20 @@ fn sha256_halves(message: &[u32; 16]) -> [Fr; 2] {
 /// Builds a circuit for the knowledge of 64 bytes with a given SHA-256 hash. The public inputs are
 /// two numbers of 128 bits, which are the halves of the hash.
 fn sha256_preimage(
-    circuit: &CircuitBuilder,
+    cs: &ConstraintSystemRef<Fr>,
+    public: &[FpVar<Fr>],
     message: &[u32; 16],
 ) -> std::result::Result<(), SynthesisError> {
-    let halves: [Variable; 2] = circuit.public_inputs();
-    let words: std::result::Result<Vec<_>, _> = message
-        .iter()
-        .map(|word| Word::new_witness(circuit, *word))
-        .collect();
-    let hash = sha256::hash_variables(circuit, &words?)?;
-    for (half, words) in halves.into_iter().zip(hash.chunks_exact(4)) {
-        let shift = Fr::from(1_u64 << 32);
-        let joined = words
-            .iter()
-            .fold(Variable::constant(Fr::from(0)), |joined, word| {
-                joined.times(shift).plus(word.number())
-            });
-        circuit.enforce_equal(&joined, &half)?;
+    let words: Vec<UInt32<Fr>> = mark_private(cs, "message", || {
+        Vec::new_witness(cs.clone(), || Ok(&message[..]))
+    })?;
+    let hash = sha256::hash_variables(&words)?;
+    for (half, words) in public.iter().zip(hash.chunks_exact(4)) {
+        let mut joined = FpVar::zero();
+        for word in words {
+            joined = joined * Fr::from(1_u64 << 32) + word.to_fp()?;
+        }
+        joined.enforce_equal(half)?;
     }
     Ok(())
 }
@@ -116,13 +113,13 @@ fn sha256_preimage(
 /// Builds a circuit for the knowledge of two numbers with a given Poseidon hash. The public input
 /// is the hash.
 fn poseidon_preimage(
-    circuit: &CircuitBuilder,
+    cs: &ConstraintSystemRef<Fr>,
+    public: &[FpVar<Fr>],
     numbers: [Fr; 2],
 ) -> std::result::Result<(), SynthesisError> {
-    let [public] = circuit.public_inputs();
-    let [one, two] = numbers.map(|number| circuit.private_input(number));
-    let hash = poseidon::hash_variables(circuit, &[one?, two?])?;
-    circuit.enforce_equal(&hash, &public)
+    let [hash] = circuit::unpack(public);
+    let numbers = private_inputs(cs, "numbers", 2, || Ok(numbers))?;
+    poseidon::hash_variables(&numbers)?.enforce_equal(hash)
 }
 
 /// Returns the number of constraints that fill the domain. The domain also needs one row for the

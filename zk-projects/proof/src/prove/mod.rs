@@ -34,6 +34,7 @@
 //! [Groth16]: https://eprint.iacr.org/2016/260
 
 mod arithmetic;
+mod arkworks;
 
 use ark_bn254::{Fr, G1Projective};
 use ark_ec::CurveGroup;
@@ -45,6 +46,7 @@ use crate::key::{KeyError, MatrixName, ProvingKey};
 use crate::r1cs::R1cs;
 use crate::verify::{Proof, Verifier, VerifyError};
 use arithmetic::CosetDomain;
+pub use arkworks::ArkworksKey;
 use bn254::field::Arithmetic;
 use bn254::msm::{self, MsmTerm, SignedDigits, best_window, long_products};
 use ptau::ceremony::secret;
@@ -81,12 +83,24 @@ pub enum ProveError {
     Rejected(VerifyError),
 }
 
+/// The implementation that computes a proof. Both use the same keys, and the same checks.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Backend {
+    /// The prover of this module.
+    Keyproof,
+    /// ark-groth16. It is slower, copies the key, and does not wipe the witness from memory.
+    Arkworks,
+}
+
 /// A proving key with its precomputed tables.
 #[derive(Debug, Clone)]
 pub struct Prover {
     key: ProvingKey,
     verifier: Verifier,
     coset: CosetDomain,
+    /// The backend. As a function, ark-groth16's prover stays out of programs that never choose
+    /// it, such as the prover for browsers.
+    compute: fn(&Self, &[Fr], &Fr, &Fr) -> Proof,
 }
 
 impl Prover {
@@ -111,8 +125,19 @@ impl Prover {
         Ok(Self {
             verifier: Verifier::from_checked(key.verifying.clone()),
             coset: CosetDomain::for_domain(key.domain_size),
+            compute: Self::assemble,
             key,
         })
+    }
+
+    /// Chooses the implementation. The default is [`Backend::Keyproof`].
+    #[must_use]
+    pub fn with_backend(self, backend: Backend) -> Self {
+        let compute = match backend {
+            Backend::Keyproof => Self::assemble,
+            Backend::Arkworks => Self::assemble_with_arkworks,
+        };
+        Self { compute, ..self }
     }
 
     /// Returns the proving key.
@@ -151,7 +176,7 @@ impl Prover {
             return Err(ProveError::NoConstant);
         }
         let (r, s) = (secret(random), secret(random));
-        let proof = self.assemble(wires, &r, &s);
+        let proof = (self.compute)(self, wires, &r, &s);
         let verdict = self.verifier.verify(self.public(wires), &proof);
         verdict.map(|()| proof).map_err(ProveError::Rejected)
     }
@@ -178,6 +203,10 @@ impl Prover {
             }
             other => other,
         })
+    }
+
+    fn assemble_with_arkworks(&self, wires: &[Fr], r: &Fr, s: &Fr) -> Proof {
+        ArkworksKey::new(self.key.clone()).prove(wires, r, s)
     }
 
     fn assemble(&self, wires: &[Fr], r: &Fr, s: &Fr) -> Proof {

@@ -4,7 +4,8 @@ use std::path::PathBuf;
 
 use alloy_primitives::Address;
 use application::{NodeArgs, ProfileArgs, parse_address};
-use clap::Args;
+use clap::{Args, ValueEnum};
+use proof::prove::Backend;
 
 use crate::source;
 
@@ -15,7 +16,8 @@ pub(crate) const EXAMPLES: &str = "Examples:
   zk-prove export solidity mixer > Verifier.sol
   zk-prove export calldata
 
-For your own circuit, write its file in place of `mixer`.";
+For your own circuit, write its file in place of `mixer`:
+  zk-prove prove my.r1cs --wtns my.wtns --prover arkworks";
 
 pub(crate) const CONTRACT_EXAMPLES: &str = "Examples, after `setup` and `prove`:
   zk-prove verify --keys keys
@@ -54,11 +56,35 @@ pub(crate) struct Prove {
     pub(crate) keys: PathBuf,
     /// Inputs in JSON, in a file that only you can read; - for standard input. For Noir also
     /// Prover.toml, or the witness of `nargo execute`
-    #[arg(long, value_name = "FILE")]
-    pub(crate) input: PathBuf,
+    #[arg(long, value_name = "FILE", required_unless_present = "wtns")]
+    pub(crate) input: Option<PathBuf>,
+    /// Witness, such as that of an arkworks circuit, instead of --input
+    #[arg(long, value_name = "FILE", conflicts_with = "input")]
+    pub(crate) wtns: Option<PathBuf>,
+    /// Implementation of Groth16; both use the same keys
+    #[arg(long, value_enum, default_value_t)]
+    pub(crate) prover: ProverName,
     /// Directory for proof.json and public.json
     #[arg(long, value_name = "DIR", default_value = "proof")]
     pub(crate) out: PathBuf,
+}
+
+#[derive(Debug, Clone, Copy, Default, ValueEnum)]
+pub(crate) enum ProverName {
+    /// This project's prover, which is faster
+    #[default]
+    Keyproof,
+    /// ark-groth16
+    Arkworks,
+}
+
+impl From<ProverName> for Backend {
+    fn from(name: ProverName) -> Self {
+        match name {
+            ProverName::Keyproof => Self::Keyproof,
+            ProverName::Arkworks => Self::Arkworks,
+        }
+    }
 }
 
 #[derive(Debug, Args)]

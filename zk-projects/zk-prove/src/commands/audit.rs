@@ -24,6 +24,8 @@ Examples:
 
 The exit code is 0 only if every signal is proved to be unique and there are no findings. For Noir, it is 0 unless the audit finds a fault.";
 
+const NO_PRIVATE_INPUTS: &str = "the circuit declares no private inputs, so the audit reports its secrets as faults. In an arkworks circuit, mark them with `private_input` or `mark_private` from `gadgets::inputs`, and repeat the audit";
+
 #[derive(Debug, clap::Args)]
 #[command(after_help = EXAMPLES)]
 pub(crate) struct Audit {
@@ -79,7 +81,7 @@ fn audit_r1cs(path: &Path, arguments: &Audit) -> Result<Report, CliError> {
     }
     let (circuit, labels) = read_labelled_r1cs(path)?;
     let witness = match &arguments.input {
-        Some(input) => Some(compute_witness(&source::wasm_path(path), input)?),
+        Some(input) => Some(compute_witness(&source::require_wasm(path)?, input)?),
         None => arguments.wtns.as_deref().map(read_witness).transpose()?,
     };
     let mut notes = Vec::new();
@@ -117,6 +119,9 @@ fn audit_r1cs(path: &Path, arguments: &Audit) -> Result<Report, CliError> {
     }
     if arguments.sym.is_none() && !beside.exists() && !report.is_clean() {
         notes.push("to see the names of the signals, compile with `circom --sym`".to_owned());
+    }
+    if labels.private_inputs == 0 && circuit.public_outputs == 0 && !report.is_clean() {
+        notes.push(NO_PRIVATE_INPUTS.to_owned());
     }
     report.notes.extend(notes);
     Ok(report)

@@ -1,4 +1,4 @@
-//! `new`: creates a project for the user's own statement, from the files in `template/`.
+//! `new`: creates a project for the user's own circuit, from a template.
 
 use std::path::{Path, PathBuf};
 
@@ -11,43 +11,49 @@ use crate::output::Output;
 use crate::paths;
 
 pub(crate) const EXAMPLES: &str = "\
-Example:
-  zk-prove new my-app --sources ~/keyproof
-  cd my-app && cargo test && cargo run -- demo";
+Examples:
+  zk-prove new my-circuit --sources ~/keyproof
+  zk-prove new my-app --application --sources ~/keyproof";
 
-/// The template's directory in the sources.
-const TEMPLATE: &str = "zk-projects/zk-prove/template";
+/// A kind of project.
+struct Template {
+    /// The template's directory in the sources.
+    directory: &'static str,
+    /// The files that it has besides [`COMMON_FILES`].
+    files: &'static [&'static str],
+    /// The files that are copied from `smart-contracts`.
+    contracts: &'static [&'static str],
+    first_command: &'static str,
+}
 
-/// The files of the template. The ending `.template` keeps Cargo from reading the template as a
-/// package.
-const TEMPLATE_FILES: &[&str] = &[
-    "Cargo.toml.template",
-    "README.md",
-    "src/circuit.rs",
-    "src/cli.rs",
-    "src/lib.rs",
-    "src/main.rs",
-    "src/statement.rs",
-    "src/tests.rs",
-];
+/// The ending `.template` keeps Cargo from reading a template as a package.
+const COMMON_FILES: &[&str] = &["Cargo.toml.template", "README.md", "src/main.rs"];
 
-/// Files that are copied without changes: the path in the sources, and the path in the project.
-const COPIED_FILES: &[(&str, &str)] = &[
-    ("Cargo.lock", "Cargo.lock"),
-    ("rust-toolchain.toml", "rust-toolchain.toml"),
-    (
-        "smart-contracts/contracts/Bounty.sol",
+const GITIGNORE: &str = "/target\n/zk-profile\n*.secret\n*.wtns\n";
+
+const CIRCUIT: Template = Template {
+    directory: "zk-projects/zk-prove/template-circuit",
+    files: &[],
+    contracts: &[],
+    first_command: "echo 42 | cargo run",
+};
+
+const APPLICATION: Template = Template {
+    directory: "zk-projects/zk-prove/template-application",
+    files: &[
+        "src/circuit.rs",
+        "src/cli.rs",
+        "src/lib.rs",
+        "src/statement.rs",
+        "src/tests.rs",
+    ],
+    contracts: &[
         "contracts/Bounty.sol",
-    ),
-    (
-        "smart-contracts/contracts/IVerifier.sol",
         "contracts/IVerifier.sol",
-    ),
-    (
-        "smart-contracts/artifacts/Bounty.json",
         "artifacts/Bounty.json",
-    ),
-];
+    ],
+    first_command: "cargo test && cargo run -- demo",
+};
 
 /// The arguments of `new`.
 #[derive(Debug, clap::Args)]
@@ -56,6 +62,9 @@ pub(crate) struct Arguments {
     /// hyphens
     #[arg(value_parser = parse_name)]
     name: String,
+    /// Create a whole application, with a contract, commands and tests. It takes longer to build
+    #[arg(long)]
+    application: bool,
     /// Directory with the sources of keyproof, whose crates the project uses. Default: the sources
     /// that contain this program
     #[arg(long, value_name = "DIR")]
@@ -87,9 +96,14 @@ pub(super) fn run(arguments: &Arguments, output: Output) -> Result<Outcome, CliE
         ))
         .into());
     }
-    let mut files = vec![(".gitignore", "/target\n/zk-profile\n*.secret\n".to_owned())];
-    for file in TEMPLATE_FILES {
-        let text = read(Path::new(TEMPLATE).join(file))?
+    let template = if arguments.application {
+        APPLICATION
+    } else {
+        CIRCUIT
+    };
+    let mut files = vec![(".gitignore", GITIGNORE.to_owned())];
+    for file in COMMON_FILES.iter().chain(template.files) {
+        let text = read(Path::new(template.directory).join(file))?
             .replace("../../smart-contracts/artifacts", "artifacts")
             .replace("../../artifacts", "../artifacts")
             .replace("my-statement", name)
@@ -97,8 +111,11 @@ pub(super) fn run(arguments: &Arguments, output: Output) -> Result<Outcome, CliE
             .replace("KEYPROOF", &sources.to_string_lossy());
         files.push((file.trim_end_matches(".template"), text));
     }
-    for (from, to) in COPIED_FILES {
-        files.push((to, read(from.into())?));
+    for file in ["Cargo.lock", "rust-toolchain.toml"] {
+        files.push((file, read(file.into())?));
+    }
+    for file in template.contracts {
+        files.push((file, read(Path::new("smart-contracts").join(file))?));
     }
     for (file, text) in files {
         let path = project.join(file);
@@ -106,7 +123,8 @@ pub(super) fn run(arguments: &Arguments, output: Output) -> Result<Outcome, CliE
         paths::write(&path, text.as_bytes())?;
     }
     let text = format!(
-        "Created {name}. {name}/README.md says what to change. Try it first:\n  cd {name} && cargo test && cargo run -- demo"
+        "Created {name}. {name}/README.md has the next steps. Try it first:\n  cd {name} && {}",
+        template.first_command
     );
     output.report(&text, &serde_json::json!({ "directory": name }))
 }
@@ -120,7 +138,7 @@ fn find_sources(given: Option<&Path>) -> Result<PathBuf, application::Error> {
     let mut candidates = start
         .iter()
         .flat_map(|start| start.ancestors().take(levels));
-    let found = candidates.find(|directory| directory.join(TEMPLATE).is_dir());
+    let found = candidates.find(|directory| directory.join(CIRCUIT.directory).is_dir());
     found.map(Path::to_owned).ok_or_else(|| {
         application::Error::new("cannot find the sources of keyproof, which the project needs: pass their directory with --sources")
     })

@@ -80,10 +80,15 @@ fn read_ceremony_key(r1cs: &R1cs, zkey: &Path, ptau: &Path) -> Result<ProvingKey
 }
 
 pub(super) fn prove(arguments: &Prove, output: Output) -> Result<Outcome, CliError> {
-    let program = Source::open(&arguments.circuit)?.program()?;
-    let input = paths::read_private(&arguments.input)?;
+    let source = Source::open(&arguments.circuit)?;
+    let (program, input) = match (&arguments.input, &arguments.wtns) {
+        (Some(input), _) => (source.program()?, paths::read_private(input)?),
+        (_, Some(wtns)) => (source.witness_reader()?, paths::read(wtns)?.into()),
+        _ => unreachable!("the parser requires inputs or a witness"),
+    };
+    let keys = KeyDirectory::new(&arguments.keys);
     let spinner = Bar::spinner("computing the witness and the proof");
-    let proved = KeyDirectory::new(&arguments.keys).prove(&*program, &input, &checked_keys())?;
+    let proved = keys.prove(&*program, &input, arguments.prover.into(), &checked_keys())?;
     drop(spinner);
     let [proof, public] = save_proof(&arguments.out, &proved.proof, &proved.public)?;
     let (name, origin) = (&proved.manifest.statement, proved.manifest.origin);

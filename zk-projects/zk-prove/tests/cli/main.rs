@@ -2,6 +2,7 @@
 
 #![allow(clippy::unwrap_used, reason = "every function here is part of a test")]
 
+mod arkworks;
 mod circom;
 mod deployment;
 mod faults;
@@ -34,7 +35,7 @@ use tempfile::TempDir;
     unreachable_pub,
     reason = "the template is the library of a new project"
 )]
-#[path = "../../template/src/lib.rs"]
+#[path = "../../template-application/src/lib.rs"]
 mod template;
 
 /// An account of the local chain.

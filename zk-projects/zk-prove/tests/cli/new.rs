@@ -1,4 +1,4 @@
-//! Tests of `zk-prove new`. The template's own tests run as the module `template`.
+//! Tests of `zk-prove new`. The modules `arkworks` and `template` test the templates' code.
 
 use super::*;
 
@@ -11,11 +11,14 @@ fn new_project_refers_only_to_files_that_exist() {
     assert!(ends_with(1, at, "new my-app --sources .").contains("cannot find"));
     assert!(ends_with(1, at, "new proof --sources sources").contains("another name"));
     ends_with(2, at, "new ../elsewhere");
-    done(at, "new my-app --sources sources");
+    done(at, "new my-circuit --sources sources");
+    assert!(at.join("my-circuit/src/main.rs").exists());
+    assert!(!at.join("my-circuit/contracts").exists());
+    done(at, "new my-app --application --sources sources");
     ends_with(1, at, "new my-app --sources sources");
 
     let read = |file| fs::read_to_string(at.join("my-app").join(file)).unwrap();
-    let manifest = read("Cargo.toml");
+    let manifest = read("Cargo.toml") + &read("../my-circuit/Cargo.toml");
     assert!(manifest.contains("name = \"my-app\""), "{manifest}");
     for rest in manifest.split("path = \"").skip(1) {
         let dependency = Path::new(rest.split('"').next().unwrap());

@@ -8,6 +8,7 @@
 //!
 //! This is the only library for proofs that opens files.
 
+pub mod arkworks;
 mod checked;
 mod directory;
 mod program;

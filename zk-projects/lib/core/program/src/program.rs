@@ -8,7 +8,7 @@ use ark_std::rand::rngs::OsRng;
 use proof::circuit::{R1csCircuit, constraints, witness};
 use proof::input;
 use proof::key::Origin;
-use proof::prove::ProveError;
+use proof::prove::{Backend, ProveError};
 use proof::r1cs::R1cs;
 use proof::setup::{SetupError, insecure_setup};
 use proof::statement::{PublicInput, Range};
@@ -176,10 +176,12 @@ impl KeyDirectory {
         &self,
         program: &dyn Program,
         input: &[u8],
+        backend: Backend,
         remembered: &CheckedKeyCache,
     ) -> Result<Proved, ProgramError> {
         let began = Instant::now();
         let (prover, manifest) = self.load_prover(program.circuit(), remembered)?;
+        let prover = prover.with_backend(backend);
         let loaded = Instant::now();
         let wires = program.witness(input).map_err(ProgramError::Witness)?;
         let computed = Instant::now();

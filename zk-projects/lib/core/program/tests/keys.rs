@@ -7,12 +7,12 @@ use std::path::Path;
 
 use ark_bn254::{Fq2, Fr, G2Affine};
 use ark_std::rand::{CryptoRng, RngCore, SeedableRng};
-use gadgets::circuit::{CircuitBuilder, SynthesisError};
+use gadgets::prelude::*;
 use program::{
     CheckedKeyCache, Circuit, InvalidFile, KeyDirectory, KeyDirectoryError, Manifest,
     StatementProgram,
 };
-use proof::circuit::{R1csCircuit, witness};
+use proof::circuit::{R1csCircuit, unpack, witness};
 use proof::digest::Digest;
 use proof::files::zkey;
 use proof::input;
@@ -100,11 +100,15 @@ impl<const TIMES: u64> Statement for Factors<TIMES> {
 }
 
 impl<const TIMES: u64> R1csCircuit for Factors<TIMES> {
-    fn synthesize(circuit: &CircuitBuilder, private: &Private) -> Result<(), SynthesisError> {
-        let [product, _small] = circuit.public_inputs();
-        let left = circuit.private_input(private.factors[0])?;
-        let right = circuit.private_input(private.factors[1])?;
-        circuit.enforce_product(&left.times(Fr::from(TIMES)), &right, &product)
+    fn synthesize(
+        cs: &ConstraintSystemRef<Fr>,
+        public: &[FpVar<Fr>],
+        private: &Private,
+    ) -> Result<(), SynthesisError> {
+        let [product, _small] = unpack(public);
+        let left = private_input(cs, "factors", || Ok(private.factors[0]))?;
+        let right = private_input(cs, "factors", || Ok(private.factors[1]))?;
+        (left * Fr::from(TIMES)).mul_equals(&right, product)
     }
 }
 
@@ -350,7 +354,12 @@ fn program_is_proved_from_its_input_document() {
     let (public, private) = Ours::example(&mut seeded(1));
     let text = input::write::<Ours>(&public, &private, true);
     let proved = folder
-        .prove(&program, text.as_bytes(), &CheckedKeyCache::disabled())
+        .prove(
+            &program,
+            text.as_bytes(),
+            proof::prove::Backend::Keyproof,
+            &CheckedKeyCache::disabled(),
+        )
         .unwrap();
     assert_eq!(proved.public, Ours::public_inputs(&public));
     let (verifier, _) = folder.load_verifier(None).unwrap();

@@ -29,8 +29,8 @@ use proof::circuit::R1csCircuit;
 use proof::key::Origin;
 use proof::prove::Prover;
 use smart_contracts::abi::Verifier;
-use smart_contracts::evm::{Block, CallError, Evm};
 use smart_contracts::contracts::Artifact;
+use smart_contracts::evm::{Block, CallError, Evm};
 use smart_contracts::verifier;
 use smart_contracts::words::proof_argument;
 

@@ -12,6 +12,7 @@
 //! | [`changed_private_inputs_are_refused`] | the prover can change a private input |
 //! | [`inputs_determine_every_wire`] | the prover can choose a wire (bugs Z7, Z8 and Z9), or a public input is not the one that the private inputs determine |
 //! | [`proof_verifies_only_with_its_own_public_inputs`] | a real proof is valid for another public input |
+//! | [`both_provers_create_valid_proofs`] | our prover or ark-groth16 cannot prove the statement |
 //!
 //! # How it works
 //!
@@ -66,6 +67,11 @@ macro_rules! statement_tests {
     };
     (@common $statement:ty, $count:expr, $digest:expr) => {
         #[test]
+        fn both_provers_create_valid_proofs() {
+            $crate::both_provers_create_valid_proofs::<$statement>();
+        }
+
+        #[test]
         fn example_inputs_are_accepted() {
             $crate::example_inputs_are_accepted::<$statement>();
         }
@@ -99,7 +105,7 @@ use ark_bn254::Fr;
 use ark_ff::AdditiveGroup;
 use circuit_audit::{AuditOptions, LocalSearch, MissingRule, audit};
 use proof::circuit::{R1csCircuit, constraints, witness};
-use proof::prove::Prover;
+use proof::prove::{Backend, Prover};
 use proof::r1cs::R1cs;
 use proof::statement::{PublicInput, Range, Statement};
 use proof::verify::{Proof, Verifier};
@@ -449,4 +455,19 @@ pub fn proof_verifies_only_with_its_own_public_inputs<S: R1csCircuit>() {
         changed[index] += Fr::from(1);
         assert!(verifier.verify(&changed, &proof).is_err(), "{}", input.name);
     }
+}
+
+/// Proves an example with our prover and with ark-groth16. Proving includes the verification.
+///
+/// # Panics
+///
+/// If a proof is invalid.
+pub fn both_provers_create_valid_proofs<S: R1csCircuit>() {
+    let (public, private) = sample::<S>(0);
+    let [ours, theirs] = [Backend::Keyproof, Backend::Arkworks].map(|backend| {
+        let prover = prover::<S>().clone().with_backend(backend);
+        prove::<S>(&prover, &public, &private)
+    });
+    // The provers get the same random numbers, but use them differently.
+    assert_ne!(ours, theirs, "the same prover created both proofs");
 }
