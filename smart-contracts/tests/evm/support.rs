@@ -11,7 +11,7 @@ use ark_bn254::Fr;
 use ark_ec::CurveGroup;
 use ark_ff::{BigInteger, Field, PrimeField};
 use ark_std::rand::SeedableRng;
-use gadgets::circuit::{CircuitBuilder, SynthesisError};
+use gadgets::prelude::*;
 use proof::circuit::{constraints_of, witness_of};
 use proof::key::{Origin, VerifyingKey};
 use proof::verify::Proof;
@@ -73,11 +73,11 @@ pub(crate) fn context(encoded: &[u8]) -> U256 {
 
 /// Adds a constraint `x * a = b` for each public input x. The prover can choose a and b, so every x
 /// is accepted.
-fn synthesize(circuit: &CircuitBuilder) -> Result<(), SynthesisError> {
-    for x in circuit.all_public_inputs() {
-        let a = circuit.private_input(Fr::from(3))?;
-        let b = circuit.private_input(x.value() * Fr::from(3))?;
-        circuit.enforce_product(x, &a, &b)?;
+fn synthesize(cs: &ConstraintSystemRef<Fr>, public: &[FpVar<Fr>]) -> Result<(), SynthesisError> {
+    for x in public {
+        let a = private_input(cs, "a", || Ok(Fr::from(3)))?;
+        let b = private_input(cs, "b", || Ok(x.value()? * Fr::from(3)))?;
+        x.mul_equals(&a, &b)?;
     }
     Ok(())
 }

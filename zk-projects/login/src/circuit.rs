@@ -10,14 +10,14 @@
 //! | context | 1 |
 
 use ark_bn254::Fr;
-use ark_ff::{AdditiveGroup, Field};
-use gadgets::circuit::{CircuitBuilder, SynthesisError, Variable};
+use gadgets::circuit::select;
 use gadgets::context;
 use gadgets::merkle::{PathVariables, path_root};
 use gadgets::nullifier::scoped_variables;
 use gadgets::poseidon::hash_variables;
+use gadgets::prelude::*;
 use gadgets::range::bits;
-use proof::circuit::R1csCircuit;
+use proof::circuit::{R1csCircuit, unpack};
 
 use crate::region::MAX_REGIONS;
 use crate::statement::{Credential, Private};
@@ -26,57 +26,54 @@ const DAY_BITS: usize = 16;
 const REGION_BITS: usize = 8;
 
 impl R1csCircuit for Credential {
-    fn synthesize(circuit: &CircuitBuilder, private: &Private) -> Result<(), SynthesisError> {
-        let [root, pseudonym, scope, born_until, regions, context] = circuit.public_inputs();
-        let secret = circuit.private_input(private.secret)?;
-        let birth = circuit.private_input(private.birth.into())?;
-        let region = circuit.private_input(private.region.into())?;
-        let blinding = circuit.private_input(private.blinding)?;
-        let path = PathVariables::allocate(circuit, &private.merkle_path(), private.leaf())?;
+    fn synthesize(
+        cs: &ConstraintSystemRef<Fr>,
+        public: &[FpVar<Fr>],
+        private: &Private,
+    ) -> Result<(), SynthesisError> {
+        let [root, pseudonym, scope, born_until, regions, context] = unpack(public);
+        let secret = private_input(cs, "secret", || Ok(private.secret))?;
+        let birth = private_input(cs, "birth", || Ok(private.birth.into()))?;
+        let region = private_input(cs, "region", || Ok(private.region.into()))?;
+        let blinding = private_input(cs, "blinding", || Ok(private.blinding))?;
+        let path = PathVariables::private_input(cs, "path", private.path.len(), || {
+            Ok((private.merkle_path(), private.leaf()))
+        })?;
 
         // Without both ranges, the prover could split the same attributes into another birth and
         // region.
-        bits(circuit, &birth, DAY_BITS)?;
-        let region_bits = bits(circuit, &region, REGION_BITS)?;
-        let attributes = birth.plus(&region.times(Fr::from(1 << DAY_BITS)));
-        let holder = hash_variables(circuit, std::slice::from_ref(&secret))?;
-        let leaf = hash_variables(circuit, &[holder, attributes, blinding])?;
-        circuit.enforce_equal(&path_root(circuit, &leaf, &path)?, &root)?;
+        bits(&birth, DAY_BITS)?;
+        let region_bits = bits(&region, REGION_BITS)?;
+        let attributes = &birth + region * Fr::from(1 << DAY_BITS);
+        let holder = hash_variables(std::slice::from_ref(&secret))?;
+        let leaf = hash_variables(&[holder, attributes, blinding])?;
+        path_root(&leaf, &path)?.enforce_equal(root)?;
 
-        circuit.enforce_equal(&scoped_variables(circuit, &secret, &scope)?, &pseudonym)?;
-        bits(circuit, &born_until.minus(&birth), DAY_BITS)?;
-        let is_allowed = bit_at(circuit, &regions, &region_bits)?;
-        circuit.enforce_equal(&is_allowed, &Variable::constant(Fr::ONE))?;
-        context::constrain_unused_input(circuit, &context)
+        scoped_variables(&secret, scope)?.enforce_equal(pseudonym)?;
+        bits(&(born_until - birth), DAY_BITS)?;
+        let is_excluded = FpVar::one() - bit_at(regions, &region_bits)?;
+        is_excluded.enforce_equal(&FpVar::zero())?;
+        context::constrain_unused_input(context)
     }
 }
 
 /// Returns the bit of `set` whose index has the eight bits `index`. Selects one of 16 groups of 16
 /// bits first, and then a bit of this group. That needs 47 constraints, and a selection among all
 /// bits would need 252.
-fn bit_at(
-    circuit: &CircuitBuilder,
-    set: &Variable,
-    index: &[Variable],
-) -> Result<Variable, SynthesisError> {
-    let mut all = bits(circuit, set, MAX_REGIONS)?;
-    all.resize(1 << REGION_BITS, Variable::constant(Fr::ZERO));
-    let groups = all.chunks(16).map(Variable::from_bits).collect();
-    let group = select(circuit, groups, &index[4..])?;
-    select(circuit, bits(circuit, &group, 16)?, &index[..4])
+fn bit_at(set: &FpVar<Fr>, index: &[Boolean<Fr>]) -> Result<FpVar<Fr>, SynthesisError> {
+    let mut all = bits(set, MAX_REGIONS)?;
+    all.resize(1 << REGION_BITS, Boolean::FALSE);
+    let groups = all.chunks(16).map(Boolean::le_bits_to_fp);
+    let group = element_at(groups.collect::<Result<_, _>>()?, &index[4..]);
+    let group = bits(&group, 16)?.into_iter().map(FpVar::from);
+    Ok(element_at(group.collect(), &index[..4]))
 }
 
 /// Returns the element of `list` whose index has the bits `index`, lowest first.
-fn select(
-    circuit: &CircuitBuilder,
-    mut list: Vec<Variable>,
-    index: &[Variable],
-) -> Result<Variable, SynthesisError> {
+fn element_at(mut list: Vec<FpVar<Fr>>, index: &[Boolean<Fr>]) -> FpVar<Fr> {
     for bit in index {
-        let halved = list
-            .chunks(2)
-            .map(|pair| circuit.select(bit, &pair[1], &pair[0]));
-        list = halved.collect::<Result<_, _>>()?;
+        let halved = list.chunks(2).map(|pair| select(bit, &pair[1], &pair[0]));
+        list = halved.collect();
     }
-    Ok(list.swap_remove(0))
+    list.swap_remove(0)
 }

@@ -9,59 +9,68 @@
 //! | signal | 1 |
 
 use ark_bn254::Fr;
-use gadgets::circuit::{CircuitBuilder, SynthesisError, Variable};
 use gadgets::context;
 use gadgets::merkle::{Path, PathVariables, path_root};
 use gadgets::nullifier::scoped_variables;
 use gadgets::poseidon::hash_variables;
-use proof::circuit::R1csCircuit;
+use gadgets::prelude::*;
+use proof::circuit::{R1csCircuit, unpack};
 
 use crate::statement::{
     Membership, Private, PublicMembership, ValuePath, leaf_of, leaf_of_value, value_tag,
 };
 
 impl R1csCircuit for Membership {
-    fn synthesize(circuit: &CircuitBuilder, private: &Private) -> Result<(), SynthesisError> {
-        let [root, nullifier, scope, signal] = circuit.public_inputs();
-        let secret = circuit.private_input(private.secret)?;
-        let leaf = leaf_of(private.secret);
-        let path = allocate(circuit, leaf, private.position, &private.path)?;
+    fn synthesize(
+        cs: &ConstraintSystemRef<Fr>,
+        public: &[FpVar<Fr>],
+        private: &Private,
+    ) -> Result<(), SynthesisError> {
+        let [root, nullifier, scope, signal] = unpack(public);
+        let secret = private_input(cs, "secret", || Ok(private.secret))?;
+        let leaf = || Ok(leaf_of(private.secret));
+        let path = allocate(cs, leaf, private.position, &private.path)?;
 
-        enforce_member(circuit, std::slice::from_ref(&secret), &path, &root)?;
-        let computed = scoped_variables(circuit, &secret, &scope)?;
-        circuit.enforce_equal(&computed, &nullifier)?;
-        context::constrain_unused_input(circuit, &signal)
+        enforce_member(std::slice::from_ref(&secret), &path, root)?;
+        let computed = scoped_variables(&secret, scope)?;
+        computed.enforce_equal(nullifier)?;
+        context::constrain_unused_input(signal)
     }
 }
 
 impl R1csCircuit for PublicMembership {
-    fn synthesize(circuit: &CircuitBuilder, private: &ValuePath) -> Result<(), SynthesisError> {
-        let [root, leaf, signal] = circuit.public_inputs();
-        let hashed = leaf_of_value(leaf.value());
-        let path = allocate(circuit, hashed, private.position, &private.path)?;
+    fn synthesize(
+        cs: &ConstraintSystemRef<Fr>,
+        public: &[FpVar<Fr>],
+        private: &ValuePath,
+    ) -> Result<(), SynthesisError> {
+        let [root, leaf, signal] = unpack(public);
+        let hashed = || leaf.value().map(leaf_of_value);
+        let path = allocate(cs, hashed, private.position, &private.path)?;
 
-        let tagged = [Variable::constant(value_tag()), leaf];
-        enforce_member(circuit, &tagged, &path, &root)?;
-        context::constrain_unused_input(circuit, &signal)
+        let tagged = [FpVar::constant(value_tag()), leaf.clone()];
+        enforce_member(&tagged, &path, root)?;
+        context::constrain_unused_input(signal)
     }
 }
 
 fn allocate(
-    circuit: &CircuitBuilder,
-    leaf: Fr,
+    cs: &ConstraintSystemRef<Fr>,
+    leaf: impl FnOnce() -> Result<Fr, SynthesisError>,
     position: u64,
     siblings: &[[Fr; 3]],
 ) -> Result<PathVariables, SynthesisError> {
     let siblings = siblings.to_vec();
-    PathVariables::allocate(circuit, &Path { position, siblings }, leaf)
+    PathVariables::private_input(cs, "path", siblings.len(), || {
+        Ok((Path { position, siblings }, leaf()?))
+    })
 }
 
 fn enforce_member(
-    circuit: &CircuitBuilder,
-    preimage: &[Variable],
+    preimage: &[FpVar<Fr>],
     path: &PathVariables,
-    root: &Variable,
+    root: &FpVar<Fr>,
 ) -> Result<(), SynthesisError> {
-    let leaf = hash_variables(circuit, preimage)?;
-    circuit.enforce_equal(&path_root(circuit, &leaf, path)?, root)
+    let leaf = hash_variables(preimage)?;
+    path_root(&leaf, path)?.enforce_equal(root)
 }

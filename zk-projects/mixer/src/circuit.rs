@@ -9,26 +9,33 @@
 //! | root | 1 |
 //! | context | 1 |
 
-use gadgets::circuit::{CircuitBuilder, SynthesisError};
+use ark_bn254::Fr;
 use gadgets::context;
 use gadgets::merkle::{PathVariables, path_root};
 use gadgets::poseidon::hash_variables;
-use proof::circuit::R1csCircuit;
+use gadgets::prelude::*;
+use proof::circuit::{R1csCircuit, unpack};
 
 use crate::statement::{Private, Withdraw};
 
 impl R1csCircuit for Withdraw {
-    fn synthesize(circuit: &CircuitBuilder, private: &Private) -> Result<(), SynthesisError> {
-        let [root, nullifier_hash, context] = circuit.public_inputs();
-        let nullifier = circuit.private_input(private.nullifier)?;
-        let secret = circuit.private_input(private.secret)?;
-        let path = PathVariables::allocate(circuit, &private.tree_path(), private.commitment())?;
+    fn synthesize(
+        cs: &ConstraintSystemRef<Fr>,
+        public: &[FpVar<Fr>],
+        private: &Private,
+    ) -> Result<(), SynthesisError> {
+        let [root, nullifier_hash, context] = unpack(public);
+        let nullifier = private_input(cs, "nullifier", || Ok(private.nullifier))?;
+        let secret = private_input(cs, "secret", || Ok(private.secret))?;
+        let path = PathVariables::private_input(cs, "path", private.path.len(), || {
+            Ok((private.tree_path(), private.commitment()))
+        })?;
 
-        let hash = hash_variables(circuit, std::slice::from_ref(&nullifier))?;
-        circuit.enforce_equal(&hash, &nullifier_hash)?;
-        let commitment = hash_variables(circuit, &[nullifier, secret])?;
-        let computed = path_root(circuit, &commitment, &path)?;
-        circuit.enforce_equal(&computed, &root)?;
-        context::constrain_unused_input(circuit, &context)
+        let hash = hash_variables(std::slice::from_ref(&nullifier))?;
+        hash.enforce_equal(nullifier_hash)?;
+        let commitment = hash_variables(&[nullifier, secret])?;
+        let computed = path_root(&commitment, &path)?;
+        computed.enforce_equal(root)?;
+        context::constrain_unused_input(context)
     }
 }

@@ -25,10 +25,10 @@
 use ark_bn254::Fr;
 use ark_ff::{PrimeField, UniformRand};
 use ark_std::rand::{CryptoRng, Rng, RngCore};
-use gadgets::circuit::{CircuitBuilder, SynthesisError};
 use gadgets::context::{self, Word, abi_encode_address, abi_encode_uint, keccak};
 use gadgets::poseidon::{hash, hash_variables};
-use proof::circuit::R1csCircuit;
+use gadgets::prelude::*;
+use proof::circuit::{R1csCircuit, unpack};
 use proof::statement::{InputError, PublicInput, Statement};
 use serde::{Deserialize, Serialize};
 use zeroize::ZeroizeOnDrop;
@@ -190,15 +190,19 @@ impl Statement for Login {
 impl R1csCircuit for Login {
     /// Adds 261 constraints for the hash, one that compares it with the commitment, and one for the
     /// context.
-    fn synthesize(circuit: &CircuitBuilder, private: &Private) -> Result<(), SynthesisError> {
-        let [commitment, context] = circuit.public_inputs();
-        let identity = circuit.private_input(private.identity)?;
-        let password = circuit.private_input(private.password)?;
-        let key = circuit.private_input(private.key)?;
+    fn synthesize(
+        cs: &ConstraintSystemRef<Fr>,
+        public: &[FpVar<Fr>],
+        private: &Private,
+    ) -> Result<(), SynthesisError> {
+        let [commitment, context] = unpack(public);
+        let identity = private_input(cs, "identity", || Ok(private.identity))?;
+        let password = private_input(cs, "password", || Ok(private.password))?;
+        let key = private_input(cs, "key", || Ok(private.key))?;
 
-        let computed = hash_variables(circuit, &[identity, password, key])?;
-        circuit.enforce_equal(&computed, &commitment)?;
-        context::constrain_unused_input(circuit, &context)
+        let computed = hash_variables(&[identity, password, key])?;
+        computed.enforce_equal(commitment)?;
+        context::constrain_unused_input(context)
     }
 }
 

@@ -13,9 +13,9 @@ use std::collections::BTreeMap;
 
 use ark_bn254::Fr;
 use ark_ff::AdditiveGroup;
-use gadgets::circuit::{CircuitBuilder, SynthesisError};
 use gadgets::poseidon::{hash, hash_variables};
-use proof::circuit::{constraints_of, witness_of};
+use gadgets::prelude::*;
+use proof::circuit::{constraints_of, unpack, witness_of};
 use proof::folded::Run;
 use proof::r1cs::R1cs;
 use smart_contracts::words::number;
@@ -68,7 +68,7 @@ pub fn constraints() -> Result<R1cs, SynthesisError> {
     let empty = Order::Queued(Operation::EMPTY, [Fr::ZERO; 2]);
     let step = State::new(Accounts::default()).apply(&empty, Fr::ZERO);
     let step = step.expect("the empty operation is always valid");
-    constraints_of(&[Fr::ZERO; 6], |circuit| synthesize(circuit, &step))
+    constraints_of(&[Fr::ZERO; 6], |cs, public| synthesize(cs, public, &step))
 }
 
 /// Returns the witness of each step, in order. `transfers` must contain the signed transfer of each
@@ -102,15 +102,21 @@ pub fn witnesses(
             let step = step.ok_or(HistoryError::Unsigned(count))?;
             digest = hash(&[&[digest][..], &step.words()].concat());
             let inputs = [before, [state.tree().root(), digest, ledger.domain]].concat();
-            Ok(witness_of(&inputs, |circuit| synthesize(circuit, &step))?)
+            Ok(witness_of(&inputs, |cs, public| {
+                synthesize(cs, public, &step)
+            })?)
         })
 }
 
-fn synthesize(circuit: &CircuitBuilder, step: &Step) -> Result<(), SynthesisError> {
-    let [root, digest, domain, new_root, new_digest, new_domain] = circuit.public_inputs();
-    let applied = StepVariables::allocate(circuit, step)?.apply(circuit, &root, &domain)?;
-    let digest = hash_variables(circuit, &[&[digest][..], &applied.words].concat())?;
-    circuit.enforce_equal(&applied.root, &new_root)?;
-    circuit.enforce_equal(&digest, &new_digest)?;
-    circuit.enforce_equal(&domain, &new_domain)
+fn synthesize(
+    cs: &ConstraintSystemRef<Fr>,
+    public: &[FpVar<Fr>],
+    step: &Step,
+) -> Result<(), SynthesisError> {
+    let [root, digest, domain, new_root, new_digest, new_domain] = unpack(public);
+    let applied = StepVariables::allocate(cs, step)?.apply(root, domain)?;
+    let digest = hash_variables(&[std::slice::from_ref(digest), &applied.words].concat())?;
+    applied.root.enforce_equal(new_root)?;
+    digest.enforce_equal(new_digest)?;
+    domain.enforce_equal(new_domain)
 }

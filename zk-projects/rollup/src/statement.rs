@@ -15,8 +15,8 @@ use alloy_primitives::Address;
 use ark_bn254::Fr;
 use ark_ff::{AdditiveGroup, UniformRand};
 use ark_std::rand::{CryptoRng, Rng, RngCore};
-use gadgets::circuit::{CircuitBuilder, SynthesisError};
-use proof::circuit::R1csCircuit;
+use gadgets::prelude::*;
+use proof::circuit::{R1csCircuit, unpack};
 use proof::payload::{self, Payload};
 use proof::statement::{InputError, PublicInput, Statement};
 use serde::{Deserialize, Serialize};
@@ -160,22 +160,29 @@ impl<const SIZE: usize> Statement for Batch<SIZE> {
 }
 
 impl<const SIZE: usize> R1csCircuit for Batch<SIZE> {
-    fn synthesize(circuit: &CircuitBuilder, private: &Steps) -> Result<(), SynthesisError> {
-        let old_root = circuit.private_input(private.old_root)?;
-        let domain = circuit.private_input(private.domain)?;
+    fn synthesize(
+        cs: &ConstraintSystemRef<Fr>,
+        public: &[FpVar<Fr>],
+        private: &Steps,
+    ) -> Result<(), SynthesisError> {
+        let old_root = private_input(cs, "old_root", || Ok(private.old_root))?;
+        let domain = private_input(cs, "domain", || Ok(private.domain))?;
         let steps = private
             .steps
             .iter()
-            .map(|step| StepVariables::allocate(circuit, step));
+            .map(|step| StepVariables::allocate(cs, step));
         let steps: Vec<StepVariables> = steps.collect::<Result<_, _>>()?;
 
         let (mut root, mut data) = (old_root.clone(), Vec::new());
         for step in steps {
-            let applied = step.apply(circuit, &root, &domain)?;
+            let applied = step.apply(&root, &domain)?;
             root = applied.root;
             data.extend(applied.words);
         }
-        gadgets::payload::enforce(circuit, &[vec![old_root, domain, root], data].concat())
+        gadgets::payload::enforce(
+            unpack(public),
+            &[vec![old_root, domain, root], data].concat(),
+        )
     }
 }
 
@@ -231,10 +238,14 @@ impl Statement for HiddenTransfer {
 }
 
 impl R1csCircuit for HiddenTransfer {
-    fn synthesize(circuit: &CircuitBuilder, private: &Steps) -> Result<(), SynthesisError> {
-        let [old_root, domain, new_root] = circuit.public_inputs();
-        let step = StepVariables::allocate(circuit, &private.steps[0])?;
-        step.enforce_internal(circuit)?;
-        circuit.enforce_equal(&step.apply(circuit, &old_root, &domain)?.root, &new_root)
+    fn synthesize(
+        cs: &ConstraintSystemRef<Fr>,
+        public: &[FpVar<Fr>],
+        private: &Steps,
+    ) -> Result<(), SynthesisError> {
+        let [old_root, domain, new_root] = unpack(public);
+        let step = StepVariables::allocate(cs, &private.steps[0])?;
+        step.enforce_internal()?;
+        step.apply(old_root, domain)?.root.enforce_equal(new_root)
     }
 }

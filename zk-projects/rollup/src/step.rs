@@ -24,9 +24,10 @@ use ark_bn254::Fr;
 use ark_ff::{AdditiveGroup, Field};
 use gadgets::babyjubjub::PointVariable;
 use gadgets::babyjubjub::eddsa::{self, Signature, SignatureVariables, SigningKey};
-use gadgets::circuit::{CircuitBuilder, SynthesisError, Variable};
+use gadgets::circuit::{enforce_bit, enforce_nonzero, is_zero, select, unchecked_bit};
 use gadgets::merkle::{Path, PathVariables, Quaternary, update_roots};
 use gadgets::poseidon::{hash, hash_variables};
+use gadgets::prelude::*;
 use gadgets::range::bits;
 use proof::statement::InputError;
 use serde::{Deserialize, Serialize};
@@ -197,15 +198,15 @@ impl Step {
 /// A step in a circuit. Its values are allocated, but not constrained yet.
 #[derive(Debug, Clone)]
 pub struct StepVariables {
-    amount: Variable,
-    queued: Variable,
-    opens: Variable,
+    amount: FpVar<Fr>,
+    queued: Boolean<Fr>,
+    opens: Boolean<Fr>,
     sender_key: PointVariable,
-    balance: Variable,
-    nonce: Variable,
+    balance: FpVar<Fr>,
+    nonce: FpVar<Fr>,
     sender_path: PathVariables,
     receiver_key: PointVariable,
-    receiver_funds: Variable,
+    receiver_funds: FpVar<Fr>,
     receiver_path: PathVariables,
     signature: SignatureVariables,
 }
@@ -214,9 +215,9 @@ pub struct StepVariables {
 #[derive(Debug, Clone)]
 pub struct Applied {
     /// The root after the operation.
-    pub root: Variable,
+    pub root: FpVar<Fr>,
     /// See [`Step::words`].
-    pub words: [Variable; 3],
+    pub words: [FpVar<Fr>; 3],
 }
 
 impl StepVariables {
@@ -225,20 +226,32 @@ impl StepVariables {
     /// # Errors
     ///
     /// If arkworks' constraint system returns an error.
-    pub fn allocate(circuit: &CircuitBuilder, step: &Step) -> Result<Self, SynthesisError> {
+    pub fn allocate(cs: &ConstraintSystemRef<Fr>, step: &Step) -> Result<Self, SynthesisError> {
         let [from, to] = step.paths();
+        // `apply` constrains the flags.
+        let flag = |name, value| mark_private(cs, name, || unchecked_bit(cs, || Ok(value)));
         Ok(Self {
-            amount: circuit.private_input(step.operation.amount.into())?,
-            queued: circuit.private_input(step.operation.queued.into())?,
-            opens: circuit.private_input(step.operation.opens.into())?,
-            sender_key: PointVariable::private_input(circuit, step.sender.key)?,
-            balance: circuit.private_input(step.sender.balance.into())?,
-            nonce: circuit.private_input(step.sender.nonce.into())?,
-            sender_path: PathVariables::allocate(circuit, &from, step.sender.leaf())?,
-            receiver_key: PointVariable::private_input(circuit, step.receiver.key)?,
-            receiver_funds: circuit.private_input(step.receiver.funds())?,
-            receiver_path: PathVariables::allocate(circuit, &to, step.old_receiver_leaf())?,
-            signature: SignatureVariables::allocate(circuit, &step.signature())?,
+            amount: private_input(cs, "amount", || Ok(step.operation.amount.into()))?,
+            queued: flag("queued", step.operation.queued)?,
+            opens: flag("opens", step.operation.opens)?,
+            sender_key: PointVariable::private_input(cs, "key", || Ok(step.sender.key))?,
+            balance: private_input(cs, "balance", || Ok(step.sender.balance.into()))?,
+            nonce: private_input(cs, "nonce", || Ok(step.sender.nonce.into()))?,
+            sender_path: PathVariables::private_input(
+                cs,
+                "sender_path",
+                from.siblings.len(),
+                || Ok((from, step.sender.leaf())),
+            )?,
+            receiver_key: PointVariable::private_input(cs, "key", || Ok(step.receiver.key))?,
+            receiver_funds: private_input(cs, "funds", || Ok(step.receiver.funds()))?,
+            receiver_path: PathVariables::private_input(
+                cs,
+                "receiver_path",
+                to.siblings.len(),
+                || Ok((to, step.old_receiver_leaf())),
+            )?,
+            signature: SignatureVariables::private_input(cs, "signature", || Ok(step.signature()))?,
         })
     }
 
@@ -247,34 +260,25 @@ impl StepVariables {
     /// # Errors
     ///
     /// If arkworks' constraint system returns an error.
-    pub fn apply(
-        &self,
-        circuit: &CircuitBuilder,
-        root: &Variable,
-        domain: &Variable,
-    ) -> Result<Applied, SynthesisError> {
-        circuit.enforce_boolean(&self.queued)?;
-        circuit.enforce_boolean(&self.opens)?;
-        bits(circuit, &self.amount, u128::BITS as usize)?;
-        let mut word = self.amount.clone();
-        word.add_multiple(&self.sender_path.position(), power_of_two(FROM));
-        word.add_multiple(&self.receiver_path.position(), power_of_two(TO));
-        word.add_multiple(&self.queued, power_of_two(QUEUED));
-        word.add_multiple(&self.opens, power_of_two(OPENS));
+    pub fn apply(&self, root: &FpVar<Fr>, domain: &FpVar<Fr>) -> Result<Applied, SynthesisError> {
+        let [queued, opens] = self.flags();
+        enforce_bit(&queued)?;
+        enforce_bit(&opens)?;
+        bits(&self.amount, u128::BITS as usize)?;
+        let word = &self.amount
+            + self.sender_path.position() * power_of_two(FROM)
+            + self.receiver_path.position() * power_of_two(TO)
+            + queued * power_of_two(QUEUED)
+            + &opens * power_of_two(OPENS);
 
-        let [x, y] = queue_key().public_key().map(Variable::constant);
-        let signer = PointVariable::select(
-            circuit,
-            &self.queued,
-            &PointVariable { x, y },
-            &self.sender_key,
-        )?;
-        let message = hash_variables(circuit, &[word.clone(), self.nonce.clone(), domain.clone()])?;
-        self.signature.enforce_valid(circuit, &signer, &message)?;
+        let [x, y] = queue_key().public_key().map(FpVar::constant);
+        let signer = PointVariable::select(&self.queued, &PointVariable { x, y }, &self.sender_key);
+        let message = hash_variables(&[word.clone(), self.nonce.clone(), domain.clone()])?;
+        self.signature.enforce_valid(&signer, &message)?;
 
-        let root = self.credit(circuit, &self.debit(circuit, root)?)?;
-        let x = circuit.product(&self.receiver_key.x, &self.opens)?;
-        let y = circuit.product(&self.receiver_key.y, &self.opens)?;
+        let root = self.credit(&self.debit(root)?)?;
+        let x = &self.receiver_key.x * &opens;
+        let y = &self.receiver_key.y * &opens;
         Ok(Applied {
             root,
             words: [word, x, y],
@@ -286,72 +290,52 @@ impl StepVariables {
     /// # Errors
     ///
     /// If arkworks' constraint system returns an error.
-    pub fn enforce_internal(&self, circuit: &CircuitBuilder) -> Result<(), SynthesisError> {
-        circuit.enforce_equal(&self.queued, &Variable::constant(Fr::ZERO))?;
-        circuit.enforce_nonzero(&self.receiver_path.position())
+    pub fn enforce_internal(&self) -> Result<(), SynthesisError> {
+        self.queued.enforce_equal(&Boolean::FALSE)?;
+        enforce_nonzero(&self.receiver_path.position())
+    }
+
+    /// Returns `queued` and `opens` as numbers.
+    fn flags(&self) -> [FpVar<Fr>; 2] {
+        [self.queued.clone().into(), self.opens.clone().into()]
     }
 
     /// Takes the amount from the sender, and returns the new root.
-    fn debit(&self, circuit: &CircuitBuilder, root: &Variable) -> Result<Variable, SynthesisError> {
+    fn debit(&self, root: &FpVar<Fr>) -> Result<FpVar<Fr>, SynthesisError> {
         // The leaf fixes only balance + 2^160 nonce. Without the range of the nonce, a sender could
         // claim any balance.
-        bits(circuit, &self.nonce, u64::BITS as usize)?;
-        let rest = self.balance.minus(&self.amount);
-        bits(circuit, &rest, u128::BITS as usize)?;
-        let is_outside = circuit.is_zero(&self.sender_path.position())?;
-        let is_forced_exit =
-            circuit.select(&is_outside, &Variable::constant(Fr::ZERO), &self.queued)?;
-        circuit.enforce_product(&is_forced_exit, &rest, &Variable::constant(Fr::ZERO))?;
+        bits(&self.nonce, u64::BITS as usize)?;
+        let rest = &self.balance - &self.amount;
+        bits(&rest, u128::BITS as usize)?;
+        let is_outside = is_zero(&self.sender_path.position())?;
+        let [queued, _] = self.flags();
+        let is_forced_exit = select(&is_outside, &FpVar::zero(), &queued);
+        is_forced_exit.mul_equals(&rest, &FpVar::zero())?;
 
-        let mut next_nonce = self
-            .nonce
-            .plus(&Variable::constant(Fr::ONE))
-            .minus(&self.queued);
-        next_nonce.add_multiple(&is_forced_exit, EXIT_NONCE_STEP.into());
-        let old = leaf(
-            circuit,
-            &self.sender_key,
-            self.balance.plus(&self.nonce.times(power_of_two(NONCE))),
-        )?;
-        let new = leaf(
-            circuit,
-            &self.sender_key,
-            rest.plus(&next_nonce.times(power_of_two(NONCE))),
-        )?;
-        let [before, after] = update_roots(circuit, &old, &new, &self.sender_path)?;
-        circuit.enforce_equal(&before, root)?;
+        let next_nonce =
+            &self.nonce + Fr::ONE - queued + is_forced_exit * Fr::from(EXIT_NONCE_STEP);
+        let shift = power_of_two(NONCE);
+        let old = leaf(&self.sender_key, &self.balance + &self.nonce * shift)?;
+        let new = leaf(&self.sender_key, rest + next_nonce * shift)?;
+        let [before, after] = update_roots(&old, &new, &self.sender_path)?;
+        before.enforce_equal(root)?;
         Ok(after)
     }
 
     /// Gives the amount to the receiver, and returns the new root.
-    fn credit(
-        &self,
-        circuit: &CircuitBuilder,
-        root: &Variable,
-    ) -> Result<Variable, SynthesisError> {
-        circuit.enforce_product(&self.opens, &self.queued, &self.opens)?;
-        circuit.enforce_product(
-            &self.receiver_funds,
-            &self.opens,
-            &Variable::constant(Fr::ZERO),
-        )?;
-        let existing = leaf(circuit, &self.receiver_key, self.receiver_funds.clone())?;
-        let old = circuit.select(&self.opens, &Variable::constant(Fr::ZERO), &existing)?;
-        let new = leaf(
-            circuit,
-            &self.receiver_key,
-            self.receiver_funds.plus(&self.amount),
-        )?;
-        let [before, after] = update_roots(circuit, &old, &new, &self.receiver_path)?;
-        circuit.enforce_equal(&before, root)?;
+    fn credit(&self, root: &FpVar<Fr>) -> Result<FpVar<Fr>, SynthesisError> {
+        let [queued, opens] = self.flags();
+        opens.mul_equals(&queued, &opens)?;
+        self.receiver_funds.mul_equals(&opens, &FpVar::zero())?;
+        let existing = leaf(&self.receiver_key, self.receiver_funds.clone())?;
+        let old = select(&self.opens, &FpVar::zero(), &existing);
+        let new = leaf(&self.receiver_key, &self.receiver_funds + &self.amount)?;
+        let [before, after] = update_roots(&old, &new, &self.receiver_path)?;
+        before.enforce_equal(root)?;
         Ok(after)
     }
 }
 
-fn leaf(
-    circuit: &CircuitBuilder,
-    key: &PointVariable,
-    funds: Variable,
-) -> Result<Variable, SynthesisError> {
-    hash_variables(circuit, &[key.x.clone(), key.y.clone(), funds])
+fn leaf(key: &PointVariable, funds: FpVar<Fr>) -> Result<FpVar<Fr>, SynthesisError> {
+    hash_variables(&[key.x.clone(), key.y.clone(), funds])
 }

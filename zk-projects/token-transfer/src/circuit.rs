@@ -11,27 +11,26 @@
 //! | conservation, context | 2 |
 
 use ark_bn254::Fr;
-use ark_ff::AdditiveGroup;
-use gadgets::circuit::{CircuitBuilder, SynthesisError, Variable};
 use gadgets::context;
 use gadgets::merkle::{PathVariables, path_root};
 use gadgets::nullifier::for_note_variables;
 use gadgets::poseidon::hash_variables;
+use gadgets::prelude::*;
 use gadgets::range::bits;
-use proof::circuit::R1csCircuit;
+use proof::circuit::{R1csCircuit, unpack};
 
 use crate::statement::{AMOUNT_BITS, Input, JoinSplit, Private, public_key};
 
 struct InputWires {
-    value: Variable,
-    blinding: Variable,
+    value: FpVar<Fr>,
+    blinding: FpVar<Fr>,
     in_pair: PathVariables,
     in_tree: PathVariables,
 }
 
 impl InputWires {
     fn allocate(
-        circuit: &CircuitBuilder,
+        cs: &ConstraintSystemRef<Fr>,
         input: &Input,
         owner: Fr,
     ) -> Result<Self, SynthesisError> {
@@ -39,10 +38,12 @@ impl InputWires {
         let in_pair = input.pair_path();
         let pair = in_pair.root(commitment);
         Ok(Self {
-            value: circuit.private_input(input.value)?,
-            blinding: circuit.private_input(input.blinding)?,
-            in_pair: PathVariables::allocate(circuit, &in_pair, commitment)?,
-            in_tree: PathVariables::allocate(circuit, &input.tree_path(), pair)?,
+            value: private_input(cs, "value", || Ok(input.value))?,
+            blinding: private_input(cs, "blinding", || Ok(input.blinding))?,
+            in_pair: PathVariables::private_input(cs, "pair", 1, || Ok((in_pair, commitment)))?,
+            in_tree: PathVariables::private_input(cs, "path", input.path.len(), || {
+                Ok((input.tree_path(), pair))
+            })?,
         })
     }
 
@@ -50,52 +51,49 @@ impl InputWires {
     /// nullifier.
     fn nullifier(
         &self,
-        circuit: &CircuitBuilder,
-        secret_key: &Variable,
-        owner: &Variable,
-        root: &Variable,
-    ) -> Result<Variable, SynthesisError> {
+        secret_key: &FpVar<Fr>,
+        owner: &FpVar<Fr>,
+        root: &FpVar<Fr>,
+    ) -> Result<FpVar<Fr>, SynthesisError> {
         let contents = [self.value.clone(), owner.clone(), self.blinding.clone()];
-        let commitment = hash_variables(circuit, &contents)?;
-        let pair = path_root(circuit, &commitment, &self.in_pair)?;
-        let computed = path_root(circuit, &pair, &self.in_tree)?;
-        let zero = Variable::constant(Fr::ZERO);
-        circuit.enforce_product(&computed.minus(root), &self.value, &zero)?;
-        let mut position = self.in_pair.position();
-        position.add_multiple(&self.in_tree.position(), Fr::from(2));
-        for_note_variables(circuit, secret_key, &commitment, &position)
+        let commitment = hash_variables(&contents)?;
+        let pair = path_root(&commitment, &self.in_pair)?;
+        let computed = path_root(&pair, &self.in_tree)?;
+        (computed - root).mul_equals(&self.value, &FpVar::zero())?;
+        let position = self.in_pair.position() + self.in_tree.position().double()?;
+        for_note_variables(secret_key, &commitment, &position)
     }
 }
 
 impl R1csCircuit for JoinSplit {
-    fn synthesize(circuit: &CircuitBuilder, private: &Private) -> Result<(), SynthesisError> {
-        let [root, pair, spend, context] = circuit.public_inputs();
+    fn synthesize(
+        cs: &ConstraintSystemRef<Fr>,
+        public: &[FpVar<Fr>],
+        private: &Private,
+    ) -> Result<(), SynthesisError> {
+        let [root, pair, spend, context] = unpack(public);
 
-        let secret_key = circuit.private_input(private.secret_key)?;
+        let secret_key = private_input(cs, "secret_key", || Ok(private.secret_key))?;
         let key = public_key(private.secret_key);
         let [first, second] = &private.inputs;
-        let first = InputWires::allocate(circuit, first, key)?;
-        let second = InputWires::allocate(circuit, second, key)?;
+        let first = InputWires::allocate(cs, first, key)?;
+        let second = InputWires::allocate(cs, second, key)?;
         let mut outputs = Vec::with_capacity(2);
         for output in &private.outputs {
-            let [value, owner, blinding] = [output.value, output.owner, output.blinding]
-                .map(|number| circuit.private_input(number));
-            outputs.push([value?, owner?, blinding?]);
+            let note = [output.value, output.owner, output.blinding];
+            outputs.push(private_inputs(cs, "output", note.len(), || Ok(note))?);
         }
-        let amount_in = circuit.private_input(private.amount_in)?;
-        let amount_out = circuit.private_input(private.amount_out)?;
+        let amount_in = private_input(cs, "amount_in", || Ok(private.amount_in))?;
+        let amount_out = private_input(cs, "amount_out", || Ok(private.amount_out))?;
 
-        let owner = hash_variables(circuit, std::slice::from_ref(&secret_key))?;
+        let owner = hash_variables(std::slice::from_ref(&secret_key))?;
         let nullifiers = [
-            first.nullifier(circuit, &secret_key, &owner, &root)?,
-            second.nullifier(circuit, &secret_key, &owner, &root)?,
+            first.nullifier(&secret_key, &owner, root)?,
+            second.nullifier(&secret_key, &owner, root)?,
         ];
-        circuit.enforce_nonzero(&nullifiers[0].minus(&nullifiers[1]))?;
-        let commitments = [
-            hash_variables(circuit, &outputs[0])?,
-            hash_variables(circuit, &outputs[1])?,
-        ];
-        circuit.enforce_equal(&hash_variables(circuit, &commitments)?, &pair)?;
+        nullifiers[0].enforce_not_equal(&nullifiers[1])?;
+        let commitments = [hash_variables(&outputs[0])?, hash_variables(&outputs[1])?];
+        hash_variables(&commitments)?.enforce_equal(pair)?;
         let [nullifier_0, nullifier_1] = nullifiers;
         let spent = [
             nullifier_0,
@@ -103,26 +101,21 @@ impl R1csCircuit for JoinSplit {
             amount_in.clone(),
             amount_out.clone(),
         ];
-        circuit.enforce_equal(&hash_variables(circuit, &spent)?, &spend)?;
+        hash_variables(&spent)?.enforce_equal(spend)?;
         conserve(
-            circuit,
             [&amount_in, &first.value, &second.value],
             [&amount_out, &outputs[0][0], &outputs[1][0]],
         )?;
-        context::constrain_unused_input(circuit, &context)
+        context::constrain_unused_input(context)
     }
 }
 
 /// Constrains the sum of `before` to equal the sum of `after`, and each amount to be below 2^128,
 /// so that the sums cannot reach r.
-fn conserve(
-    circuit: &CircuitBuilder,
-    before: [&Variable; 3],
-    after: [&Variable; 3],
-) -> Result<(), SynthesisError> {
+fn conserve(before: [&FpVar<Fr>; 3], after: [&FpVar<Fr>; 3]) -> Result<(), SynthesisError> {
     for amount in before.into_iter().chain(after) {
-        bits(circuit, amount, AMOUNT_BITS)?;
+        bits(amount, AMOUNT_BITS)?;
     }
-    let sum = |amounts: [&Variable; 3]| amounts[0].plus(amounts[1]).plus(amounts[2]);
-    circuit.enforce_equal(&sum(before), &sum(after))
+    let sum = |amounts: [&FpVar<Fr>; 3]| amounts[0] + amounts[1] + amounts[2];
+    sum(before).enforce_equal(&sum(after))
 }

@@ -31,13 +31,14 @@ use gadgets::babyjubjub::{
     G, Multiples, Point, PointVariable, SCALAR_BITS, Scalar, coordinates, from_scalar,
     subgroup_point, to_scalar,
 };
-use gadgets::circuit::{CircuitBuilder, SynthesisError, Variable};
+use gadgets::circuit::enforce_bit;
 use gadgets::identity::Identity;
 use gadgets::merkle::{Path, PathVariables, Quaternary, Tree, path_root};
 use gadgets::nullifier::{scoped, scoped_variables};
 use gadgets::poseidon::{hash, hash_variables};
+use gadgets::prelude::*;
 use gadgets::range::bits;
-use proof::circuit::R1csCircuit;
+use proof::circuit::{R1csCircuit, unpack};
 use proof::payload::{self, Payload};
 use proof::statement::{InputError, PublicInput, Statement};
 use serde::{Deserialize, Serialize};
@@ -252,52 +253,49 @@ impl Statement for Ballot {
 }
 
 impl R1csCircuit for Ballot {
-    fn synthesize(circuit: &CircuitBuilder, private: &Private) -> Result<(), SynthesisError> {
-        let allocate = |numbers: &[Fr]| -> Result<Vec<Variable>, SynthesisError> {
-            numbers.iter().map(|x| circuit.private_input(*x)).collect()
-        };
-        let scope = circuit.private_input(private.rules.scope)?;
-        let key = PointVariable::private_input(circuit, private.rules.key)?;
-        let radix = circuit.private_input(private.rules.radix.into())?;
-        let mask = circuit.private_input(private.rules.mask.into())?;
-        let secret = circuit.private_input(private.secret)?;
-        let path =
-            PathVariables::allocate(circuit, &private.merkle_path(), hash(&[private.secret]))?;
-        let (chosen, randomness) = (allocate(&private.chosen)?, allocate(&private.randomness)?);
+    fn synthesize(
+        cs: &ConstraintSystemRef<Fr>,
+        public: &[FpVar<Fr>],
+        private: &Private,
+    ) -> Result<(), SynthesisError> {
+        let scope = private_input(cs, "scope", || Ok(private.rules.scope))?;
+        let key = PointVariable::private_input(cs, "key", || Ok(private.rules.key))?;
+        let radix = private_input(cs, "radix", || Ok(private.rules.radix.into()))?;
+        let mask = private_input(cs, "mask", || Ok(private.rules.mask.into()))?;
+        let secret = private_input(cs, "secret", || Ok(private.secret))?;
+        let path = PathVariables::private_input(cs, "path", private.path.len(), || {
+            Ok((private.merkle_path(), hash(&[private.secret])))
+        })?;
+        let chosen = private_inputs(cs, "chosen", DIGITS, || Ok(&private.chosen))?;
+        let randomness = private_inputs(cs, "randomness", 2, || Ok(&private.randomness))?;
 
-        let leaf = hash_variables(circuit, std::slice::from_ref(&secret))?;
-        let root = path_root(circuit, &leaf, &path)?;
-        let nullifier = scoped_variables(circuit, &secret, &scope)?;
-        enforce_one_choice(circuit, &chosen, &mask)?;
+        let leaf = hash_variables(std::slice::from_ref(&secret))?;
+        let root = path_root(&leaf, &path)?;
+        let nullifier = scoped_variables(&secret, &scope)?;
+        enforce_one_choice(&chosen, &mask)?;
 
-        let multiples = Multiples::new(circuit, &key, SCALAR_BITS)?;
+        let multiples = Multiples::new(&key, SCALAR_BITS)?;
         let mut words = vec![root, nullifier, scope, key.x, key.y, radix.clone(), mask];
         for (k, randomness) in randomness.iter().enumerate() {
-            let mut message = Variable::constant(Fr::ZERO);
+            let mut message = FpVar::zero();
             for digit in chosen[k..].iter().step_by(2).rev() {
-                message = circuit.product(&message, &radix)?.plus(digit);
+                message = message * &radix + digit;
             }
-            let message = bits(circuit, &message, MESSAGE_BITS)?;
-            let randomness = bits(circuit, randomness, SCALAR_BITS)?;
-            let points = encrypt_variables(circuit, &multiples, &message, &randomness)?;
+            let message = bits(&message, MESSAGE_BITS)?;
+            let randomness = bits(randomness, SCALAR_BITS)?;
+            let points = encrypt_variables(&multiples, &message, &randomness)?;
             words.extend(points.into_iter().flat_map(PointVariable::coordinates));
         }
-        gadgets::payload::enforce(circuit, &words)
+        gadgets::payload::enforce(unpack(public), &words)
     }
 }
 
 /// Constrains `chosen` to be bits, of which at most one is set, and only one that is also set in
 /// `mask`.
-fn enforce_one_choice(
-    circuit: &CircuitBuilder,
-    chosen: &[Variable],
-    mask: &Variable,
-) -> Result<(), SynthesisError> {
-    let mut sum = Variable::constant(Fr::ZERO);
-    for (is_chosen, exists) in chosen.iter().zip(bits(circuit, mask, DIGITS)?) {
-        circuit.enforce_boolean(is_chosen)?;
-        circuit.enforce_product(is_chosen, &exists, is_chosen)?;
-        sum = sum.plus(is_chosen);
+fn enforce_one_choice(chosen: &[FpVar<Fr>], mask: &FpVar<Fr>) -> Result<(), SynthesisError> {
+    for (is_chosen, exists) in chosen.iter().zip(bits(mask, DIGITS)?) {
+        enforce_bit(is_chosen)?;
+        is_chosen.mul_equals(&exists.into(), is_chosen)?;
     }
-    circuit.enforce_boolean(&sum)
+    enforce_bit(&chosen.iter().sum())
 }

@@ -19,9 +19,9 @@ use gadgets::babyjubjub::{
     G, Multiples, Point, PointVariable, SCALAR_BITS, Scalar, coordinates, from_scalar,
     multiply_base, subgroup_point, to_scalar,
 };
-use gadgets::circuit::{CircuitBuilder, SynthesisError};
+use gadgets::prelude::*;
 use gadgets::range::bits;
-use proof::circuit::R1csCircuit;
+use proof::circuit::{R1csCircuit, unpack};
 use proof::payload::{self, Payload};
 use proof::statement::{InputError, PublicInput, Statement};
 use serde::{Deserialize, Serialize};
@@ -136,26 +136,23 @@ impl Statement for Decryption {
 }
 
 impl R1csCircuit for Decryption {
-    fn synthesize(circuit: &CircuitBuilder, private: &Private) -> Result<(), SynthesisError> {
-        let context = circuit.private_input(private.context)?;
-        let first = PointVariable::private_input(circuit, private.bases[0])?;
-        let second = PointVariable::private_input(circuit, private.bases[1])?;
-        let secret = bits(
-            circuit,
-            &circuit.private_input(private.secret)?,
-            SCALAR_BITS,
-        )?;
+    fn synthesize(
+        cs: &ConstraintSystemRef<Fr>,
+        public: &[FpVar<Fr>],
+        private: &Private,
+    ) -> Result<(), SynthesisError> {
+        let context = private_input(cs, "context", || Ok(private.context))?;
+        let first = PointVariable::private_input(cs, "bases", || Ok(private.bases[0]))?;
+        let second = PointVariable::private_input(cs, "bases", || Ok(private.bases[1]))?;
+        let secret = private_input(cs, "secret", || Ok(private.secret))?;
+        let secret = bits(&secret, SCALAR_BITS)?;
 
-        let mut points = vec![
-            multiply_base(circuit, &secret)?,
-            first.clone(),
-            second.clone(),
-        ];
+        let mut points = vec![multiply_base(&secret)?, first.clone(), second.clone()];
         for base in [first, second] {
-            points.push(Multiples::new(circuit, &base, SCALAR_BITS)?.multiply(circuit, &secret)?);
+            points.push(Multiples::new(&base, SCALAR_BITS)?.multiply(&secret)?);
         }
         let mut words = vec![context];
         words.extend(points.into_iter().flat_map(PointVariable::coordinates));
-        gadgets::payload::enforce(circuit, &words)
+        gadgets::payload::enforce(unpack(public), &words)
     }
 }

@@ -9,8 +9,8 @@ use std::sync::LazyLock;
 use alloy_primitives::{Address, U256};
 use ark_bn254::Fr;
 use ark_std::rand::{CryptoRng, RngCore};
-use gadgets::circuit::{CircuitBuilder, SynthesisError};
-use proof::circuit::R1csCircuit;
+use gadgets::prelude::*;
+use proof::circuit::{R1csCircuit, unpack};
 use proof::payload::{self, Payload};
 use proof::statement::{InputError, PublicInput, Statement};
 use rollup::ledger::{Ledger, escape_call};
@@ -55,12 +55,16 @@ impl Statement for AnyWords {
 }
 
 impl R1csCircuit for AnyWords {
-    fn synthesize(circuit: &CircuitBuilder, words: &Vec<U256>) -> Result<(), SynthesisError> {
+    fn synthesize(
+        cs: &ConstraintSystemRef<Fr>,
+        public: &[FpVar<Fr>],
+        words: &Vec<U256>,
+    ) -> Result<(), SynthesisError> {
         let words: Result<Vec<_>, _> = words
             .iter()
-            .map(|word| circuit.private_input(number(*word)))
+            .map(|word| private_input(cs, "word", || Ok(number(*word))))
             .collect();
-        gadgets::payload::enforce(circuit, &words?)
+        gadgets::payload::enforce(unpack(public), &words?)
     }
 }
 

@@ -10,7 +10,8 @@ use ark_std::rand::rngs::StdRng;
 use gadgets::babyjubjub::eddsa::SigningKey;
 use gadgets::babyjubjub::{G, coordinates};
 use gadgets::merkle::Path;
-use proof::circuit::{constraints_of, witness_of};
+use gadgets::prelude::*;
+use proof::circuit::{constraints_of, unpack, witness_of};
 use proof::r1cs::R1cs;
 use rollup::operation::{Operation, Order, Wallet};
 use rollup::state::{Accounts, State};
@@ -56,14 +57,14 @@ fn step(order: &Order) -> Step {
 fn accepts(step: &Step) -> bool {
     static CIRCUIT: LazyLock<R1cs> = LazyLock::new(|| {
         let step = self::step(&transfer(1, 2, 1));
-        constraints_of(&[Fr::from(0); 2], |circuit| {
-            synthesize(circuit, &step).map(drop)
+        constraints_of(&[Fr::from(0); 2], |cs, public| {
+            synthesize(cs, public, &step).map(drop)
         })
         .unwrap()
     });
     let (inputs, mut new_root) = ([state().tree().root(), DOMAIN.into()], None);
-    let wires = witness_of(&inputs, |circuit| {
-        synthesize(circuit, step).map(|root| new_root = Some(root))
+    let wires = witness_of(&inputs, |cs, public| {
+        synthesize(cs, public, step).map(|root| new_root = root.value().ok())
     });
     let accepted = CIRCUIT.first_unsatisfied(&wires.unwrap()).is_none();
     assert_eq!(
@@ -74,14 +75,12 @@ fn accepts(step: &Step) -> bool {
 }
 
 fn synthesize(
-    circuit: &gadgets::circuit::CircuitBuilder,
+    cs: &ConstraintSystemRef<Fr>,
+    public: &[FpVar<Fr>],
     step: &Step,
-) -> Result<Fr, gadgets::circuit::SynthesisError> {
-    let [root, domain] = circuit.public_inputs();
-    Ok(StepVariables::allocate(circuit, step)?
-        .apply(circuit, &root, &domain)?
-        .root
-        .value())
+) -> Result<FpVar<Fr>, SynthesisError> {
+    let [root, domain] = unpack(public);
+    Ok(StepVariables::allocate(cs, step)?.apply(root, domain)?.root)
 }
 
 /// Builds the step for any operation, as far as that is possible: with the right paths, and with a

@@ -11,10 +11,11 @@
 
 use ark_bn254::Fr;
 use ark_ff::{AdditiveGroup, Field};
-use gadgets::circuit::{CircuitBuilder, SynthesisError, Variable};
+use gadgets::circuit::enforce_bit;
 use gadgets::merkle::Path;
 use gadgets::poseidon::{hash, hash_variables};
-use proof::circuit::{constraints_of, witness_of};
+use gadgets::prelude::*;
+use proof::circuit::{constraints_of, unpack, witness_of};
 use proof::r1cs::R1cs;
 
 /// The values that one step passes to the next.
@@ -82,55 +83,62 @@ impl Step {
 
     /// Returns the constraints, which depend only on the number of levels.
     pub fn constraints(&self) -> Result<R1cs, SynthesisError> {
-        constraints_of(&self.public_inputs(), |circuit| self.synthesize(circuit))
+        constraints_of(&self.public_inputs(), |cs, public| {
+            self.synthesize(cs, public)
+        })
     }
 
     /// Returns the values of all wires.
     pub fn witness(&self) -> Result<Vec<Fr>, SynthesisError> {
-        witness_of(&self.public_inputs(), |circuit| self.synthesize(circuit))
+        witness_of(&self.public_inputs(), |cs, public| {
+            self.synthesize(cs, public)
+        })
     }
 
     fn public_inputs(&self) -> Vec<Fr> {
         [self.before.numbers(), self.after.numbers()].concat()
     }
 
-    fn synthesize(&self, circuit: &CircuitBuilder) -> Result<(), SynthesisError> {
-        let [root, size, digest, new_root, new_size, new_digest] = circuit.public_inputs();
-        let allocate = |numbers: &[Fr]| -> Result<Vec<Variable>, SynthesisError> {
-            numbers.iter().map(|x| circuit.private_input(*x)).collect()
-        };
-        let leaf = circuit.private_input(self.leaf)?;
-        let bits = allocate(self.bits.as_flattened())?;
-        let children = allocate(self.children.as_flattened())?;
+    fn synthesize(
+        &self,
+        cs: &ConstraintSystemRef<Fr>,
+        public: &[FpVar<Fr>],
+    ) -> Result<(), SynthesisError> {
+        let [root, size, digest, new_root, new_size, new_digest] = unpack(public);
+        let allocate =
+            |name, numbers: &[Fr]| private_inputs(cs, name, numbers.len(), || Ok(numbers));
+        let leaf = private_input(cs, "leaf", || Ok(self.leaf))?;
+        let bits = allocate("bits", self.bits.as_flattened())?;
+        let children = allocate("children", self.children.as_flattened())?;
 
-        let zero = Variable::constant(Fr::ZERO);
+        let zero = FpVar::zero();
         let (mut old, mut new) = (zero.clone(), leaf.clone());
         for (bits, children) in bits.chunks(2).zip(children.chunks(4)) {
             let mut new_children = Vec::new();
-            for (selected, child) in selectors(circuit, bits)?.iter().zip(children) {
-                circuit.enforce_product(selected, &child.minus(&old), &zero)?;
-                new_children.push(child.plus(&circuit.product(selected, &new.minus(&old))?));
+            for (selected, child) in selectors(bits)?.iter().zip(children) {
+                selected.mul_equals(&(child - &old), &zero)?;
+                new_children.push(child + selected * (&new - &old));
             }
-            old = hash_variables(circuit, children)?;
-            new = hash_variables(circuit, &new_children)?;
+            old = hash_variables(children)?;
+            new = hash_variables(&new_children)?;
         }
         let position = bits.iter().rev();
-        let position = position.fold(zero, |high, bit| high.times(Fr::from(2)).plus(bit));
-        circuit.enforce_equal(&position, &size)?;
-        circuit.enforce_equal(&old, &root)?;
-        circuit.enforce_equal(&new, &new_root)?;
-        circuit.enforce_equal(&size.plus(&Variable::constant(Fr::ONE)), &new_size)?;
-        circuit.enforce_equal(&hash_variables(circuit, &[digest, leaf])?, &new_digest)
+        let position = position.fold(zero, |high, bit| high * Fr::from(2) + bit);
+        position.enforce_equal(size)?;
+        old.enforce_equal(root)?;
+        new.enforce_equal(new_root)?;
+        (size + Fr::ONE).enforce_equal(new_size)?;
+        hash_variables(&[digest.clone(), leaf])?.enforce_equal(new_digest)
     }
 }
 
 /// Returns four variables: 1 for the child whose index has the two `bits`, and 0 for the others.
-fn selectors(circuit: &CircuitBuilder, bits: &[Variable]) -> Result<[Variable; 4], SynthesisError> {
+fn selectors(bits: &[FpVar<Fr>]) -> Result<[FpVar<Fr>; 4], SynthesisError> {
     for bit in bits {
-        circuit.enforce_boolean(bit)?;
+        enforce_bit(bit)?;
     }
-    let fourth = circuit.product(&bits[0], &bits[1])?;
-    let (second, third) = (bits[0].minus(&fourth), bits[1].minus(&fourth));
-    let first = Variable::constant(Fr::ONE).minus(&bits[0]).minus(&third);
+    let fourth = &bits[0] * &bits[1];
+    let (second, third) = (&bits[0] - &fourth, &bits[1] - &fourth);
+    let first = FpVar::one() - &bits[0] - &third;
     Ok([first, second, third, fourth])
 }

@@ -30,10 +30,10 @@
 use ark_bn254::Fr;
 use ark_ff::Field;
 
-use crate::circuit::{CircuitBuilder, SynthesisError, Variable};
 use crate::context;
 use crate::encoding::number_bytes;
 use crate::poseidon::{MAX_INPUTS, hash, hash_variables};
+use crate::prelude::*;
 
 const WORDS_PER_HASH: usize = MAX_INPUTS - 1;
 
@@ -50,25 +50,21 @@ pub fn inputs(words: &[Fr]) -> [Fr; 3] {
     [commitment, challenge, words.iter().fold(Fr::ONE, horner)]
 }
 
-/// Constrains the circuit's three public inputs to be the payload of `words`.
+/// Constrains the three public inputs `public` to be the payload of `words`.
 ///
 /// # Errors
 ///
 /// If arkworks' constraint system returns an error.
-///
-/// # Panics
-///
-/// If the circuit does not have exactly three public inputs.
-pub fn enforce(circuit: &CircuitBuilder, words: &[Variable]) -> Result<(), SynthesisError> {
-    let [commitment, challenge, evaluation] = circuit.public_inputs();
-    let mut state = Variable::constant(Fr::from(words.len() as u64));
+pub fn enforce(public: &[FpVar<Fr>; 3], words: &[FpVar<Fr>]) -> Result<(), SynthesisError> {
+    let [commitment, challenge, evaluation] = public;
+    let mut state = FpVar::constant(Fr::from(words.len() as u64));
     for chunk in words.chunks(WORDS_PER_HASH) {
-        state = hash_variables(circuit, &[&[state], chunk].concat())?;
+        state = hash_variables(&[&[state], chunk].concat())?;
     }
-    circuit.enforce_equal(&state, &commitment)?;
-    let mut sum = Variable::constant(Fr::ONE);
+    state.enforce_equal(commitment)?;
+    let mut sum = FpVar::one();
     for word in words {
-        sum = circuit.product(&sum, &challenge)?.plus(word);
+        sum = sum * challenge + word;
     }
-    circuit.enforce_equal(&sum, &evaluation)
+    sum.enforce_equal(evaluation)
 }

@@ -13,7 +13,8 @@ use ark_ec::{AffineRepr, CurveGroup};
 use ark_ff::{AdditiveGroup, Field};
 
 use super::{BabyJubjub, G, Point, ProjectivePoint, SCALAR_BITS};
-use crate::circuit::{CircuitBuilder, SynthesisError, Variable};
+use crate::circuit::{enforce_equal, enforce_nonzero, enforce_product, hint, is_zero, select};
+use crate::prelude::*;
 
 type Result<T> = std::result::Result<T, SynthesisError>;
 
@@ -24,17 +25,13 @@ const MONTGOMERY_A: Fr = <BabyJubjub as MontCurveConfig>::COEFF_A;
 /// Maximum number of terms that [`Multiples`] adds in Montgomery form. 2^250 is below l.
 const MONTGOMERY_TERMS: usize = 250;
 
-fn one() -> Variable {
-    Variable::constant(Fr::ONE)
-}
-
 /// A point in a circuit. The methods expect a point of the curve: see [`Self::enforce_on_curve`].
 #[derive(Debug, Clone)]
 pub struct PointVariable {
     /// The first coordinate; 0 for the identity.
-    pub x: Variable,
+    pub x: FpVar<Fr>,
     /// The second coordinate; 1 for the identity.
-    pub y: Variable,
+    pub y: FpVar<Fr>,
 }
 
 impl PointVariable {
@@ -42,26 +39,28 @@ impl PointVariable {
     #[must_use]
     pub fn constant(point: Point) -> Self {
         Self {
-            x: Variable::constant(point.x),
-            y: Variable::constant(point.y),
+            x: FpVar::constant(point.x),
+            y: FpVar::constant(point.y),
         }
     }
 
-    /// Allocates two coordinates as private inputs, without a constraint.
+    /// Allocates two coordinates as a private input, without a constraint.
     ///
     /// # Errors
     ///
-    /// If arkworks' constraint system returns an error.
-    pub fn private_input(circuit: &CircuitBuilder, [x, y]: [Fr; 2]) -> Result<Self> {
-        Ok(Self {
-            x: circuit.private_input(x)?,
-            y: circuit.private_input(y)?,
-        })
+    /// If `value` fails. It is not called in setup mode.
+    pub fn private_input(
+        cs: &ConstraintSystemRef<Fr>,
+        name: &str,
+        value: impl FnOnce() -> Result<[Fr; 2]>,
+    ) -> Result<Self> {
+        let numbers = private_inputs(cs, name, 2, value)?;
+        let [x, y] = std::array::from_fn(|index| numbers[index].clone());
+        Ok(Self { x, y })
     }
 
     /// Returns the coordinates x and y.
-    #[must_use]
-    pub fn coordinates(self) -> [Variable; 2] {
+    pub fn coordinates(self) -> [FpVar<Fr>; 2] {
         [self.x, self.y]
     }
 
@@ -70,10 +69,9 @@ impl PointVariable {
     /// # Errors
     ///
     /// If arkworks' constraint system returns an error.
-    pub fn enforce_on_curve(&self, circuit: &CircuitBuilder) -> Result<()> {
-        let xx = circuit.product(&self.x, &self.x)?;
-        let yy = circuit.product(&self.y, &self.y)?;
-        circuit.enforce_product(&xx.times(D), &yy, &xx.times(A).plus(&yy).minus(&one()))
+    pub fn enforce_on_curve(&self) -> Result<()> {
+        let (xx, yy) = (self.x.square()?, self.y.square()?);
+        enforce_product(&(&xx * D), &yy, &(&xx * A + &yy - Fr::ONE))
     }
 
     /// Constrains two points to be equal.
@@ -81,9 +79,9 @@ impl PointVariable {
     /// # Errors
     ///
     /// If arkworks' constraint system returns an error.
-    pub fn enforce_equal(&self, circuit: &CircuitBuilder, other: &Self) -> Result<()> {
-        circuit.enforce_equal(&self.x, &other.x)?;
-        circuit.enforce_equal(&self.y, &other.y)
+    pub fn enforce_equal(&self, other: &Self) -> Result<()> {
+        enforce_equal(&self.x, &other.x)?;
+        enforce_equal(&self.y, &other.y)
     }
 
     /// Returns `self + other`. Adds six constraints.
@@ -91,15 +89,14 @@ impl PointVariable {
     /// # Errors
     ///
     /// If arkworks' constraint system returns an error.
-    pub fn add(&self, circuit: &CircuitBuilder, other: &Self) -> Result<Self> {
-        let xy = circuit.product(&self.x, &other.y)?;
-        let yx = circuit.product(&self.y, &other.x)?;
-        let mixed = circuit.product(&self.y.minus(&self.x.times(A)), &other.x.plus(&other.y))?;
-        let all = circuit.product(&xy, &yx)?.times(D);
-        let y_dividend = mixed.plus(&xy.times(A)).minus(&yx);
+    pub fn add(&self, other: &Self) -> Result<Self> {
+        let xy = &self.x * &other.y;
+        let yx = &self.y * &other.x;
+        let mixed = (&self.y - &self.x * A) * (&other.x + &other.y);
+        let all = &xy * &yx * D;
         Ok(Self {
-            x: circuit.quotient(&xy.plus(&yx), &one().plus(&all))?,
-            y: circuit.quotient(&y_dividend, &one().minus(&all))?,
+            x: (&xy + &yx).mul_by_inverse_unchecked(&(FpVar::one() + &all))?,
+            y: (mixed + xy * A - yx).mul_by_inverse_unchecked(&(FpVar::one() - all))?,
         })
     }
 
@@ -109,26 +106,17 @@ impl PointVariable {
     /// # Errors
     ///
     /// If arkworks' constraint system returns an error.
-    pub fn times_cofactor(&self, circuit: &CircuitBuilder) -> Result<Self> {
-        (0..3).try_fold(self.clone(), |point, _| point.add(circuit, &point))
+    pub fn times_cofactor(&self) -> Result<Self> {
+        (0..3).try_fold(self.clone(), |point, _| point.add(&point))
     }
 
-    /// Returns `if_one` if `bit` is 1, and `if_zero` if it is 0. The caller must constrain `bit` to
-    /// these values.
-    ///
-    /// # Errors
-    ///
-    /// If arkworks' constraint system returns an error.
-    pub fn select(
-        circuit: &CircuitBuilder,
-        bit: &Variable,
-        if_one: &Self,
-        if_zero: &Self,
-    ) -> Result<Self> {
-        Ok(Self {
-            x: circuit.select(bit, &if_one.x, &if_zero.x)?,
-            y: circuit.select(bit, &if_one.y, &if_zero.y)?,
-        })
+    /// Returns `if_true` or `if_false`. Adds two constraints.
+    #[must_use]
+    pub fn select(bit: &Boolean<Fr>, if_true: &Self, if_false: &Self) -> Self {
+        Self {
+            x: select(bit, &if_true.x, &if_false.x),
+            y: select(bit, &if_true.y, &if_false.y),
+        }
     }
 
     fn identity() -> Self {
@@ -137,7 +125,7 @@ impl PointVariable {
 
     fn negated(&self) -> Self {
         Self {
-            x: self.x.times(-Fr::ONE),
+            x: &self.x * -Fr::ONE,
             y: self.y.clone(),
         }
     }
@@ -158,8 +146,7 @@ static WINDOWS: LazyLock<Vec<Point>> = LazyLock::new(|| {
     ProjectivePoint::normalize_batch(&all)
 });
 
-/// Returns `k * G`. `bits` are the bits of k, lowest first, which the caller must constrain to 0 or
-/// 1. Adds three constraints for each bit.
+/// Returns `k * G`. `bits` are the bits of k, lowest first. Adds three constraints for each bit.
 ///
 /// # Errors
 ///
@@ -168,35 +155,31 @@ static WINDOWS: LazyLock<Vec<Point>> = LazyLock::new(|| {
 /// # Panics
 ///
 /// If there are no bits, or more than [`SCALAR_BITS`].
-pub fn multiply_base(circuit: &CircuitBuilder, bits: &[Variable]) -> Result<PointVariable> {
+pub fn multiply_base(bits: &[Boolean<Fr>]) -> Result<PointVariable> {
     assert!((1..=SCALAR_BITS).contains(&bits.len()), "number of bits");
-    let mut sum = look_up(circuit, &bits[..bits.len().min(3)], &WINDOWS[..8])?;
+    let mut sum = look_up(&bits[..bits.len().min(3)], &WINDOWS[..8]);
     for (bits, table) in bits.chunks(3).zip(WINDOWS.chunks(8)).skip(1) {
-        sum = sum.add(circuit, &look_up(circuit, bits, table)?)?;
+        sum = sum.add(&look_up(bits, table))?;
     }
     Ok(sum)
 }
 
 /// Returns the point of `table` whose index has the given bits, of which there are at most three.
-fn look_up(circuit: &CircuitBuilder, bits: &[Variable], table: &[Point]) -> Result<PointVariable> {
-    let zero = Variable::constant(Fr::ZERO);
-    let [b0, b1, b2] = [0, 1, 2].map(|index| bits.get(index).unwrap_or(&zero));
-    let both = circuit.product(b0, b1)?;
+fn look_up(bits: &[Boolean<Fr>], table: &[Point]) -> PointVariable {
+    let [b0, b1, b2] = [0, 1, 2].map(|index| bits.get(index).cloned().unwrap_or(Boolean::FALSE));
+    let [b0, b1] = [b0, b1].map(FpVar::from);
+    let both = &b0 * &b1;
     let coordinate = |of: fn(&Point) -> Fr| {
         let [low, high] = [0, 4].map(|first| {
             let [t0, t1, t2, t3] = [0, 1, 2, 3].map(|index| of(&table[first + index]));
-            let mut value = Variable::constant(t0);
-            value.add_multiple(b0, t1 - t0);
-            value.add_multiple(b1, t2 - t0);
-            value.add_multiple(&both, t3 - t2 - t1 + t0);
-            value
+            &b0 * (t1 - t0) + &b1 * (t2 - t0) + &both * (t3 - t2 - t1 + t0) + t0
         });
-        circuit.select(b2, &high, &low)
+        select(&b2, &high, &low)
     };
-    Ok(PointVariable {
-        x: coordinate(|point| point.x)?,
-        y: coordinate(|point| point.y)?,
-    })
+    PointVariable {
+        x: coordinate(|point| point.x),
+        y: coordinate(|point| point.y),
+    }
 }
 
 /// The points `2^i * P` of a point P, from which [`Self::multiply`] computes any multiple of P.
@@ -217,7 +200,7 @@ fn look_up(circuit: &CircuitBuilder, bits: &[Variable], table: &[Point]) -> Resu
 pub struct Multiples {
     /// P, or G if P is the identity, which has no Montgomery form.
     base: PointVariable,
-    is_identity: Variable,
+    is_identity: Boolean<Fr>,
     /// `2^i * base` for i below m.
     low: Vec<Montgomery>,
     /// `2^i * base` from i = m on.
@@ -235,24 +218,23 @@ impl Multiples {
     /// # Panics
     ///
     /// If `bits` is less than 2.
-    pub fn new(circuit: &CircuitBuilder, point: &PointVariable, bits: usize) -> Result<Self> {
+    pub fn new(point: &PointVariable, bits: usize) -> Result<Self> {
         assert!(bits >= 2, "number of bits");
-        point.enforce_on_curve(circuit)?;
-        let is_identity = circuit.is_zero(&point.y.minus(&one()))?;
-        let base =
-            PointVariable::select(circuit, &is_identity, &PointVariable::constant(G), point)?;
-        circuit.enforce_nonzero(&base.times_cofactor(circuit)?.x)?;
+        point.enforce_on_curve()?;
+        let is_identity = is_zero(&(&point.y - Fr::ONE))?;
+        let base = PointVariable::select(&is_identity, &PointVariable::constant(G), point);
+        enforce_nonzero(&base.times_cofactor()?.x)?;
 
         let terms = MONTGOMERY_TERMS.min(bits - 1);
-        let mut power = Montgomery::of(circuit, &base)?;
+        let mut power = Montgomery::of(&base)?;
         let mut low = Vec::with_capacity(terms);
         for _ in 0..terms {
-            let doubled = power.double(circuit)?;
+            let doubled = power.double()?;
             low.push(std::mem::replace(&mut power, doubled));
         }
-        let mut high = vec![power.to_edwards(circuit)?];
+        let mut high = vec![power.to_edwards()?];
         for index in 0..bits - 1 - terms {
-            high.push(high[index].add(circuit, &high[index])?);
+            high.push(high[index].add(&high[index])?);
         }
         Ok(Self {
             base,
@@ -262,8 +244,7 @@ impl Multiples {
         })
     }
 
-    /// Returns `k * P`. `bits` are the bits of k, lowest first, which the caller must constrain to
-    /// 0 or 1.
+    /// Returns `k * P`. `bits` are the bits of k, lowest first.
     ///
     /// # Errors
     ///
@@ -272,82 +253,79 @@ impl Multiples {
     /// # Panics
     ///
     /// If the number of bits is not the one that [`Self::new`] got.
-    pub fn multiply(&self, circuit: &CircuitBuilder, bits: &[Variable]) -> Result<PointVariable> {
+    pub fn multiply(&self, bits: &[Boolean<Fr>]) -> Result<PointVariable> {
         assert_eq!(bits.len(), self.low.len() + self.high.len());
         let (signs, high_bits) = bits[1..].split_at(self.low.len());
-        let mut sum = self.low[0].signed(circuit, &signs[0])?;
+        let mut sum = self.low[0].signed(&signs[0]);
         for (power, bit) in self.low.iter().zip(signs).skip(1) {
-            sum = sum.add(circuit, &power.signed(circuit, bit)?)?;
+            sum = sum.add(&power.signed(bit))?;
         }
         let identity = PointVariable::identity();
-        let correction = PointVariable::select(circuit, &bits[0], &identity, &self.base.negated())?;
-        let mut sum = sum.to_edwards(circuit)?.add(circuit, &self.high[0])?;
-        sum = sum.add(circuit, &correction)?;
+        let correction = PointVariable::select(&bits[0], &identity, &self.base.negated());
+        let mut sum = sum.to_edwards()?.add(&self.high[0])?;
+        sum = sum.add(&correction)?;
         for (power, bit) in self.high[1..].iter().zip(high_bits) {
-            let term = PointVariable::select(circuit, bit, power, &identity)?;
-            sum = sum.add(circuit, &term)?;
+            let term = PointVariable::select(bit, power, &identity);
+            sum = sum.add(&term)?;
         }
-        PointVariable::select(circuit, &self.is_identity, &identity, &sum)
+        Ok(PointVariable::select(&self.is_identity, &identity, &sum))
     }
 }
 
 /// A point of the equivalent curve `v^2 = u^3 + 168698 u^2 + u`.
 #[derive(Debug, Clone)]
 struct Montgomery {
-    u: Variable,
-    v: Variable,
+    u: FpVar<Fr>,
+    v: FpVar<Fr>,
 }
 
 impl Montgomery {
-    fn of(circuit: &CircuitBuilder, point: &PointVariable) -> Result<Self> {
-        let u = circuit.quotient(&one().plus(&point.y), &one().minus(&point.y))?;
-        let v = circuit.quotient(&u, &point.x)?;
+    fn of(point: &PointVariable) -> Result<Self> {
+        let u = (&point.y + Fr::ONE).mul_by_inverse_unchecked(&(FpVar::one() - &point.y))?;
+        let v = u.mul_by_inverse_unchecked(&point.x)?;
         Ok(Self { u, v })
     }
 
-    fn to_edwards(&self, circuit: &CircuitBuilder) -> Result<PointVariable> {
+    fn to_edwards(&self) -> Result<PointVariable> {
         Ok(PointVariable {
-            x: circuit.quotient(&self.u, &self.v)?,
-            y: circuit.quotient(&self.u.minus(&one()), &self.u.plus(&one()))?,
+            x: self.u.mul_by_inverse_unchecked(&self.v)?,
+            y: (&self.u - Fr::ONE).mul_by_inverse_unchecked(&(&self.u + Fr::ONE))?,
         })
     }
 
     /// Returns the point if `bit` is 1, and its opposite if `bit` is 0.
-    fn signed(&self, circuit: &CircuitBuilder, bit: &Variable) -> Result<Self> {
-        Ok(Self {
+    fn signed(&self, bit: &Boolean<Fr>) -> Self {
+        let bit = FpVar::from(bit.clone());
+        Self {
             u: self.u.clone(),
-            v: circuit.product(&self.v, &bit.plus(bit).minus(&one()))?,
-        })
+            v: &self.v * (&bit + &bit - Fr::ONE),
+        }
     }
 
-    fn add(&self, circuit: &CircuitBuilder, other: &Self) -> Result<Self> {
-        let slope = circuit.quotient(&other.v.minus(&self.v), &other.u.minus(&self.u))?;
-        self.sum_on_line(circuit, &slope, &other.u)
+    fn add(&self, other: &Self) -> Result<Self> {
+        let slope = (&other.v - &self.v).mul_by_inverse_unchecked(&(&other.u - &self.u))?;
+        self.sum_on_line(&slope, &other.u)
     }
 
-    fn double(&self, circuit: &CircuitBuilder) -> Result<Self> {
-        let mut dividend = circuit.product(&self.u, &self.u)?.times(Fr::from(3));
-        dividend.add_multiple(&self.u, MONTGOMERY_A.double());
-        let slope = circuit.quotient(&dividend.plus(&one()), &self.v.plus(&self.v))?;
-        self.sum_on_line(circuit, &slope, &self.u)
+    fn double(&self) -> Result<Self> {
+        let dividend = self.u.square()? * Fr::from(3) + &self.u * MONTGOMERY_A.double() + Fr::ONE;
+        let slope = dividend.mul_by_inverse_unchecked(&self.v.double()?)?;
+        self.sum_on_line(&slope, &self.u)
     }
 
     /// Returns the sum of this point and a second one, from the slope of the line through both.
     /// Allocates both coordinates as variables, because their linear combinations would grow
     /// with each addition.
-    fn sum_on_line(
-        &self,
-        circuit: &CircuitBuilder,
-        slope: &Variable,
-        other_u: &Variable,
-    ) -> Result<Self> {
-        let mut rest = self.u.plus(other_u);
-        rest.add_constant(MONTGOMERY_A);
-        let u = circuit.new_witness(slope.value().square() - rest.value())?;
-        circuit.enforce_product(slope, slope, &u.plus(&rest))?;
-        let distance = self.u.minus(&u);
-        let v = circuit.new_witness(slope.value() * distance.value() - self.v.value())?;
-        circuit.enforce_product(&distance, slope, &v.plus(&self.v))?;
+    fn sum_on_line(&self, slope: &FpVar<Fr>, other_u: &FpVar<Fr>) -> Result<Self> {
+        let cs = slope.cs();
+        let rest = &self.u + other_u + MONTGOMERY_A;
+        let u = hint(&cs, || Ok(slope.value()?.square() - rest.value()?))?;
+        slope.square_equals(&(&u + rest))?;
+        let distance = &self.u - &u;
+        let v = hint(&cs, || {
+            Ok(slope.value()? * distance.value()? - self.v.value()?)
+        })?;
+        distance.mul_equals(slope, &(&v + &self.v))?;
         Ok(Self { u, v })
     }
 }

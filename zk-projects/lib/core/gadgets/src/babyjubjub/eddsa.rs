@@ -20,8 +20,9 @@ use super::{
     G, Multiples, Point, PointVariable, SCALAR_BITS, Scalar, coordinates, derive_scalar,
     from_scalar, multiply_base, to_scalar,
 };
-use crate::circuit::{CircuitBuilder, SynthesisError, Variable};
+use crate::circuit::enforce_nonzero;
 use crate::poseidon::{hash, hash_variables};
+use crate::prelude::*;
 use crate::range::{NUMBER_BITS, bits_up_to, strict_bits};
 
 /// A secret key. Wiped when dropped.
@@ -89,22 +90,27 @@ pub fn verify(key: [Fr; 2], message: Fr, signature: &Signature) -> bool {
 #[derive(Debug, Clone)]
 pub struct SignatureVariables {
     r: PointVariable,
-    s: Variable,
+    s: FpVar<Fr>,
 }
 
 impl SignatureVariables {
-    /// Allocates a signature as private inputs.
+    /// Allocates a signature as a private input.
     ///
     /// # Errors
     ///
-    /// If arkworks' constraint system returns an error.
-    pub fn allocate(
-        circuit: &CircuitBuilder,
-        signature: &Signature,
+    /// If `value` fails. It is not called in setup mode.
+    pub fn private_input(
+        cs: &ConstraintSystemRef<Fr>,
+        name: &str,
+        value: impl FnOnce() -> Result<Signature, SynthesisError>,
     ) -> Result<Self, SynthesisError> {
+        let numbers = private_inputs(cs, name, 3, || {
+            value().map(|Signature { r, s }| [r[0], r[1], s])
+        })?;
+        let [x, y, s] = std::array::from_fn(|index| numbers[index].clone());
         Ok(Self {
-            r: PointVariable::private_input(circuit, signature.r)?,
-            s: circuit.private_input(signature.s)?,
+            r: PointVariable { x, y },
+            s,
         })
     }
 
@@ -115,20 +121,19 @@ impl SignatureVariables {
     /// If arkworks' constraint system returns an error.
     pub fn enforce_valid(
         &self,
-        circuit: &CircuitBuilder,
         key: &PointVariable,
-        message: &Variable,
+        message: &FpVar<Fr>,
     ) -> Result<(), SynthesisError> {
-        key.enforce_on_curve(circuit)?;
-        self.r.enforce_on_curve(circuit)?;
-        let key8 = key.times_cofactor(circuit)?;
-        circuit.enforce_nonzero(&key8.x)?;
+        key.enforce_on_curve()?;
+        self.r.enforce_on_curve()?;
+        let key8 = key.times_cofactor()?;
+        enforce_nonzero(&key8.x)?;
 
-        let hashed = [&self.r.x, &self.r.y, &key.x, &key.y, message].map(Variable::clone);
-        let challenge = strict_bits(circuit, &hash_variables(circuit, &hashed)?)?;
-        let product = Multiples::new(circuit, &key8, NUMBER_BITS)?.multiply(circuit, &challenge)?;
-        let s = bits_up_to(circuit, &self.s, from_scalar(-Scalar::ONE))?;
+        let hashed = [&self.r.x, &self.r.y, &key.x, &key.y, message].map(FpVar::clone);
+        let challenge = strict_bits(&hash_variables(&hashed)?)?;
+        let product = Multiples::new(&key8, NUMBER_BITS)?.multiply(&challenge)?;
+        let s = bits_up_to(&self.s, from_scalar(-Scalar::ONE))?;
         debug_assert_eq!(s.len(), SCALAR_BITS);
-        multiply_base(circuit, &s)?.enforce_equal(circuit, &self.r.add(circuit, &product)?)
+        multiply_base(&s)?.enforce_equal(&self.r.add(&product)?)
     }
 }

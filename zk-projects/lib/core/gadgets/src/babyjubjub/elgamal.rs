@@ -17,7 +17,7 @@ use ark_ff::{AdditiveGroup, Field, PrimeField};
 use super::{
     BabyJubjub, G, Multiples, Point, PointVariable, ProjectivePoint, Scalar, multiply_base,
 };
-use crate::circuit::{CircuitBuilder, SynthesisError, Variable};
+use crate::prelude::*;
 
 /// Number of bits of the largest message that [`logarithms`] finds.
 pub const MESSAGE_BITS: usize = 48;
@@ -35,21 +35,19 @@ pub fn encrypt(key: Point, message: u64, randomness: Scalar) -> [Point; 2] {
     [G * randomness, key * randomness + G * Scalar::from(message)].map(Point::from)
 }
 
-/// Computes [`encrypt`] in a circuit. Takes the bits of message and randomness, lowest first, which
-/// the caller must constrain to 0 or 1.
+/// Computes [`encrypt`] in a circuit. Takes the bits of message and randomness, lowest first.
 ///
 /// # Errors
 ///
 /// If arkworks' constraint system returns an error.
 pub fn encrypt_variables(
-    circuit: &CircuitBuilder,
     key: &Multiples,
-    message: &[Variable],
-    randomness: &[Variable],
+    message: &[Boolean<Fr>],
+    randomness: &[Boolean<Fr>],
 ) -> Result<[PointVariable; 2], SynthesisError> {
-    let mask = key.multiply(circuit, randomness)?;
-    let masked = mask.add(circuit, &multiply_base(circuit, message)?)?;
-    Ok([multiply_base(circuit, randomness)?, masked])
+    let mask = key.multiply(randomness)?;
+    let masked = mask.add(&multiply_base(message)?)?;
+    Ok([multiply_base(randomness)?, masked])
 }
 
 /// For each point, finds the m with `point = m G` and `m <= largest`. Returns `None` if a point has

@@ -19,10 +19,9 @@
 
 use ark_bn254::Fr;
 use ark_ff::PrimeField;
-use ark_relations::gr1cs::SynthesisError;
 use sha3::{Digest, Keccak256};
 
-use crate::circuit::{CircuitBuilder, Variable};
+use crate::prelude::*;
 
 /// 32 bytes of an ABI encoding.
 pub type Word = [u8; 32];
@@ -62,9 +61,6 @@ pub fn hash(words: &[Word]) -> Fr {
 /// # Errors
 ///
 /// If arkworks' constraint system returns an error.
-pub fn constrain_unused_input(
-    circuit: &CircuitBuilder,
-    context: &Variable,
-) -> Result<(), SynthesisError> {
-    circuit.product(context, context).map(drop)
+pub fn constrain_unused_input(context: &FpVar<Fr>) -> Result<(), SynthesisError> {
+    context.square().map(drop)
 }

@@ -10,65 +10,53 @@
 //! ```
 //!
 //! Bits that are not 0 or 1 would select a sum of children with factors of the prover's choice,
-//! which can be any leaf. Therefore [`CircuitBuilder::enforce_boolean`] constrains each of them.
+//! which can be any leaf. Therefore [`enforce_bit`] constrains each of them.
 
 use ark_bn254::Fr;
-use ark_relations::gr1cs::SynthesisError;
 
 use super::{MerkleParams, Path};
-use crate::circuit::{CircuitBuilder, Variable};
+use crate::circuit::{enforce_bit, from_bits};
 use crate::poseidon::hash_variables;
+use crate::prelude::*;
 
 /// A Merkle path in a circuit. Its values are allocated, but not constrained yet.
 #[derive(Debug, Clone)]
 pub struct PathVariables {
     /// For each level, from the bottom: the index of the child that is on the path, as bits.
-    bits: Vec<Vec<Variable>>,
+    bits: Vec<Vec<FpVar<Fr>>>,
     /// For each level, from the bottom: all children of the node on the path.
-    children: Vec<Vec<Variable>>,
+    children: Vec<Vec<FpVar<Fr>>>,
 }
 
 impl PathVariables {
-    /// Allocates the path of a leaf as private inputs.
+    /// Allocates a path of `depth` levels as a private input. `value` returns the path and its
+    /// leaf.
     ///
     /// # Errors
     ///
-    /// If arkworks' constraint system returns an error.
-    pub fn allocate<const SIBLINGS: usize>(
-        circuit: &CircuitBuilder,
-        path: &Path<SIBLINGS>,
-        leaf: Fr,
+    /// If `value` fails, or returns a path of another depth. It is not called in setup mode.
+    pub fn private_input<const SIBLINGS: usize>(
+        cs: &ConstraintSystemRef<Fr>,
+        name: &str,
+        depth: usize,
+        value: impl FnOnce() -> Result<(Path<SIBLINGS>, Fr), SynthesisError>,
     ) -> Result<Self, SynthesisError> {
-        let bits_of_level = MerkleParams::<SIBLINGS>::BITS as usize;
-        let bits: Vec<Fr> = (0..bits_of_level * path.siblings.len())
-            .map(|bit| Fr::from(path.position >> bit & 1))
-            .collect();
-        Self::from_numbers(circuit, bits.chunks(bits_of_level), &path.children(leaf))
-    }
-
-    fn from_numbers<'a>(
-        circuit: &CircuitBuilder,
-        bits: impl Iterator<Item = &'a [Fr]>,
-        children: &[Vec<Fr>],
-    ) -> Result<Self, SynthesisError> {
-        let allocate = |row: &[Fr]| {
-            row.iter()
-                .map(|number| circuit.private_input(*number))
-                .collect()
-        };
+        let (level_bits, arity) = (MerkleParams::<SIBLINGS>::BITS as usize, SIBLINGS + 1);
+        let numbers = private_inputs(cs, name, depth * (level_bits + arity), || {
+            let (path, leaf) = value()?;
+            let bits = (0..depth * level_bits).map(|bit| Fr::from(path.position >> bit & 1));
+            Ok(Vec::from_iter(bits.chain(path.children(leaf).concat())))
+        })?;
+        let (bits, children) = numbers.split_at(depth * level_bits);
         Ok(Self {
-            bits: bits.map(allocate).collect::<Result<_, _>>()?,
-            children: children
-                .iter()
-                .map(|row| allocate(row))
-                .collect::<Result<_, _>>()?,
+            bits: bits.chunks(level_bits).map(Vec::from).collect(),
+            children: children.chunks(arity).map(Vec::from).collect(),
         })
     }
 
     /// Returns the position of the leaf in the tree, computed from the bits of the path.
-    #[must_use]
-    pub fn position(&self) -> Variable {
-        Variable::from_bits(self.bits.iter().flatten())
+    pub fn position(&self) -> FpVar<Fr> {
+        from_bits(&self.bits.concat())
     }
 }
 
@@ -77,14 +65,10 @@ impl PathVariables {
 /// # Errors
 ///
 /// If arkworks' constraint system returns an error.
-pub fn path_root(
-    circuit: &CircuitBuilder,
-    leaf: &Variable,
-    path: &PathVariables,
-) -> Result<Variable, SynthesisError> {
+pub fn path_root(leaf: &FpVar<Fr>, path: &PathVariables) -> Result<FpVar<Fr>, SynthesisError> {
     let mut node = leaf.clone();
     for (bits, children) in path.bits.iter().zip(&path.children) {
-        node = parent(circuit, bits, children, &node)?;
+        node = parent(bits, children, &node)?;
     }
     Ok(node)
 }
@@ -96,64 +80,57 @@ pub fn path_root(
 ///
 /// If arkworks' constraint system returns an error.
 pub fn update_roots(
-    circuit: &CircuitBuilder,
-    old: &Variable,
-    new: &Variable,
+    old: &FpVar<Fr>,
+    new: &FpVar<Fr>,
     path: &PathVariables,
-) -> Result<[Variable; 2], SynthesisError> {
+) -> Result<[FpVar<Fr>; 2], SynthesisError> {
     let (mut old, mut new) = (old.clone(), new.clone());
     for (bits, children) in path.bits.iter().zip(&path.children) {
         // Move the difference of the two nodes to the selected child, one bit at a time. The
         // changes of the other children are 0.
-        let mut changes = vec![new.minus(&old)];
+        let mut changes = vec![&new - &old];
         for bit in bits {
-            let moved = changes.iter().map(|change| circuit.product(change, bit));
-            let moved: Vec<Variable> = moved.collect::<Result<_, _>>()?;
-            let kept = changes
-                .iter()
-                .zip(&moved)
-                .map(|(all, part)| all.minus(part));
+            let moved: Vec<_> = changes.iter().map(|change| change * bit).collect();
+            let kept = changes.iter().zip(&moved).map(|(all, part)| all - part);
             changes = kept.chain(moved.iter().cloned()).collect();
         }
         let changed = children.iter().zip(&changes);
-        let changed: Vec<Variable> = changed.map(|(child, change)| child.plus(change)).collect();
-        old = parent(circuit, bits, children, &old)?;
-        new = hash_variables(circuit, &changed)?;
+        let changed: Vec<FpVar<Fr>> = changed.map(|(child, change)| child + change).collect();
+        old = parent(bits, children, &old)?;
+        new = hash_variables(&changed)?;
     }
     Ok([old, new])
 }
 
 /// Constrains `node` to be the child that `bits` select, and returns the hash of all children.
 fn parent(
-    circuit: &CircuitBuilder,
-    bits: &[Variable],
-    children: &[Variable],
-    node: &Variable,
-) -> Result<Variable, SynthesisError> {
+    bits: &[FpVar<Fr>],
+    children: &[FpVar<Fr>],
+    node: &FpVar<Fr>,
+) -> Result<FpVar<Fr>, SynthesisError> {
     for bit in bits {
-        circuit.enforce_boolean(bit)?;
+        enforce_bit(bit)?;
     }
-    enforce_selected(circuit, bits, children, node)?;
-    hash_variables(circuit, children)
+    enforce_selected(bits, children, node)?;
+    hash_variables(children)
 }
 
 /// Constrains `node` to be equal to the child whose index has the bits `bits`.
 fn enforce_selected(
-    circuit: &CircuitBuilder,
-    bits: &[Variable],
-    children: &[Variable],
-    node: &Variable,
+    bits: &[FpVar<Fr>],
+    children: &[FpVar<Fr>],
+    node: &FpVar<Fr>,
 ) -> Result<(), SynthesisError> {
     let mut row = children.to_vec();
     for (index, bit) in bits.iter().enumerate() {
         if index + 1 == bits.len() {
-            let difference = row[1].minus(&row[0]);
-            return circuit.enforce_product(&difference, bit, &node.minus(&row[0]));
+            let difference = &row[1] - &row[0];
+            return difference.mul_equals(bit, &(node - &row[0]));
         }
         row = row
             .chunks(2)
-            .map(|pair| Ok(pair[0].plus(&circuit.product(&pair[1].minus(&pair[0]), bit)?)))
-            .collect::<Result<_, SynthesisError>>()?;
+            .map(|pair| (&pair[1] - &pair[0]) * bit + &pair[0])
+            .collect();
     }
     unreachable!("a level has at least one bit")
 }
@@ -172,15 +149,13 @@ mod tests {
 
     /// Returns whether a path through `children` with these bits leads from `leaf` to `root`.
     fn accepts(leaf: Fr, bits: &[Vec<Fr>], children: &[Vec<Fr>], root: Fr) -> bool {
-        let system = ConstraintSystem::new_ref();
-        let circuit = CircuitBuilder::new(&system);
-        let leaf = circuit.private_input(leaf).unwrap();
-        let bits = bits.iter().map(Vec::as_slice);
-        let path = PathVariables::from_numbers(&circuit, bits, children).unwrap();
-        let computed = path_root(&circuit, &leaf, &path).unwrap();
-        let root = circuit.new_witness(root).unwrap();
-        circuit.enforce_equal(&computed, &root).unwrap();
-        system.is_satisfied().unwrap()
+        let cs = ConstraintSystem::new_ref();
+        let row = |row: &Vec<Fr>| private_inputs(&cs, "path", row.len(), || Ok(row)).unwrap();
+        let [bits, children] = [bits, children].map(|rows| rows.iter().map(row).collect());
+        let leaf = private_input(&cs, "leaf", || Ok(leaf)).unwrap();
+        let computed = path_root(&leaf, &PathVariables { bits, children }).unwrap();
+        computed.enforce_equal(&FpVar::constant(root)).unwrap();
+        cs.is_satisfied().unwrap()
     }
 
     /// Regression test for zk-kit.circom issue 24: a selector that was not a bit could select a

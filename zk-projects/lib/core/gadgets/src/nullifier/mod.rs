@@ -21,10 +21,9 @@
 
 use ark_bn254::Fr;
 use ark_ff::PrimeField;
-use ark_relations::gr1cs::SynthesisError;
 
-use crate::circuit::{CircuitBuilder, Variable};
 use crate::poseidon::{hash, hash_variables};
+use crate::prelude::*;
 
 /// Returns the domain tag of note nullifiers: the text "keyproof nullifier" as a number. It
 /// separates nullifiers from inner tree nodes, which are also hashes of four inputs.
@@ -44,11 +43,10 @@ pub fn scoped(secret: Fr, scope: Fr) -> Fr {
 ///
 /// If arkworks' constraint system returns an error.
 pub fn scoped_variables(
-    circuit: &CircuitBuilder,
-    secret: &Variable,
-    scope: &Variable,
-) -> Result<Variable, SynthesisError> {
-    hash_variables(circuit, &[secret.clone(), scope.clone()])
+    secret: &FpVar<Fr>,
+    scope: &FpVar<Fr>,
+) -> Result<FpVar<Fr>, SynthesisError> {
+    hash_variables(&[secret.clone(), scope.clone()])
 }
 
 /// Returns `hash("keyproof nullifier", secret_key, commitment, position)`. Two notes with the same
@@ -64,16 +62,15 @@ pub fn for_note(secret_key: Fr, commitment: Fr, position: u64) -> Fr {
 ///
 /// If arkworks' constraint system returns an error.
 pub fn for_note_variables(
-    circuit: &CircuitBuilder,
-    secret_key: &Variable,
-    commitment: &Variable,
-    position: &Variable,
-) -> Result<Variable, SynthesisError> {
+    secret_key: &FpVar<Fr>,
+    commitment: &FpVar<Fr>,
+    position: &FpVar<Fr>,
+) -> Result<FpVar<Fr>, SynthesisError> {
     let inputs = [
-        Variable::constant(tag()),
+        FpVar::constant(tag()),
         secret_key.clone(),
         commitment.clone(),
         position.clone(),
     ];
-    hash_variables(circuit, &inputs)
+    hash_variables(&inputs)
 }

@@ -30,10 +30,10 @@
 //! second constraint.
 
 use ark_bn254::Fr;
-use ark_ff::{AdditiveGroup, BigInteger, Field, PrimeField};
-use ark_relations::gr1cs::SynthesisError;
+use ark_ff::{BigInteger, Field, PrimeField};
 
-use crate::circuit::{CircuitBuilder, Variable};
+use crate::circuit::{enforce_bit, enforce_equal, enforce_product, from_bits, unchecked_bit};
+use crate::prelude::*;
 
 /// Number of bits of a field element.
 pub const NUMBER_BITS: usize = 254;
@@ -54,20 +54,16 @@ pub fn to_bits(number: Fr, count: usize) -> Vec<bool> {
 /// # Panics
 ///
 /// If `count` is more than 253: a number could then have two representations.
-pub fn bits(
-    circuit: &CircuitBuilder,
-    number: &Variable,
-    count: usize,
-) -> Result<Vec<Variable>, SynthesisError> {
+pub fn bits(number: &FpVar<Fr>, count: usize) -> Result<Vec<Boolean<Fr>>, SynthesisError> {
     assert!(
         count < NUMBER_BITS,
         "with more than 253 bits, a number can have two representations"
     );
-    let bits = allocated(circuit, &to_bits(number.value(), count))?;
+    let bits = unchecked_bits(number, count)?;
     for bit in &bits {
-        circuit.enforce_boolean(bit)?;
+        enforce_bit(&bit.clone().into())?;
     }
-    circuit.enforce_equal(&Variable::from_bits(&bits), number)?;
+    enforce_equal(&from_bits(&bits), number)?;
     Ok(bits)
 }
 
@@ -76,11 +72,8 @@ pub fn bits(
 /// # Errors
 ///
 /// If arkworks' constraint system returns an error.
-pub fn strict_bits(
-    circuit: &CircuitBuilder,
-    number: &Variable,
-) -> Result<Vec<Variable>, SynthesisError> {
-    bits_up_to(circuit, number, -Fr::ONE)
+pub fn strict_bits(number: &FpVar<Fr>) -> Result<Vec<Boolean<Fr>>, SynthesisError> {
+    bits_up_to(number, -Fr::ONE)
 }
 
 /// Constrains `number` to be at most `largest`, and returns as many bits as `largest` has.
@@ -88,51 +81,36 @@ pub fn strict_bits(
 /// # Errors
 ///
 /// If arkworks' constraint system returns an error.
-pub fn bits_up_to(
-    circuit: &CircuitBuilder,
-    number: &Variable,
-    largest: Fr,
-) -> Result<Vec<Variable>, SynthesisError> {
+pub fn bits_up_to(number: &FpVar<Fr>, largest: Fr) -> Result<Vec<Boolean<Fr>>, SynthesisError> {
     let count = largest.into_bigint().num_bits() as usize;
-    decompose(circuit, number, &to_bits(number.value(), count), largest)
-}
-
-fn decompose(
-    circuit: &CircuitBuilder,
-    number: &Variable,
-    bits: &[bool],
-    largest: Fr,
-) -> Result<Vec<Variable>, SynthesisError> {
-    let bits = allocated(circuit, bits)?;
-    enforce_at_most(circuit, &bits, largest)?;
-    circuit.enforce_equal(&Variable::from_bits(&bits), number)?;
+    let bits = unchecked_bits(number, count)?;
+    enforce_at_most(&bits, largest)?;
+    enforce_equal(&from_bits(&bits), number)?;
     Ok(bits)
 }
 
-fn enforce_at_most(
-    circuit: &CircuitBuilder,
-    bits: &[Variable],
-    largest: Fr,
-) -> Result<(), SynthesisError> {
+fn enforce_at_most(bits: &[Boolean<Fr>], largest: Fr) -> Result<(), SynthesisError> {
     let largest = largest.into_bigint();
     // Compare the bits with those of `largest`, the highest first. `equal` is 1 while all higher
     // bits are equal. A bit must then be 0 if the bit of `largest` is 0.
-    let mut equal = Variable::constant(Fr::ONE);
+    let mut equal = FpVar::one();
     for (position, bit) in bits.iter().enumerate().rev() {
+        let bit = FpVar::from(bit.clone());
         if largest.get_bit(position) {
-            circuit.enforce_boolean(bit)?;
-            equal = circuit.product(&equal, bit)?;
+            enforce_bit(&bit)?;
+            equal *= bit;
         } else {
-            let allowed = Variable::constant(Fr::ONE).minus(&equal).minus(bit);
-            circuit.enforce_product(bit, &allowed, &Variable::constant(Fr::ZERO))?;
+            let allowed = FpVar::one() - &equal - &bit;
+            enforce_product(&bit, &allowed, &FpVar::zero())?;
         }
     }
     Ok(())
 }
 
-fn allocated(circuit: &CircuitBuilder, bits: &[bool]) -> Result<Vec<Variable>, SynthesisError> {
-    bits.iter()
-        .map(|bit| circuit.new_witness(Fr::from(*bit)))
+fn unchecked_bits(number: &FpVar<Fr>, count: usize) -> Result<Vec<Boolean<Fr>>, SynthesisError> {
+    let (cs, integer) = (number.cs(), number.value().map(Fr::into_bigint));
+    (0..count)
+        .map(|bit| unchecked_bit(&cs, || Ok(integer?.get_bit(bit))))
         .collect()
 }
 
@@ -144,11 +122,12 @@ mod tests {
     use super::*;
 
     fn accepts(number: Fr, bits: &[bool]) -> bool {
-        let system = ConstraintSystem::new_ref();
-        let circuit = CircuitBuilder::new(&system);
-        let number = circuit.new_witness(number).unwrap();
-        decompose(&circuit, &number, bits, -Fr::ONE).unwrap();
-        system.is_satisfied().unwrap()
+        let cs = ConstraintSystem::new_ref();
+        let allocate = |bit: &bool| unchecked_bit(&cs, || Ok(*bit)).unwrap();
+        let bits: Vec<_> = bits.iter().map(allocate).collect();
+        assert_eq!(from_bits(&bits).value(), Ok(number));
+        enforce_at_most(&bits, -Fr::ONE).unwrap();
+        cs.is_satisfied().unwrap()
     }
 
     fn integer_bits(integer: BigInt<4>) -> Vec<bool> {

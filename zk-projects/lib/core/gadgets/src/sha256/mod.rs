@@ -3,8 +3,8 @@
 //! # What it is
 //!
 //! [`hash_variables`] computes the hash of [FIPS 180-4], section 6.2, for a message of whole
-//! [`Word`]s; [`digest`] is the native counterpart, from crate `sha2`. The constants are computed
-//! from the first primes (sections 4.2.2 and 5.3.3), not copied.
+//! `UInt32` words; [`digest`] is the native counterpart, from crate `sha2`. The constants are
+//! computed from the first primes (sections 4.2.2 and 5.3.3), not copied.
 //!
 //! # What it guarantees
 //!
@@ -37,7 +37,7 @@ mod circuit;
 
 use sha2::{Digest, Sha256};
 
-pub use circuit::{Word, hash_variables};
+pub use circuit::hash_variables;
 
 /// Number of words in a block.
 const BLOCK_WORDS: usize = 16;

@@ -10,6 +10,7 @@ use gadgets::babyjubjub::{
     G, Multiples, Point, PointVariable, SCALAR_BITS, Scalar, coordinates, multiply_base,
     subgroup_point,
 };
+use gadgets::prelude::*;
 use gadgets::range::{NUMBER_BITS, bits, strict_bits};
 
 use crate::common::{Solved, solve};
@@ -40,14 +41,14 @@ fn special_scalars() -> Vec<Fr> {
 }
 
 fn values(point: &PointVariable) -> [Fr; 2] {
-    [point.x.value(), point.y.value()]
+    [point.x.value().unwrap(), point.y.value().unwrap()]
 }
 
 fn multiplied(point: [Fr; 2], scalar: Fr) -> Solved<PointVariable> {
-    solve(|circuit| {
-        let point = PointVariable::private_input(circuit, point)?;
-        let bits = strict_bits(circuit, &circuit.private_input(scalar)?)?;
-        Multiples::new(circuit, &point, NUMBER_BITS)?.multiply(circuit, &bits)
+    solve(|cs| {
+        let point = PointVariable::private_input(cs, "point", || Ok(point))?;
+        let bits = strict_bits(&private_input(cs, "scalar", || Ok(scalar))?)?;
+        Multiples::new(&point, NUMBER_BITS)?.multiply(&bits)
     })
 }
 
@@ -84,12 +85,8 @@ fn multiples_of_the_base_point_are_correct() {
         .map(|scalar| (scalar, SCALAR_BITS));
     for (scalar, count) in cases.chain([(Fr::ONE, 1), (Fr::from(13), 4), (Fr::from(u32::MAX), 48)])
     {
-        let solved = solve(|circuit| {
-            multiply_base(
-                circuit,
-                &bits(circuit, &circuit.private_input(scalar)?, count)?,
-            )
-        });
+        let solved =
+            solve(|cs| multiply_base(&bits(&private_input(cs, "scalar", || Ok(scalar))?, count)?));
         assert_eq!(solved.unsatisfied(), None);
         assert_eq!(
             values(&solved.result),
@@ -99,12 +96,13 @@ fn multiples_of_the_base_point_are_correct() {
 }
 
 pub(crate) fn solved_signature(key: [Fr; 2], message: Fr, signature: &Signature) -> Solved<()> {
-    solve(|circuit| {
+    solve(|cs| {
         let (key, message) = (
-            PointVariable::private_input(circuit, key)?,
-            circuit.private_input(message)?,
+            PointVariable::private_input(cs, "key", || Ok(key))?,
+            private_input(cs, "message", || Ok(message))?,
         );
-        SignatureVariables::allocate(circuit, signature)?.enforce_valid(circuit, &key, &message)
+        SignatureVariables::private_input(cs, "signature", || Ok(*signature))?
+            .enforce_valid(&key, &message)
     })
 }
 

@@ -2,10 +2,8 @@
 
 use ark_bn254::Fr;
 use ark_ff::PrimeField;
-use ark_relations::gr1cs::{
-    ConstraintSystem, OptimizationGoal, R1CS_PREDICATE_LABEL, SynthesisError, SynthesisMode,
-};
-use gadgets::circuit::CircuitBuilder;
+use ark_relations::gr1cs::{ConstraintSystem, R1CS_PREDICATE_LABEL, SynthesisMode};
+use gadgets::prelude::*;
 use proptest::prelude::*;
 
 /// Generates random field elements. 0, 1 and -1 are frequent.
@@ -79,55 +77,47 @@ impl<T> Solved<T> {
     }
 }
 
-/// Synthesises a circuit with its constraints and its witness.
-pub(crate) fn solve<T>(build: impl Fn(&CircuitBuilder) -> Result<T, SynthesisError>) -> Solved<T> {
-    solve_with(&[], build)
+/// Synthesises a circuit with its constraints and its witness. Checks that the setup, which has no
+/// values, gets the same constraints, and that the prover, which has no matrices, gets the same
+/// witness.
+pub(crate) fn solve<T>(
+    build: impl Fn(&ConstraintSystemRef<Fr>) -> Result<T, SynthesisError>,
+) -> Solved<T> {
+    let run = |mode| {
+        let cs = ConstraintSystem::new_ref();
+        cs.set_mode(mode);
+        (build(&cs).unwrap(), cs)
+    };
+    let prove = |matrices| SynthesisMode::Prove {
+        construct_matrices: matrices,
+        generate_lc_assignments: matrices,
+    };
+    let (result, cs) = run(prove(true));
+    let solved = Solved {
+        result,
+        wires: wires(&cs),
+        constraints: constraints(&cs),
+    };
+    assert!(constraints(&run(SynthesisMode::Setup).1) == solved.constraints);
+    assert!(wires(&run(prove(false)).1) == solved.wires);
+    solved
 }
 
-/// Synthesises a circuit that has public inputs.
-pub(crate) fn solve_with<T>(
-    public: &[Fr],
-    build: impl Fn(&CircuitBuilder) -> Result<T, SynthesisError>,
-) -> Solved<T> {
-    let system = ConstraintSystem::new_ref();
-    system.set_optimization_goal(OptimizationGoal::Constraints);
-    let result = build(&CircuitBuilder::with_public_inputs(&system, public).unwrap()).unwrap();
-    system.finalize();
-    let matrices = system.to_matrices().unwrap();
+fn constraints(cs: &ConstraintSystemRef<Fr>) -> Vec<[Row; 3]> {
+    cs.finalize();
+    let matrices = cs.to_matrices().unwrap();
     let [a, b, c] = matrices[R1CS_PREDICATE_LABEL].as_slice() else {
         unreachable!("three matrices");
     };
     let rows = a.iter().zip(b).zip(c);
-    let constraints = rows
-        .map(|((a, b), c)| [a.clone(), b.clone(), c.clone()])
-        .collect();
-    let mut wires = system.instance_assignment().unwrap();
-    wires.extend(system.witness_assignment().unwrap());
-    let solved = Solved {
-        result,
-        wires,
-        constraints,
-    };
-    assert_eq!(
-        witness(public, &build),
-        solved.wires,
-        "the witness is the same without matrices"
-    );
-    solved
+    rows.map(|((a, b), c)| [a.clone(), b.clone(), c.clone()])
+        .collect()
 }
 
-/// Computes the values of all wires without the constraint matrices, as the prover does.
-fn witness<T>(
-    public: &[Fr],
-    build: &impl Fn(&CircuitBuilder) -> Result<T, SynthesisError>,
-) -> Vec<Fr> {
-    let system = ConstraintSystem::new_ref();
-    system.set_mode(SynthesisMode::Prove {
-        construct_matrices: false,
-        generate_lc_assignments: false,
-    });
-    build(&CircuitBuilder::with_public_inputs(&system, public).unwrap()).unwrap();
-    let mut wires = system.instance_assignment().unwrap();
-    wires.extend(system.witness_assignment().unwrap());
-    wires
+fn wires(cs: &ConstraintSystemRef<Fr>) -> Vec<Fr> {
+    [
+        cs.instance_assignment().unwrap(),
+        cs.witness_assignment().unwrap(),
+    ]
+    .concat()
 }

@@ -12,53 +12,51 @@ use crate::common::solve;
 use ark_bn254::Fr;
 use gadgets::babyjubjub::eddsa::SigningKey;
 use gadgets::babyjubjub::{G, Multiples, PointVariable, SCALAR_BITS, coordinates, multiply_base};
-use gadgets::circuit::{CircuitBuilder, Variable};
+use gadgets::circuit::unchecked_bit;
 use gadgets::context;
+use gadgets::inputs::marked;
 use gadgets::merkle::{
     Binary, MerkleParams, PathVariables, Quaternary, Tree, path_root, update_roots,
 };
 use gadgets::nullifier::{for_note_variables, scoped_variables};
 use gadgets::poseidon::hash_variables;
+use gadgets::prelude::*;
 use gadgets::range::{bits, strict_bits};
-use gadgets::sha256::{self, Word};
 
 const GOLDEN: &str = "tests/golden/constraints.txt";
 
-fn inputs(circuit: &CircuitBuilder, count: u64) -> Vec<Variable> {
+fn inputs(cs: &ConstraintSystemRef<Fr>, count: u64) -> Vec<FpVar<Fr>> {
     (1..=count)
-        .map(|n| circuit.private_input(Fr::from(n)).unwrap())
+        .map(|n| private_input(cs, "n", || Ok(Fr::from(n))).unwrap())
         .collect()
 }
 
 fn poseidon(count: u64) -> usize {
-    let solved = solve(|circuit| hash_variables(circuit, &inputs(circuit, count)));
+    let solved = solve(|cs| hash_variables(&inputs(cs, count)));
     solved.constraints.len()
 }
 
 fn strict() -> usize {
-    let solved = solve(|circuit| strict_bits(circuit, &inputs(circuit, 1)[0]));
+    let solved = solve(|cs| strict_bits(&inputs(cs, 1)[0]));
     solved.constraints.len()
 }
 
 /// Returns the number of constraints of the SHA-256 circuit for a message of `words` 32-bit words.
 /// Includes the constraints that the message's bits are 0 or 1.
 fn sha256(words: usize) -> usize {
-    let solved = solve(|circuit| {
-        let message: Result<Vec<_>, _> =
-            (0..words).map(|_| Word::new_witness(circuit, 5)).collect();
-        sha256::hash_variables(circuit, &message?).map(drop)
-    });
-    solved.constraints.len()
+    crate::sha256::solved(&vec![5; 4 * words]).constraints.len()
 }
 
 fn path<const SIBLINGS: usize>(shape: MerkleParams<SIBLINGS>) -> usize {
     let mut tree = Tree::new(shape);
     tree.append(&[Fr::from(1)]).unwrap();
     let path = tree.path(0).unwrap();
-    let solved = solve(|circuit| {
-        let leaf = &inputs(circuit, 1)[0];
-        let path = PathVariables::allocate(circuit, &path, leaf.value())?;
-        path_root(circuit, leaf, &path)
+    let solved = solve(|cs| {
+        let leaf = &inputs(cs, 1)[0];
+        let path = PathVariables::private_input(cs, "path", path.siblings.len(), || {
+            Ok((path.clone(), leaf.value()?))
+        })?;
+        path_root(leaf, &path)
     });
     solved.constraints.len()
 }
@@ -66,10 +64,12 @@ fn path<const SIBLINGS: usize>(shape: MerkleParams<SIBLINGS>) -> usize {
 fn update() -> usize {
     let mut tree = Tree::new(Quaternary::new(8));
     tree.append(&[Fr::from(1)]).unwrap();
-    let solved = solve(|circuit| {
-        let leaves = inputs(circuit, 2);
-        let path = PathVariables::allocate(circuit, &tree.path(0).unwrap(), leaves[0].value())?;
-        update_roots(circuit, &leaves[0], &leaves[1], &path)
+    let solved = solve(|cs| {
+        let leaves = inputs(cs, 2);
+        let path = PathVariables::private_input(cs, "path", 8, || {
+            Ok((tree.path(0).unwrap(), leaves[0].value()?))
+        })?;
+        update_roots(&leaves[0], &leaves[1], &path)
     });
     solved.constraints.len()
 }
@@ -82,14 +82,15 @@ fn payload(count: u64) -> usize {
 }
 
 fn curve() -> [(&'static str, usize); 3] {
-    let scalar = |circuit: &CircuitBuilder| inputs(circuit, SCALAR_BITS as u64);
-    let base = solve(|circuit| multiply_base(circuit, &scalar(circuit)));
-    let any = solve(|circuit| {
+    let scalar =
+        |cs: &_| Vec::from_iter((0..SCALAR_BITS).map(|_| unchecked_bit(cs, || Ok(true)).unwrap()));
+    let base = solve(|cs| multiply_base(&scalar(cs)));
+    let any = solve(|cs| {
         let (point, bits) = (
-            PointVariable::private_input(circuit, coordinates(G))?,
-            scalar(circuit),
+            PointVariable::private_input(cs, "coordinates", || Ok(coordinates(G)))?,
+            scalar(cs),
         );
-        Multiples::new(circuit, &point, SCALAR_BITS)?.multiply(circuit, &bits)
+        Multiples::new(&point, SCALAR_BITS)?.multiply(&bits)
     });
     let key = SigningKey::from_seed(&[1; 32]);
     let signature =
@@ -111,31 +112,31 @@ fn circuits_have_the_recorded_number_of_constraints() {
     line("merkle, arity 2, depth 20", path(Binary::new(20)));
     line("merkle, arity 4, depth 10", path(Quaternary::new(10)));
     line("merkle, arity 4, depth 16", path(Quaternary::new(16)));
-    let count = |build: &dyn Fn(&CircuitBuilder, &[Variable])| {
-        let solved = solve(|circuit| {
-            build(circuit, &inputs(circuit, 3));
+    let count = |build: &dyn Fn(&[FpVar<Fr>])| {
+        let solved = solve(|cs| {
+            build(&inputs(cs, 3));
             Ok(())
         });
         solved.constraints.len()
     };
     line(
         "nullifier, scoped",
-        count(&|c, w| drop(scoped_variables(c, &w[0], &w[1]).unwrap())),
+        count(&|w| drop(scoped_variables(&w[0], &w[1]).unwrap())),
     );
     line(
         "nullifier, of a note",
-        count(&|c, w| drop(for_note_variables(c, &w[0], &w[1], &w[2]).unwrap())),
+        count(&|w| drop(for_note_variables(&w[0], &w[1], &w[2]).unwrap())),
     );
     line(
         "range, 128 bits",
-        count(&|c, w| drop(bits(c, &w[0], 128).unwrap())),
+        count(&|w| drop(bits(&w[0], 128).unwrap())),
     );
     line("range, strict", strict());
     line("sha256, 32 bytes", sha256(8));
     line("sha256, 64 bytes", sha256(16));
     line(
         "context",
-        count(&|c, w| context::constrain_unused_input(c, &w[0]).unwrap()),
+        count(&|w| context::constrain_unused_input(&w[0]).unwrap()),
     );
     line("merkle update, depth 8", update());
     line("payload, 15 words", payload(15));
@@ -151,11 +152,15 @@ fn circuits_have_the_recorded_number_of_constraints() {
 
 /// Otherwise the audit would treat a computed variable as an input, which the prover may choose.
 #[test]
-#[should_panic(expected = "allocate all private inputs before")]
-fn private_input_after_a_computed_variable_is_refused() {
-    solve(|circuit| {
-        let input = circuit.private_input(Fr::from(2))?;
-        circuit.product(&input, &input)?;
-        circuit.private_input(Fr::from(3))
+fn only_private_inputs_are_marked_and_each_once() {
+    let solved = solve(|cs| {
+        let _square = private_input(cs, "first", || Ok(Fr::from(2)))?.square()?;
+        mark_private(cs, "outer", || Ok(inputs(cs, 2)))?;
+        Ok(marked(cs))
     });
+    let marks = solved
+        .result
+        .iter()
+        .map(|mark| (&*mark.name, mark.witnesses.clone()));
+    assert_eq!(Vec::from_iter(marks), [("first", 0..1), ("outer", 2..4)]);
 }

@@ -9,6 +9,7 @@ use gadgets::merkle::{
     Binary, MerkleError, MerkleParams, PathError, PathVariables, Quaternary, Tree, path_root,
 };
 use gadgets::poseidon::hash;
+use gadgets::prelude::*;
 use proptest::prelude::*;
 
 /// Computes the root of a Merkle tree from all its leaves. Missing leaves are 0.
@@ -164,13 +165,15 @@ fn agree<const SIBLINGS: usize>(
     tree.append(leaves).unwrap();
     let path = tree.path(position).unwrap();
     let leaf = leaves[usize::try_from(position).unwrap()];
-    let solved = solve(|circuit| {
-        let wire = circuit.private_input(leaf)?;
-        let path = PathVariables::allocate(circuit, &path, leaf)?;
-        let root = path_root(circuit, &wire, &path)?;
-        Ok((root.value(), path.position().value()))
+    let solved = solve(|cs| {
+        let wire = private_input(cs, "leaf", || Ok(leaf))?;
+        let path = PathVariables::private_input(cs, "path", path.siblings.len(), || {
+            Ok((path.clone(), leaf))
+        })?;
+        let root = path_root(&wire, &path)?;
+        Ok([root, path.position()])
     });
-    prop_assert_eq!(solved.result, (tree.root(), Fr::from(position)));
+    prop_assert_eq!(solved.result.value(), Ok([tree.root(), Fr::from(position)]));
     prop_assert_eq!(solved.unsatisfied(), None);
     Ok(())
 }
@@ -193,17 +196,19 @@ fn changed_leaves_give_the_root_of_a_new_tree() {
         leaves[position] = new;
         let path = tree.set(position as u64, new).unwrap();
         assert_eq!(tree.to_bytes(), tree_of(&leaves).to_bytes());
-        let solved = solve(|circuit| {
-            let (before, after) = (circuit.private_input(old)?, circuit.private_input(new)?);
-            let path = PathVariables::allocate(circuit, &path, old)?;
-            gadgets::merkle::update_roots(circuit, &before, &after, &path)
+        let solved = solve(|cs| {
+            let (before, after) = (
+                private_input(cs, "old", || Ok(old))?,
+                private_input(cs, "new", || Ok(new))?,
+            );
+            let path = PathVariables::private_input(cs, "path", path.siblings.len(), || {
+                Ok((path.clone(), old))
+            })?;
+            gadgets::merkle::update_roots(&before, &after, &path)
         });
         assert_eq!(solved.unsatisfied(), None);
         assert_eq!(
-            solved
-                .result
-                .each_ref()
-                .map(gadgets::circuit::Variable::value),
+            solved.result.each_ref().map(|x| x.value().unwrap()),
             [old_root, tree.root()]
         );
     }

@@ -2,16 +2,17 @@
 
 use ark_bn254::Fr;
 use gadgets::payload::{enforce, inputs};
+use gadgets::prelude::*;
 
-use crate::common::{Solved, solve_with};
+use crate::common::{Solved, solve};
 
 pub(crate) fn solved(words: &[Fr], public: [Fr; 3]) -> Solved<()> {
-    solve_with(&public, |circuit| {
-        let words: Result<Vec<_>, _> = words
-            .iter()
-            .map(|word| circuit.private_input(*word))
-            .collect();
-        enforce(circuit, &words?)
+    solve(|cs| {
+        let public = public.map(|x| FpVar::new_input(cs.clone(), || Ok(x)).unwrap());
+        enforce(
+            &public,
+            &private_inputs(cs, "words", words.len(), || Ok(words))?,
+        )
     })
 }
 

@@ -3,6 +3,7 @@
 use crate::common::{number, solve};
 use ark_bn254::Fr;
 use gadgets::poseidon::{MAX_INPUTS, hash, hash_variables, parameters};
+use gadgets::prelude::*;
 use light_poseidon::{Poseidon, PoseidonHasher};
 use proptest::prelude::*;
 
@@ -49,11 +50,11 @@ proptest! {
         let native = hash(&inputs);
         let mut other = Poseidon::<Fr>::new_circom(inputs.len()).unwrap();
         prop_assert_eq!(native, other.hash(&inputs).unwrap());
-        let solved = solve(|circuit| {
-            let wires = inputs.iter().map(|x| circuit.new_witness(*x)).collect::<Result<Vec<_>, _>>()?;
-            hash_variables(circuit, &wires)
+        let solved = solve(|cs| {
+            let wires = inputs.iter().map(|x| FpVar::new_witness(cs.clone(), || Ok(*x))).collect::<Result<Vec<_>, _>>()?;
+            hash_variables(&wires)
         });
-        prop_assert_eq!(solved.result.value(), native);
+        prop_assert_eq!(solved.result.value().unwrap(), native);
         prop_assert_eq!(solved.unsatisfied(), None);
         // The constraints determine every wire that the circuit adds: no wire can have another value.
         for wire in 1 + inputs.len()..solved.wires.len() {

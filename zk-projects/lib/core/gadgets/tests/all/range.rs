@@ -6,6 +6,7 @@ use ark_bn254::Fr;
 use ark_ff::Field;
 use gadgets::context;
 use gadgets::nullifier::{for_note, for_note_variables, scoped, scoped_variables};
+use gadgets::prelude::*;
 use gadgets::range::{NUMBER_BITS, bits, strict_bits, to_bits};
 use proptest::prelude::*;
 
@@ -19,16 +20,24 @@ fn range_check_accepts_only_numbers_up_to_the_maximum() {
         (end + Fr::from(1), false),
         (-Fr::from(1), false),
     ] {
-        let solved = solve(|circuit| bits(circuit, &circuit.new_witness(number)?, 128));
+        let solved = solve(|cs| bits(&FpVar::new_witness(cs.clone(), || Ok(number))?, 128));
         assert_eq!(solved.unsatisfied().is_none(), is_in, "{number}");
     }
+}
+
+/// arkworks accepts any equation of constants.
+#[test]
+fn constant_outside_the_range_is_refused() {
+    let check = |number: u64| bits(&FpVar::constant(number.into()), 8).map(drop);
+    assert_eq!(check(255), Ok(()));
+    assert_eq!(check(256), Err(SynthesisError::Unsatisfiable));
 }
 
 /// The invalid bits (2, 0) have the same weighted sum as the valid bits (0, 1). Only the bit
 /// constraint can refuse them.
 #[test]
 fn bit_with_the_value_two_is_refused() {
-    let solved = solve(|circuit| bits(circuit, &circuit.new_witness(Fr::from(4))?, 8));
+    let solved = solve(|cs| bits(&FpVar::new_witness(cs.clone(), || Ok(Fr::from(4)))?, 8));
     assert_eq!(solved.unsatisfied(), None);
     let mut wires = solved.wires.clone();
     // The number's bits begin at wire 2, lowest first. Represent 4 as 2 * 2^1 instead of 1 * 2^2.
@@ -39,7 +48,12 @@ fn bit_with_the_value_two_is_refused() {
 #[test]
 #[should_panic(expected = "more than 253 bits")]
 fn bit_decomposition_into_more_than_253_bits_is_refused() {
-    solve(|circuit| bits(circuit, &circuit.new_witness(Fr::from(1))?, NUMBER_BITS));
+    solve(|cs| {
+        bits(
+            &FpVar::new_witness(cs.clone(), || Ok(Fr::from(1)))?,
+            NUMBER_BITS,
+        )
+    });
 }
 
 #[test]
@@ -55,30 +69,27 @@ proptest! {
 
     #[test]
     fn bit_decomposition_in_the_circuit_matches_native_code(number in number(), small in any::<u128>()) {
-        let solved = solve(|circuit| strict_bits(circuit, &circuit.new_witness(number)?));
+        let solved = solve(|cs| strict_bits(&FpVar::new_witness(cs.clone(), || Ok(number))?));
         prop_assert_eq!(solved.unsatisfied(), None);
-        let values: Vec<Fr> = solved.result.iter().map(gadgets::circuit::Variable::value).collect();
-        let native: Vec<Fr> = to_bits(number, NUMBER_BITS).into_iter().map(Fr::from).collect();
-        prop_assert_eq!(values, native);
+        prop_assert_eq!(solved.result.value().unwrap(), to_bits(number, NUMBER_BITS));
 
         let small = Fr::from(small);
-        let solved = solve(|circuit| bits(circuit, &circuit.new_witness(small)?, 128));
+        let solved = solve(|cs| bits(&FpVar::new_witness(cs.clone(), || Ok(small))?, 128));
         prop_assert_eq!(solved.unsatisfied(), None);
-        let values: Vec<bool> = solved.result.iter().map(|bit| bit.value() == Fr::ONE).collect();
-        prop_assert_eq!(values, to_bits(small, 128));
+        prop_assert_eq!(solved.result.value().unwrap(), to_bits(small, 128));
     }
 
     #[test]
     fn nullifiers_in_the_circuit_match_native_code(a in number(), b in number(), position in any::<u64>()) {
-        let solved = solve(|circuit| scoped_variables(circuit, &circuit.new_witness(a)?, &circuit.new_witness(b)?));
-        prop_assert_eq!(solved.result.value(), scoped(a, b));
+        let solved = solve(|cs| scoped_variables(&FpVar::new_witness(cs.clone(), || Ok(a))?, &FpVar::new_witness(cs.clone(), || Ok(b))?));
+        prop_assert_eq!(solved.result.value().unwrap(), scoped(a, b));
         prop_assert_eq!(solved.unsatisfied(), None);
         let place = Fr::from(position);
-        let solved = solve(|circuit| {
-            let [a, b, place] = [a, b, place].map(|x| circuit.new_witness(x));
-            for_note_variables(circuit, &a?, &b?, &place?)
+        let solved = solve(|cs| {
+            let [a, b, place] = [a, b, place].map(|x| FpVar::new_witness(cs.clone(), || Ok(x)));
+            for_note_variables(&a?, &b?, &place?)
         });
-        prop_assert_eq!(solved.result.value(), for_note(a, b, position));
+        prop_assert_eq!(solved.result.value().unwrap(), for_note(a, b, position));
         prop_assert_eq!(solved.unsatisfied(), None);
     }
 
@@ -91,7 +102,7 @@ proptest! {
 
     #[test]
     fn unused_public_input_is_bound_by_a_constraint(context in number()) {
-        let solved = solve(|circuit| context::constrain_unused_input(circuit, &circuit.private_input(context)?));
+        let solved = solve(|cs| context::constrain_unused_input(&private_input(cs, "context", || Ok(context))?));
         prop_assert_eq!(solved.unsatisfied(), None);
         prop_assert!(solved.unsatisfied_with(1).is_some() || context + Fr::from(1) == -context);
     }

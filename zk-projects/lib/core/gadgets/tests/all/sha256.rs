@@ -2,9 +2,8 @@
 
 use crate::common::{Solved, solve};
 use ark_bn254::Fr;
-use ark_relations::gr1cs::SynthesisError;
-use gadgets::circuit::CircuitBuilder;
-use gadgets::sha256::{Word, digest, hash_variables};
+use gadgets::prelude::*;
+use gadgets::sha256::{digest, hash_variables};
 use proptest::prelude::*;
 
 fn words(bytes: &[u8]) -> Vec<u32> {
@@ -12,19 +11,8 @@ fn words(bytes: &[u8]) -> Vec<u32> {
     words.map(u32::from_be_bytes).collect()
 }
 
-fn hash(circuit: &CircuitBuilder, message: &[u32]) -> Result<Vec<u32>, SynthesisError> {
-    let message: Result<Vec<_>, _> = message
-        .iter()
-        .map(|word| Word::new_witness(circuit, *word))
-        .collect();
-    Ok(hash_variables(circuit, &message?)?
-        .iter()
-        .map(Word::value)
-        .collect())
-}
-
-fn solved(bytes: &[u8]) -> Solved<Vec<u32>> {
-    solve(|circuit| hash(circuit, &words(bytes)))
+pub(crate) fn solved(bytes: &[u8]) -> Solved<Vec<UInt32<Fr>>> {
+    solve(|cs| hash_variables(&Vec::new_witness(cs.clone(), || Ok(words(bytes)))?))
 }
 
 /// Test vectors of NIST (CAVP, file `SHA256ShortMsg.rsp`) for messages of 0, 4 and 64 bytes.
@@ -53,7 +41,7 @@ fn sha256_matches_published_vectors() {
             .collect();
         assert_eq!(native, expected);
         let solved = solved(&message);
-        assert_eq!(solved.result, words(&digest(&message)));
+        assert_eq!(solved.result.value().unwrap(), words(&digest(&message)));
         assert_eq!(solved.unsatisfied(), None);
     }
 }
@@ -62,14 +50,10 @@ fn sha256_matches_published_vectors() {
 #[test]
 fn sha256_of_a_constant_needs_no_constraints() {
     let message = [0x1234_5678; 20];
-    let solved = solve(|circuit| {
-        let message = message.map(Word::constant);
-        let hash = hash_variables(circuit, &message)?;
-        Ok(hash.iter().map(Word::value).collect::<Vec<_>>())
-    });
+    let solved = solve(|_| hash_variables(&message.map(UInt32::constant)));
     assert_eq!(solved.constraints.len(), 0);
     let bytes: Vec<u8> = message.iter().flat_map(|word| word.to_be_bytes()).collect();
-    assert_eq!(solved.result, words(&digest(&bytes)));
+    assert_eq!(solved.result.value().unwrap(), words(&digest(&bytes)));
 }
 
 /// Tests wires from all parts of the circuit. The constraints allow only one value for each wire.
@@ -86,7 +70,7 @@ fn changing_any_single_sha256_wire_is_refused() {
 /// constraint can refuse them.
 #[test]
 fn message_bit_with_the_value_two_is_refused() {
-    let solved = solve(|circuit| Word::new_witness(circuit, 4).map(|word| word.value()));
+    let solved = solve(|cs| UInt32::new_witness(cs.clone(), || Ok(4)));
     assert_eq!(solved.unsatisfied(), None);
     let mut wires = solved.wires.clone();
     (wires[2], wires[3]) = (Fr::from(2), Fr::from(0));
@@ -100,7 +84,7 @@ proptest! {
     fn sha256_circuit_matches_native_code(message in prop::collection::vec(any::<u32>(), 0..24)) {
         let bytes: Vec<u8> = message.iter().flat_map(|word| word.to_be_bytes()).collect();
         let solved = solved(&bytes);
-        prop_assert_eq!(&solved.result, &words(&digest(&bytes)));
+        prop_assert_eq!(&solved.result.value().unwrap(), &words(&digest(&bytes)));
         prop_assert_eq!(solved.unsatisfied(), None);
     }
 }
