@@ -18,7 +18,7 @@ async function processorTime() {
 
 /** Proves the mixer's circuit in turn with this prover and with snarkjs. Both have the files in memory. */
 async function mixer() {
-  const circuit = (extension) => own(`../../../../mixer/circom/withdraw.${extension}`);
+  const circuit = (extension) => own(`../../../../mixer-circom/mixer.${extension}`);
   run(`setup ${circuit("r1cs")} --out keys`);
   const { public: shown, private: hidden } = JSON.parse(run("example-input mixer"));
   const page = await (await browser.newContext({ bypassCSP: true })).newPage();
