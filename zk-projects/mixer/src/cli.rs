@@ -1,6 +1,7 @@
 //! The command `zk-prove mixer`: deposits, and withdrawals that do not show which deposit they
 //! belong to.
 
+mod language;
 mod pool;
 mod withdrawal;
 
@@ -14,6 +15,7 @@ use application::{
 use clap::{ArgMatches, Args, CommandFactory, FromArgMatches, Parser};
 use relayer::RouteArgs;
 
+pub use language::Language;
 pub use pool::Parameters;
 use pool::{NAME, Pool};
 use withdrawal::Withdrawal;
@@ -48,6 +50,9 @@ enum Command {
         /// Amount of every deposit, such as 0.01ether
         #[arg(long, value_name = "ETHER", default_value_t = Parameters::default().denomination)]
         denomination: Amount,
+        /// Circuit with which all users prove their withdrawals
+        #[arg(long, value_name = "LANGUAGE", value_enum, default_value_t)]
+        circuit: Language,
         #[command(flatten)]
         options: DeployArgs,
         #[command(flatten)]
@@ -126,9 +131,16 @@ impl Application for App {
         match Command::from_arg_matches(arguments)? {
             Command::Deploy {
                 denomination,
+                circuit,
                 options,
                 place,
-            } => place.run(|profile| profile.deploy(NAME, &Parameters { denomination }, &options)),
+            } => {
+                let parameters = Parameters {
+                    denomination,
+                    circuit,
+                };
+                place.run(|profile| profile.deploy(NAME, &parameters, &options))
+            }
             Command::Attach { options, place } => place.run(|profile| {
                 let report = profile.attach::<Parameters>(&options)?;
                 Pool::open(profile)?.catch_up()?;

@@ -20,6 +20,7 @@ use smart_contracts::contracts::MIXER;
 use smart_contracts::words::{number, word};
 use storage::Engine;
 
+use super::Language;
 use crate::{Mixer, Note, Withdraw};
 
 /// Name of the deployment, of its main contract, and of the store.
@@ -31,19 +32,23 @@ pub(super) const NAME: &str = "mixer";
 pub struct Parameters {
     /// The amount of every deposit. The default is one ether.
     pub denomination: Amount,
+    /// The circuit of the verifier.
+    pub circuit: Language,
 }
 
 impl Default for Parameters {
     fn default() -> Self {
         Self {
             denomination: Amount::whole(1),
+            circuit: Language::default(),
         }
     }
 }
 
 impl fmt::Display for Parameters {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(out, "denomination: {} ether", self.denomination)
+        writeln!(out, "denomination: {} ether", self.denomination)?;
+        write!(out, "circuit: {:?}", self.circuit)
     }
 }
 
@@ -52,7 +57,8 @@ impl Blueprint for Parameters {
     const HOLDS_MONEY: bool = true;
 
     fn plan(&self, plan: &mut Plan) -> Result<()> {
-        let arguments = (plan.verifier::<Withdraw>()?, self.denomination.0);
+        let verifier = plan.verifier_with(&self.circuit.frontend())?;
+        let arguments = (verifier, self.denomination.0);
         plan.contract(NAME, MIXER, &arguments.abi_encode())?;
         Ok(())
     }
@@ -64,6 +70,7 @@ pub(super) struct Pool<'p> {
     pub(super) contract: Contract,
     pub(super) chain_id: u64,
     pub(super) denomination: Amount,
+    pub(super) circuit: Language,
 }
 
 impl<'p> Pool<'p> {
@@ -74,6 +81,7 @@ impl<'p> Pool<'p> {
             contract: deployment.contract(NAME),
             chain_id: profile.reader().network().0,
             denomination: deployment.parameters.denomination,
+            circuit: deployment.parameters.circuit,
             profile,
         })
     }

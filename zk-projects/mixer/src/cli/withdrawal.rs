@@ -86,7 +86,8 @@ impl<'p> Withdrawal<'p> {
     /// Creates the proof for a withdrawal.
     pub(super) fn prove(&self, note: &Note) -> Result<(TimedProof, Public)> {
         let (public, private) = self.input(note)?;
-        let prover = self.pool.profile.load_prover::<Withdraw>()?;
+        let frontend = self.pool.circuit.frontend();
+        let prover = self.pool.profile.load_prover_with(frontend)?;
         Ok((prover.prove(&public, &private)?, public))
     }
 
@@ -112,7 +113,7 @@ impl<'p> Withdrawal<'p> {
         self.pool
             .profile
             .reader()
-            .verifier::<Withdraw>()?
+            .verifier_with(&self.pool.circuit.frontend())?
             .verify(&inputs, &proof)
             .map_err(|_| {
                 let keys = self.pool.profile.keys_path::<Withdraw>();

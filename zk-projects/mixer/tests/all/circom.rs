@@ -2,7 +2,7 @@
 //! files match their sources, and it accepts the same inputs as the statement in Rust.
 //!
 //! After an intended change: `BLESS=1 cargo test -p mixer --test all circom` writes the constants,
-//! and `node build.mjs` in `zk-projects/mixer/circom` compiles the circuit.
+//! and `node build.mjs` in `zk-projects/mixer-circom` compiles the circuit.
 
 use std::fmt::Write;
 use std::fs;
@@ -38,7 +38,7 @@ fn function(text: &mut String, name: &str, list: impl Fn(&Parameters) -> Vec<Fr>
 }
 
 fn constants() -> String {
-    let mut text = "pragma circom 2.1.0;\n\n// Written by ../tests/all/circom.rs from crate gadgets. Poseidon of 1, 2 and 4 numbers.\n".to_owned();
+    let mut text = "pragma circom 2.1.0;\n\n// Written by ../mixer/tests/all/circom.rs from crate gadgets. Poseidon of 1, 2 and 4 numbers.\n".to_owned();
     text += "\nfunction poseidon_partial_rounds(n) {\n";
     for inputs in INPUTS {
         let rounds = parameters(inputs).partial.len();
@@ -67,7 +67,7 @@ fn constants() -> String {
 
 #[test]
 fn circom_circuit_has_the_constants_of_the_rust_circuit() {
-    let path = Path::new("circom/constants.circom");
+    let path = Path::new("../mixer-circom/constants.circom");
     if std::env::var_os("BLESS").is_some() {
         fs::write(path, constants()).unwrap();
     }
@@ -80,19 +80,24 @@ fn circom_circuit_has_the_constants_of_the_rust_circuit() {
 /// `build.mjs` records the digest of the sources that it compiled.
 #[test]
 fn compiled_circuit_matches_its_sources() {
-    let sources = ["constants.circom", "poseidon.circom", "withdraw.circom"];
-    let texts = sources.map(|source| fs::read(Path::new("circom").join(source)).unwrap());
+    let sources = [
+        "constants.circom",
+        "poseidon.circom",
+        "merkle.circom",
+        "mixer.circom",
+    ];
+    let texts = sources.map(|source| fs::read(Path::new("../mixer-circom").join(source)).unwrap());
     let digest = Digest::of(&texts.concat()).to_string();
-    let noted = fs::read_to_string("circom/sources.sha256").unwrap();
+    let noted = fs::read_to_string("../mixer-circom/sources.sha256").unwrap();
     assert_eq!(
         noted.trim(),
         digest,
-        "run `node build.mjs` in zk-projects/mixer/circom"
+        "run `node build.mjs` in zk-projects/mixer-circom"
     );
 }
 
 fn compiled() -> R1cs {
-    let bytes = fs::read("circom/withdraw.r1cs").unwrap();
+    let bytes = fs::read("../mixer-circom/mixer.r1cs").unwrap();
     r1cs::read(&bytes).unwrap().0
 }
 
@@ -109,7 +114,7 @@ fn circom_circuit_has_expected_size_and_public_inputs() {
 
 #[test]
 fn circom_circuit_accepts_the_same_inputs_as_rust() {
-    let program = fs::read("circom/withdraw.wasm").unwrap();
+    let program = fs::read("../mixer-circom/mixer.wasm").unwrap();
     let program = Calculator::new(&program, Limits::default()).unwrap();
     let witness = |input: &(Public, Private)| {
         let document = proof::input::write::<Withdraw>(&input.0, &input.1, true);

@@ -1,7 +1,7 @@
 //! Tests of the commands for a user's own Circom circuit.
 
 use std::fs;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use tempfile::TempDir;
@@ -202,19 +202,42 @@ fn published_hashes_and_beacon_values_are_shown() {
 
 #[test]
 fn mixer_circuit_passes_the_stages_of_its_lesson() {
-    let projects = test_support::root().join("zk-projects");
-    let compiler = projects.join("node_modules/.bin/circom2");
-    if !compiler.exists() {
-        return test_support::skip("needs `npm ci` in zk-projects");
-    }
+    let Some(programs) = npm_programs() else {
+        return;
+    };
     let place = TempDir::new().unwrap();
-    let output = Command::new(compiler)
-        .args(["withdraw.circom", "--r1cs", "--wasm", "--sym", "--O0", "-o"])
+    let output = Command::new(programs.join("circom2"))
+        .args(["mixer.circom", "--r1cs", "--wasm", "--sym", "--O0", "-o"])
         .arg(place.path())
-        .current_dir(projects.join("mixer/circom"))
+        .current_dir(test_support::root().join("zk-projects/mixer-circom"))
         .output()
         .unwrap();
     assert!(output.status.success(), "{}", test_support::stderr(&output));
-    let circuit = place.path().join("withdraw.r1cs");
+    let circuit = place.path().join("mixer.r1cs");
     lesson::run::assert_passes("mixer", &[circuit.to_str().unwrap()]);
+}
+
+#[test]
+fn walkthrough_of_the_circom_mixer_works() {
+    let more = r#"
+        zk-prove mixer deposit --note 2.note --dir ann --account ann
+        zk-prove mixer input --note 2.note --to $new --dir ann --pay-gas-myself | zk-prove prove mixer.r1cs --input -
+        zk-prove mixer withdraw --proof proof --to $new --dir ann --pay-gas-myself --account ann
+        refused 'another circuit' zk-prove mixer deploy --keys keys --dir ben
+        zk-prove setup mixer --out rust-keys
+        cp rust-keys/* mixer-deployment/keys/mixer
+        refused 'another circuit' zk-prove mixer attach mixer-deployment --dir ben"#;
+    if npm_programs().is_some() && crate::is_full_run() {
+        crate::shell::run_on_node("zk-projects/mixer-circom/README.md", more);
+    }
+}
+
+/// Returns the directory of `circom2` and `snarkjs`. Prints a notice if they are not installed.
+pub(crate) fn npm_programs() -> Option<PathBuf> {
+    let directory = test_support::root().join("zk-projects/node_modules/.bin");
+    if !directory.exists() {
+        test_support::skip("needs `npm ci` in zk-projects");
+        return None;
+    }
+    Some(directory)
 }

@@ -1,6 +1,5 @@
 //! The proving keys of a profile: one for each statement.
 
-use std::marker::PhantomData;
 use std::path::{Path, PathBuf};
 
 use program::{Circuit, KeyDirectory, KeyDirectoryError, Manifest};
@@ -8,9 +7,10 @@ use proof::circuit::R1csCircuit;
 use proof::digest::Digest;
 use proof::key::Origin;
 use proof::prove::Prover;
+use proof::statement::Statement;
 
 use crate::deployment::Record;
-use crate::{Error, LoadedProver, Profile, ProfileReader, Result, files};
+use crate::{Error, Frontend, LoadedProver, Profile, ProfileReader, Result, files};
 
 pub(crate) const KEYS: &str = "keys";
 
@@ -28,13 +28,22 @@ impl Profile {
     ///
     /// If the key is damaged, is for another circuit, or is not the key of the deployment.
     pub fn load_prover<S: R1csCircuit>(&self) -> Result<LoadedProver<S>> {
-        let circuit = Circuit::from_statement::<S>()?;
+        self.load_prover_with(Frontend::arkworks())
+    }
+
+    /// Like [`Self::load_prover`], for the circuit of `frontend`.
+    ///
+    /// # Errors
+    ///
+    /// As [`Self::load_prover`].
+    pub fn load_prover_with<S: Statement>(&self, frontend: Frontend<S>) -> Result<LoadedProver<S>> {
+        let circuit = (frontend.circuit)()?;
         let (prover, manifest) = self.load_key(&circuit)?;
         Ok(LoadedProver {
             r1cs: circuit.r1cs,
             prover,
             origin: manifest.origin,
-            statement: PhantomData,
+            frontend,
         })
     }
 

@@ -65,10 +65,10 @@ pub use files::{
 };
 pub use list::{ListSource, RootHistory, export_list, published_roots};
 pub use profile::{Profile, is_ahead, now};
-pub use program::CheckedKeyCache;
+pub use program::{CheckedKeyCache, Circuit};
 pub use programs::find_program;
 pub use prompt::ask_secret;
-pub use prover::{LoadedProver, TimedProof, milliseconds};
+pub use prover::{Frontend, LoadedProver, TimedProof, milliseconds};
 pub use reader::ProfileReader;
 pub use sending::Sender;
 pub use serde_json::json;

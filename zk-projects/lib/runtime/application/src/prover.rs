@@ -1,25 +1,56 @@
 //! Proving a statement with a loaded key.
 
-use std::marker::PhantomData;
 use std::time::{Duration, Instant};
 
 use ark_bn254::Fr;
 use ark_std::rand::rngs::OsRng;
+use program::Circuit;
 use proof::circuit::{R1csCircuit, witness};
 use proof::key::Origin;
 use proof::prove::Prover;
 use proof::r1cs::R1cs;
+use proof::statement::Statement;
 use proof::verify::{Proof, Verifier};
 use zeroize::Zeroizing;
 
 use crate::Result;
 
+/// The values of all wires of a circuit.
+pub(crate) type Witness = Zeroizing<Vec<Fr>>;
+
+/// The source of constraints and witnesses for the statement `S`, such as a Circom circuit.
+pub struct Frontend<S: Statement> {
+    /// Returns the circuit. It must have the name and the public inputs of `S`.
+    pub circuit: fn() -> Result<Circuit>,
+    /// Computes the values of the circuit's wires.
+    pub witness: fn(&S::Public, &S::Private) -> Result<Witness>,
+}
+
+impl<S: R1csCircuit> Frontend<S> {
+    /// Returns the frontend that runs the statement's own [`R1csCircuit::synthesize`].
+    #[must_use]
+    pub fn arkworks() -> Self {
+        Self {
+            circuit: || Ok(Circuit::from_statement::<S>()?),
+            witness: |public, private| Ok(Zeroizing::new(witness::<S>(public, private)?)),
+        }
+    }
+}
+
+impl<S: Statement> Frontend<S> {
+    /// Returns a random valid witness.
+    pub(crate) fn example(&self) -> Result<Witness> {
+        let (public, private) = S::example(&mut OsRng);
+        (self.witness)(&public, &private)
+    }
+}
+
 /// A statement with its loaded key.
-pub struct LoadedProver<S> {
+pub struct LoadedProver<S: Statement> {
     pub(crate) r1cs: R1cs,
     pub(crate) prover: Prover,
     pub(crate) origin: Origin,
-    pub(crate) statement: PhantomData<fn() -> S>,
+    pub(crate) frontend: Frontend<S>,
 }
 
 /// A proof, and the time that was needed to create it.
@@ -34,7 +65,7 @@ pub struct TimedProof {
     pub proving: Duration,
 }
 
-impl<S: R1csCircuit> LoadedProver<S> {
+impl<S: Statement> LoadedProver<S> {
     /// Returns whether the key is not known to come from a ceremony.
     #[must_use]
     pub fn is_insecure(&self) -> bool {
@@ -56,7 +87,7 @@ impl<S: R1csCircuit> LoadedProver<S> {
     pub fn prove(&self, public: &S::Public, private: &S::Private) -> Result<TimedProof> {
         S::check(public, private)?;
         let began = Instant::now();
-        let wires = Zeroizing::new(witness::<S>(public, private)?);
+        let wires = (self.frontend.witness)(public, private)?;
         prove_wires(&self.prover, &self.r1cs, &wires, began.elapsed())
     }
 }

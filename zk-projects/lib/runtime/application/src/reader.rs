@@ -9,11 +9,12 @@ use chain::{Finality, Network, Snapshot};
 use program::{Circuit, KeyDirectory, Manifest};
 use proof::circuit::R1csCircuit;
 use proof::digest::Digest;
+use proof::statement::Statement;
 use proof::verify::Verifier;
 
 use crate::connection::Connection;
 use crate::keys::KEYS;
-use crate::{Error, ProfileArgs, Result, files};
+use crate::{Error, Frontend, ProfileArgs, Result, files};
 
 /// Access to the files of a profile without its lock, for servers. Commands replace each file
 /// atomically, so a reader sees whole files.
@@ -148,7 +149,16 @@ impl ProfileReader {
     ///
     /// If the key is missing, damaged, or for another circuit.
     pub fn verifier<S: R1csCircuit>(&self) -> Result<Verifier> {
-        let circuit = Circuit::from_statement::<S>()?;
+        self.verifier_with(&Frontend::<S>::arkworks())
+    }
+
+    /// Like [`Self::verifier`], for the circuit of `frontend`.
+    ///
+    /// # Errors
+    ///
+    /// As [`Self::verifier`].
+    pub fn verifier_with<S: Statement>(&self, frontend: &Frontend<S>) -> Result<Verifier> {
+        let circuit = (frontend.circuit)()?;
         Ok(self
             .key_directory(S::NAME)?
             .load_verifier(Some(&circuit))?

@@ -5,19 +5,20 @@ use std::path::{Path, PathBuf};
 
 use alloy_primitives::{Address, B256, Bytes, U256};
 use alloy_sol_types::SolValue;
-use ark_bn254::Fr;
 use ark_std::rand::rngs::OsRng;
 use chain::Network;
 use program::{CheckedKeyCache, Circuit, KeyDirectory, KeyDirectoryError};
-use proof::circuit::{R1csCircuit, witness};
+use proof::circuit::R1csCircuit;
 use proof::digest::Digest;
 use proof::key::{Origin, VerifyingKey};
+use proof::statement::Statement;
 use smart_contracts::contracts::{Artifact, CREATOR};
 
 use super::folder::{self, ADVICE, FILES, MAX_FILE_BYTES};
 use super::record::{Record, checked_name};
 use crate::keys::{self, KEYS};
-use crate::{Error, Profile, ProfileReader, Result, files};
+use crate::prover::Witness;
+use crate::{Error, Frontend, Profile, ProfileReader, Result, files};
 
 /// The folder of a profile in which keys from elsewhere are checked. Their owner cannot change them
 /// there.
@@ -52,7 +53,16 @@ impl Plan {
     ///
     /// As [`Self::key`].
     pub fn verifier<S: R1csCircuit>(&mut self) -> Result<Address> {
-        let (key, origin) = self.add_key(&Circuit::from_statement::<S>()?, example::<S>)?;
+        self.verifier_with(&Frontend::<S>::arkworks())
+    }
+
+    /// Like [`Self::verifier`], for the circuit of `frontend`.
+    ///
+    /// # Errors
+    ///
+    /// As [`Self::key`].
+    pub fn verifier_with<S: Statement>(&mut self, frontend: &Frontend<S>) -> Result<Address> {
+        let (key, origin) = self.add_key(&(frontend.circuit)()?, &|| frontend.example())?;
         let code = smart_contracts::verifier::creation_code(&key, origin)?;
         self.creation_code(&verifier_name::<S>(), code)
     }
@@ -63,7 +73,8 @@ impl Plan {
     ///
     /// If the key is damaged or for another circuit. Also as [`Self::note_origin`].
     pub fn key<S: R1csCircuit>(&mut self) -> Result<()> {
-        self.add_key(&Circuit::from_statement::<S>()?, example::<S>)
+        let frontend = Frontend::<S>::arkworks();
+        self.add_key(&(frontend.circuit)()?, &|| frontend.example())
             .map(drop)
     }
 
@@ -228,7 +239,11 @@ impl Plan {
         self.profile.directory().join(STAGING)
     }
 
-    fn add_key(&mut self, circuit: &Circuit, example: Example) -> Result<(VerifyingKey, Origin)> {
+    fn add_key(
+        &mut self,
+        circuit: &Circuit,
+        example: Example<'_>,
+    ) -> Result<(VerifyingKey, Origin)> {
         let name = &circuit.name;
         let keys = match &self.source {
             Source::Folder(folder) => self
@@ -247,7 +262,7 @@ impl Plan {
         Ok((verifier.key().clone(), manifest.origin))
     }
 
-    fn own_key(&mut self, circuit: &Circuit, example: Example) -> Result<KeyDirectory> {
+    fn own_key(&mut self, circuit: &Circuit, example: Example<'_>) -> Result<KeyDirectory> {
         let path = self.profile.keys_path(&circuit.name);
         if !files::exists(&path)? {
             // Fail before the slow creation of a key that would be refused.
@@ -269,7 +284,7 @@ impl Plan {
         folder: &Path,
         relative: &Path,
         circuit: &Circuit,
-        example: Example,
+        example: Example<'_>,
     ) -> Result<KeyDirectory> {
         let staged = self.staging().join(&circuit.name);
         files::create_private_directory(&staged)?;
@@ -287,7 +302,12 @@ impl Plan {
 
     /// Checks that the proving key creates proofs of the circuit which the verification key
     /// accepts. Otherwise a user could deposit, but never withdraw.
-    fn check_key(&self, keys: &KeyDirectory, circuit: &Circuit, example: Example) -> Result<()> {
+    fn check_key(
+        &self,
+        keys: &KeyDirectory,
+        circuit: &Circuit,
+        example: Example<'_>,
+    ) -> Result<()> {
         let (prover, manifest) = keys
             .load_prover(Some(circuit), &self.checked_keys)
             .map_err(unusable)?;
@@ -313,12 +333,7 @@ impl Drop for Plan {
 }
 
 /// A function that returns a valid witness of a circuit.
-type Example = fn() -> Result<Vec<Fr>>;
-
-fn example<S: R1csCircuit>() -> Result<Vec<Fr>> {
-    let (public, private) = S::example(&mut OsRng);
-    Ok(witness::<S>(&public, &private)?)
-}
+type Example<'a> = &'a dyn Fn() -> Result<Witness>;
 
 /// Describes an error without the path of the copy, and without the advice to create a new key.
 fn unusable(error: KeyDirectoryError) -> Error {
@@ -335,6 +350,6 @@ fn unusable(error: KeyDirectoryError) -> Error {
 
 /// Returns the name of the contract that verifies the proofs of the statement `S`.
 #[must_use]
-pub fn verifier_name<S: R1csCircuit>() -> String {
+pub fn verifier_name<S: Statement>() -> String {
     format!("{}-verifier", S::NAME)
 }

@@ -2,8 +2,6 @@ pragma circom 2.1.0;
 
 include "poseidon.circom";
 
-// The statement of ../src/statement.rs, which says who could attack and how each line prevents it.
-
 // The node above `node`, which is child `position` (two bits) of it; `siblings` are the other children in their order.
 template Level() {
     signal input node;
@@ -32,17 +30,12 @@ template Level() {
     parent <== Poseidon(4)(children);
 }
 
-template Withdraw(depth) {
-    signal input root;
-    signal input nullifier_hash;
-    signal input context;
-    signal input nullifier;
-    signal input secret;
+// The root to which `path` leads from the leaf at `position`, in a tree with four children in each node.
+template Root(depth) {
+    signal input leaf;
     signal input position;
     signal input path[depth][3];
-
-    signal hash_of_nullifier <== Poseidon(1)([nullifier]);
-    nullifier_hash === hash_of_nullifier;
+    signal output root;
 
     signal bits[2 * depth];
     var sum = 0;
@@ -50,18 +43,13 @@ template Withdraw(depth) {
         bits[i] <-- (position >> i) & 1;
         sum += bits[i] * 2 ** i;
     }
-    // 20 bits: no second number has the same sum. That they are bits is for the levels to say.
+    // The sum is far below the modulus, so the bits are unique. Each level checks that its two are 0 or 1.
     sum === position;
 
     signal nodes[depth + 1];
-    nodes[0] <== Poseidon(2)([nullifier, secret]);
+    nodes[0] <== leaf;
     for (var i = 0; i < depth; i++) {
         nodes[i + 1] <== Level()(nodes[i], path[i], [bits[2 * i], bits[2 * i + 1]]);
     }
-    root === nodes[depth];
-
-    // A witness for one context must be none for another, whoever makes the key.
-    signal bound <== context * context;
+    root <== nodes[depth];
 }
-
-component main {public [root, nullifier_hash, context]} = Withdraw(10);

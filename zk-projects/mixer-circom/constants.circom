@@ -1,6 +1,6 @@
 pragma circom 2.1.0;
 
-// Written by ../tests/all/circom.rs from crate gadgets. Poseidon of 1, 2 and 4 numbers.
+// Written by ../mixer/tests/all/circom.rs from crate gadgets. Poseidon of 1, 2 and 4 numbers.
 
 function poseidon_partial_rounds(n) {
     if (n == 1) {
