@@ -15,6 +15,7 @@ use serde::Serialize;
 use serde_json::Value;
 use tempfile::TempDir;
 
+use super::circom;
 use super::systems::{Contract, System};
 use crate::error::CliError;
 use crate::paths;
@@ -75,7 +76,9 @@ impl<'a> Runner<'a> {
     pub(super) fn new(system: &'a System, runs: u32) -> Result<Self, CliError> {
         let directory = paths::temporary_directory()?;
         secrets::write_new(&directory.path().join("input"), system.input.as_bytes())?;
-        paths::write(&directory.path().join("program.json"), system.compiled)?;
+        for (name, content) in &system.files {
+            paths::write(&directory.path().join(name), content)?;
+        }
         Ok(Self {
             system,
             runs,
@@ -147,11 +150,13 @@ impl<'a> Runner<'a> {
         let [proof, public] = ["proof.json", "public.json"].map(|name| self.path(name));
         let proof = json::read_proof(&paths::read(&proof)?).map_err(CliError::file(&proof))?;
         let public = json::read_public(&paths::read(&public)?).map_err(CliError::file(&public))?;
-        costs.verifying_ms = median(self.repeat(|| {
-            let began = Instant::now();
-            verifier.verify(&public, &proof)?;
-            Ok(began.elapsed().as_secs_f64() * 1e3)
-        })?);
+        if self.system.snarkjs.is_none() {
+            costs.verifying_ms = median(self.repeat(|| {
+                let began = Instant::now();
+                verifier.verify(&public, &proof)?;
+                Ok(began.elapsed().as_secs_f64() * 1e3)
+            })?);
+        }
         costs.proof_bytes = Some(size_of_val(&solidity::proof_words(&proof)) as f64);
         let zkey = paths::map(&keys.zkey_path(&manifest.statement))?;
         costs.proving_key_bytes = Some(zkey.len() as f64);
@@ -204,10 +209,23 @@ impl<'a> Runner<'a> {
             .map_err(CliError::io("run", &self.system.program))
     }
 
+    fn program_for(&self, arguments: &str) -> Command {
+        match &self.system.snarkjs {
+            // snarkjs cannot create a key without a ceremony.
+            Some(snarkjs) if !arguments.starts_with("setup") => {
+                let mut node = Command::new("node");
+                node.arg(circom::SCRIPT).arg(snarkjs);
+                node
+            }
+            _ => Command::new(&self.system.program),
+        }
+    }
+
     fn start_and_wait(&self, arguments: &str) -> io::Result<Run> {
         let [result, errors] = ["result", "errors"].map(|name| self.path(name));
         let (began, processor_before) = (Instant::now(), children_processor_ms());
-        let mut child = Command::new(&self.system.program)
+        let mut child = self
+            .program_for(arguments)
             .args(arguments.split_whitespace())
             .arg("--json")
             .current_dir(self.directory.path())

@@ -1,6 +1,7 @@
 //! `compare`: proves a statement in every proof system that is built, and writes one page with the
 //! costs.
 
+mod circom;
 mod measure;
 mod page;
 mod plot;
@@ -24,7 +25,8 @@ Examples:
   zk-prove compare                               # writes comparison.html
   zk-prove compare --leaves 1,10 --out costs.md  # also plots/systems-*.svg
 
-To include Noir, Halo2, folding and the zkVM, run these commands in the repository first:
+To include Circom, Noir, Halo2, folding and the zkVM, run these commands in the repository first:
+  npm ci --prefix zk-projects && PATH=$PWD/zk-projects/node_modules/.bin:$PATH
   cargo build --release -p zk-prove --features noir
   cargo build --release -p zk-prove-halo2 -p zk-prove-fold
   (cd zk-projects/systems/zkvm && cargo build --release)";

@@ -9,7 +9,7 @@ pub(super) const PLOTS: &str = "plots";
 
 const TITLE: &str = "Proof systems compared";
 
-const STATEMENT: &str = "Groth16, Noir and Halo2 prove the statement `merkle` for the same random input: a member of a tree with 2^32 \
+const STATEMENT: &str = "Groth16, Circom, Noir and Halo2 prove the statement `merkle` for the same random input: a member of a tree with 2^32 \
     leaves sends a message without showing which member it is. Nova proves another statement about the same tree: a list of new leaves \
     leads from one root to another. Each of its leaves needs two paths, which is twice the work of a membership proof. \
     RISC Zero proves a much smaller statement: the prover knows 32 bytes with a certain SHA-256 digest. The tree's hash function, \
@@ -20,12 +20,16 @@ const METHOD: &str = "Each command ran in a process of its own. Every proof was 
     those of the whole command. Gas is that of a transaction that only verifies; 21,000 of it is the base cost of any transaction.";
 
 const KEYS: &str = "The setup here creates development keys; a ceremony takes longer. Halo2 and Nova store only the powers of tau, and \
-    compute their keys when they load them. The lines are those of the circuit's source files. Groth16, Noir and Nova take Poseidon \
-    from a library, which is not counted; for Halo2, it is part of the circuit. RISC Zero takes SHA-256 from a library.";
+    compute their keys when they load them. The lines are those of the circuit's source files. Groth16, Circom, Noir and Nova take Poseidon \
+    from a library, which is not counted; for Halo2, it is part of the circuit. RISC Zero takes SHA-256 from a library. \
+    The lines of Groth16 and Circom also leave out the Merkle path. snarkjs gets its key from `zk-prove setup`. Its time to load the key \
+    includes starting its threads and compiling its arithmetic.";
 
-const CHOICES: [&str; 5] = [
+const CHOICES: [&str; 6] = [
     "Choose Groth16 if a contract verifies many proofs of a circuit that rarely changes. It has the smallest proofs and needs the least \
      gas. Each change of the circuit needs a new ceremony.",
+    "Choose Circom if you want to use its many existing circuits, or to control each constraint. This toolkit and snarkjs prove with \
+     the same keys. The compiler does not notice a missing constraint, so run `zk-prove audit`.",
     "Choose Noir if you want to write the statement as a program instead of as constraints. Here it is translated to Groth16, so proofs, gas \
      and ceremony are the same. The compiler decides how many constraints the prover needs.",
     "Choose Halo2 if you have many circuits, or change them often. One `.ptau` file serves all of them. Custom gates and lookups make \
@@ -35,6 +39,18 @@ const CHOICES: [&str; 5] = [
     "Choose a zkVM (RISC Zero) if the statement is existing Rust code, or if you cannot accept a trusted setup. Its proofs (STARKs) rely \
      only on hash functions, not on elliptic curves. Proving is much slower, and a proof has hundreds of kilobytes. In the version \
      that is used here, the proofs can reveal information about the input.",
+];
+
+const TRADE_OFFS: [&str; 3] = [
+    "Gas and assumptions. Groth16 and Halo2 with KZG commitments are verified with pairings, which Ethereum offers as a precompiled \
+     contract. That makes them cheap, but they rely on the curve BN254, which has about 100 bits of security, and which a large quantum \
+     computer would break. A STARK uses FRI, which needs only a hash function. But its proof is so large that the calldata alone would \
+     cost millions of gas. So a STARK is often wrapped in a Groth16 proof, which brings back the curve and the ceremony.",
+    "Trusted setup and transparency. Groth16 needs a ceremony for each circuit, and has the smallest proofs. Halo2 and Nova here need \
+     one ceremony for all circuits. In both cases, proofs can be forged if all contributors collude. A STARK is transparent: its setup \
+     has no secret. In these tables, less trust means larger proofs.",
+    "Language and proof system. Rust with arkworks, Circom and Noir all lead to Groth16 here, so they have the same proof size, gas and \
+     trust. The language decides how easily you can forget a constraint, and how fast the witness is computed.",
 ];
 
 /// A part of the page. In texts, backticks enclose code.
@@ -170,8 +186,6 @@ pub(super) fn blocks(comparison: &Comparison<'_>) -> Vec<Block> {
         ));
     }
     blocks.extend(comparison.missing.iter().map(|remedy| text(remedy)));
-    blocks.push(Block::Heading("Choose a system"));
-    blocks.extend(CHOICES.map(text));
     blocks.push(Block::Heading("Cost of each proof"));
     blocks.extend([Block::Table(table(rows, &PROOF_COLUMNS)), text(METHOD)]);
     blocks.extend(plot(
@@ -195,6 +209,10 @@ pub(super) fn blocks(comparison: &Comparison<'_>) -> Vec<Block> {
     blocks.extend(plot("gas", "Gas to verify", |costs| costs.gas, count));
     blocks.push(Block::Heading("Cost of each circuit"));
     blocks.extend([Block::Table(table(rows, &KEY_COLUMNS)), text(KEYS)]);
+    blocks.push(Block::Heading("Choose a system"));
+    blocks.extend(CHOICES.map(text));
+    blocks.push(Block::Heading("Summary of trade-offs"));
+    blocks.extend(TRADE_OFFS.map(text));
     blocks
 }
 

@@ -7,6 +7,7 @@ use ark_std::UniformRand;
 use ark_std::rand::rngs::OsRng;
 use serde::Serialize;
 
+use super::circom;
 use crate::error::CliError;
 use crate::external;
 
@@ -24,8 +25,11 @@ pub(super) enum Contract {
     None,
 }
 
+/// Names and contents of files.
+pub(super) type Files = Vec<(&'static str, Vec<u8>)>;
+
 /// One row of the comparison. Its commands run in a directory that contains the file `input`.
-#[derive(Debug, Serialize)]
+#[derive(Debug, Clone, Serialize)]
 pub(super) struct System {
     pub(super) name: String,
     pub(super) trust: &'static str,
@@ -34,9 +38,12 @@ pub(super) struct System {
     pub(super) lines: usize,
     #[serde(skip)]
     pub(super) program: PathBuf,
-    /// Content of the file `program.json`, for a system that reads a compiled program.
+    /// Path of snarkjs, if it proves and verifies in place of `program`.
     #[serde(skip)]
-    pub(super) compiled: &'static [u8],
+    pub(super) snarkjs: Option<PathBuf>,
+    /// Other files that the commands read, such as a compiled circuit.
+    #[serde(skip)]
+    pub(super) files: Files,
     /// Arguments that `setup`, `prove` and `verify` take before their options.
     #[serde(skip)]
     pub(super) statement: &'static str,
@@ -58,6 +65,10 @@ pub(super) fn built(input: &str, leaves: &[u32]) -> Result<(Vec<System>, Vec<Str
     let own = std::env::current_exe().map_err(CliError::io("find", Path::new("zk-prove")))?;
     let mut systems = vec![groth16(own, input)];
     let mut missing = Vec::new();
+    match circom::systems(&systems[0])? {
+        Some(rows) => systems.extend(rows),
+        None => missing.push(circom::MISSING.to_owned()),
+    }
     #[cfg(feature = "noir")]
     systems.push(noir(systems[0].program.clone(), input));
     #[cfg(not(feature = "noir"))]
@@ -81,7 +92,8 @@ fn groth16(program: PathBuf, input: &str) -> System {
         library: "this toolkit",
         lines: lines(include_str!("../../../merkle-proof/src/circuit.rs")),
         program,
-        compiled: &[],
+        snarkjs: None,
+        files: Vec::new(),
         statement: STATEMENT,
         input_option: "--input",
         input: input.to_owned(),
@@ -92,19 +104,15 @@ fn groth16(program: PathBuf, input: &str) -> System {
 
 #[cfg(feature = "noir")]
 fn noir(program: PathBuf, input: &str) -> System {
-    // The Noir program has the same inputs, but in one object.
-    let document: serde_json::Value = serde_json::from_str(input).expect("an example is JSON");
-    let parts = ["public", "private"].into_iter();
-    let fields = parts.filter_map(|part| document[part].as_object().cloned());
     System {
         name: "Noir to Groth16".to_owned(),
         library: "acvm, this toolkit",
         lines: lines(include_str!(
             "../../../lib/frontends/noir/samples/membership.nr"
         )),
-        compiled: noir::samples::MEMBERSHIP,
+        files: vec![("program.json", noir::samples::MEMBERSHIP.to_vec())],
         statement: "program.json",
-        input: serde_json::Value::Object(fields.flatten().collect()).to_string(),
+        input: flat_input(input),
         ..groth16(program, input)
     }
 }
@@ -117,7 +125,8 @@ fn halo2(program: PathBuf, input: &str) -> System {
         lines: lines(include_str!("../../../systems/halo2/src/circuit.rs"))
             + lines(include_str!("../../../systems/halo2/src/layout.rs")),
         program,
-        compiled: &[],
+        snarkjs: None,
+        files: Vec::new(),
         statement: "",
         input_option: "--input",
         input: input.to_owned(),
@@ -137,7 +146,8 @@ fn folding(program: PathBuf, count: u32) -> System {
         library: "nova-snark",
         lines: lines(include_str!("../../../systems/folding/src/step.rs")),
         program,
-        compiled: &[],
+        snarkjs: None,
+        files: Vec::new(),
         statement: "",
         input_option: "--leaves",
         input: (0..count).map(leaf).collect(),
@@ -155,7 +165,8 @@ fn zkvm(program: PathBuf) -> System {
             "../../../systems/zkvm/guest/src/bin/preimage.rs"
         )),
         program,
-        compiled: &[],
+        snarkjs: None,
+        files: Vec::new(),
         statement: "preimage",
         input_option: "--input",
         input: format!("{:032x}", u128::rand(&mut OsRng)),
@@ -164,9 +175,18 @@ fn zkvm(program: PathBuf) -> System {
     }
 }
 
+/// Returns the public and private inputs of a document in one JSON object.
+pub(super) fn flat_input(input: &str) -> String {
+    let document: serde_json::Value = serde_json::from_str(input).expect("an example is JSON");
+    let parts = ["public", "private"].into_iter();
+    let fields = parts.filter_map(|part| document[part].as_object().cloned());
+    serde_json::Value::Object(fields.flatten().collect()).to_string()
+}
+
 /// Counts the lines of a source file, without empty lines, comments and imports.
-fn lines(source: &str) -> usize {
+pub(super) fn lines(source: &str) -> usize {
+    let skipped = ["//", "use ", "include "];
     let is_code =
-        |line: &&str| !(line.is_empty() || line.starts_with("//") || line.starts_with("use "));
+        |line: &&str| !line.is_empty() && !skipped.iter().any(|start| line.starts_with(start));
     source.lines().map(str::trim).filter(is_code).count()
 }

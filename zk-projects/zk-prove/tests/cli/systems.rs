@@ -76,3 +76,30 @@ fn compare_has_rows_only_for_systems_that_are_built() {
             .exists()
     );
 }
+
+#[test]
+fn compare_proves_the_circom_circuit_with_both_provers() {
+    let Some(programs) = crate::circom::npm_programs().filter(|_| crate::is_full_run()) else {
+        return;
+    };
+    // The inherited PATH could contain the slow systems.
+    let directory = installed();
+    let node = application::find_program("node").unwrap();
+    symlink(node, directory.path().join("node")).unwrap();
+    let output = Command::new(directory.path().join("zk-prove"))
+        .args(["compare", "--runs", "1", "--json"])
+        .current_dir(&directory)
+        .env(
+            "PATH",
+            std::env::join_paths([directory.path(), &programs]).unwrap(),
+        )
+        .output()
+        .unwrap();
+    assert!(output.status.success(), "{output:?}");
+    let rows = &json(&String::from_utf8(output.stdout).unwrap())["rows"];
+    for (row, name) in [(&rows[1], "Circom"), (&rows[2], "Circom, snarkjs")] {
+        assert_eq!(row["name"], name);
+        assert_eq!(row["verifying_key_bytes"], rows[0]["verifying_key_bytes"]);
+        assert!(row["proving_ms"].is_number() && row["verifying_ms"].is_number());
+    }
+}
