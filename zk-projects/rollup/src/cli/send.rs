@@ -48,6 +48,11 @@ impl Payment {
             if ledger.outcome(&transfer).is_none() {
                 synchronise(&operator, &ledger, &mut outbox, transfer.operation.from)
                     .map_err(unknown)?;
+                if !outbox.ready(transfer.operation.from).contains(&transfer) {
+                    return Err(unknown(
+                        "it waits until another `send` replaces an undone transfer",
+                    ));
+                }
             }
             transfer
         } else {

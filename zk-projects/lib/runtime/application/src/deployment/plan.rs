@@ -254,7 +254,7 @@ impl Plan {
                 None => self.own_key(circuit, example)?,
             },
         };
-        let (verifier, manifest) = keys.load_verifier(None)?;
+        let (verifier, manifest) = keys.load_verifier(Some(circuit))?;
         self.note_origin(manifest.origin)?;
         self.record
             .keys
