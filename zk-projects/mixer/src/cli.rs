@@ -22,17 +22,18 @@ use withdrawal::Withdrawal;
 
 use crate::Withdraw;
 
-const EXAMPLES: &str = "\
-Examples:
+const EXAMPLES: &str = r"Examples:
   to=0x00000000000000000000000000000000000000b0
   zk-prove mixer deposit --note my.note
   zk-prove mixer withdraw --note my.note --to $to
 
 On the Ethereum node in ETH_RPC_URL:
-  zk-prove mixer deploy --denomination 0.1ether --dir olga --account olga --broadcast
+  zk-prove mixer deploy --denomination 0.1ether --dir olga \
+    --account olga --broadcast
   zk-prove mixer attach mixer-deployment --dir ann
   zk-prove mixer deposit --note ann.note --dir ann --account ann
-  zk-prove mixer withdraw --note ann.note --to $to --dir ann --relayer http://127.0.0.1:8004
+  zk-prove mixer withdraw --note ann.note --to $to --dir ann \
+    --relayer http://127.0.0.1:8004
 
 A withdrawal in two steps. The second step needs no secret:
   zk-prove mixer input --note my.note --to $to |

@@ -30,7 +30,8 @@ pub use self::parameters::{CONTRACT, Parameters};
 use self::status::Status;
 
 const EXAMPLES: &str = r"Examples:
-  zk-prove vote serve --vote lunch --question Lunch? --option pizza --option soup
+  zk-prove vote serve --vote lunch --question Lunch? \
+    --option pizza --option soup
 
   zk-prove vote deploy --question 'Move the meeting?' --option yes --option no \
     --voters 2 --trustees 1
@@ -47,7 +48,8 @@ const TRUSTEE_EXAMPLES: &str = r"Examples:
 
 const ATTACH_EXAMPLES: &str = r"Examples:
   zk-prove vote attach vote-deployment --dir ann --rpc-url http://127.0.0.1:8545
-  zk-prove vote cast --dir ann --member ann.secret --relayer http://127.0.0.1:8004";
+  zk-prove vote cast --dir ann --member ann.secret \
+    --relayer http://127.0.0.1:8004";
 
 /// Hold a secret vote whose result anyone can check
 #[derive(Debug, Parser)]

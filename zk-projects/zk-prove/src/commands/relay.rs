@@ -13,10 +13,10 @@ use super::Outcome;
 use crate::error::CliError;
 use crate::output::Output;
 
-pub(crate) const EXAMPLES: &str = "\
-Examples, on the node in ETH_RPC_URL:
+pub(crate) const EXAMPLES: &str = r"Examples, on the node in ETH_RPC_URL:
   zk-prove relay mixer-deployment --dir rex --account rex
-  zk-prove relay merkle-deployment vote-deployment --budget 0.5ether --dir rex --account rex
+  zk-prove relay merkle-deployment vote-deployment --budget 0.5ether \
+    --dir rex --account rex
 
 Users pass the printed URL as --relayer.";
 

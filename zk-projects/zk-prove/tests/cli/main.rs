@@ -23,10 +23,10 @@ mod vote;
 mod walkthroughs;
 
 use std::fs;
-use std::io::Write;
+use std::io::{BufRead, BufReader, Write};
 use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
-use std::process::{Command, Output};
+use std::process::{Command, Output, Stdio};
 
 use serde_json::Value;
 use tempfile::TempDir;
@@ -156,7 +156,7 @@ fn deposit_is_undone_if_the_chain_cannot_be_saved() {
     let at = place.path();
     done(at, "mixer deposit --note first");
     assert_eq!(mode(&at.join("first")), 0o600);
-    ends_with(1, at, "mixer deposit --note first");
+    assert!(done(at, "mixer deposit --note first").contains("Nothing was paid"));
     fails_to_save(at, "mixer deposit --note lost");
     done(at, "mixer deposit --note third");
     let withdraw = |note| format!("mixer withdraw --note {note} --to {ACCOUNT}");
@@ -166,14 +166,20 @@ fn deposit_is_undone_if_the_chain_cannot_be_saved() {
 }
 
 #[test]
-fn directory_used_by_another_process_is_refused() {
+fn command_waits_while_another_uses_its_directory() {
     let place = TempDir::new().unwrap();
     let at = place.path();
     done(at, "password deploy");
     let lock = fs::File::open(at.join("zk-profile")).unwrap();
     lock.lock().unwrap();
-    let said = ends_with(1, at, "token mint --wallet alice 1");
-    assert!(said.contains("in use"), "{said}");
+    let mut deposit = command_in(at, "mixer deposit --note note");
+    deposit.stdout(Stdio::null()).stderr(Stdio::piped());
+    let mut deposit = deposit.spawn().unwrap();
+    let mut said = BufReader::new(deposit.stderr.take().unwrap()).lines();
+    assert!(said.any(|line| line.unwrap().contains("Waiting for another command")));
+    assert!(!at.join("note").exists());
+    lock.unlock().unwrap();
+    assert!(deposit.wait().unwrap().success());
 }
 
 #[test]

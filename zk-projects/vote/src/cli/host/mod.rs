@@ -43,8 +43,8 @@ use crate::trustee::TrusteeKey;
 
 const EXAMPLES: &str = r"Examples:
   zk-prove vote serve --question Lunch? --option pizza --option soup --until 10m
-  zk-prove vote serve --question Lunch? --option pizza --option soup --voters 3 \
-    --rpc-url http://127.0.0.1:8545 --account olga --broadcast
+  zk-prove vote serve --question Lunch? --option pizza --option soup \
+    --voters 3 --rpc-url http://127.0.0.1:8545 --account olga --broadcast
 
 Without --trustee-list, you are the only trustee, and could decrypt every ballot.";
 
