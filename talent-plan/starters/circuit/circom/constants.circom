@@ -1,1 +1,1 @@
-../../../../zk-projects/mixer/circom/constants.circom
+../../../../zk-projects/mixer-circom/constants.circom

@@ -1,1 +1,1 @@
-../../../../zk-projects/mixer/circom/poseidon.circom
+../../../../zk-projects/mixer-circom/poseidon.circom
