@@ -90,7 +90,7 @@ enum Command {
     },
     /// Sign a transfer, and give it to the operator. It is public, and costs you no gas
     #[command(
-        after_help = "Examples:\n  zk-prove rollup send --wallet ann.wallet --to $ben 1.5\n  zk-prove rollup send --wallet ann.wallet --to outside 1 --operator http://127.0.0.1:8007"
+        after_help = "Examples:\n  zk-prove rollup send --wallet ann.wallet --to $ben 1.5\n  zk-prove rollup send --wallet ann.wallet --to outside 1 \\\n    --operator http://127.0.0.1:8007"
     )]
     Send {
         /// File with the sender's seed
