@@ -341,6 +341,7 @@ fn each_application_has_deploy_and_a_demo_with_a_next_step() {
         let field = |name| rows[index][name].as_str().unwrap();
         assert!(rows[index].to_string().contains(fact), "{}", rows[index]);
         done(at, &format!("{} deploy --help", field("application")));
-        done(at, &format!("{} --help", field("next")));
+        let next = field("next").split(" >").next().unwrap();
+        done(at, &format!("{next} --help"));
     }
 }
