@@ -11,7 +11,7 @@ const sources = ['constants.circom', 'poseidon.circom', 'merkle.circom', 'mixer.
 
 const compiled = spawnSync(
   process.execPath,
-  [join(modules, 'circom2', 'cli.js'), 'mixer.circom', '--r1cs', '--wasm', '--O2', '-o', '.'],
+  [join(modules, 'circom2', 'cli.js'), 'mixer.circom', '--r1cs', '--wasm', '--sym', '--O2', '-o', '.'],
   { stdio: 'inherit' },
 );
 if (compiled.status !== 0) {
@@ -19,6 +19,8 @@ if (compiled.status !== 0) {
 }
 renameSync(join('mixer_js', 'mixer.wasm'), 'mixer.wasm');
 rmSync('mixer_js', { recursive: true });
+// A key needs only the names of the three public inputs.
+writeFileSync('mixer.sym', readFileSync('mixer.sym', 'utf8').split('\n', 3).join('\n') + '\n');
 
 const hash = createHash('sha256');
 for (const source of sources) {

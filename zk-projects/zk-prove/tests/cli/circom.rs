@@ -223,7 +223,7 @@ fn walkthrough_of_the_circom_mixer_works() {
         zk-prove mixer deposit --note 2.note --dir ann --account ann
         zk-prove mixer input --note 2.note --to $new --dir ann --pay-gas-myself | zk-prove prove mixer.r1cs --input -
         zk-prove mixer withdraw --proof proof --to $new --dir ann --pay-gas-myself --account ann
-        refused 'another circuit' zk-prove mixer deploy --keys keys --dir ben
+        refused 'another circuit' zk-prove mixer deploy --keys keys --dir ben --out other
         zk-prove setup mixer --out rust-keys
         cp rust-keys/* mixer-deployment/keys/mixer
         refused 'another circuit' zk-prove mixer attach mixer-deployment --dir ben"#;

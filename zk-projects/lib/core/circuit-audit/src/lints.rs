@@ -28,7 +28,7 @@ pub(super) fn unused(system: &System, removed_inputs: u32) -> Vec<Finding> {
     if computed.count() <= removed_inputs as usize {
         other.retain(|wire| system.is_fixed(*wire));
     }
-    let if_public = "no constraint depends on it: a proof that is valid for one value is valid for every other value";
+    let if_public = "no constraint depends on it: a prover who can prove one value can also prove every other value";
     let if_other =
         "no constraint depends on it: it was assigned but not constrained, or is not needed";
     let findings = [
