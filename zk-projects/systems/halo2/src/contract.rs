@@ -12,26 +12,22 @@ use std::rc::Rc;
 use alloy_primitives::{Address, U256, keccak256};
 use alloy_sol_types::SolCall;
 use anyhow::{Context, Result, anyhow, bail, ensure};
-use halo2_axiom::halo2curves::bn256::{Bn256, Fq, Fr};
-use halo2_axiom::poly::commitment::ParamsProver;
+use halo2_axiom::halo2curves::bn256::{Fq, Fr, G2Affine};
 use proof::key::Origin;
 use serde_json::{Value, json};
 use smart_contracts::abi::IVerifier;
 use smart_contracts::evm::{Block, CallError, Evm};
 use smart_contracts::words::word;
 use snark_verifier::loader::evm::EvmLoader;
-use snark_verifier::pcs::kzg::{Bdfg21, KzgAs};
 use snark_verifier::system::halo2::transcript::evm::EvmTranscript;
-use snark_verifier::system::halo2::{self, Config};
 use snark_verifier::verifier::SnarkVerifier;
-use snark_verifier::verifier::plonk::PlonkVerifier;
 
 use crate::keys::{Keys, PROOF_BYTES, PUBLIC_INPUTS};
+use crate::snark::{self, Protocol, Verifier, WORD};
 
 /// Maximum size of a contract's code in bytes (EIP-170).
 pub const SIZE_LIMIT: usize = 24_576;
 
-const WORD: usize = 32;
 const SELECTOR: usize = 4;
 const NOT_IN_FIELD: &str = "NotInField()";
 const PROOF_REJECTED: &str = "ProofRejected()";
@@ -51,66 +47,94 @@ fn selector(signature: &str) -> [u8; SELECTOR] {
     std::array::from_fn(|i| keccak256(signature)[i])
 }
 
-/// Returns the contract as `snark-verifier` generates it. Its calldata are the public inputs
-/// followed by the proof.
-fn generate(keys: &Keys) -> Result<String> {
-    type Verifier = PlonkVerifier<KzgAs<Bn256, Bdfg21>>;
-    let (parameters, inputs) = (&keys.parameters, vec![PUBLIC_INPUTS.len()]);
-    let config = Config::kzg().with_num_instance(inputs.clone());
-    let loader = EvmLoader::new::<Fq, Fr>();
-    let protocol = halo2::compile(parameters, &keys.verifying, config).loaded(&loader);
-    let key = (parameters.get_g()[0], parameters.g2(), parameters.s_g2()).into();
-    let mut transcript = EvmTranscript::<_, Rc<EvmLoader>, _, _>::new(&loader);
-    let instances = transcript.load_instances(inputs);
-    Verifier::read_proof(&key, &protocol, &instances, &mut transcript)
-        .and_then(|proof| Verifier::verify(&key, &protocol, &instances, &proof))
-        .map_err(|error| anyhow!("cannot generate the contract: {error:?}"))?;
-    Ok(loader.solidity_code())
+/// The description of a verifier contract.
+pub(crate) struct Contract<'a> {
+    /// The statement, for a comment.
+    pub(crate) title: &'a str,
+    /// The public inputs, for a comment.
+    pub(crate) names: &'a str,
+    /// Number of public inputs. The rest of the instance column is the beginning of the proof.
+    pub(crate) inputs: usize,
+    pub(crate) proof_bytes: usize,
+    pub(crate) protocol: Protocol,
+    pub(crate) tau_g2: G2Affine,
+    pub(crate) origin: Origin,
 }
 
-/// Changes generated code so that it reads the arguments of `verify`, and refuses scalars that are
-/// not below r.
-fn read_arguments(mut code: String) -> Result<String> {
-    let inputs = PUBLIC_INPUTS.len() * WORD;
-    for old in (0..inputs + PROOF_BYTES).step_by(WORD) {
-        let new = match old.checked_sub(inputs) {
-            Some(offset) => format!("add(proof.offset, {offset})"),
-            None => format!("add(publicInputs.offset, {old})"),
-        };
-        let load = format!("calldataload({old:#x})");
-        code = code.replace(&format!("mod({load}, f_q)"), &format!("scalar({new})"));
-        code = code.replace(&load, &format!("calldataload({new})"));
+impl Contract<'_> {
+    /// Returns the contract as `snark-verifier` generates it. Its calldata are the public inputs
+    /// followed by the proof.
+    fn generate(&self) -> Result<String> {
+        let loader = EvmLoader::new::<Fq, Fr>();
+        let protocol = self.protocol.loaded(&loader);
+        let key = snark::deciding_key(self.tau_g2);
+        let mut transcript = EvmTranscript::<_, Rc<EvmLoader>, _, _>::new(&loader);
+        let instances = transcript.load_instances(protocol.num_instance.clone());
+        Verifier::read_proof(&key, &protocol, &instances, &mut transcript)
+            .and_then(|proof| Verifier::verify(&key, &protocol, &instances, &proof))
+            .map_err(|error| anyhow!("cannot generate the contract: {error:?}"))?;
+        Ok(loader.solidity_code())
     }
-    ensure!(
-        !code.contains("calldataload(0x") && !code.contains("mod(calldataload"),
-        "the generated contract reads calldata in an unknown way"
-    );
-    Ok(code)
+
+    /// Changes generated code so that it reads the arguments of `verify`, and refuses scalars that
+    /// are not below r.
+    fn read_arguments(&self, mut code: String) -> Result<String> {
+        let inputs = self.inputs * WORD;
+        for old in (0..inputs + self.proof_bytes).step_by(WORD) {
+            let new = match old.checked_sub(inputs) {
+                Some(offset) => format!("add(proof.offset, {offset})"),
+                None => format!("add(publicInputs.offset, {old})"),
+            };
+            let load = format!("calldataload({old:#x})");
+            code = code.replace(&format!("mod({load}, f_q)"), &format!("scalar({new})"));
+            code = code.replace(&load, &format!("calldataload({new})"));
+        }
+        ensure!(
+            !code.contains("calldataload(0x") && !code.contains("mod(calldataload"),
+            "the generated contract reads calldata in an unknown way"
+        );
+        Ok(code)
+    }
+
+    /// Returns the Solidity source.
+    pub(crate) fn source(&self) -> Result<String> {
+        let generated = self.generate()?;
+        let start = generated.find("let success := true");
+        let body = start.zip(generated.rfind("// Revert if anything fails"));
+        let (start, end) = body.context("the generated contract has an unknown form")?;
+        let body = self.read_arguments(generated[start..end].trim_end().to_owned())?;
+        let warning = match self.origin {
+            Origin::Insecure => {
+                "/// @notice INSECURE development key: the person who created it can forge proofs.\n"
+            }
+            Origin::Ceremony | Origin::Unknown => "",
+        };
+        Ok(format!(
+            include_str!("verifier.sol.template"),
+            warning = warning,
+            title = self.title,
+            bytes = self.proof_bytes,
+            count = self.inputs,
+            names = self.names,
+            not_in_field = hex::encode(selector(NOT_IN_FIELD)),
+            proof_rejected = hex::encode(selector(PROOF_REJECTED)),
+            body = body,
+        ))
+    }
 }
 
 /// Returns the Solidity source of the verifier for these keys.
 pub fn source(keys: &Keys) -> Result<String> {
-    let generated = generate(keys)?;
-    let start = generated.find("let success := true");
-    let body = start.zip(generated.rfind("// Revert if anything fails"));
-    let (start, end) = body.context("the generated contract has an unknown form")?;
-    let body = read_arguments(generated[start..end].trim_end().to_owned())?;
-    let warning = match keys.origin {
-        Origin::Insecure => {
-            "/// @notice INSECURE development key: the person who created it can forge proofs.\n"
-        }
-        Origin::Ceremony | Origin::Unknown => "",
+    let contract = Contract {
+        title: "the statement `merkle`",
+        names: &PUBLIC_INPUTS.join(", "),
+        inputs: PUBLIC_INPUTS.len(),
+        proof_bytes: PROOF_BYTES,
+        protocol: snark::protocol(&keys.parameters, &keys.verifying, PUBLIC_INPUTS.len()),
+        tau_g2: keys.parameters.s_g2(),
+        origin: keys.origin,
     };
-    Ok(format!(
-        include_str!("verifier.sol.template"),
-        warning = warning,
-        bytes = PROOF_BYTES,
-        count = PUBLIC_INPUTS.len(),
-        names = PUBLIC_INPUTS.join(", "),
-        not_in_field = hex::encode(selector(NOT_IN_FIELD)),
-        proof_rejected = hex::encode(selector(PROOF_REJECTED)),
-        body = body,
-    ))
+    contract.source()
 }
 
 /// Returns the calldata of the contract's function `verify`.

@@ -1,9 +1,7 @@
-//! Keys, prover and verifier.
+//! Keys, prover and verifier of the statement `merkle`.
 //!
-//! The commitments are KZG, opened with SHPLONK ([BDFG20], section 4). The transcript uses Keccak,
-//! so the contract accepts the same proofs.
-//!
-//! [BDFG20]: https://eprint.iacr.org/2020/081
+//! The transcript uses Keccak, so the contract accepts the same proofs. [`prove_inner`] creates
+//! proofs for an aggregate instead.
 
 use std::path::Path;
 
@@ -12,14 +10,12 @@ use ark_ff::FftField;
 use halo2_axiom::SerdeFormat;
 use halo2_axiom::halo2curves::bn256::{Bn256, Fq, Fq2, Fr, G1Affine, G2Affine};
 use halo2_axiom::halo2curves::ff::PrimeField;
-use halo2_axiom::plonk::{
-    ProvingKey, VerifyingKey, create_proof, keygen_pk, keygen_vk, verify_proof,
-};
+use halo2_axiom::plonk::{ProvingKey, VerifyingKey, keygen_pk, keygen_vk, verify_proof};
 use halo2_axiom::poly::EvaluationDomain;
-use halo2_axiom::poly::kzg::commitment::{KZGCommitmentScheme, ParamsKZG};
-use halo2_axiom::poly::kzg::multiopen::{ProverSHPLONK, VerifierSHPLONK};
+use halo2_axiom::poly::kzg::commitment::ParamsKZG;
+use halo2_axiom::poly::kzg::multiopen::VerifierSHPLONK;
 use halo2_axiom::poly::kzg::strategy::SingleStrategy;
-use halo2_axiom::transcript::{TranscriptReadBuffer, TranscriptWriterBuffer};
+use halo2_axiom::transcript::TranscriptReadBuffer;
 use merkle_proof::statement::TREE;
 use merkle_proof::{Membership, Private, Public};
 use proof::key::Origin;
@@ -30,8 +26,10 @@ use systems_common::keys::KeyDirectory;
 use systems_common::powers::{Powers, little_endian};
 
 use crate::circuit::MembershipCircuit;
+use crate::inner::{self, InnerKey};
 use crate::layout::{Layout, Table};
-use crate::scalar;
+use crate::snark::{self, Hash};
+use crate::{Proof, scalar, scalars};
 
 /// Name of the proof system in `proof.json` and in the manifest of the keys.
 pub const PROTOCOL: &str = "halo2-kzg-shplonk";
@@ -132,8 +130,8 @@ impl Keys {
     /// Verifies a proof for the [`PUBLIC_INPUTS`]. The error is the reason why the proof is
     /// refused.
     pub fn verify(&self, public: &[ark_bn254::Fr], proof: &[u8]) -> Result<()> {
-        check_sizes(public, proof)?;
-        let public: Vec<Fr> = public.iter().copied().map(scalar).collect();
+        snark::check_sizes(public, PUBLIC_INPUTS.len(), proof, PROOF_BYTES)?;
+        let public = scalars(public);
         let mut transcript: EvmTranscript<G1Affine, _, _, _> = TranscriptReadBuffer::init(proof);
         verify_proof::<_, VerifierSHPLONK<'_, _>, _, _, _>(
             &self.parameters,
@@ -158,39 +156,44 @@ impl Prover<'_> {
     pub fn prove(&self, public: &Public, private: &Private) -> Result<Vec<u8>> {
         Membership::check(public, private)?;
         let inputs = Membership::public_inputs(public);
-        let instance: Vec<Fr> = inputs.iter().copied().map(scalar).collect();
-        let mut transcript: EvmTranscript<G1Affine, _, _, _> =
-            TranscriptWriterBuffer::init(Vec::new());
-        create_proof::<KZGCommitmentScheme<Bn256>, ProverSHPLONK<'_, _>, _, _, _, _>(
+        let circuit = circuit(Some(Table::new(private, public.scope)));
+        let mut proof = Vec::new();
+        snark::prove(
+            Hash::Keccak,
             &self.keys.parameters,
             &self.proving,
-            &[circuit(Some(Table::new(private, public.scope)))],
-            &[&[&instance]],
-            OsRng,
-            &mut transcript,
+            circuit,
+            &scalars(&inputs),
+            &mut proof,
         )?;
-        let proof = transcript.finalize();
         let verified = self.keys.verify(&inputs, &proof);
         verified.context("the new proof does not verify")?;
         Ok(proof)
     }
 }
 
-/// Checks the sizes, because Halo2 ignores bytes after the end of a proof, and accepts any number
-/// of public inputs.
-fn check_sizes(public: &[ark_bn254::Fr], proof: &[u8]) -> Result<()> {
-    ensure!(
-        public.len() == PUBLIC_INPUTS.len(),
-        "the statement has {} public inputs, not {}",
-        PUBLIC_INPUTS.len(),
-        public.len()
-    );
-    ensure!(
-        proof.len() == PROOF_BYTES,
-        "a proof has {PROOF_BYTES} bytes, not {}",
-        proof.len()
-    );
-    Ok(())
+/// Computes the key with which an aggregate verifies the proofs of [`prove_inner`].
+pub fn inner_key(parameters: &ParamsKZG<Bn256>) -> Result<InnerKey> {
+    let key = keygen_vk(parameters, &circuit(None))?;
+    Ok(InnerKey::new(parameters, &key, PUBLIC_INPUTS.len()))
+}
+
+/// Creates a proof that can be aggregated. Fails as [`Prover::prove`] does.
+pub fn prove_inner(
+    parameters: &ParamsKZG<Bn256>,
+    public: &Public,
+    private: &Private,
+) -> Result<Proof> {
+    Membership::check(public, private)?;
+    let blank = circuit(None);
+    let key = keygen_pk(parameters, keygen_vk(parameters, &blank)?, &blank)?;
+    let circuit = circuit(Some(Table::new(private, public.scope)));
+    inner::prove(
+        parameters,
+        &key,
+        circuit,
+        &Membership::public_inputs(public),
+    )
 }
 
 /// Converts powers of tau to Halo2's type. Computes the Lagrange basis if `powers` does not contain

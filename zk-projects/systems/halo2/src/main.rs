@@ -1,9 +1,11 @@
 //! The program that `zk-prove halo2` starts.
 
+mod cli;
+
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
-use anyhow::{Context, Result, anyhow};
+use anyhow::{Context, Result};
 use clap::{Args, Parser, Subcommand};
 use merkle_proof::Membership;
 use proof::files::json;
@@ -18,14 +20,16 @@ use systems_common::powers::Powers;
 use zk_prove_halo2::contract::{self, Deployed, SIZE_LIMIT};
 use zk_prove_halo2::keys::{self, K, Keys, PROTOCOL};
 use zk_prove_halo2::layout::Layout;
-use zk_prove_halo2::picture;
+use zk_prove_halo2::{Proof, picture};
 
 const EXAMPLES: &str = "\
 Examples:
   zk-prove halo2 demo
   zk-prove halo2 setup --ptau final.ptau --out keys
-  zk-prove example-input merkle | zk-prove halo2 prove --keys keys --input - --out proof
-  zk-prove halo2 verify --keys keys --proof proof/proof.json --public proof/public.json
+  zk-prove example-input merkle |
+    zk-prove halo2 prove --keys keys --input - --out proof
+  zk-prove halo2 verify --keys keys \\
+    --proof proof/proof.json --public proof/public.json
 
 Exit codes: 0 done or accepted, 1 failed or refused, 2 wrong command line.";
 
@@ -72,12 +76,12 @@ enum Command {
     },
     /// Verify a proof; exit code 1 if it is invalid
     #[command(
-        after_help = "Example:\n  zk-prove halo2 verify --keys keys --proof proof/proof.json --public proof/public.json"
+        after_help = "Example:\n  zk-prove halo2 verify --keys keys \\\n    --proof proof/proof.json --public proof/public.json"
     )]
     Verify(Claim),
     /// Verify a proof with the contract in a local EVM, and print the gas; needs solc
     #[command(
-        after_help = "Example:\n  zk-prove halo2 call --keys keys --proof proof/proof.json --public proof/public.json"
+        after_help = "Example:\n  zk-prove halo2 call --keys keys \\\n    --proof proof/proof.json --public proof/public.json"
     )]
     Call(Claim),
     /// Write the verifier contract, in Solidity
@@ -104,6 +108,18 @@ enum Command {
     /// changed proofs
     #[command(after_help = "Example:\n  zk-prove halo2 demo")]
     Demo,
+    /// Combine the proofs of several members into one proof, which a contract verifies
+    #[command(subcommand, after_help = "Example:\n  zk-prove halo2 aggregation demo")]
+    Aggregation(cli::aggregation::Command),
+    /// Aggregate proofs of your own circuit, as the rollup does
+    #[command(
+        subcommand,
+        after_help = "Example:\n  zk-prove halo2 r1cs setup my.r1cs --proofs 2 --out keys"
+    )]
+    R1cs(cli::r1cs::Command),
+    /// Prove a chain of steps, in which each proof verifies the previous one
+    #[command(subcommand, after_help = "Example:\n  zk-prove halo2 recursion demo")]
+    Recursion(cli::recursion::Command),
 }
 
 /// The files of a verification.
@@ -121,16 +137,18 @@ struct Claim {
 }
 
 impl Claim {
-    fn read(&self) -> Result<(Keys, Vec<ark_bn254::Fr>, Vec<u8>)> {
-        let proof = files::read_proof(&self.proof, PROTOCOL)?;
-        let public = json::read_public(&files::read(&self.public)?)
-            .map_err(|error| anyhow!("{}: {error}", self.public.display()))?;
-        Ok((Keys::load(&self.keys)?, public, proof))
+    fn read(&self, protocol: &str) -> Result<Proof> {
+        Proof::read_files(&self.proof, &self.public, protocol)
     }
 }
 
 fn main() -> ExitCode {
     let Arguments { command, json } = Arguments::parse();
+    #[cfg(target_arch = "x86_64")]
+    if !(is_x86_feature_detected!("adx") && is_x86_feature_detected!("bmi2")) {
+        eprintln!("zk-prove: Halo2 needs the instructions ADX and BMI2: use a newer processor");
+        return ExitCode::FAILURE;
+    }
     let result = match command {
         Command::Setup { ptau, out } => setup(ptau.as_deref(), &out),
         Command::Prove { keys, input, out } => prove(&keys, &input, &out),
@@ -139,6 +157,9 @@ fn main() -> ExitCode {
         Command::Export { keys, out } => export(&keys, &out),
         Command::Draw { levels, out } => write(&out, &picture::svg(&Layout::new(levels.into()))),
         Command::Demo => demo(json),
+        Command::Aggregation(command) => cli::aggregation::run(command),
+        Command::R1cs(command) => cli::r1cs::run(command),
+        Command::Recursion(command) => cli::recursion::run(command),
     };
     output::finish(result, json)
 }
@@ -180,18 +201,23 @@ fn prove(keys: &Path, input: &Path, out: &Path) -> Result<Report> {
 }
 
 fn verify(claim: &Claim) -> Result<Report> {
-    let (keys, public, proof) = claim.read()?;
-    let (outcome, verifying_ms) = timed(|| keys.verify(&public, &proof));
+    let (proof, keys) = (claim.read(PROTOCOL)?, Keys::load(&claim.keys)?);
+    let (outcome, verifying_ms) = timed(|| keys.verify(&proof.public, &proof.bytes));
     let outcome = outcome.map(|()| format!("verified in {verifying_ms} ms"));
     let report = Report::verdict(&claim.proof, outcome).with("verifying_ms", verifying_ms);
     Ok(report.with_key(keys.origin))
 }
 
 fn call(claim: &Claim) -> Result<Report> {
-    let (keys, public, proof) = claim.read()?;
-    let calldata = contract::calldata(&public, &proof);
+    let keys = Keys::load(&claim.keys)?;
+    Ok(call_contract(claim, PROTOCOL, &contract::source(&keys)?)?.with_key(keys.origin))
+}
+
+fn call_contract(claim: &Claim, protocol: &str, source: &str) -> Result<Report> {
+    let proof = claim.read(protocol)?;
+    let calldata = contract::calldata(&proof.public, &proof.bytes);
     progress("compiling the contract");
-    let code = contract::compile(contract::compiler()?, &contract::source(&keys)?)?;
+    let code = contract::compile(contract::compiler()?, source)?;
     let mut contract = Deployed::new(&code)?;
     let (outcome, bytes) = (contract.call(&calldata), contract.code_bytes());
     let gas = outcome.as_ref().ok().copied();
@@ -200,8 +226,7 @@ fn call(claim: &Claim) -> Result<Report> {
     Ok(Report::verdict(&claim.proof, outcome)
         .with("gas", gas)
         .with("contract_bytes", bytes)
-        .with("calldata", format!("0x{}", hex::encode(calldata)))
-        .with_key(keys.origin))
+        .with("calldata", format!("0x{}", hex::encode(calldata))))
 }
 
 fn export(keys: &Path, out: &Path) -> Result<Report> {
