@@ -88,6 +88,7 @@ artifacts! {
     PASS = "Pass": "One account for each holder of a credential.";
     VOTE = "Vote": "A vote with encrypted ballots.";
     ROLLUP = "Rollup": "Accounts outside of the chain, whose operations are published.";
+    AGGREGATOR = "Aggregator": "The operator and verifier of a rollup whose batches share one proof.";
     VALIDIUM = "Validium": "A rollup whose operator may keep transfers secret, for demonstrations.";
     LIGHT_CLIENT = "LightClient": "Values from a cluster, signed by its nodes.";
     ROOT_IMPORTER = "RootImporter": "The root of a list that a cluster stores.";
@@ -103,6 +104,7 @@ artifacts! {
     DEMO_TOKEN = "DemoToken": "A token that anyone can mint, for demonstrations.";
     HOSTILE_TOKEN = "HostileToken": "A token whose errors a test can choose.";
     HOSTILE_RECIPIENT = "HostileRecipient": "A receiver of ether whose errors a test can choose.";
+    PLAIN_LIGHT_CLIENT = "PlainLightClient": "A light client without a proof, for the comparison of gas.";
     BATCH = "Batch": "A contract that calls another contract several times, for tests.";
     HASHES = "Hashes": "The hash libraries as callable functions, for tests.";
     TREE = "Tree": "A contract with only a Merkle tree, for tests.";

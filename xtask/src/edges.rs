@@ -86,7 +86,7 @@ const TABLE: &[(&str, &str)] = &[
     ("rollup", APPLICATION),
     (
         "light-client",
-        "resp secrets attestation command-line smart-contracts application",
+        "resp secrets attestation command-line gadgets proof smart-contracts testkit application",
     ),
     ("browser", "gadgets ptau proof login vote"),
     (
@@ -109,7 +109,7 @@ const TABLE: &[(&str, &str)] = &[
     ("zk-prove-fold", "gadgets proof merkle-proof systems-common"),
     (
         "zk-prove-halo2",
-        "secrets gadgets ptau proof smart-contracts merkle-proof systems-common",
+        "secrets gadgets ptau proof smart-contracts merkle-proof rollup systems-common",
     ),
     ("xtask", "planted-bugs"),
 ];

@@ -88,15 +88,18 @@ impl Cluster {
             let (sender, receiver) = mpsc::channel();
             let (cluster, to, index) = (self.clone(), addr.clone(), claim.index.to_string());
             thread::spawn(move || {
-                sender.send(match is_down && cluster.password.is_some() {
+                let signature = if is_down && cluster.password.is_some() {
                     // Any program can have taken over the port, and would get the password.
-                    true => Err(Error::new("the cluster reports that the node is down")),
-                    false => cluster.ask(
+                    Err(Error::new("the cluster reports that the node is down"))
+                } else {
+                    cluster.ask(
                         &to,
                         &[b"ATTEST", b"SIGN", index.as_bytes()],
                         Signature::from_reply,
-                    ),
-                })
+                    )
+                };
+                // After the deadline, nobody waits for the answer.
+                let _ = sender.send(signature);
             });
             (node, addr, receiver)
         };

@@ -1,5 +1,5 @@
-//! The demo: five nodes sign a value, are replaced one by one, and their successors sign the next
-//! value.
+//! The demo: three nodes sign a value, one of them is replaced, and the new committee signs the
+//! next value.
 
 use std::io::{self, BufRead, BufReader, Read};
 use std::path::{Path, PathBuf};
@@ -7,15 +7,15 @@ use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
 use std::{env, thread};
 
-use application::{DemoCost, DemoReport, Error, Profile, Result, find_program, write_secret};
+use application::{DemoReport, Error, Profile, Result, find_program, write_secret};
 use ark_std::rand::Rng;
 use ark_std::rand::rngs::OsRng;
 
-use crate::cli::LightClient;
+use crate::client::LightClient;
 use crate::cluster::Cluster;
 use crate::deployment::{NAME, Parameters};
 
-const NODES: usize = 5;
+const NODES: usize = 3;
 const KEY: &str = "orders/17";
 /// Time for which the demo repeats an operator's command, for example while a new node catches up.
 const PATIENCE: Duration = Duration::from_secs(60);
@@ -28,25 +28,20 @@ pub(crate) fn run(profile: &mut Profile, directory: &Path) -> Result<DemoReport>
     let mut client = LightClient::open(profile, &nodes.cluster())?;
     nodes.set("paid")?;
     let paid = client.import(profile, &nodes.cluster(), KEY)?;
-    for old in 1..=NODES {
-        nodes.add()?;
-        nodes.admin(&["remove", &old.to_string()])?;
-    }
+    nodes.add()?;
+    nodes.admin(&["remove", "1"])?;
     nodes.set("shipped")?;
     let shipped = client.import(profile, &nodes.cluster(), KEY)?;
     let (first, second, handovers) = (paid.index, shipped.index, client.handover_gas.len());
     Ok(DemoReport {
-        story: "Five nodes sign a value. Five others replace them, and sign again.".into(),
-        hidden: "The cluster keeps all other keys. Signatures replace the proof.",
+        story: "Three nodes sign a value. One is replaced, and they sign again.".into(),
+        hidden: "The cluster keeps all other keys. A proof replaces the signatures.",
         chain_sees: format!(
             "{KEY} = \"paid\" at log index {first}
-            {handovers} handovers, each signed by the previous nodes
+            {handovers} handovers, each with the hash of the next committee
             {KEY} = \"shipped\" at log index {second}"
         ),
-        cost: DemoCost {
-            gas: paid.gas,
-            proving_ms: None,
-        },
+        cost: paid.cost,
         next: "light-client deploy",
     })
 }

@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use alloy_primitives::{Address, B128};
+use alloy_primitives::{B128, B256};
 use application::{Blueprint, DeployArgs, Error, Plan, Profile, Report, Result};
 use attestation::Committee;
 use serde::{Deserialize, Serialize};
@@ -11,6 +11,7 @@ use smart_contracts::contracts::LIGHT_CLIENT;
 use crate::calls;
 use crate::cli::STUCK;
 use crate::cluster::Cluster;
+use crate::statement::Quorum;
 
 /// Name of the application, its deployment and its contract.
 pub(crate) const NAME: &str = "light-client";
@@ -20,7 +21,7 @@ pub(crate) const NAME: &str = "light-client";
 pub(crate) struct Parameters {
     pub(crate) cluster: B128,
     epoch: u64,
-    members: Vec<Address>,
+    members: Vec<B256>,
 }
 
 impl Parameters {
@@ -30,12 +31,35 @@ impl Parameters {
         if status.is_changing {
             return Err(Error::new(STUCK));
         }
+        check_size(&status.committee)?;
         Ok(Self {
             cluster: status.cluster.into(),
             epoch: status.committee.epoch,
-            members: status.committee.members.iter().map(Address::from).collect(),
+            members: status.committee.members.iter().map(B256::from).collect(),
         })
     }
+
+    pub(crate) fn first_committee(&self) -> Committee {
+        Committee {
+            epoch: self.epoch,
+            members: self.members.iter().map(|member| member.0).collect(),
+        }
+    }
+}
+
+/// Checks that the circuit has room for a committee.
+pub(crate) fn check_size(committee: &Committee) -> Result<()> {
+    let (epoch, size, limit) = (
+        committee.epoch,
+        committee.members.len(),
+        Quorum::MAX_MEMBERS,
+    );
+    if size <= limit {
+        return Ok(());
+    }
+    Err(Error::new(format_args!(
+        "committee {epoch} has {size} members, but a proof covers at most {limit}: remove voting nodes, and deploy a contract with a new --dir"
+    )))
 }
 
 impl Blueprint for Parameters {
@@ -43,15 +67,8 @@ impl Blueprint for Parameters {
     const HOLDS_MONEY: bool = false;
 
     fn plan(&self, plan: &mut Plan) -> Result<()> {
-        let first = Committee {
-            epoch: self.epoch,
-            members: self
-                .members
-                .iter()
-                .map(|member| member.into_array())
-                .collect(),
-        };
-        let arguments = calls::creation(self.cluster.into(), &first);
+        let verifier = plan.verifier::<Quorum>()?;
+        let arguments = calls::creation(verifier, self.cluster.into(), &self.first_committee());
         plan.contract(NAME, LIGHT_CLIENT, &arguments)?;
         Ok(())
     }
@@ -59,7 +76,7 @@ impl Blueprint for Parameters {
 
 impl fmt::Display for Parameters {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let members = Vec::from_iter(self.members.iter().map(Address::to_string));
+        let members = Vec::from_iter(self.members.iter().map(B256::to_string));
         let (epoch, members) = (self.epoch, members.join(", "));
         write!(
             out,

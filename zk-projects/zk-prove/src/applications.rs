@@ -43,7 +43,7 @@ pub(crate) const APPLICATIONS: &[Entry] = &[
         &Proves::<rollup::Batch<16>>::new("apply 16 deposits, transfers and exits to the accounts of a rollup"),
         &Proves::<rollup::Batch<2>>::new("the same for 2 operations, with a smaller key"),
     ]),
-    Entry(&light_client::cli::App, &[]),
+    Entry(&light_client::cli::App, &[&Proves::<light_client::statement::Quorum>::new("show that more than two thirds of a committee have signed")]),
 ];
 
 /// The applications that were passed to [`main_with`](crate::main_with). The list is global because

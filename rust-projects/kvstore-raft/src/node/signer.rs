@@ -176,7 +176,7 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let (path, moved) = (dir.path().join(FILE), dir.path().join("moved"));
         let address = load(&path, None).unwrap().address();
-        assert!(load(&path, Some([1; 20])).is_err());
+        assert!(load(&path, Some([1; 32])).is_err());
         std::fs::rename(&path, &moved).unwrap();
         assert!(load(&path, Some(address)).is_err());
         std::fs::rename(&moved, &path).unwrap();

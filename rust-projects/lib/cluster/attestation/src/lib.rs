@@ -1,19 +1,19 @@
-//! The messages that the nodes of a cluster sign for light clients. Signatures and hashes are those
-//! that Ethereum's contracts can check.
+//! The messages that the nodes of a cluster sign for light clients. A contract computes the
+//! messages, and a circuit checks the signatures.
 //!
 //! A *committee* is the set of nodes whose signatures count. Its members sign two kinds of
 //! messages: a [`Claim`] about the value of a key, and a [`Handover`] to the next committee. In
 //! these formulas, each argument of Keccak-256 has 32 bytes:
 //!
 //! ```text
-//!   committee = keccak(epoch, members in ascending order ...)
-//!   claim     = keccak("keyproof claim 1", committee, index, time_ms, keccak(key), keccak(value) or 0)
-//!   handover  = keccak("keyproof handover 1", committee, next committee)
-//!   signed    = keccak(id of the cluster, claim or handover)
+//!   address   = poseidon(public key)
+//!   committee = poseidon(... poseidon(0, lowest address) ..., highest address)
+//!   claim     = keccak("keyproof claim 1", epoch, index, time_ms, keccak(key), keccak(value) or 0)
+//!   handover  = keccak("keyproof handover 1", epoch, committee, next committee)
+//!   digest    = keccak(id of the cluster, claim or handover)
 //! ```
 //!
-//! The contract `LightClient.sol` computes the same hashes. `zk-projects/light-client/README.md`
-//! describes the whole protocol.
+//! `zk-projects/light-client/README.md` describes the whole protocol.
 
 mod replies;
 mod signature;
@@ -26,10 +26,10 @@ use sha3::{Digest, Keccak256};
 pub use replies::CommitteeStatus;
 pub use signature::{Signature, SigningKey};
 
-/// A Keccak-256 hash.
+/// A hash of Keccak-256 or Poseidon, as a big-endian number.
 pub type Hash = [u8; 32];
-/// The Ethereum address of a node's signing key.
-pub type Address = [u8; 20];
+/// The name of a signer: the hash of its public key.
+pub type Address = [u8; 32];
 
 /// Returns the number of signatures that a committee of this size needs: more than two thirds. With
 /// a simple majority, one dishonest leader could get two different logs signed.
@@ -55,11 +55,10 @@ impl Committee {
         Self { epoch, members }
     }
 
-    /// Returns the hash by which messages and contracts name this committee.
+    /// Returns the hash of the members. A contract stores only this hash and the epoch.
     #[must_use]
     pub fn hash(&self) -> Hash {
-        let members = self.members.iter().map(|member| number(member));
-        hash_words([integer(self.epoch)].into_iter().chain(members))
+        signature::hash_members(self.members.iter())
     }
 }
 
@@ -84,7 +83,7 @@ impl Claim {
     pub fn message(&self, committee: &Committee) -> Hash {
         hash_words([
             tag("keyproof claim 1"),
-            committee.hash(),
+            integer(committee.epoch),
             integer(self.index),
             integer(self.time_ms),
             keccak(&self.key),
@@ -108,8 +107,19 @@ impl Handover {
     #[must_use]
     pub fn message(&self, previous: &Committee) -> Hash {
         let next = previous.next(self.members.clone());
-        hash_words([tag("keyproof handover 1"), previous.hash(), next.hash()])
+        hash_words([
+            tag("keyproof handover 1"),
+            integer(previous.epoch),
+            previous.hash(),
+            next.hash(),
+        ])
     }
+}
+
+/// Returns the hash that a node of the cluster with this id signs for `message`.
+#[must_use]
+pub fn digest(cluster: u128, message: &Hash) -> Hash {
+    hash_words([number(&cluster.to_be_bytes()), *message])
 }
 
 fn keccak(bytes: &[u8]) -> Hash {

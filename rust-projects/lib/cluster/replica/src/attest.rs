@@ -204,7 +204,9 @@ impl Attestation {
     pub(crate) fn load(reader: &dyn Reader) -> Result<Self, StateMachineError> {
         match reader.get(STATE_KEY)? {
             None => Ok(Self::default()),
-            Some(bytes) => Self::decode(bytes).map_err(malformed("state of attestation")),
+            Some(bytes) => Self::decode(bytes).map_err(malformed(
+                "state of attestation (if an earlier build wrote it, move the keys with `kvs-client export` and `import`)",
+            )),
         }
     }
 

@@ -29,25 +29,23 @@ pub struct DemoReport {
 pub struct DemoCost {
     /// Gas of the whole transaction.
     pub gas: u64,
-    /// Milliseconds for witness and proof; `None` if the call needs no proof.
-    pub proving_ms: Option<f64>,
+    /// Milliseconds for witness and proof.
+    pub proving_ms: f64,
 }
 
 impl TimedProof {
     /// Returns the cost of this proof and of a call that has used `gas`.
     #[must_use]
     pub fn cost(&self, gas: u64) -> DemoCost {
-        let proving_ms = Some(milliseconds(self.witness + self.proving));
+        let proving_ms = milliseconds(self.witness + self.proving);
         DemoCost { gas, proving_ms }
     }
 }
 
 impl fmt::Display for DemoReport {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let cost = match self.cost.proving_ms {
-            Some(time) => format!("{time:.0} ms for the proof, {} gas", self.cost.gas),
-            None => format!("{} gas", self.cost.gas),
-        };
+        let DemoCost { gas, proving_ms } = self.cost;
+        let cost = format!("{proving_ms:.0} ms for the proof, {gas} gas");
         for (mut label, text) in [
             ("Story", &*self.story),
             ("Hidden", self.hidden),

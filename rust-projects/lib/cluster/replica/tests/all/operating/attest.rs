@@ -119,7 +119,7 @@ fn only_short_values_under_the_prefix_are_attested() {
 #[test]
 fn handover_needs_a_quorum_of_the_old_committee_and_never_changes() {
     let mut cluster = attesting(3);
-    cluster.attest(1, &AttestRequest::Register([9; 20]));
+    cluster.attest(1, &AttestRequest::Register([9; 32]));
     cluster.add_voter(4);
     cluster.approve(1, [1, 1, 2, 4]);
     cluster.approve(2, [3]);

@@ -1,0 +1,225 @@
+//! The statement that more than two thirds of a committee have signed a message.
+//!
+//! ```text
+//! public   committee, digest
+//! private  members, signatures with their public keys
+//!
+//! committee = P2(... P2(P2(0, member 1), member 2) ..., member n)
+//! each signature is valid for the digest, and P2(its public key) is a member
+//! 3 * (number of different signers) > 2 * n
+//! ```
+//!
+//! `P2` is the Poseidon hash of two numbers. A circuit has a fixed size, so the prover fills the
+//! list of members with zeros, and repeats signatures. Neither counts.
+//!
+//! The contract supplies both public inputs. No input is secret: the proof only saves the contract
+//! the work.
+
+use std::collections::BTreeSet;
+
+use ark_bn254::Fr;
+use ark_ff::{AdditiveGroup, Field, PrimeField};
+use ark_std::rand::{CryptoRng, Rng, RngCore};
+use attestation::{Committee, Hash, SigningKey, quorum};
+use gadgets::babyjubjub::PointVariable;
+use gadgets::babyjubjub::eddsa::{self, SignatureVariables};
+use gadgets::circuit::{is_zero, select};
+use gadgets::poseidon::{hash, hash_variables};
+use gadgets::prelude::*;
+use gadgets::range;
+use proof::circuit::{R1csCircuit, unpack};
+use proof::statement::{InputError, PublicInput, Statement};
+use serde::{Deserialize, Serialize};
+
+/// The statement for a circuit that checks `SIGNERS` signatures.
+#[derive(Debug, Clone, Copy)]
+pub struct QuorumOf<const SIGNERS: usize>;
+
+/// The statement that `zk-prove light-client` proves, for committees of up to 10 members.
+pub type Quorum = QuorumOf<7>;
+
+impl<const SIGNERS: usize> QuorumOf<SIGNERS> {
+    /// Size of the largest committee of which `SIGNERS` members are a quorum.
+    pub const MAX_MEMBERS: usize = (3 * SIGNERS - 1) / 2;
+}
+
+/// The public inputs of [`QuorumOf`].
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Public {
+    /// The hash of the members: [`Committee::hash`].
+    #[serde(with = "proof::field_text")]
+    pub committee: Fr,
+    /// The signed number: [`attestation::digest`] modulo r.
+    #[serde(with = "proof::field_text")]
+    pub digest: Fr,
+}
+
+/// The private inputs of [`QuorumOf`].
+#[derive(Debug, Clone, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Private {
+    /// The addresses of the members, at most [`QuorumOf::MAX_MEMBERS`].
+    #[serde(with = "proof::field_text")]
+    pub members: Vec<Fr>,
+    /// From 1 to `SIGNERS` signatures, each as [`attestation::Signature::words`].
+    #[serde(with = "proof::field_text")]
+    pub signatures: Vec<[Fr; 5]>,
+}
+
+/// Returns the inputs for the proof that `committee` has signed `message` for the cluster with this
+/// id. Leaves out the signatures beyond a quorum.
+pub fn inputs(
+    cluster: u128,
+    committee: &Committee,
+    message: &Hash,
+    signatures: impl IntoIterator<Item = attestation::Signature>,
+) -> (Public, Private) {
+    let number = |word: [u8; 32]| Fr::from_be_bytes_mod_order(&word);
+    let public = Public {
+        committee: number(committee.hash()),
+        digest: number(attestation::digest(cluster, message)),
+    };
+    let needed = signatures.into_iter().take(quorum(committee.members.len()));
+    let private = Private {
+        members: committee.members.iter().copied().map(number).collect(),
+        signatures: needed.map(|it| it.words().map(number)).collect(),
+    };
+    (public, private)
+}
+
+fn key_and_signature(&[ax, ay, rx, ry, s]: &[Fr; 5]) -> ([Fr; 2], eddsa::Signature) {
+    ([ax, ay], eddsa::Signature { r: [rx, ry], s })
+}
+
+impl<const SIGNERS: usize> Statement for QuorumOf<SIGNERS> {
+    const NAME: &'static str = "light-client";
+    const PUBLIC_INPUTS: &'static [PublicInput] = &[
+        PublicInput::field_element("committee", "the contract, from the last handover"),
+        PublicInput::field_element("digest", "the contract, from the claim or handover"),
+    ];
+
+    type Public = Public;
+    type Private = Private;
+
+    fn public_inputs(public: &Public) -> Vec<Fr> {
+        vec![public.committee, public.digest]
+    }
+
+    fn check(public: &Public, private: &Private) -> Result<(), InputError> {
+        for (field, length, limit) in [
+            ("private.members", private.members.len(), Self::MAX_MEMBERS),
+            ("private.signatures", private.signatures.len(), SIGNERS),
+        ] {
+            if length > limit {
+                return Err(InputError::new(
+                    field,
+                    format!("has more than {limit} elements"),
+                ));
+            }
+        }
+        let members = Vec::from_iter(private.members.iter().copied().filter(|it| *it != Fr::ZERO));
+        if members
+            .iter()
+            .fold(Fr::ZERO, |chain, it| hash(&[chain, *it]))
+            != public.committee
+        {
+            return Err(InputError::new(
+                "public.committee",
+                "is not the hash of the members",
+            ));
+        }
+        let mut signers = BTreeSet::new();
+        for (index, numbers) in private.signatures.iter().enumerate() {
+            let (key, signature) = key_and_signature(numbers);
+            if !members.contains(&hash(&key)) || !eddsa::verify(key, public.digest, &signature) {
+                let field = format!("private.signatures[{index}]");
+                return Err(InputError::new(
+                    field,
+                    "is not a member's signature of the digest",
+                ));
+            }
+            signers.insert(key);
+        }
+        let (found, needed) = (signers.len(), quorum(members.len()));
+        if found < needed {
+            let problem = format!("needs {needed} different signers, but has {found}");
+            return Err(InputError::new("private.signatures", problem));
+        }
+        Ok(())
+    }
+
+    fn example<R: RngCore + CryptoRng>(random: &mut R) -> (Public, Private) {
+        let size = random.gen_range(SIGNERS..=Self::MAX_MEMBERS);
+        let keys = Vec::from_iter((0..size).map(|_| SigningKey::derive(&random.r#gen::<Hash>())));
+        let committee = Committee::default().next(keys.iter().map(SigningKey::address).collect());
+        let (cluster, message): (u128, Hash) = random.r#gen();
+        let signatures = keys.iter().map(|key| key.sign(cluster, &message));
+        inputs(cluster, &committee, &message, signatures)
+    }
+}
+
+impl<const SIGNERS: usize> R1csCircuit for QuorumOf<SIGNERS> {
+    fn synthesize(
+        cs: &ConstraintSystemRef<Fr>,
+        public: &[FpVar<Fr>],
+        private: &Private,
+    ) -> Result<(), SynthesisError> {
+        let [committee, digest] = unpack(public);
+        let mut members = private.members.clone();
+        members.resize(Self::MAX_MEMBERS, Fr::ZERO);
+        let members = private_inputs(cs, "members", Self::MAX_MEMBERS, || Ok(members))?;
+        let size = open_committee(committee, &members)?;
+
+        let mut signatures = private.signatures.iter().cycle();
+        let (mut signers, mut different) = (Vec::new(), FpVar::zero());
+        for _ in 0..SIGNERS {
+            let signer = signer(cs, digest, signatures.next().unwrap_or(&[Fr::ZERO; 5]))?;
+            // The padding admits no signer, because nobody knows a key whose hash is 0.
+            contains(&members, &signer)?.enforce_equal(&Boolean::TRUE)?;
+            different += FpVar::from(!contains(&signers, &signer)?);
+            signers.push(signer);
+        }
+        // A negative surplus would be a number near r, which does not fit into these bits.
+        let surplus = different * Fr::from(3) - size * Fr::from(2) - Fr::ONE;
+        range::bits(&surplus, (3 * SIGNERS).ilog2() as usize + 1).map(drop)
+    }
+}
+
+/// Constrains `committee` to be the hash of the members that are not 0, and returns their number.
+fn open_committee(
+    committee: &FpVar<Fr>,
+    members: &[FpVar<Fr>],
+) -> Result<FpVar<Fr>, SynthesisError> {
+    let (mut chain, mut size) = (FpVar::zero(), FpVar::zero());
+    for member in members {
+        let is_member = !is_zero(member)?;
+        let longer = hash_variables(&[chain.clone(), member.clone()])?;
+        chain = select(&is_member, &longer, &chain);
+        size += FpVar::from(is_member);
+    }
+    chain.enforce_equal(committee)?;
+    Ok(size)
+}
+
+/// Allocates a signature, constrains it to be valid for `digest`, and returns its signer's address.
+fn signer(
+    cs: &ConstraintSystemRef<Fr>,
+    digest: &FpVar<Fr>,
+    numbers: &[Fr; 5],
+) -> Result<FpVar<Fr>, SynthesisError> {
+    let (key, signature) = key_and_signature(numbers);
+    let key = PointVariable::private_input(cs, "key", || Ok(key))?;
+    SignatureVariables::private_input(cs, "signature", || Ok(signature))?
+        .enforce_valid(&key, digest)?;
+    hash_variables(&key.coordinates())
+}
+
+/// Returns whether `number` is in `list`: then the product of the differences is 0.
+fn contains(list: &[FpVar<Fr>], number: &FpVar<Fr>) -> Result<Boolean<Fr>, SynthesisError> {
+    is_zero(
+        &list
+            .iter()
+            .fold(FpVar::one(), |product, it| product * (it - number)),
+    )
+}
