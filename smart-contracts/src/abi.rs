@@ -17,6 +17,7 @@ sol! { #[sol(all_derives)] Roots, "artifacts/Roots.json" }
 sol! { #[sol(all_derives)] Pass, "artifacts/Pass.json" }
 sol! { #[sol(all_derives)] Vote, "artifacts/Vote.json" }
 sol! { #[sol(all_derives)] Rollup, "artifacts/Rollup.json" }
+sol! { #[sol(all_derives)] Aggregator, "artifacts/Aggregator.json" }
 sol! {
     interface Validium {
         function submitWithoutData(bytes calldata proof, uint256 newRoot) external;

@@ -380,22 +380,36 @@ impl Ledger {
     /// waiting requests.
     #[must_use]
     pub fn submit_call(&self, batch: &Steps, proof: Bytes) -> Rollup::submitCall {
-        let operations = batch.steps.iter().map(|step| step.operation);
-        let queued = operations
-            .clone()
-            .filter(|operation| operation.queued && *operation != Operation::EMPTY);
         Rollup::submitCall {
             proof,
-            commitment: word(batch.public().commitment),
-            newRoot: word(batch.new_root),
-            waiting: self
-                .waiting()
-                .iter()
-                .take(queued.count())
-                .cloned()
-                .collect(),
-            operations: operations.map(|operation| operation.word()).collect(),
+            ..call_without_proof(batch, self.waiting().iter())
         }
+    }
+
+    /// Returns the calls for consecutive batches, without proofs, as `Aggregator.sol` needs them.
+    #[must_use]
+    pub fn submit_calls(&self, batches: &[Steps]) -> Vec<Rollup::submitCall> {
+        let mut waiting = self.waiting().iter();
+        let call = |batch| call_without_proof(batch, &mut waiting);
+        batches.iter().map(call).collect()
+    }
+}
+
+/// Returns the call for a batch, and takes the batch's requests from `waiting`.
+fn call_without_proof<'a>(
+    batch: &Steps,
+    waiting: impl Iterator<Item = &'a Request>,
+) -> Rollup::submitCall {
+    let operations = batch.steps.iter().map(|step| step.operation);
+    let queued = operations
+        .clone()
+        .filter(|operation| operation.queued && *operation != Operation::EMPTY);
+    Rollup::submitCall {
+        proof: Bytes::new(),
+        commitment: word(batch.public().commitment),
+        newRoot: word(batch.new_root),
+        waiting: waiting.take(queued.count()).cloned().collect(),
+        operations: operations.map(|operation| operation.word()).collect(),
     }
 }
 

@@ -22,7 +22,8 @@ use storage::{Batch, Direction, Engine, KeyRange};
 use crate::ledger::{Ledger, MissingData};
 use crate::operation::{Operation, Order, Parties, Transfer};
 use crate::pending::{self, MAX_PENDING, Refusal};
-use crate::state::{Accounts, State};
+use crate::state::{Accounts, OperationError, State};
+use crate::statement::Steps;
 use crate::step::Account;
 
 /// Maximum number of changes in one transaction, which then stays within the limits of every
@@ -131,6 +132,18 @@ impl Plan {
                 return pending;
             }
         }
+    }
+
+    /// Divides the orders into batches, and returns the first `limit` of them.
+    ///
+    /// # Errors
+    ///
+    /// If an order cannot be applied.
+    pub fn batches(mut self, ledger: &Ledger, limit: usize) -> Result<Vec<Steps>, OperationError> {
+        let batches = self.orders.chunks(ledger.batch_size).take(limit);
+        batches
+            .map(|orders| Steps::new(&mut self.state, orders, ledger.batch_size, ledger.domain))
+            .collect()
     }
 
     /// Returns the operations of the pending transfers.

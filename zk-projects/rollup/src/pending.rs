@@ -40,11 +40,9 @@ pub enum Refusal {
     /// The sender has [`MAX_PENDING`] transfers.
     #[error("too many of your transfers are waiting: try again after the operator's next batch")]
     TooMany,
-    /// The receiver is not in the tree.
-    #[error(
-        "no batch contains the receiver's first deposit yet: try again after the operator's next batch"
-    )]
-    NewReceiver,
+    /// No deposit has opened the receiver's account.
+    #[error("the receiver has no account in the rollup")]
+    UnknownReceiver,
     /// The sender has only so many wei left.
     #[error(
         "after your waiting transfers, you can send at most {} ether. Transfers to you count when a batch contains them",
@@ -100,8 +98,8 @@ pub fn next_nonce(
         Err(Refusal::ExitWaiting)
     } else if pending.len() >= MAX_PENDING {
         Err(Refusal::TooMany)
-    } else if accounts.get(to).is_err() {
-        Err(Refusal::NewReceiver)
+    } else if to != 0 && ledger.opening(to).is_none() {
+        Err(Refusal::UnknownReceiver)
     } else if amount > free {
         Err(Refusal::Balance(free))
     } else {

@@ -69,6 +69,7 @@ pub(super) fn run(profile: &mut Profile) -> Result<DemoReport> {
         operator,
         batch_size: 2,
         exit_delay: EXIT_DELAY,
+        aggregation: None,
     };
     profile.deployment_or(NAME, |_| Ok(parameters))?;
     let validium =
@@ -130,7 +131,7 @@ impl Story<'_> {
 
     fn submit_batch(&mut self) -> Result<DemoCost> {
         let (store, ledger) = (self.profile.store_handle(NAME), self.rollup.ledger()?);
-        let batch = run::next_batch(&store, &ledger)?.expect("the demo has queued work");
+        let batch = run::plan(&store, &ledger)?.batches(&ledger, 1)?.remove(0);
         let timed = self.prover.prove(&batch.public(), &batch)?;
         let call = ledger.submit_call(&batch, proof_argument(&timed.proof));
         self.profile.act_as(self.operator);

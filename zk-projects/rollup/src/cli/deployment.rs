@@ -1,17 +1,74 @@
 //! Deploying a rollup, and reading a deployed one.
 
 use std::fmt;
+use std::path::PathBuf;
 
 use alloy_primitives::{Address, U256};
 use alloy_sol_types::SolValue;
-use application::{Blueprint, Error, Plan, Profile, ProfileReader, Result};
+use application::{
+    Blueprint, DeployArgs, Error, Plan, Profile, ProfileReader, Report, Result, StoreArgs, notice,
+    parse_duration,
+};
 use chain::{Contract, Snapshot};
+use clap::Args;
+use clap::builder::{PossibleValuesParser, TypedValueParser};
 use serde::{Deserialize, Serialize};
-use smart_contracts::contracts::ROLLUP;
+use smart_contracts::contracts::{self, ROLLUP};
 
 use super::NAME;
+use super::aggregation::{self, AGGREGATOR, Aggregation, Verifier};
 use crate::Batch;
 use crate::ledger::Ledger;
+
+#[derive(Debug, Args)]
+pub(super) struct Deploy {
+    /// Number of operations in a batch. The key has 320 MB for 16, and 40 MB for 2
+    #[arg(long, value_name = "N", default_value = "16", value_parser = PossibleValuesParser::new(["2", "16"]).try_map(|text| text.parse::<usize>()))]
+    batch_size: usize,
+    /// Submit up to N batches of 2 operations with one recursive Halo2 proof, which takes minutes;
+    /// N is 2 to 4. Needs the separate program zk-prove-halo2
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u8).range(2..=4), conflicts_with_all = ["batch_size", "keys"])]
+    aggregate: Option<u8>,
+    /// Powers of tau for --aggregate, of size 2^20 or more. Default: insecure ones
+    #[arg(long, value_name = "FILE", requires = "aggregate", conflicts_with_all = ["batch_size", "keys"])]
+    ptau: Option<PathBuf>,
+    /// Time that the operator has for a request, at most 30d. After it, users can freeze the
+    /// rollup and leave
+    #[arg(long, value_name = "DURATION", default_value = "3d", value_parser = parse_duration)]
+    exit_delay: u32,
+    #[command(flatten)]
+    options: DeployArgs,
+    #[command(flatten)]
+    place: StoreArgs,
+}
+
+impl Deploy {
+    pub(super) fn run(&self) -> Result<Report> {
+        self.place.run(|profile| {
+            let mut parameters = Parameters {
+                operator: profile.sender()?,
+                batch_size: self.batch_size,
+                exit_delay: self.exit_delay,
+                aggregation: None,
+            };
+            // Open the store now, so that the profile remembers --store.
+            profile.store_handle(NAME).with(|_| Ok(()))?;
+            if let Some(batches) = self.aggregate {
+                let verifier = Verifier::new(profile, batches.into(), self.ptau.clone());
+                let (report, aggregation) = verifier.deploy(profile, &self.options)?;
+                if aggregation.is_none() {
+                    return Ok(report);
+                }
+                notice(&*report.text);
+                parameters.batch_size = aggregation::BATCH_SIZE;
+                parameters.aggregation = aggregation;
+            } else if profile.is_built_in() && !profile.has_deployment(NAME) {
+                notice("Preparing the key. This can take a minute ...");
+            }
+            profile.deploy(NAME, &parameters, &self.options)
+        })
+    }
+}
 
 /// The public parameters of a rollup.
 #[derive(Debug, Clone, Copy, Serialize, Deserialize)]
@@ -21,6 +78,9 @@ pub(super) struct Parameters {
     pub(super) batch_size: usize,
     /// Seconds that the operator has for a request.
     pub(super) exit_delay: u32,
+    /// `None` if each batch has its own Groth16 proof.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) aggregation: Option<Aggregation>,
 }
 
 impl fmt::Display for Parameters {
@@ -29,7 +89,17 @@ impl fmt::Display for Parameters {
             out,
             "a rollup with batches of {}, an exit delay of {} s, and the operator {}",
             self.batch_size, self.exit_delay, self.operator
-        )
+        )?;
+        if let Some(Aggregation {
+            batches, verifier, ..
+        }) = self.aggregation
+        {
+            write!(
+                out,
+                ".\n  Up to {batches} batches share a proof. `attach` does NOT check the code of its verifier {verifier}"
+            )?;
+        }
+        Ok(())
     }
 }
 
@@ -38,14 +108,24 @@ impl Blueprint for Parameters {
     const HOLDS_MONEY: bool = true;
 
     fn plan(&self, plan: &mut Plan) -> Result<()> {
-        let verifier = match self.batch_size {
-            2 => plan.verifier::<Batch<2>>()?,
-            16 => plan.verifier::<Batch<16>>()?,
-            _ => return Err(Error::new("a batch must have 2 or 16 operations")),
+        let (verifier, operator) = match (self.aggregation, self.batch_size) {
+            (None, 2) => (plan.verifier::<Batch<2>>()?, self.operator),
+            (None, 16) => (plan.verifier::<Batch<16>>()?, self.operator),
+            (Some(it), aggregation::BATCH_SIZE) => {
+                plan.note_origin(it.origin)?;
+                let arguments = (it.verifier, self.operator, U256::from(it.batches)).abi_encode();
+                let aggregator = plan.contract(AGGREGATOR, contracts::AGGREGATOR, &arguments)?;
+                (aggregator, aggregator)
+            }
+            _ => {
+                return Err(Error::new(
+                    "a batch must have 2 operations, or 16 without aggregation",
+                ));
+            }
         };
         let arguments = (
             verifier,
-            self.operator,
+            operator,
             U256::from(self.batch_size),
             self.exit_delay,
         );

@@ -1,11 +1,13 @@
 //! The command `zk-prove rollup`.
 
+mod aggregation;
 mod balance;
 mod demo;
 mod deployment;
 mod fold;
 mod inbox;
 mod outbox;
+mod prover;
 mod receiver;
 mod run;
 mod send;
@@ -16,10 +18,9 @@ mod user;
 use std::path::{Path, PathBuf};
 
 use application::{
-    Amount, Application, AttachArgs, DemoReport, DeployArgs, Profile, ProfileArgs, Report, Result,
-    StoreArgs, notice, parse_duration, read_secret,
+    Amount, Application, AttachArgs, DemoReport, Profile, ProfileArgs, Report, Result, StoreArgs,
+    read_secret,
 };
-use clap::builder::{PossibleValuesParser, TypedValueParser};
 use clap::{ArgMatches, Args, CommandFactory, FromArgMatches, Parser};
 
 use self::deployment::{Deployed, Parameters};
@@ -46,21 +47,9 @@ const NAME: &str = "rollup";
 enum Command {
     /// Create the key, and deploy the contract. The signer becomes the operator
     #[command(
-        after_help = "Examples:\n  zk-prove rollup deploy --batch-size 2\n  zk-prove rollup deploy --rpc-url URL --account olga --broadcast"
+        after_help = "Examples:\n  zk-prove rollup deploy --batch-size 2\n  zk-prove rollup deploy --aggregate 2\n  zk-prove rollup deploy --rpc-url URL --account olga --broadcast"
     )]
-    Deploy {
-        /// Number of operations in a batch. The key has 320 MB for 16, and 40 MB for 2
-        #[arg(long, value_name = "N", default_value = "16", value_parser = PossibleValuesParser::new(["2", "16"]).try_map(|text| text.parse::<usize>()))]
-        batch_size: usize,
-        /// Time that the operator has for a request, at most 30d. After it, users can freeze the
-        /// rollup and leave
-        #[arg(long, value_name = "DURATION", default_value = "3d", value_parser = parse_duration)]
-        exit_delay: u32,
-        #[command(flatten)]
-        options: DeployArgs,
-        #[command(flatten)]
-        place: StoreArgs,
-    },
+    Deploy(deployment::Deploy),
     /// Check the operator's public folder against the chain, and use its rollup
     #[command(after_help = "Example:\n  zk-prove rollup attach rollup-deployment --rpc-url URL")]
     Attach {
@@ -167,24 +156,7 @@ impl Application for App {
 
     fn run(&self, arguments: &ArgMatches) -> Result<Report> {
         match Command::from_arg_matches(arguments)? {
-            Command::Deploy {
-                batch_size,
-                exit_delay,
-                options,
-                place,
-            } => place.run(|profile| {
-                let parameters = Parameters {
-                    operator: profile.sender()?,
-                    batch_size,
-                    exit_delay,
-                };
-                // Open the store now, so that the profile remembers --store.
-                profile.store_handle(NAME).with(|_| Ok(()))?;
-                if profile.is_built_in() && !profile.has_deployment(NAME) {
-                    notice("Preparing the key. This can take a minute ...");
-                }
-                profile.deploy(NAME, &parameters, &options)
-            }),
+            Command::Deploy(deploy) => deploy.run(),
             Command::Attach { options, place } => {
                 place.run(|profile| profile.attach::<Parameters>(&options))
             }

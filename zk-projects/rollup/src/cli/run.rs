@@ -5,65 +5,35 @@
 
 use std::sync::Arc;
 use std::thread;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use application::{
-    Error, LoadedProver, Profile, Report, Result, Sender, StoreArgs, StoreHandle, TimedProof, json,
-    milliseconds, notice,
+    Error, Profile, Report, Result, Sender, StoreArgs, StoreHandle, json, notice, parse_duration,
 };
 use ark_bn254::Fr;
 use clap::Args;
-use smart_contracts::words::proof_argument;
 use web::{ListenArgs, Origin, Site};
 
 use super::deployment::{Deployed, Parameters};
 use super::inbox::Inbox;
+use super::prover::BatchProver;
 use super::{NAME, refuse_frozen, service};
-use crate::Batch;
 use crate::ledger::Ledger;
 use crate::operator::{Plan, Store};
-use crate::statement::Steps;
 
 const DEFAULT_PORT: u16 = 8007;
 /// Time between two looks for work. It doubles after each error, up to [`MAX_PAUSE`].
 const PAUSE: Duration = Duration::from_millis(500);
 const MAX_PAUSE: Duration = Duration::from_secs(10);
 
-/// The key for one of the batch sizes.
-pub(super) enum BatchProver {
-    Two(LoadedProver<Batch<2>>),
-    Sixteen(LoadedProver<Batch<16>>),
-}
-
-impl BatchProver {
-    fn load(profile: &Profile, batch_size: usize) -> Result<Self> {
-        match batch_size {
-            2 => profile.load_prover().map(Self::Two),
-            _ => profile.load_prover().map(Self::Sixteen),
-        }
-    }
-
-    /// Checks the key without loading it.
-    pub(super) fn check(profile: &Profile, batch_size: usize) -> Result<()> {
-        match batch_size {
-            2 => profile.check_key::<Batch<2>>(),
-            _ => profile.check_key::<Batch<16>>(),
-        }
-    }
-
-    fn prove(&self, batch: &Steps) -> Result<TimedProof> {
-        match self {
-            Self::Two(prover) => prover.prove(&batch.public(), batch),
-            Self::Sixteen(prover) => prover.prove(&batch.public(), batch),
-        }
-    }
-}
-
 #[derive(Debug, Args)]
 pub(super) struct Run {
     /// Stop when there is no more work, and do not listen for transfers
     #[arg(long)]
     once: bool,
+    /// Wait this long for enough operations to fill a proof; at most half of the exit delay
+    #[arg(long, value_name = "DURATION", value_parser = parse_duration, conflicts_with = "once")]
+    collect: Option<u32>,
     #[command(flatten)]
     site: ListenArgs,
     #[command(flatten)]
@@ -73,7 +43,8 @@ pub(super) struct Run {
 impl Run {
     pub(super) fn run(&self) -> Result<Report> {
         let profile = self.place.open()?;
-        let mut operator = Operator::new(&profile, Deployed::of(&profile)?)?;
+        let mut operator =
+            Operator::new(&profile, Deployed::of(&profile)?, self.collect.unwrap_or(0))?;
         // On the built-in chain, `send` can write to the store by itself.
         if !self.once && (self.site.has_address() || !profile.is_built_in()) {
             serve(self.site.bind(NAME, DEFAULT_PORT)?, operator.inbox.clone());
@@ -84,8 +55,8 @@ impl Run {
             return operator.work_until_frozen();
         }
         let mut batches = 0;
-        while operator.work()? {
-            batches += 1;
+        while let count @ 1.. = operator.work()? {
+            batches += count;
         }
         let text = format!("No work is left. Batches submitted: {batches}");
         Ok(Report::from_parts(text, &json!({ "batches": batches })))
@@ -117,15 +88,24 @@ struct Operator {
     prover: BatchProver,
     /// The root for which the store's accounts are known to be up to date.
     stored_root: Option<Fr>,
+    collect: Duration,
+    /// The time since which operations have waited for the next proof.
+    waiting_since: Option<Instant>,
 }
 
 impl Operator {
-    fn new(profile: &Profile, rollup: Deployed) -> Result<Self> {
+    fn new(profile: &Profile, rollup: Deployed, collect: u32) -> Result<Self> {
         let Parameters {
             operator,
-            batch_size,
+            exit_delay,
             ..
         } = profile.deployment(NAME)?.parameters;
+        if collect > exit_delay / 2 {
+            return Err(Error::new(format_args!(
+                "--collect must be at most {}s, or users could freeze the rollup",
+                exit_delay / 2
+            )));
+        }
         let (sender, inbox) = (profile.sender_handle()?, Inbox::new(profile, rollup)?);
         if sender.address() != operator {
             return Err(Error::new(format_args!(
@@ -135,12 +115,14 @@ impl Operator {
         }
         refuse_frozen(&*inbox.ledger(Duration::MAX)?)?;
         notice("Loading the key ...");
-        let prover = BatchProver::load(profile, batch_size)?;
+        let prover = BatchProver::load(profile)?;
         Ok(Self {
             inbox: Arc::new(inbox),
             sender,
             prover,
             stored_root: None,
+            collect: Duration::from_secs(collect.into()),
+            waiting_since: None,
         })
     }
 
@@ -151,10 +133,10 @@ impl Operator {
             // A new directory has another rollup, for which the loaded key does not fit.
             self.inbox.rollup.reader.check_directory()?;
             pause = match self.work() {
-                Ok(true) => Duration::ZERO,
-                Ok(false) if self.inbox.rollup.reader.network().is_local() => PAUSE,
+                Ok(1..) => Duration::ZERO,
+                Ok(0) if self.inbox.rollup.reader.network().is_local() => PAUSE,
                 // Providers limit the number of requests, and a block takes longer anyway.
-                Ok(false) => MAX_PAUSE,
+                Ok(0) => MAX_PAUSE,
                 Err(error) => {
                     // A reorganisation can undo a freeze.
                     if self.inbox.ledger(Duration::MAX)?.is_frozen_for_good() {
@@ -168,56 +150,46 @@ impl Operator {
         }
     }
 
-    /// Proves and submits one batch. Returns false if there is no work.
-    fn work(&mut self) -> Result<bool> {
+    /// Proves and submits the next batches, and returns their number.
+    fn work(&mut self) -> Result<usize> {
         self.sender.chain().settle()?;
         let ledger = self.inbox.ledger(Duration::ZERO)?;
         refuse_frozen(&ledger)?;
         let is_quiet = self.stored_root == Some(ledger.root) && ledger.waiting().is_empty();
         let has_work = |engine| Ok(Store::new(engine, &ledger).has_work(&ledger)?);
         if is_quiet && !self.inbox.store.with(has_work)? {
-            return Ok(false);
+            return Ok(0);
         }
-        let Some(batch) = next_batch(&self.inbox.store, &ledger)? else {
+        let (plan, capacity) = (plan(&self.inbox.store, &ledger)?, self.prover.capacity());
+        if plan.orders.is_empty() {
             self.stored_root = Some(ledger.root);
-            return Ok(false);
-        };
-        let timed = self.prover.prove(&batch)?;
-        // The proof names the old root and the requests, so the contract refuses a batch that is
-        // repeated, or that a reorganisation has made obsolete.
-        let call = ledger.submit_call(&batch, proof_argument(&timed.proof));
-        let gas = self.sender.call(ledger.contract, &call)?.gas;
-        let (number, time) = (
-            ledger.batches.len() + 1,
-            milliseconds(timed.witness + timed.proving),
-        );
-        notice(format_args!(
-            "Batch {number} is on the chain: proved in {time} ms, {gas} gas."
-        ));
-        Ok(true)
+            return Ok(0);
+        }
+        let waited = self
+            .waiting_since
+            .get_or_insert_with(Instant::now)
+            .elapsed();
+        if plan.orders.len() < capacity * ledger.batch_size && waited < self.collect {
+            return Ok(0);
+        }
+        let batches = plan.batches(&ledger, capacity)?;
+        self.prover.submit(&self.sender, &ledger, &batches)?;
+        self.waiting_since = None;
+        Ok(batches.len())
     }
 }
 
-/// Returns the batch that follows `ledger`, or `None` if there is no work.
-pub(super) fn next_batch(store: &StoreHandle, ledger: &Ledger) -> Result<Option<Steps>> {
-    let mut plan = match store.with(|engine| Ok(Store::new(engine, ledger).plan(ledger)?)) {
+/// Returns the work that follows `ledger`.
+pub(super) fn plan(store: &StoreHandle, ledger: &Ledger) -> Result<Plan> {
+    match store.with(|engine| Ok(Store::new(engine, ledger).plan(ledger)?)) {
         // Requests need only the chain. If they waited for the store, users could freeze the
         // rollup.
         Err(error) if !ledger.waiting().is_empty() => {
             notice(format_args!(
                 "The next batch has no transfers, because the store failed: {error}"
             ));
-            Plan::from_queue(ledger.state()?, ledger)?
+            Ok(Plan::from_queue(ledger.state()?, ledger)?)
         }
-        plan => plan?,
-    };
-    if plan.orders.is_empty() {
-        return Ok(None);
+        plan => plan,
     }
-    Ok(Some(Steps::new(
-        &mut plan.state,
-        &plan.orders,
-        ledger.batch_size,
-        ledger.domain,
-    )?))
 }

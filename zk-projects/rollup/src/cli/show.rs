@@ -82,11 +82,16 @@ impl Overview {
     }
 }
 
-/// Returns the gas of each batch.
+/// Returns the gas of each batch. The batches of one transaction get equal shares.
 pub(super) fn batch_gas(chain: &Snapshot, ledger: &Ledger) -> Result<Vec<u64>> {
     let is_batch = |event: &&Event| event.decode::<Rollup::Batch>(ledger.contract).is_some();
-    let batches = ledger.events.iter().filter(is_batch);
-    batches.map(|event| Ok(chain.gas_of(event)?)).collect()
+    let batches = Vec::from_iter(ledger.events.iter().filter(is_batch));
+    let mut gas = Vec::new();
+    for group in batches.chunk_by(|a, b| a.transaction == b.transaction) {
+        let share = chain.gas_of(group[0])? / group.len() as u64;
+        gas.extend(group.iter().map(|_| share));
+    }
+    Ok(gas)
 }
 
 pub(super) fn describe(operation: &Operation) -> Option<String> {

@@ -14,9 +14,9 @@ use smart_contracts::abi::Rollup;
 use smart_contracts::words::word;
 
 use super::deployment::Deployed;
+use super::prover::BatchProver;
 use super::receiver::address;
 use super::refuse_frozen;
-use super::run::BatchProver;
 use crate::ledger::{Ledger, Opening, escape_call};
 use crate::operation::{Operation, Wallet};
 
@@ -71,7 +71,7 @@ pub(super) fn deposit(
 ) -> Result<Report> {
     let (signer, ledger) = (profile.sender()?, rollup.ledger()?);
     refuse_frozen(&ledger)?;
-    BatchProver::check(profile, ledger.batch_size)?;
+    BatchProver::check(profile)?;
     let is_new = !path.try_exists().map_err(Error::file(path))?;
     let wallet = if is_new {
         Wallet::random(signer, &mut OsRng)

@@ -161,7 +161,7 @@ fn operator_accepts_only_the_senders_next_valid_transfer() {
         (sign(&scene, 1, 0, 1), Some(Refusal::NoAmount)),
         (
             ledger.sign(&wallet(1), [1, 3], 1, 1),
-            Some(Refusal::NewReceiver),
+            Some(Refusal::UnknownReceiver),
         ),
         (
             ledger.sign(&wallet(2), [1, 2], 1, 1),
@@ -190,6 +190,33 @@ fn operator_accepts_only_the_senders_next_valid_transfer() {
         let refusal = offer(&store, &ledger, &ledger.sign(&wallet(1), [1, 2], 1, nonce));
         assert_eq!(refusal, (nonce == 17).then_some(Refusal::TooMany));
     }
+}
+
+#[test]
+fn first_deposits_and_a_transfer_between_them_fill_consecutive_batches() {
+    let mut scene = Scene::new();
+    scene.open(3).unwrap();
+    let (mut ledger, transfer) = (scene.ledger(), sign(&scene, 1, 2, 0));
+    ledger.batch_size = 2;
+    let store = Store::new(MemoryEngine::new(), &ledger);
+    assert_eq!(offer(&store, &ledger, &transfer), None);
+    let batches = |limit| {
+        store
+            .plan(&ledger)
+            .unwrap()
+            .batches(&ledger, limit)
+            .unwrap()
+    };
+    assert_eq!(batches(1).len(), 1);
+
+    let batches = batches(4);
+    assert_eq!(batches[1].old_root, batches[0].new_root);
+    assert_eq!(batches[1].steps[1].operation, transfer.operation);
+    let requests = ledger
+        .submit_calls(&batches)
+        .into_iter()
+        .map(|it| it.waiting);
+    assert!(requests.eq(ledger.waiting().chunks(2)));
 }
 
 #[test]

@@ -17,7 +17,6 @@ const FINALITY: u64 = 64;
 const REFUSALS: &str = "
     ann='zk-prove rollup send --wallet ann.wallet --to'
     zk-prove rollup deposit --wallet cy.wallet 1
-    refused 'first deposit' $ann $(zk-prove rollup address --wallet cy.wallet) 1
     refused 'no account' $ann 0x1111111111111111111111111111111111111111 1
     refused 'several wallets' $ann ${ben%-*} 1
     refused 'already in a batch' $ann $ben 1.5
@@ -54,7 +53,17 @@ fn walkthrough_on_a_node_works() {
         refused 'belongs to' zk-prove rollup exit --wallet ann.wallet --dir ben --account ben
         refused 'the operator is' zk-prove rollup run --once --dir ann --account ann
         zk-prove rollup show --dir ann | grep 'unknown without'
-        zk-prove rollup show --dir olga | grep 'batch: none'";
+        zk-prove rollup show --dir olga | grep 'batch: none'
+
+        kill %1; wait
+        refused 'at most 129600s' zk-prove rollup run --collect 2d --dir olga --account olga
+        zk-prove rollup run --collect 1h --dir olga --account olga --listen 127.0.0.1:8008 &
+        ann='--wallet ann.wallet --dir ann'
+        zk-prove rollup send $ann --to $ben 1 --operator http://127.0.0.1:8008
+        refused 'has not come' zk-prove rollup balance $ann --wait --timeout 1
+        zk-prove rollup send $ann --to $ben 2 --operator http://127.0.0.1:8008
+        zk-prove rollup balance $ann --wait
+        zk-prove rollup show --dir ann | grep '1 from 1 to 2; 2 from 1 to 2'";
     run_on_node(README, more);
 }
 

@@ -94,15 +94,28 @@ fn public_inputs<'a>(r1cs: &R1cs, wires: &'a [Fr]) -> &'a [Fr] {
     &wires[1..=r1cs.public() as usize]
 }
 
+/// Returns the key that an earlier setup has created for the same circuit and number of proofs.
+fn finished_key(keys: &Path, r1cs: &R1cs, count: usize) -> Option<Key> {
+    let key = Key::load(keys, PROTOCOL).ok()?;
+    let fits = matches!(key.kind, Kind::Aggregation { proofs, .. } if usize::from(proofs) == count);
+    (fits && read_circuit(&keys.join(CIRCUIT)).ok()? == *r1cs).then_some(key)
+}
+
 fn setup(path: &Path, count: usize, ptau: Option<&Path>, out: &Path) -> Result<Report> {
     let (r1cs, compiler) = (read_circuit(path)?, contract::compiler()?);
     let (table, inputs) = (blank(&r1cs), r1cs.public() as usize);
     ensure!(inputs > 0, "{} has no public inputs", path.display());
     let k = table.config_params.k as u32;
-    eprintln!("The inner circuit has 2^{k} rows. The setup takes minutes.");
-    let key = aggregation::setup(out, ptau, k, count, &|params| {
-        Ok(InnerKey::new(params, &keygen_vk(params, &table)?, inputs))
-    })?;
+    let key = if let Some(key) = finished_key(out, &r1cs, count) {
+        // This fails if the keys are from other powers of tau.
+        reference::create(out, ptau, &[k, key.shape.k])?;
+        key
+    } else {
+        eprintln!("The inner circuit has 2^{k} rows. The setup takes minutes.");
+        aggregation::setup(out, ptau, k, count, &|params| {
+            Ok(InnerKey::new(params, &keygen_vk(params, &table)?, inputs))
+        })?
+    };
     files::write(&out.join(CIRCUIT), files::read(path)?)?;
     let code = contract::compile(compiler, &aggregation::contract(&key)?)?;
     Ok(keys_created(&key, out).with("creation_code", format!("0x{}", hex::encode(code))))
