@@ -11,13 +11,11 @@
 //! | [`ledger`] | the state and the queue, from the contract's events |
 //! | [`pending`] | the rules for a new transfer, which its sender and the operator check |
 //! | [`operator`] | the operator's store, and the choice of the next batch |
-//! | [`folding`] | all operations as the steps of one folded proof |
 //!
 //! The README lists the attacks that this prevents, and those that it does not.
 
 #[cfg(feature = "cli")]
 pub mod cli;
-pub mod folding;
 pub mod ledger;
 pub mod operation;
 pub mod operator;

@@ -3,7 +3,6 @@
 //! ```text
 //! rollup/DOMAIN/account/NUMBER       key.x, key.y, balance (16 bytes), nonce (8)
 //! rollup/DOMAIN/pending/FROM NONCE   amount (16 bytes), to (2), R.x, R.y, s, parties (identity, R.x, R.y, s); removed when a final block has used the nonce
-//! rollup/DOMAIN/signed/FROM NONCE AMOUNT TO     the same; never removed, because the chain has no signatures, and `fold` needs them
 //! ```
 //!
 //! All numbers are big-endian. The store may be lost, or belong to an attacker: the accounts are
@@ -43,10 +42,6 @@ const MAX_LONG_KEY_BYTES: usize = 16 << 20;
 /// locked meanwhile, so users cannot leave.
 const SCAN_TIME: Duration = Duration::from_secs(5);
 const TIME_PER_ENTRY: Duration = Duration::from_micros(200);
-/// Length of the first two fields of a stored transfer, in bytes.
-const AMOUNT_AND_RECEIVER: usize = 18;
-/// Length of the first two fields of its key, in bytes.
-const SENDER_AND_NONCE: usize = 10;
 
 /// The key of a stored transfer, and the transfer unless it is damaged.
 type Entry = (Vec<u8>, Option<Transfer>);
@@ -57,9 +52,6 @@ pub struct Store<E> {
     engine: E,
     domain: Fr,
     clock: fn() -> Instant,
-    /// Maximum number of stored signatures that are read. Some of them belong to cancelled
-    /// transfers.
-    max_signed: usize,
 }
 
 /// An error from [`Store`].
@@ -162,7 +154,6 @@ impl<E: Engine> Store<E> {
             engine,
             domain: ledger.domain,
             clock: Instant::now,
-            max_signed: MAX_READ + 2 * ledger.batches.len() * ledger.batch_size,
         }
     }
 
@@ -219,29 +210,8 @@ impl<E: Engine> Store<E> {
     ///
     /// If the engine fails. The transfer may be stored nevertheless.
     pub fn add(&self, transfer: &Transfer) -> storage::Result<()> {
-        let (key, value) = self.entry("signed", transfer);
-        let mut batch = Batch::new();
-        batch.put(
-            [&key[..], &value[..AMOUNT_AND_RECEIVER]].concat(),
-            value.clone(),
-        );
-        self.engine
-            .write(batch.put(self.entry("pending", transfer).0, value))
-    }
-
-    /// Returns all transfers that were ever stored. They are not verified.
-    ///
-    /// # Errors
-    ///
-    /// [`OperatorError`].
-    pub fn transfers(&self) -> Result<Vec<Transfer>, OperatorError> {
-        let entries = self.scan("signed", &[], self.max_signed, |key, value| {
-            read_transfer(key.get(..SENDER_AND_NONCE)?, value)
-        })?;
-        Ok(entries
-            .into_iter()
-            .filter_map(|(_, transfer)| transfer)
-            .collect())
+        let (key, value) = self.entry(transfer);
+        self.engine.write(Batch::new().put(key, value))
     }
 
     /// Returns whether [`Self::plan`] has a transfer to apply or to remove. This is much faster
@@ -322,7 +292,7 @@ impl<E: Engine> Store<E> {
     }
 
     /// Returns the key and the value of a transfer.
-    fn entry(&self, kind: &str, transfer: &Transfer) -> (Vec<u8>, Vec<u8>) {
+    fn entry(&self, transfer: &Transfer) -> (Vec<u8>, Vec<u8>) {
         let Transfer {
             operation,
             nonce,
@@ -330,7 +300,7 @@ impl<E: Engine> Store<E> {
             parties,
         } = transfer;
         let key = [
-            &self.prefix(kind)[..],
+            &self.prefix("pending")[..],
             &operation.from.to_be_bytes(),
             &nonce.to_be_bytes(),
         ];

@@ -11,10 +11,11 @@ use application::{
     Blueprint, DeployArgs, Error, Plan, Profile, Report, Result, create_private_directory,
     find_program,
 };
+use ark_bn254::Fr;
 use ark_std::rand::rngs::OsRng;
 use proof::circuit::{constraints, witness};
 use proof::files::r1cs::{self, Labels};
-use proof::files::wtns;
+use proof::files::{json, wtns};
 use proof::key::Origin;
 use proof::statement::Statement;
 use serde::de::DeserializeOwned;
@@ -41,8 +42,6 @@ pub(super) struct Aggregation {
     /// Maximum number of batches for one proof.
     pub(super) batches: usize,
     pub(super) verifier: Address,
-    /// The origin of the powers of tau, as the deployer states it.
-    pub(super) origin: Origin,
 }
 
 /// The verifier of the aggregates. It has its own deployment, because one transaction is too small
@@ -94,7 +93,6 @@ impl Verifier {
         let aggregation = Aggregation {
             batches: self.batches,
             verifier: deployment.contract(VERIFIER).address,
-            origin: self.origin(),
         };
         Ok((report, Some(aggregation)))
     }
@@ -172,17 +170,17 @@ impl AggregateProver {
     pub(super) fn prove(&self, ledger: &Ledger, batches: &[Steps]) -> Result<settleCall> {
         // Copies fill the aggregate. They are neither proved again nor submitted.
         let filled = Vec::from_iter(batches.iter().cycle().take(self.capacity));
-        let inputs = filled.iter().flat_map(|batch| batch.public().to_vec());
+        let inputs = Vec::from_iter(filled.iter().flat_map(|batch| batch.public().to_vec()));
         let calls = ledger.submit_calls(batches);
         Ok(settleCall {
             rollup: ledger.contract,
-            proof: self.aggregate(&filled)?,
-            publicInputs: inputs.map(word).collect(),
+            proof: self.aggregate(&filled, &inputs)?,
+            publicInputs: inputs.into_iter().map(word).collect(),
             calls: calls.iter().map(|call| call.abi_encode().into()).collect(),
         })
     }
 
-    fn aggregate(&self, batches: &[&Steps]) -> Result<Bytes> {
+    fn aggregate(&self, batches: &[&Steps], inputs: &[Fr]) -> Result<Bytes> {
         #[derive(Deserialize)]
         struct ProofFile {
             proof: Bytes,
@@ -190,6 +188,13 @@ impl AggregateProver {
 
         // Finished proofs stay in `out`, so that a restarted operator continues with them.
         let (out, witnesses) = (self.keys.join("latest"), tempfile::tempdir()?);
+        let (proof, earlier) = (
+            out.join("proof.json"),
+            fs::read_to_string(out.join("public.json")),
+        );
+        if proof.exists() && earlier.ok() != Some(json::write_public(inputs)) {
+            fs::remove_file(&proof).map_err(Error::file(&proof))?;
+        }
         let mut command = halo2("prove", &out)?;
         command.arg("--keys").arg(&self.keys);
         for (index, batch) in batches.iter().enumerate() {
@@ -202,7 +207,7 @@ impl AggregateProver {
             command.arg(path);
         }
         result_of::<serde::de::IgnoredAny>(command)?;
-        let file: ProofFile = serde_json::from_slice(&fs::read(out.join("proof.json"))?)?;
+        let file: ProofFile = serde_json::from_slice(&fs::read(proof)?)?;
         Ok(file.proof)
     }
 }

@@ -20,6 +20,9 @@ use super::aggregation::{self, AGGREGATOR, Aggregation, Verifier};
 use crate::Batch;
 use crate::ledger::Ledger;
 
+/// The limit of `Rollup.sol`, in seconds.
+const MAX_EXIT_DELAY: u32 = 30 * 86_400;
+
 #[derive(Debug, Args)]
 pub(super) struct Deploy {
     /// Number of operations in a batch. The key has 320 MB for 16, and 40 MB for 2
@@ -44,6 +47,10 @@ pub(super) struct Deploy {
 
 impl Deploy {
     pub(super) fn run(&self) -> Result<Report> {
+        // The contract checks this too, but only after the keys and the verifier are paid for.
+        if !(1..=MAX_EXIT_DELAY).contains(&self.exit_delay) {
+            return Err(Error::new("--exit-delay must be 1s to 30d"));
+        }
         self.place.run(|profile| {
             let mut parameters = Parameters {
                 operator: profile.sender()?,
@@ -90,14 +97,8 @@ impl fmt::Display for Parameters {
             "a rollup with batches of {}, an exit delay of {} s, and the operator {}",
             self.batch_size, self.exit_delay, self.operator
         )?;
-        if let Some(Aggregation {
-            batches, verifier, ..
-        }) = self.aggregation
-        {
-            write!(
-                out,
-                ".\n  Up to {batches} batches share a proof. `attach` does NOT check the code of its verifier {verifier}"
-            )?;
+        if let Some(Aggregation { batches, .. }) = self.aggregation {
+            write!(out, "; up to {batches} batches share a proof")?;
         }
         Ok(())
     }
@@ -112,7 +113,7 @@ impl Blueprint for Parameters {
             (None, 2) => (plan.verifier::<Batch<2>>()?, self.operator),
             (None, 16) => (plan.verifier::<Batch<16>>()?, self.operator),
             (Some(it), aggregation::BATCH_SIZE) => {
-                plan.note_origin(it.origin)?;
+                plan.external_verifier(it.verifier)?;
                 let arguments = (it.verifier, self.operator, U256::from(it.batches)).abi_encode();
                 let aggregator = plan.contract(AGGREGATOR, contracts::AGGREGATOR, &arguments)?;
                 (aggregator, aggregator)

@@ -4,7 +4,6 @@ mod aggregation;
 mod balance;
 mod demo;
 mod deployment;
-mod fold;
 mod inbox;
 mod outbox;
 mod prover;
@@ -117,12 +116,6 @@ enum Command {
     /// Show all accounts and batches. The operator also sees the waiting transfers
     #[command(after_help = "Example:\n  zk-prove rollup show")]
     Show(StoreArgs),
-    /// Prove all batches at once with Nova, and compare the gas. Needs the separate program
-    /// zk-prove-fold
-    #[command(
-        after_help = "Examples:\n  zk-prove rollup fold --out history\n  zk-prove rollup fold --out history --verify"
-    )]
-    Fold(fold::Fold),
 }
 
 #[derive(Debug, Args)]
@@ -188,7 +181,6 @@ impl Application for App {
                 .run(|profile, rollup, wallet| Report::new(&user::exit(profile, rollup, wallet)?)),
             Command::Run(run) => run.run(),
             Command::Show(place) => place.run(|profile| Report::new(&show::Overview::of(profile)?)),
-            Command::Fold(fold) => fold.run(),
         }
     }
 

@@ -8,7 +8,8 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use application::{
-    Error, Profile, Report, Result, Sender, StoreArgs, StoreHandle, json, notice, parse_duration,
+    Error, Profile, Report, Result, Sender, StoreArgs, StoreHandle, json, notice, now,
+    parse_duration,
 };
 use ark_bn254::Fr;
 use clap::Args;
@@ -150,6 +151,20 @@ impl Operator {
         }
     }
 
+    /// Returns how long the oldest operation has waited. A request can be older than this process.
+    fn waited(&mut self, ledger: &Ledger) -> Result<Duration> {
+        let seen = self
+            .waiting_since
+            .get_or_insert_with(Instant::now)
+            .elapsed();
+        let Some(oldest) = ledger.waiting().first() else {
+            return Ok(seen);
+        };
+        // The latest block of an idle chain can be old.
+        let time = now().max(self.inbox.rollup.reader.latest()?.block().timestamp);
+        Ok(seen.max(Duration::from_secs(time.saturating_sub(oldest.time))))
+    }
+
     /// Proves and submits the next batches, and returns their number.
     fn work(&mut self) -> Result<usize> {
         self.sender.chain().settle()?;
@@ -165,11 +180,8 @@ impl Operator {
             self.stored_root = Some(ledger.root);
             return Ok(0);
         }
-        let waited = self
-            .waiting_since
-            .get_or_insert_with(Instant::now)
-            .elapsed();
-        if plan.orders.len() < capacity * ledger.batch_size && waited < self.collect {
+        if plan.orders.len() < capacity * ledger.batch_size && self.waited(&ledger)? < self.collect
+        {
             return Ok(0);
         }
         let batches = plan.batches(&ledger, capacity)?;

@@ -83,7 +83,7 @@ impl Overview {
 }
 
 /// Returns the gas of each batch. The batches of one transaction get equal shares.
-pub(super) fn batch_gas(chain: &Snapshot, ledger: &Ledger) -> Result<Vec<u64>> {
+fn batch_gas(chain: &Snapshot, ledger: &Ledger) -> Result<Vec<u64>> {
     let is_batch = |event: &&Event| event.decode::<Rollup::Batch>(ledger.contract).is_some();
     let batches = Vec::from_iter(ledger.events.iter().filter(is_batch));
     let mut gas = Vec::new();

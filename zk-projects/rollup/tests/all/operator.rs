@@ -3,7 +3,6 @@
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
-use rollup::folding::{self, HistoryError};
 use rollup::ledger::Ledger;
 use rollup::operation::{Order, Transfer};
 use rollup::operator::{OperatorError, Plan, Store};
@@ -181,7 +180,7 @@ fn operator_accepts_only_the_senders_next_valid_transfer() {
     ] {
         assert_eq!(offer(&store, &ledger, &transfer), refusal, "{transfer:?}");
     }
-    assert_eq!(store.transfers().unwrap(), [first]);
+    assert_eq!(store.pending(&ledger, 1).unwrap(), [first]);
     scene.run(&[Order::Signed(first)]).unwrap();
     let ledger = scene.ledger();
     assert_eq!(offer(&store, &ledger, &first), None);
@@ -314,45 +313,4 @@ fn changed_store_causes_no_wrong_state_and_no_transfer() {
         (plan.state.tree().root(), plan.orders),
         (ledger.root, Vec::new())
     );
-}
-
-#[test]
-fn steps_of_the_history_lead_to_the_chains_statement() {
-    let mut scene = Scene::funded();
-    let (store, transfer) = (
-        Store::new(MemoryEngine::new(), &scene.ledger()),
-        sign(&scene, 1, 2, 0),
-    );
-    store.add(&transfer).unwrap();
-    // While the operator proves the transfer, its sender asks for an exit. A new plan then drops
-    // the transfer.
-    let mut meanwhile = scene.clone();
-    meanwhile.request_exit(1).unwrap();
-    assert_eq!(
-        store.plan(&meanwhile.ledger()).unwrap().transfers().count(),
-        0
-    );
-    scene.run(&[Order::Signed(transfer)]).unwrap();
-    scene.request_exit(1).unwrap();
-    scene.run(&[]).unwrap();
-    let ledger = scene.ledger();
-    store.plan(&ledger).unwrap();
-
-    let (circuit, statement) = (folding::constraints().unwrap(), folding::statement(&ledger));
-    let mut state = statement.first;
-    for wires in folding::witnesses(&ledger, store.transfers().unwrap()).map(Result::unwrap) {
-        assert_eq!(
-            (circuit.first_unsatisfied(&wires), &wires[1..4]),
-            (None, &state[..])
-        );
-        for after in 4..7 {
-            let mut changed = wires.clone();
-            changed[after] += wires[0];
-            assert!(circuit.first_unsatisfied(&changed).is_some());
-        }
-        state = wires[4..7].to_vec();
-    }
-    assert_eq!((statement.steps, state), (4, statement.last));
-    let unsigned = folding::witnesses(&ledger, Vec::new()).find_map(Result::err);
-    assert_eq!(unsigned, Some(HistoryError::Unsigned(3)));
 }

@@ -22,7 +22,6 @@ use nova_snark::nova::{CompressedSNARK, ProverKey, PublicParams, RecursiveSNARK,
 use nova_snark::provider::{Bn256EngineKZG, GrumpkinEngine, hyperkzg, ipa_pc, ptau};
 use nova_snark::spartan::snark::RelaxedR1CSSNARK;
 use nova_snark::traits::snark::RelaxedR1CSSNARKTrait;
-use proof::folded::Run;
 use proof::key::Origin;
 use proof::r1cs::R1cs;
 use serde::Serialize;
@@ -59,20 +58,16 @@ pub struct Keys {
 }
 
 impl Keys {
-    /// Computes the keys for the circuit `step` from 2^[`POWER`] powers of tau. This step has no
+    /// Computes the keys from 2^[`POWER`] powers of tau. This step has no
     /// secret: it gives the same keys on every machine.
-    pub fn new(powers: &Powers, step: R1cs) -> Result<Self> {
-        Self::from_file(nova_file(powers)?, powers.origin(), step)
+    pub fn new(powers: &Powers) -> Result<Self> {
+        Self::from_file(nova_file(powers)?, powers.origin())
     }
 
-    fn from_file(powers: Vec<u8>, origin: Origin, step: R1cs) -> Result<Self> {
-        ensure!(
-            step.public() > 0 && step.public().is_multiple_of(2),
-            "the public inputs of a step must be two states of the same size"
-        );
+    fn from_file(powers: Vec<u8>, origin: Origin) -> Result<Self> {
         progress("computing the keys");
         let circuit = R1csStep {
-            r1cs: Arc::new(step),
+            r1cs: Arc::new(append_circuit()?),
             wires: Vec::new(),
         };
         // Nova reads powers only from a file with such a name.
@@ -101,10 +96,10 @@ impl Keys {
         KeyDirectory::create(directory, PROTOCOL, self.origin, &self.powers, &self.id())
     }
 
-    /// Reads a directory that [`Self::save`] wrote for the circuit `step`.
-    pub fn load(directory: &Path, step: R1cs) -> Result<Self> {
+    /// Reads a directory that [`Self::save`] wrote.
+    pub fn load(directory: &Path) -> Result<Self> {
         let directory = KeyDirectory::open(directory, PROTOCOL)?;
-        let keys = Self::from_file(directory.powers().to_vec(), directory.origin(), step)?;
+        let keys = Self::from_file(directory.powers().to_vec(), directory.origin())?;
         directory.check_verifying_key(&keys.id())?;
         Ok(keys)
     }
@@ -128,53 +123,19 @@ impl Keys {
     }
 
     /// Proves a claim about `tree`, which is the tree before the change, and verifies the proof.
-    /// Needs keys for [`append_circuit`].
     pub fn prove(&self, mut tree: Tree<3>, claim: &Claim) -> Result<Vec<u8>> {
         let mut state = claim.first_state();
-        let witnesses = claim.leaves.iter().map(|leaf| {
+        let (first, mut folded) = (scalars(&state.numbers()), None);
+        for (number, leaf) in (1..).zip(&claim.leaves) {
+            progress(&format!("folding step {number}"));
             let position = tree.append(&[*leaf])?;
             let step = Step::new(state, *leaf, &tree.path(position)?);
             state = step.after;
-            Ok(step.witness()?)
-        });
-        let (_, proof) = self.fold(witnesses)?;
-        self.verify(claim, &proof)
-            .context("the new proof does not verify")?;
-        Ok(proof)
-    }
-
-    /// Verifies a proof of [`Self::prove`]. The error is the reason why the proof is refused.
-    pub fn verify(&self, claim: &Claim, proof: &[u8]) -> Result<()> {
-        claim.check()?;
-        let run = Run {
-            steps: claim.leaves.len(),
-            first: claim.first_state().numbers().to_vec(),
-            last: claim.last_state().numbers().to_vec(),
-        };
-        self.verify_run(&run, proof)
-    }
-
-    /// Folds the witnesses of consecutive steps into one proof, and returns it with its statement.
-    /// Does not verify the proof.
-    pub fn fold(&self, witnesses: impl Iterator<Item = Result<Vec<Fr>>>) -> Result<(Run, Vec<u8>)> {
-        let arity = self.r1cs.public() as usize / 2;
-        let (mut run, mut folded) = (Run::default(), None);
-        for wires in witnesses {
             let circuit = R1csStep {
                 r1cs: self.r1cs.clone(),
-                wires: wires?,
+                wires: step.witness()?,
             };
-            ensure!(
-                circuit.wires.len() == self.r1cs.wires as usize,
-                "a witness is for another circuit"
-            );
-            if run.steps == 0 {
-                run.first = circuit.wires[1..=arity].to_vec();
-            }
-            run.last = circuit.wires[1 + arity..=2 * arity].to_vec();
-            run.steps += 1;
-            progress(&format!("folding step {}", run.steps));
-            let start = || RecursiveSNARK::new(&self.parameters, &circuit, &scalars(&run.first));
+            let start = || RecursiveSNARK::new(&self.parameters, &circuit, &first);
             let so_far = folded.take().map_or_else(start, Ok)?;
             folded
                 .insert(so_far)
@@ -183,23 +144,28 @@ impl Keys {
         let folded = folded.context("there are no steps")?;
         progress("compressing the proof");
         let proof = Compressed::prove(&self.parameters, &self.proving, &folded)?;
-        Ok((run, bincode::serde::encode_to_vec(&proof, encoding())?))
+        let proof = bincode::serde::encode_to_vec(&proof, encoding())?;
+        self.verify(claim, &proof)
+            .context("the new proof does not verify")?;
+        Ok(proof)
     }
 
-    /// Verifies a proof of [`Self::fold`]. The error is the reason why the proof is refused.
-    pub fn verify_run(&self, run: &Run, proof: &[u8]) -> Result<()> {
+    /// Verifies a proof of [`Self::prove`]. The error is the reason why the proof is refused.
+    pub fn verify(&self, claim: &Claim, proof: &[u8]) -> Result<()> {
+        claim.check()?;
+        let first = scalars(&claim.first_state().numbers());
         let proof = decode(proof).context("the proof is malformed")?;
         // Nova can panic if a list in the proof has the wrong length.
         let verify = AssertUnwindSafe(|| {
             proof
-                .verify(&self.verifying, run.steps, &scalars(&run.first))
+                .verify(&self.verifying, claim.leaves.len(), &first)
                 .ok()
         });
         let last = catch_unwind(verify).ok().flatten();
         let last =
             last.context("the proof is not valid for this first state, number of steps and key")?;
         ensure!(
-            last == scalars(&run.last),
+            last == scalars(&claim.last_state().numbers()),
             "the proof is for other steps or for another last state"
         );
         Ok(())
@@ -211,7 +177,7 @@ fn scalars(numbers: &[Fr]) -> Vec<halo2curves::bn256::Fr> {
 }
 
 /// Returns the circuit that appends one leaf.
-pub fn append_circuit() -> Result<R1cs> {
+fn append_circuit() -> Result<R1cs> {
     // The values of the step do not matter.
     let state = State {
         root: Fr::ZERO,

@@ -1,7 +1,7 @@
 //! The program that `zk-prove fold` starts.
 
 use std::fs::File;
-use std::io::{self, BufRead, Read, Write};
+use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
@@ -12,9 +12,6 @@ use clap::{Parser, Subcommand};
 use gadgets::merkle::Tree;
 use merkle_proof::statement::TREE;
 use proof::files::json::read_document;
-use proof::files::{r1cs, wtns};
-use proof::folded::Run;
-use proof::r1cs::R1cs;
 use rand::Rng;
 use rand::rngs::OsRng;
 use serde_json::json;
@@ -24,7 +21,7 @@ use systems_common::keys::KeyDirectory;
 use systems_common::output::{self, Report, timed};
 use systems_common::powers::Powers;
 use zk_prove_fold::claim::Claim;
-use zk_prove_fold::keys::{Keys, POWER, PROTOCOL, append_circuit};
+use zk_prove_fold::keys::{Keys, POWER, PROTOCOL};
 
 const EXAMPLES: &str = "\
 Examples:
@@ -42,12 +39,6 @@ Exit codes: 0 done or accepted, 1 failed or refused, 2 wrong command line.";
 struct Arguments {
     #[command(subcommand)]
     command: Command,
-
-    /// Fold your own circuit of at most 22,000 constraints. Its public inputs are the state before
-    /// a step, then the state after it. `prove` then reads one .wtns for each step from standard
-    /// input
-    #[arg(long, global = true, value_name = "FILE")]
-    r1cs: Option<PathBuf>,
 
     /// Print the result as JSON
     #[arg(long, global = true)]
@@ -79,13 +70,8 @@ enum Command {
         #[arg(long, value_name = "FILE")]
         tree: Option<PathBuf>,
         /// New leaves, one number per line, as for `zk-prove merkle add`
-        #[arg(
-            long,
-            value_name = "FILE",
-            required_unless_present = "r1cs",
-            conflicts_with = "r1cs"
-        )]
-        leaves: Option<PathBuf>,
+        #[arg(long, value_name = "FILE")]
+        leaves: PathBuf,
         /// Directory for proof.json and public.json
         #[arg(long, value_name = "DIR")]
         out: PathBuf,
@@ -119,47 +105,23 @@ enum Command {
 }
 
 fn main() -> ExitCode {
-    let arguments = Arguments::parse();
-    let json = arguments.json;
-    output::finish(run(arguments), json)
-}
-
-fn run(
-    Arguments {
-        command,
-        r1cs,
-        json,
-    }: Arguments,
-) -> Result<Report> {
-    let step = match &r1cs {
-        Some(path) => {
-            r1cs::read(&files::read(path)?)
-                .with_context(|| path.display().to_string())?
-                .0
-        }
-        None => append_circuit()?,
-    };
-    match command {
-        Command::Setup { ptau, out } => setup(ptau.as_deref(), &out, step),
+    let Arguments { command, json } = Arguments::parse();
+    let result = match command {
+        Command::Setup { ptau, out } => setup(ptau.as_deref(), &out),
         Command::Prove {
             keys,
             tree,
-            leaves: Some(leaves),
+            leaves,
             out,
-        } => prove(&keys, step, tree.as_deref(), &leaves, &out),
-        Command::Prove { keys, out, .. } => prove_run(&keys, step, &out),
+        } => prove(&keys, tree.as_deref(), &leaves, &out),
         Command::Verify {
             keys,
             proof,
             public,
-        } if r1cs.is_some() => verify_run(&keys, step, &proof, &public),
-        Command::Verify {
-            keys,
-            proof,
-            public,
-        } => verify(&keys, step, &proof, &public),
+        } => verify(&keys, &proof, &public),
         Command::Demo { leaves } => demo(leaves, json),
-    }
+    };
+    output::finish(result, json)
 }
 
 /// Runs `work` and discards its standard output. halo2curves 0.9 prints `true` and `false` when it
@@ -178,10 +140,10 @@ fn read_leaves(path: &Path) -> Result<Vec<Fr>> {
         .map_err(|error| anyhow!("{}: {error}", path.display()))
 }
 
-fn setup(ptau: Option<&Path>, out: &Path, step: R1cs) -> Result<Report> {
+fn setup(ptau: Option<&Path>, out: &Path) -> Result<Report> {
     KeyDirectory::refuse_existing(out)?;
     let powers = Powers::from_file_or_insecure(ptau, POWER)?;
-    let keys = silently(|| Keys::new(&powers, step))?;
+    let keys = silently(|| Keys::new(&powers))?;
     keys.save(out)?;
     let ((own, all), (proving, verifying)) = (keys.constraints(), keys.sizes()?);
     let text = format!(
@@ -198,11 +160,11 @@ fn setup(ptau: Option<&Path>, out: &Path, step: R1cs) -> Result<Report> {
     Ok(Report::new(text, json).with_key(keys.origin))
 }
 
-fn prove(keys: &Path, step: R1cs, old: Option<&Path>, new: &Path, out: &Path) -> Result<Report> {
+fn prove(keys: &Path, old: Option<&Path>, new: &Path, out: &Path) -> Result<Report> {
     let mut tree = Tree::new(TREE);
     tree.append(&old.map(read_leaves).transpose()?.unwrap_or_default())?;
     let claim = Claim::new(&tree, read_leaves(new)?).with_context(|| new.display().to_string())?;
-    let (keys, loading_ms) = timed(|| silently(|| Keys::load(keys, step)));
+    let (keys, loading_ms) = timed(|| silently(|| Keys::load(keys)));
     let keys = keys?;
     let (proof, proving_ms) = timed(|| keys.prove(tree, &claim));
     let proof = proof?;
@@ -211,11 +173,11 @@ fn prove(keys: &Path, step: R1cs, old: Option<&Path>, new: &Path, out: &Path) ->
     Ok(Report::proved(&written, proof.len(), loading_ms, proving_ms).with_key(keys.origin))
 }
 
-fn verify(keys: &Path, step: R1cs, proof: &Path, public: &Path) -> Result<Report> {
+fn verify(keys: &Path, proof: &Path, public: &Path) -> Result<Report> {
     let bytes = files::read_proof(proof, PROTOCOL)?;
     let claim: Claim = read_document("public", &files::read(public)?)
         .map_err(|error| anyhow!("{}: {error}", public.display()))?;
-    let keys = silently(|| Keys::load(keys, step))?;
+    let keys = silently(|| Keys::load(keys))?;
     let (outcome, verifying_ms) = timed(|| keys.verify(&claim, &bytes));
     let report = match outcome {
         Ok(()) => {
@@ -232,47 +194,6 @@ fn verify(keys: &Path, step: R1cs, proof: &Path, public: &Path) -> Result<Report
     };
     let report = report.with("verifying_ms", verifying_ms);
     Ok(report.with_key(keys.origin))
-}
-
-/// Folds the witnesses on standard input. All witnesses of a circuit have the same length.
-fn prove_run(keys: &Path, step: R1cs, out: &Path) -> Result<Report> {
-    let mut file = Vec::new();
-    wtns::write(&vec![Fr::from(0); step.wires as usize], &mut file)?;
-    let mut input = io::stdin().lock();
-    let witnesses = std::iter::from_fn(|| match input.fill_buf() {
-        Ok([]) => None,
-        _ => Some(
-            input
-                .read_exact(&mut file)
-                .context("a witness is incomplete")
-                .and_then(|()| Ok(wtns::read(&file)?)),
-        ),
-    });
-    let (keys, loading_ms) = timed(|| silently(|| Keys::load(keys, step)));
-    let keys = keys?;
-    let (folded, proving_ms) = timed(|| keys.fold(witnesses));
-    let (run, proof) = folded?;
-    keys.verify_run(&run, &proof)
-        .context("a witness is invalid, or does not continue the previous one")?;
-    let written = files::write_proof(out, PROTOCOL, &proof, &serde_json::to_string_pretty(&run)?)?;
-    Ok(Report::proved(&written, proof.len(), loading_ms, proving_ms).with_key(keys.origin))
-}
-
-fn verify_run(keys: &Path, step: R1cs, proof: &Path, public: &Path) -> Result<Report> {
-    let bytes = files::read_proof(proof, PROTOCOL)?;
-    let run: Run = read_document("public", &files::read(public)?)
-        .map_err(|error| anyhow!("{}: {error}", public.display()))?;
-    let keys = silently(|| Keys::load(keys, step))?;
-    let (outcome, verifying_ms) = timed(|| keys.verify_run(&run, &bytes));
-    let outcome = outcome.map(|()| {
-        format!(
-            "verified in {verifying_ms} ms\n{} steps\nfrom {:?}\nto   {:?}",
-            run.steps, run.first, run.last
-        )
-    });
-    Ok(Report::verdict(proof, outcome)
-        .with("verifying_ms", verifying_ms)
-        .with_key(keys.origin))
 }
 
 fn demo(leaves: u32, json: bool) -> Result<Report> {

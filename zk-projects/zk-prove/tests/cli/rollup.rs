@@ -7,7 +7,7 @@ use std::{fs, thread};
 
 use test_support::{Anvil, Fault, Process, RpcProxy, free_ports, until};
 
-use crate::shell::{Shell, run_on_node, run_page};
+use crate::shell::{Shell, commands, run_on_node, run_page, run_script_on_node, split_page};
 
 const README: &str = "zk-projects/rollup/README.md";
 /// Number of blocks after which anvil calls a block final.
@@ -53,18 +53,52 @@ fn walkthrough_on_a_node_works() {
         refused 'belongs to' zk-prove rollup exit --wallet ann.wallet --dir ben --account ben
         refused 'the operator is' zk-prove rollup run --once --dir ann --account ann
         zk-prove rollup show --dir ann | grep 'unknown without'
-        zk-prove rollup show --dir olga | grep 'batch: none'
-
-        kill %1; wait
-        refused 'at most 129600s' zk-prove rollup run --collect 2d --dir olga --account olga
-        zk-prove rollup run --collect 1h --dir olga --account olga --listen 127.0.0.1:8008 &
-        ann='--wallet ann.wallet --dir ann'
-        zk-prove rollup send $ann --to $ben 1 --operator http://127.0.0.1:8008
-        refused 'has not come' zk-prove rollup balance $ann --wait --timeout 1
-        zk-prove rollup send $ann --to $ben 2 --operator http://127.0.0.1:8008
-        zk-prove rollup balance $ann --wait
-        zk-prove rollup show --dir ann | grep '1 from 1 to 2; 2 from 1 to 2'";
+        zk-prove rollup show --dir olga | grep 'batch: none'";
     run_on_node(README, more);
+}
+
+/// Installs a `zk-prove-halo2` whose verifier accepts everything, because a real proof takes
+/// minutes. That program's own tests have a real one.
+const FAKE_HALO2: &str = r#"
+mkdir bin; cp "$(command -v zk-prove)" bin; PATH=$PWD/bin:$PATH
+cat > bin/zk-prove-halo2 << 'END'
+#!/bin/sh -eC
+mkdir -p "$5"
+echo '{"proof": "0x00"}' > "$5/proof.json"
+echo '{"creation_code": "0x69600660005260206000f3600052600a6016f3"}'
+END
+chmod +x bin/zk-prove-halo2
+"#;
+
+#[test]
+fn operator_fills_an_aggregate_unless_a_request_is_old() {
+    let (page, _) = split_page(
+        "zk-projects/rollup/aggregation.md",
+        "## On an Ethereum node",
+    );
+    let page = commands(&page).replace("--timeout 3600", "");
+    let more = "
+        zk-prove rollup show --dir ann | grep '5 to 1; deposit of 5 to 2'
+        zk-prove rollup exit --dir ann --account ann
+        cast rpc evm_increaseTime 600
+        zk-prove rollup balance --wallet ann.wallet --wait --dir ann | grep 'withdraw`: 3.5'
+        refused 'at most 129600s' zk-prove rollup run --collect 2d --dir olga --account olga";
+    let options = ["--block-time", "1", "--slots-in-an-epoch", "1"];
+    run_script_on_node(&options, &[FAKE_HALO2, &page, more].concat());
+}
+
+#[test]
+fn unchecked_verifier_counts_as_insecure() {
+    let script = "
+        deploy='zk-prove rollup deploy --aggregate 2 --dir olga --account olga --broadcast'
+        refused '1s to 30d' $deploy --ptau any.ptau --exit-delay 31d
+        refused 'pass --ptau' $deploy
+        $deploy --ptau any.ptau
+        attach='zk-prove rollup attach rollup-deployment --dir ann'
+        refused 'cannot be checked' $attach
+        $attach --allow-insecure-keys | grep 'NOT checked'
+        $attach --allow-insecure-keys --json | grep unchecked_verifier";
+    run_script_on_node(&["--chain-id", "11155111"], &[FAKE_HALO2, script].concat());
 }
 
 /// A rollup to which Ann, Ben and Cy have attached, on a node that mines only on demand.

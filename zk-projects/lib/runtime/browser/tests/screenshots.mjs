@@ -83,15 +83,6 @@ async function ballot() {
   await page.screenshot({ path: join(images, "ballot.png") });
 }
 
-async function rollup() {
-  run("rollup deploy --batch-size 2");
-  for (const name of ["ann", "ben", "cy", "di", "ed", "flo"]) run(`rollup deposit --wallet ${name}.wallet 1`);
-  run("rollup run --once");
-  run("rollup fold --out history");
-  await open("history/costs.html");
-  await save("rollup");
-}
-
 async function prover() {
   await page.goto(await serve("browser"));
   for (const name of ["Load an example", /^Prove$/]) await click(name);
@@ -151,7 +142,7 @@ async function overview() {
 }
 
 // Arguments select some of the pictures.
-const pictures = { login, vote, ballot, rollup, prover, overview };
+const pictures = { login, vote, ballot, prover, overview };
 mkdirSync(images, { recursive: true });
 try {
   for (const name of process.argv.length > 2 ? process.argv.slice(2) : Object.keys(pictures)) await pictures[name]();

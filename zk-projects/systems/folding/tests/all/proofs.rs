@@ -8,10 +8,9 @@ use gadgets::merkle::Tree;
 use merkle_proof::statement::TREE;
 use systems_common::powers::Powers;
 use zk_prove_fold::claim::Claim;
-use zk_prove_fold::keys::{Keys, POWER, append_circuit};
+use zk_prove_fold::keys::{Keys, POWER};
 
-static KEYS: LazyLock<Keys> =
-    LazyLock::new(|| Keys::new(&Powers::insecure(POWER), append_circuit().unwrap()).unwrap());
+static KEYS: LazyLock<Keys> = LazyLock::new(|| Keys::new(&Powers::insecure(POWER)).unwrap());
 
 /// A claim about three new leaves, and its proof.
 static PROVED: LazyLock<(Claim, Vec<u8>)> = LazyLock::new(|| {

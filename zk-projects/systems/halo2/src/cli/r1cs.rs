@@ -17,7 +17,7 @@ use zk_prove_halo2::r1cs::{blank, circuit};
 use zk_prove_halo2::{Proof, contract, progress, reference};
 
 use super::aggregation::{Count, describe};
-use super::{keys_created, proved};
+use super::{keep_or_prove, keys_created, proved};
 
 /// The copy of the circuit in a key directory.
 const CIRCUIT: &str = "circuit.r1cs";
@@ -46,8 +46,7 @@ pub(crate) enum Command {
         /// Directory that `setup` wrote
         #[arg(long, value_name = "DIR")]
         keys: PathBuf,
-        /// Directory for proof.json, public.json and the inner proofs. Proofs of the same public
-        /// inputs are used again; others are replaced
+        /// Directory for proof.json, public.json and the inner proofs
         #[arg(long, value_name = "DIR")]
         out: PathBuf,
         /// One .wtns file for each proof
@@ -136,14 +135,10 @@ fn prove(keys: &Path, paths: &[PathBuf], out: &Path) -> Result<Report> {
     let witnesses = paths.iter().map(|path| read_witness(path, &r1cs));
     let witnesses: Vec<_> = witnesses.collect::<Result<_>>()?;
     let public = Vec::from_iter(witnesses.iter().map(|wires| public_inputs(&r1cs, wires))).concat();
-    let proof = match Proof::read(out, PROTOCOL) {
-        Ok(kept) if kept.public == public && key.verify(&kept).is_ok() => kept,
-        _ => {
-            let (inner, proofs) = prove_each(keys, &r1cs, &witnesses, out)?;
-            aggregation::prove(keys, &inner, &proofs)?
-        }
-    };
-    proof.write(out, PROTOCOL)?;
+    let proof = keep_or_prove(&key, PROTOCOL, out, &public, || {
+        let (inner, proofs) = prove_each(keys, &r1cs, &witnesses, out)?;
+        aggregation::prove(keys, &inner, &proofs)
+    })?;
     Ok(proved(&key, &proof, out, &describe(&proof)))
 }
 

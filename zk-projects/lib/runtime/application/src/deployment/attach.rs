@@ -56,15 +56,23 @@ impl Profile {
         compare(&plan.record(), &record).map_err(Error::file(folder))?;
         self.save(&plan, Stage::Created)?;
 
+        let mut json = record.summary();
+        let verdict = match plan.unchecked_verifier {
+            Some(verifier) => {
+                json["unchecked_verifier"] = verifier.to_string().into();
+                format!("The code of the verifier {verifier} was NOT checked")
+            }
+            None => "Code and keys match the chain".to_owned(),
+        };
         let text = format!(
-            "Attached to {} on {}. Code and keys match the chain.\n  deployer: {}{}{}",
+            "Attached to {} on {}. {verdict}.\n  deployer: {}{}{}",
             record.name,
             self.reader.chain_name(),
             record.deployer,
             record.describe(&parameters.to_string()),
             plan.warning()
         );
-        Ok(Report::from_parts(text, &record.summary()))
+        Ok(Report::from_parts(text, &json))
     }
 
     /// Checks that a record does not take the place of another deployment.

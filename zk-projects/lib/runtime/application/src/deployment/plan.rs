@@ -39,6 +39,8 @@ pub struct Plan {
     source: Source,
     allows_insecure_keys: bool,
     has_insecure_key: bool,
+    /// See [`Self::external_verifier`].
+    pub(super) unchecked_verifier: Option<Address>,
     record: Record,
     /// The creation code of each contract, with its arguments.
     codes: Vec<Bytes>,
@@ -157,6 +159,24 @@ impl Plan {
         )))
     }
 
+    /// Records a verifier that the deployer has created before. `attach` cannot check its code, so
+    /// it counts there as a development key.
+    ///
+    /// # Errors
+    ///
+    /// As [`Self::note_origin`].
+    pub fn external_verifier(&mut self, verifier: Address) -> Result<()> {
+        if matches!(self.source, Source::Profile(_)) {
+            return Ok(());
+        }
+        self.unchecked_verifier = Some(verifier);
+        self.note_origin(Origin::Unknown).map_err(|_| {
+            Error::new(format_args!(
+                "the code of the verifier {verifier} cannot be checked, and could accept forged proofs: pass --allow-insecure-keys if you trust the deployer"
+            ))
+        })
+    }
+
     /// Begins an empty plan with the parameters, the deployer and the salt of `record`.
     pub(super) fn new(
         profile: &Profile,
@@ -171,6 +191,7 @@ impl Plan {
             source,
             allows_insecure_keys,
             has_insecure_key: false,
+            unchecked_verifier: None,
             record: Record {
                 contracts: BTreeMap::new(),
                 keys: BTreeMap::new(),
@@ -203,7 +224,9 @@ impl Plan {
 
     /// Returns a line about the trust that the keys need, with a line break before it.
     pub(super) fn warning(&self) -> &'static str {
-        if self.has_insecure_key {
+        if self.unchecked_verifier.is_some() {
+            "\nWARNING: with an unchecked verifier, the deployer may be able to forge proofs."
+        } else if self.has_insecure_key {
             "\nWARNING: the keys are insecure development keys. Their creator can forge proofs."
         } else if matches!(self.source, Source::Folder(_)) && !self.record.keys.is_empty() {
             "\nThe deployer states that the keys are from a ceremony. Check this with `zk-prove zkey verify`."
