@@ -12,10 +12,39 @@ const MAX_NAMESPACE_BYTES: usize = 128;
 /// The address of a cluster, `tikv://HOST:PORT[,HOST:PORT...][/NAMESPACE]`: nodes that serve as the
 /// placement driver, and a namespace of keys. Applications with different namespaces do not see
 /// each other's data.
+///
+/// For TLS, append `?ca=FILE&cert=FILE&key=FILE`: the PEM files with the certificate of the
+/// cluster's CA, the client's certificate, and its key. They are read again for each new
+/// connection.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Address {
     nodes: Vec<String>,
     namespace: String,
+    pub(crate) tls: Option<Box<TlsFiles>>,
+}
+
+/// The paths of the files for mutual TLS.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct TlsFiles {
+    pub(crate) ca: String,
+    pub(crate) cert: String,
+    pub(crate) key: String,
+}
+
+impl TlsFiles {
+    fn parse(query: &str) -> Result<Box<Self>, AddressError> {
+        let parts: Vec<_> = query.split('&').collect();
+        let path = |name| {
+            let path = parts.iter().find_map(|part| part.strip_prefix(name));
+            let path = path.filter(|path| !path.is_empty() && parts.len() == 3);
+            path.map(str::to_owned).ok_or(AddressError::Tls)
+        };
+        Ok(Box::new(Self {
+            ca: path("ca=")?,
+            cert: path("cert=")?,
+            key: path("key=")?,
+        }))
+    }
 }
 
 /// The reason why a text is not an address.
@@ -35,6 +64,9 @@ pub enum AddressError {
         "`{0}` is not a valid namespace: expected names of letters, digits, `.`, `_` and `-`, separated by `/`, with at most {MAX_NAMESPACE_BYTES} bytes in all"
     )]
     Namespace(String),
+    /// The text after `?` does not name the three files for TLS.
+    #[error("expected ?ca=FILE&cert=FILE&key=FILE; in a shell, put the address in quotes")]
+    Tls,
 }
 
 impl Address {
@@ -58,6 +90,7 @@ impl Address {
     pub fn join(&self, name: &str) -> Result<Self, AddressError> {
         Ok(Self {
             nodes: self.nodes.clone(),
+            tls: self.tls.clone(),
             namespace: namespace(&format!("{}/{name}", self.namespace))?,
         })
     }
@@ -102,6 +135,10 @@ impl FromStr for Address {
     fn from_str(text: &str) -> Result<Self, AddressError> {
         let rest = text.strip_prefix(Self::SCHEME);
         let rest = rest.ok_or_else(|| AddressError::Scheme(text.to_owned()))?;
+        let (rest, tls) = match rest.split_once('?') {
+            Some((rest, query)) => (rest, Some(TlsFiles::parse(query)?)),
+            None => (rest, None),
+        };
         let (nodes_text, name) = rest.split_once('/').unwrap_or((rest, DEFAULT_NAMESPACE));
         let mut nodes = Vec::new();
         for text in nodes_text.split(',') {
@@ -112,14 +149,22 @@ impl FromStr for Address {
             nodes.push(node);
         }
         let namespace = namespace(name)?;
-        Ok(Self { nodes, namespace })
+        Ok(Self {
+            nodes,
+            namespace,
+            tls,
+        })
     }
 }
 
 impl fmt::Display for Address {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let (nodes, namespace) = (self.nodes.join(","), &self.namespace);
-        write!(f, "{}{nodes}/{namespace}", Self::SCHEME)
+        write!(f, "{}{nodes}/{namespace}", Self::SCHEME)?;
+        match self.tls.as_deref() {
+            Some(TlsFiles { ca, cert, key }) => write!(f, "?ca={ca}&cert={cert}&key={key}"),
+            None => Ok(()),
+        }
     }
 }
 
@@ -142,6 +187,19 @@ mod tests {
         let plain = parse("tikv://localhost:2379").unwrap();
         assert_eq!(plain.namespace(), "default");
         assert_eq!(plain.join("a").unwrap().namespace(), "default/a");
+    }
+
+    #[test]
+    fn tls_needs_all_three_files() {
+        let address = parse("tikv://a:1?key=/k&ca=/a&cert=c").unwrap();
+        let inner = address.join("b").unwrap().to_string();
+        assert_eq!(inner, "tikv://a:1/default/b?ca=/a&cert=c&key=/k");
+        for query in ["", "ca=a", "ca=a&cert=c&key=", "ca=a&cert=c&key=k&x=y"] {
+            assert_eq!(
+                parse(&format!("tikv://a:1?{query}")),
+                Err(AddressError::Tls)
+            );
+        }
     }
 
     #[test]

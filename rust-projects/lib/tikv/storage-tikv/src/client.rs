@@ -11,7 +11,9 @@ use tokio::runtime::{Builder, Handle};
 use tokio::sync::oneshot;
 use tokio::time::Instant;
 
-use crate::cluster::{Cluster, within};
+use crate::cluster::Cluster;
+use crate::retry::within;
+use crate::routes::Routes;
 use crate::session::Session;
 use crate::{Address, Options};
 
@@ -21,6 +23,7 @@ const KEYSPACE: &[u8] = b"x\0\0\0";
 /// A connected client. Its thread ends when the client is dropped.
 pub(crate) struct Client {
     pub(crate) cluster: Arc<Cluster>,
+    pub(crate) routes: Arc<Routes>,
     version: ApiVersion,
     pub(crate) space: Space,
     pub(crate) timeout: Duration,
@@ -34,7 +37,9 @@ impl Client {
     /// [`Error::Unreachable`]; [`Error::Backend`] if the cluster refuses transactions.
     pub(crate) fn connect(address: &Address, options: &Options) -> Result<Self> {
         let (worker, cluster) = (Worker::start()?, Arc::new(Cluster::new(address)));
+        let routes = Arc::new(Routes::new(Arc::clone(&cluster)));
         let mut session = Session {
+            routes: Arc::clone(&routes),
             cluster: Arc::clone(&cluster),
             version: ApiVersion::V2,
             until: Instant::now() + options.connect_timeout,
@@ -57,6 +62,7 @@ impl Client {
         })?;
         Ok(Self {
             cluster,
+            routes,
             version,
             space,
             timeout: options.timeout,
@@ -68,6 +74,7 @@ impl Client {
     pub(crate) fn session(&self) -> Session {
         Session {
             cluster: Arc::clone(&self.cluster),
+            routes: Arc::clone(&self.routes),
             version: self.version,
             until: Instant::now() + self.timeout,
         }

@@ -4,7 +4,7 @@ use std::cell::Cell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::sync::{Arc, PoisonError, RwLock};
-use std::time::Duration;
+use std::time::{Duration, SystemTime};
 
 use bytes::Bytes;
 use percolator::{LOGICAL_BITS, SafePoints, Timestamp};
@@ -17,7 +17,8 @@ use tokio::time::Instant;
 
 use crate::Address;
 use crate::client::Client;
-use crate::cluster::Pauses;
+use crate::cluster::backend;
+use crate::retry::Pauses;
 use crate::view::{View, failed};
 use crate::write::{Commit, Outcome};
 
@@ -112,7 +113,8 @@ pub struct Options {
     /// refuses connections, `connect` fails at once.
     pub connect_timeout: Duration,
     /// Time after which a read or write gives up, for example during leader elections or while
-    /// other clients hold locks. The locks of a dead client usually last 3 s.
+    /// other clients hold locks. The locks of a dead client usually last 3 s, and an election in
+    /// TiKV up to 20 s. The search for the outcome of an interrupted commit gets this time again.
     pub timeout: Duration,
 }
 
@@ -120,7 +122,7 @@ impl Default for Options {
     fn default() -> Self {
         Self {
             connect_timeout: Duration::from_secs(5),
-            timeout: Duration::from_secs(30),
+            timeout: Duration::from_secs(40),
         }
     }
 }
@@ -192,10 +194,14 @@ impl TikvEngine {
     /// # Errors
     /// [`Error::Unreachable`].
     pub fn view(&self) -> Result<View> {
+        let asked_at = Some(SystemTime::now());
         let now = self
             .client
             .run(|session| async move { session.cluster.timestamp(session.until).await });
-        Ok(self.view_at(now?))
+        Ok(View {
+            asked_at,
+            ..self.view_at(now?)
+        })
     }
 
     /// Returns the content of the namespace at a timestamp that the cluster has issued.
@@ -205,15 +211,14 @@ impl TikvEngine {
             at,
             unix_offset_ms: self.client.cluster.unix_offset_ms(),
             max_lock_age: None,
+            asked_at: None,
         }
     }
 
     /// Returns the id of the region that contained `key` at the last request; `None` if it is
     /// unknown. Sends no request.
     pub fn known_region(&self, key: &[u8]) -> Option<u64> {
-        self.client
-            .cluster
-            .known_region(&self.client.space.key(key))
+        self.client.routes.known_region(&self.client.space.key(key))
     }
 
     /// Runs `decide` on the current content, commits the changes that it returns, and returns its
@@ -237,11 +242,14 @@ impl TikvEngine {
             if changes.writes.is_empty() {
                 return Ok(result);
             }
+            // Below the safe point, TiKV could miss a conflict with a deletion.
+            view.check_visible()?;
             let (start, mutations) = (view.at, self.mutations(changes));
             let commit = |session| Commit {
                 session,
                 start,
                 began,
+                timeout: self.client.timeout,
                 mutations,
             };
             conflict = match self.client.run(|session| commit(session).run())? {
@@ -279,6 +287,25 @@ impl TikvEngine {
         all.into_iter().map(mutation).collect()
     }
 
+    /// Checks that this program may collect the garbage of the cluster.
+    ///
+    /// # Errors
+    /// [`Error::Unreachable`]; [`Error::Backend`] if TiDB uses the cluster. The placement driver
+    /// knows only one collector, and only TiDB knows which versions its transactions still need.
+    pub fn check_collector(&self) -> Result<()> {
+        for prefix in BTreeSet::from([Bytes::new(), self.client.all_keys().0]) {
+            if self
+                .client
+                .run(|session| async move { session.has_tidb(&prefix).await })?
+            {
+                return Err(backend(
+                    &"TiDB uses this cluster, and removes old versions itself: start without --store-gc",
+                ));
+            }
+        }
+        Ok(())
+    }
+
     /// Allows the cluster to remove the versions that were replaced more than `age` ago, in all
     /// namespaces and of all other applications. First resolves the locks of older
     /// transactions, because their outcome could not be found afterwards.
@@ -287,8 +314,10 @@ impl TikvEngine {
     /// not have data in other keyspaces.
     ///
     /// # Errors
-    /// [`Error::Unreachable`]; [`Error::Contended`] if such an old transaction is still running.
+    /// As [`Self::check_collector`]; [`Error::Contended`] if such an old transaction is still
+    /// running; [`Error::Backend`] for a lock of an unknown type.
     pub fn collect_garbage(&self, age: Duration) -> Result<()> {
+        self.check_collector()?;
         let now_ms = self.view()?.at.physical_ms();
         let wanted = Timestamp(now_ms.saturating_sub(age.as_millis() as u64) << LOGICAL_BITS);
         let lowest = self.client.run(|session| async move {

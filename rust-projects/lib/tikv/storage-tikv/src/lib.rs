@@ -31,22 +31,21 @@
 //! - A range deletion reads the range and deletes the keys that exist at the start of its
 //!   transaction. Keys that *another process* adds to the range meanwhile may remain.
 //! - Snapshots do not hold back the cluster's garbage collector, and become invalid when it passes
-//!   their timestamp. keyproof nodes move the safe point only on request
-//!   (`TikvEngine::collect_garbage`), and reject reads below it. TiKV usually moves it every ten
-//!   minutes, and such reads may miss values.
+//!   their timestamp. Reads then fail. TiKV itself would answer them, so the client compares the
+//!   timestamp with the safe point after each read, except in the first second of a snapshot.
 //! - There is no [`Durability`](storage::Durability) and no [`Checkpoint`](storage::Checkpoint),
 //!   because there is no local disk to wait for or to copy.
 //! - [`approximate_size`](storage::Reader::approximate_size) reads the range, up to its first
 //!   65,536 pairs.
-//! - A transaction sends its requests to one region after the other.
-//! - There is no TLS. keyproof nodes require certificates except on loopback, so the engine reaches
-//!   them only there.
+//! - A scan reads one region after the other.
+//! - It has not been tested with a real TiKV, only with `kvs-node --imitate-tikv`.
 //!
 //! # How it works
 //!
 //! `engine` and `view` implement the traits, and run each operation on the thread of `client`.
-//! `session` reads and resolves locks, `write` commits, `timestamps` asks the placement driver for
-//! the time, and `cluster` finds the leader of each region.
+//! `read` reads, `write` commits, `locks` resolves the locks of other transactions, and `gc`
+//! moves the safe point. Below them, `routes` sends requests to the leaders of regions, `cluster`
+//! and `timestamps` talk to the placement driver, and `retry` decides what follows a failure.
 
 mod address;
 #[cfg(feature = "client")]
@@ -55,7 +54,17 @@ mod client;
 mod cluster;
 #[cfg(feature = "client")]
 mod engine;
+#[cfg(feature = "client")]
+mod gc;
 mod location;
+#[cfg(feature = "client")]
+mod locks;
+#[cfg(feature = "client")]
+mod read;
+#[cfg(feature = "client")]
+mod retry;
+#[cfg(feature = "client")]
+mod routes;
 #[cfg(feature = "client")]
 mod session;
 #[cfg(feature = "client")]
@@ -71,5 +80,6 @@ pub use location::{Location, LocationError};
 pub use {
     engine::{Changes, MAX_BATCH_KEYS, MAX_KEY_BYTES, Options, TikvEngine},
     percolator::Timestamp,
-    view::{ValueHash, View},
+    read::ValueHash,
+    view::View,
 };

@@ -11,7 +11,7 @@ use tokio::time::Instant;
 use tokio_stream::wrappers::UnboundedReceiverStream;
 use tonic::transport::Channel;
 
-use crate::cluster::{ATTEMPT, Attempt, Failure, within};
+use crate::retry::{ATTEMPT, Attempt, Failure, check_header, within};
 
 /// Maximum number of timestamps in one request.
 const MAX_COUNT: usize = 1024;
@@ -69,6 +69,7 @@ async fn serve(
                 replies = Some(opened.into_inner());
             }
             let reply = replies.as_mut().ok_or_else(no_timestamp)?.message().await?;
+            check_header(reply.as_ref().and_then(|reply| reply.header.as_ref()))?;
             let complete = reply.filter(|reply| reply.count == count);
             let complete = complete.ok_or_else(no_timestamp)?;
             let last = complete.timestamp.ok_or_else(no_timestamp)?;

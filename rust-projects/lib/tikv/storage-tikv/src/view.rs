@@ -1,9 +1,8 @@
 //! Reads at one timestamp, in pages.
 
 use std::collections::BTreeSet;
-use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, SystemTime};
 
 use bytes::Bytes;
 use percolator::Timestamp;
@@ -11,7 +10,7 @@ use storage::{Direction, Entries, Error, KeyRange, Keys, Reader, Result};
 
 use crate::client::Client;
 use crate::engine::MAX_KEY_BYTES;
-use crate::session::Scan;
+use crate::read::{Scan, ValueHash};
 
 /// Number of keys or key-value pairs that the first request of a read asks for.
 const FIRST_PAGE: u32 = 64;
@@ -20,18 +19,9 @@ const LONGEST_PAGE: u32 = 4096;
 const PAGE_BYTES: usize = 1 << 20;
 /// Maximum number of pairs that [`Reader::approximate_size`] reads.
 const MEASURED_PAIRS: usize = 65_536;
-
-/// The hash of a value or of its absence. It shows whether a key has changed, without keeping the
-/// value in memory.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct ValueHash(u64);
-
-impl ValueHash {
-    /// Returns the hash of `value`.
-    pub fn of(value: Option<&Bytes>) -> Self {
-        Self(BuildHasherDefault::<DefaultHasher>::new().hash_one(value))
-    }
-}
+/// Age of a timestamp up to which reads do not ask for the safe point. Collectors stay minutes
+/// behind the present.
+const FRESH: Duration = Duration::from_secs(1);
 
 /// The content of a namespace at one timestamp.
 #[derive(Clone)]
@@ -40,10 +30,37 @@ pub struct View {
     pub(crate) at: Timestamp,
     pub(crate) unix_offset_ms: i64,
     pub(crate) max_lock_age: Option<Duration>,
+    /// The time at which this process asked for the timestamp. Unlike the monotonic clock, this
+    /// clock also counts while the machine is suspended.
+    pub(crate) asked_at: Option<SystemTime>,
 }
 
 impl View {
-    /// Returns a view whose `get` and `multi_get` fail with [`Error::KeyLocked`] instead of waiting
+    /// Fails if garbage collection may have removed versions that the earlier reads needed.
+    pub(crate) fn check_visible(&self) -> Result<()> {
+        let (at, age) = (
+            self.at,
+            self.asked_at.and_then(|asked| asked.elapsed().ok()),
+        );
+        if age.is_some_and(|age| age < FRESH) {
+            return Ok(());
+        }
+        self.client
+            .run(|session| async move { session.check_visible(at).await })
+    }
+
+    /// Checks the result of a read, and removes the namespace from the key in its error.
+    fn checked<T>(&self, read: Result<T>) -> Result<T> {
+        match read {
+            Ok(found) => self.check_visible().map(|()| found),
+            Err(Error::KeyLocked { key }) => Err(Error::KeyLocked {
+                key: self.client.space.strip(&key),
+            }),
+            Err(other) => Err(other),
+        }
+    }
+
+    /// Returns a view whose reads fail with [`Error::KeyLocked`] instead of waiting
     /// for a transaction that is older than `age`.
     #[must_use]
     pub fn with_max_lock_age(&self, age: Duration) -> Self {
@@ -69,6 +86,9 @@ impl View {
     /// returned for it. Returns [`Timestamp::ZERO`] if the timestamp is unknown, for example if a
     /// transaction only tried to write one of the keys.
     ///
+    /// With TiKV, a transaction that has only locked a key counts as a write if the key is absent,
+    /// or if the server does not know the option `need_commit_ts`.
+    ///
     /// # Errors
     /// [`Error::Unreachable`].
     pub fn change_after(
@@ -81,19 +101,23 @@ impl View {
             .iter()
             .map(|&(key, hash)| (self.client.space.key(key), hash))
             .collect();
+        let now = self.at;
         self.client
-            .run(|session| async move { session.change_after(&keys, &current, since).await })
+            .run(|session| async move { session.change_after(&keys, &current, since, now).await })
     }
 
     /// Keeps garbage collection from removing the data of this view for `ttl_s` seconds. A later
-    /// call with the same `name` replaces this one. Returns false if it is too late.
+    /// call with the same `name` replaces this one. Returns false if it is too late. Some
+    /// collectors ignore this request; reads of the view then fail.
     ///
     /// # Errors
     /// [`Error::Unreachable`].
     pub fn keep(&self, name: &str, ttl_s: u32) -> Result<bool> {
         let (name, at) = (name.to_owned(), self.at);
-        self.client
-            .run(|session| async move { Ok(session.hold(&name, at, ttl_s.into()).await? <= at) })
+        self.client.run(|session| async move {
+            let lowest = session.hold(&name, at, ttl_s.into()).await?;
+            Ok(lowest.max(session.safe_point().await?) <= at)
+        })
     }
 
     /// Returns the cluster's keys for `keys`, sorted. Leaves out keys that are too long to exist.
@@ -116,10 +140,11 @@ impl View {
             end,
             direction,
             keys_only,
+            max_lock_age: self.max_lock_age,
             limit: FIRST_PAGE,
         };
         Walk {
-            client: Arc::clone(&self.client),
+            view: self.clone(),
             next: self.client.space.range(range).map(first),
             page: Vec::new().into_iter(),
         }
@@ -135,13 +160,8 @@ impl Reader for View {
         let (wanted, at, max_lock_age) = (self.sorted(keys), self.at, self.max_lock_age);
         let found = self
             .client
-            .run(|session| async move { session.get(&wanted, at, max_lock_age).await })
-            .map_err(|error| match error {
-                Error::KeyLocked { key } => Error::KeyLocked {
-                    key: self.client.space.strip(&key),
-                },
-                other => other,
-            })?;
+            .run(|session| async move { session.get(&wanted, at, max_lock_age).await });
+        let found = self.checked(found)?;
         let value = |key: &&[u8]| found.get(&self.client.space.key(key)).cloned();
         Ok(keys.iter().map(value).collect())
     }
@@ -168,7 +188,7 @@ impl Reader for View {
 
 /// A scan, read page by page.
 struct Walk {
-    client: Arc<Client>,
+    view: View,
     /// The request for the next page; `None` after the last page.
     next: Option<Scan>,
     page: std::vec::IntoIter<(Bytes, Bytes)>,
@@ -178,8 +198,10 @@ impl Walk {
     fn load(&mut self, scan: &Scan) -> Result<()> {
         let asked = scan.clone();
         let page = self
+            .view
             .client
-            .run(|session| async move { session.scan(asked).await })?;
+            .run(|session| async move { session.scan(asked).await });
+        let page = self.view.checked(page)?;
         let bytes: usize = page
             .pairs
             .iter()
@@ -199,7 +221,7 @@ impl Walk {
         let pairs = page
             .pairs
             .into_iter()
-            .map(|pair| (self.client.space.strip(&pair.key), pair.value));
+            .map(|pair| (self.view.client.space.strip(&pair.key), pair.value));
         self.page = pairs.collect::<Vec<_>>().into_iter();
         Ok(())
     }

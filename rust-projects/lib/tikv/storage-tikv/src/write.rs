@@ -6,24 +6,33 @@
 //! unknown only if the cluster stays unreachable, or if garbage collection has passed the
 //! transaction.
 
+use std::convert::Infallible;
+use std::sync::OnceLock;
 use std::time::Duration;
 
 use bytes::Bytes;
 use percolator::Timestamp;
 use proto::tikv::kvrpcpb::{self as kv, Action};
 use storage::{Error, Result};
-use tokio::time::Instant;
+use tokio::time::{Instant, sleep};
 
-use crate::cluster::{Cluster, Failure, Pauses, Route, Sent};
+use crate::cluster::Sent;
+use crate::locks::are_young;
+use crate::retry::{ATTEMPT, Failure, Pauses};
+use crate::routes::{Route, in_parallel};
 use crate::session::{Session, refused};
 
 /// Size of the keys and values after which no further key is added to a request, in bytes.
 const REQUEST_BYTES: usize = 2 << 20;
-/// Lifetime of the locks after the commit has begun, in milliseconds. Each key adds one
+/// Lifetime of the locks after the last sign of life, in milliseconds. Each key adds one
 /// millisecond.
 const LOCK_TTL_MS: u64 = 3000;
-
+const HEARTBEAT_INTERVAL: Duration = Duration::from_secs(1);
+/// Time for resolving the locks of a decided transaction, if the commit has used up its own time.
 const CLEANUP_TIME: Duration = Duration::from_secs(1);
+
+/// The first failure of a transaction's prewrites: the errors in a reply, or why there was none.
+type Refusal = OnceLock<Result<Vec<kv::KeyError>>>;
 
 /// The outcome of a commit.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -40,6 +49,8 @@ pub(crate) struct Commit {
     pub(crate) start: Timestamp,
     /// The time at which the client asked for `start`.
     pub(crate) began: Instant,
+    /// Time for finding the outcome if the deciding reply is lost.
+    pub(crate) timeout: Duration,
     /// Sorted by key, and not empty. The first key is the primary key.
     pub(crate) mutations: Vec<kv::Mutation>,
 }
@@ -51,33 +62,44 @@ impl Commit {
     /// [`Error::Undetermined`] if the outcome is unknown. After all other errors, nothing was
     /// written.
     pub(crate) async fn run(self) -> Result<Outcome> {
-        let Session { cluster, until, .. } = &self.session;
+        let Session {
+            cluster,
+            routes,
+            until,
+            ..
+        } = &self.session;
         let mut pauses = Pauses::default();
-        loop {
-            let route = cluster.route(self.primary(), *until).await?;
+        let unlocked = loop {
+            let route = routes.route(self.primary(), *until).await?;
             if self.fitting(&self.mutations, &route).len() < self.mutations.len() {
-                match self.prewrite_all().await? {
-                    Some(outcome) => return Ok(outcome),
-                    None => break,
-                }
+                break &self.mutations[..];
             }
-            let request = self.prewrite(route.clone(), &self.mutations, true);
-            match cluster
-                .attempt(&route, Cluster::single_attempt(*until), request)
-                .await
-            {
+            let send = |route| self.prewrite(route, &self.mutations, true);
+            let limit = (Instant::now() + ATTEMPT).min(*until);
+            match routes.attempt(&route, limit, send).await {
                 Ok(reply) if !reply.errors.is_empty() => {
-                    return self.handle_refusal(reply.errors).await;
+                    return Box::pin(self.handle_refusal(reply.errors)).await;
                 }
                 Ok(reply) if reply.one_pc_commit_ts != 0 => return Ok(Outcome::Committed),
                 // The store has only locked the keys.
-                Ok(_) => break,
-                Err(Failure::Moved(_)) if pauses.wait(*until).await => {}
-                Err(Failure::Temporary(cause)) => return self.find_outcome(cause).await,
+                Ok(_) => break &[],
+                Err(Failure::Temporary(cause)) => return Box::pin(self.find_outcome(cause)).await,
+                Err(failure) if pauses.wait_after(&failure, *until).await => {}
                 Err(failure) => return Err(cluster.error(failure)),
             }
+        };
+        tokio::select! {
+            outcome = Box::pin(self.two_phases(unlocked)) => outcome,
+            never = Box::pin(self.send_heartbeats()) => match never {},
         }
-        match cluster.timestamp(*until).await {
+    }
+
+    /// Locks the keys of `unlocked`, and commits all keys.
+    async fn two_phases(&self, unlocked: &[kv::Mutation]) -> Result<Outcome> {
+        if let Some(errors) = self.prewrite_all(unlocked).await? {
+            return self.handle_refusal(errors).await;
+        }
+        match self.session.cluster.timestamp(self.session.until).await {
             Ok(commit_ts) => self.commit_locked(commit_ts).await,
             Err(error) => {
                 self.finish(&self.mutations, Timestamp::ZERO).await;
@@ -86,12 +108,39 @@ impl Commit {
         }
     }
 
-    /// Returns a session that has time to end the transaction, even if the commit has used up its
-    /// own time.
-    fn extended(&self) -> Session {
-        let until = self.session.until.max(Instant::now() + CLEANUP_TIME);
+    /// Keeps extending the lifetime of the primary lock, so that others do not roll back a slow
+    /// commit.
+    async fn send_heartbeats(&self) -> Infallible {
+        let Session {
+            routes, version, ..
+        } = &self.session;
+        let send = |route: Route| async move {
+            let request = kv::TxnHeartBeatRequest {
+                context: route.context(*version),
+                primary_lock: self.primary().clone(),
+                start_version: self.start.0,
+                advise_lock_ttl: self.lock_ttl_ms(),
+            };
+            route.store().kv_txn_heart_beat(request).await
+        };
+        loop {
+            sleep(HEARTBEAT_INTERVAL).await;
+            // If the lock is lost, the commit finds that out.
+            let _ = routes
+                .call(self.primary(), Instant::now() + ATTEMPT, send)
+                .await;
+        }
+    }
+
+    /// Returns the lifetime for a lock, which counts from the start of the transaction.
+    fn lock_ttl_ms(&self) -> u64 {
+        self.began.elapsed().as_millis() as u64 + LOCK_TTL_MS + self.mutations.len() as u64
+    }
+
+    /// Returns a session that has at least `time` left.
+    fn extended(&self, time: Duration) -> Session {
         Session {
-            until,
+            until: self.session.until.max(Instant::now() + time),
             ..self.session.clone()
         }
     }
@@ -118,51 +167,69 @@ impl Commit {
         mutations: &[kv::Mutation],
         try_one_pc: bool,
     ) -> Sent<kv::PrewriteResponse> {
-        let count = self.mutations.len() as u64;
         let request = kv::PrewriteRequest {
             context: route.context(self.session.version),
             mutations: mutations.to_vec(),
             primary_lock: self.primary().clone(),
             start_version: self.start.0,
-            lock_ttl: self.began.elapsed().as_millis() as u64 + LOCK_TTL_MS + count,
-            txn_size: count,
+            lock_ttl: self.lock_ttl_ms(),
+            txn_size: self.mutations.len() as u64,
             try_one_pc,
             ..kv::PrewriteRequest::default()
         };
         route.store().kv_prewrite(request).await
     }
 
-    /// Locks all keys, in their order. Returns `None` if this has succeeded.
-    async fn prewrite_all(&self) -> Result<Option<Outcome>> {
+    /// Locks the keys of `mutations`. After a refusal, removes the locks, and returns its errors.
+    async fn prewrite_all(&self, mutations: &[kv::Mutation]) -> Result<Option<Vec<kv::KeyError>>> {
+        let Session { routes, until, .. } = &self.session;
+        let mut first = routes
+            .by_region(mutations, |mutation| &mutation.key, *until)
+            .await?;
+        // The primary key comes first: heartbeats need its lock, and of two transactions with the
+        // same keys, one then gets all locks.
+        let others = first.split_off(first.len().min(1));
+        let (refusal, mut locked) = (Refusal::new(), Vec::new());
+        for parts in [first, others] {
+            let refusal = &refusal;
+            let lock = |part| async move { Ok(self.prewrite_in_turn(part, refusal).await) };
+            locked.extend(in_parallel(parts, lock).await?);
+        }
+        if refusal.get().is_some() {
+            let mut locked = locked.concat();
+            locked.sort_by(|a, b| a.key.cmp(&b.key));
+            self.finish(&locked, Timestamp::ZERO).await;
+        }
+        refusal.into_inner().transpose()
+    }
+
+    /// Locks keys until there is a `refusal`. Returns the mutations whose keys may be locked.
+    async fn prewrite_in_turn<'a>(
+        &self,
+        mutations: &'a [kv::Mutation],
+        refusal: &Refusal,
+    ) -> &'a [kv::Mutation] {
+        let Session { routes, until, .. } = &self.session;
         let mut locked = 0;
-        while let Some(first) = self.mutations.get(locked) {
-            let rest = &self.mutations[locked..];
+        while locked < mutations.len() && refusal.get().is_none() {
+            let rest = &mutations[locked..];
             let send = |route: Route| {
                 let mutations = self.fitting(rest, &route);
                 self.prewrite(route, mutations, false)
             };
-            match self
-                .session
-                .cluster
-                .call(&first.key, self.session.until, send)
-                .await
-            {
+            match routes.call(&rest[0].key, *until, send).await {
                 Ok((reply, route)) if reply.errors.is_empty() => {
                     locked += self.fitting(rest, &route).len();
                 }
-                failed => {
+                Ok((reply, _)) => drop(refusal.set(Ok(reply.errors))),
+                Err(error) => {
+                    drop(refusal.set(Err(error)));
                     // A request without a reply may have locked its keys.
-                    let count = if failed.is_ok() {
-                        locked
-                    } else {
-                        self.mutations.len()
-                    };
-                    self.finish(&self.mutations[..count], Timestamp::ZERO).await;
-                    return self.handle_refusal(failed?.0.errors).await.map(Some);
+                    return mutations;
                 }
             }
         }
-        Ok(None)
+        &mutations[..locked]
     }
 
     /// Commits the primary key and the other keys in its region. Then commits the remaining keys.
@@ -178,7 +245,7 @@ impl Commit {
         };
         let cause = match self
             .session
-            .cluster
+            .routes
             .call(self.primary(), self.session.until, send)
             .await
         {
@@ -204,12 +271,12 @@ impl Commit {
     async fn finish(&self, mutations: &[kv::Mutation], commit_ts: Timestamp) {
         // If this fails, the next client that meets the locks resolves them.
         let _ = self
-            .extended()
+            .extended(CLEANUP_TIME)
             .finish(&keys_of(mutations), self.start.0, commit_ts.0)
             .await;
     }
 
-    /// Handles a refused prewrite. Resolves the locks that were in the way, so that the next
+    /// Handles a refused prewrite. Resolves old locks that were in the way, so that the next
     /// transaction can succeed.
     async fn handle_refusal(&self, errors: Vec<kv::KeyError>) -> Result<Outcome> {
         if let Some(error) = errors.iter().find(|error| !error.abort.is_empty()) {
@@ -224,7 +291,7 @@ impl Commit {
             .into_iter()
             .filter_map(|error| error.locked)
             .collect();
-        if !locks.is_empty() {
+        if !are_young(&locks, self.start) {
             self.session.resolve(locks).await?;
         }
         Ok(outcome)
@@ -233,7 +300,7 @@ impl Commit {
     /// Rolls the transaction back unless it is committed. `cause` is the reason why its outcome is
     /// unknown so far.
     async fn find_outcome(&self, cause: String) -> Result<Outcome> {
-        let session = self.extended();
+        let session = self.extended(self.timeout);
         let status = session.status(kv::CheckTxnStatusRequest {
             primary_key: self.primary().clone(),
             lock_ts: self.start.0,
@@ -263,7 +330,7 @@ impl Commit {
     /// Returns true if garbage collection cannot have removed a commit record of this transaction.
     /// Without its record, a committed transaction looks like one that never wrote.
     async fn is_above_safe_point(&self) -> bool {
-        let safe_point = self.extended().safe_point().await;
+        let safe_point = self.extended(self.timeout).safe_point().await;
         safe_point.is_ok_and(|safe_point| safe_point <= self.start)
     }
 }

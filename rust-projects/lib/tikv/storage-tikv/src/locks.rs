@@ -1,0 +1,252 @@
+//! Waits for the locks of other transactions, and resolves them (Percolator paper, section 2.2).
+
+use std::time::Duration;
+
+use bytes::Bytes;
+use percolator::Timestamp;
+use proto::tikv::kvrpcpb::{self as kv, Action, Op};
+use storage::{Error, Result};
+use tokio::time::{Instant, sleep};
+
+use crate::cluster::backend;
+use crate::retry::{ATTEMPT, Pauses};
+use crate::routes::{Route, in_parallel};
+use crate::session::{MAX_KEYS, Session, refused};
+
+/// Age of a transaction below which its locks will probably go away without help.
+const YOUNG: Duration = Duration::from_millis(500);
+/// Number of times that a read is simply repeated if it meets only young locks.
+const REREADS: u32 = 6;
+/// Maximum size of the keys in a request that resolves locks. TiKV writes each key up to three
+/// times, and refuses Raft entries above 8 MiB.
+const RESOLVE_BYTES: usize = 1 << 20;
+
+/// The state of a read that waits for locks.
+#[derive(Default)]
+pub(crate) struct Waits {
+    /// The timestamp of the read.
+    at: Timestamp,
+    /// The age of a transaction above which the read does not wait for it.
+    max_lock_age: Option<Duration>,
+    /// The time at which the read has last met a lock.
+    locked_at: Option<Instant>,
+    pauses: Pauses,
+    attempts: u32,
+}
+
+impl Waits {
+    pub(crate) fn new(at: Timestamp, max_lock_age: Option<Duration>) -> Self {
+        Self {
+            at,
+            max_lock_age,
+            ..Self::default()
+        }
+    }
+}
+
+fn age(lock: &kv::LockInfo, now: Timestamp) -> Duration {
+    let start_ms = Timestamp(lock.lock_version).physical_ms();
+    Duration::from_millis(now.physical_ms().saturating_sub(start_ms))
+}
+
+/// Returns true if the transactions of all `locks` began shortly before `now`, or later.
+pub(crate) fn are_young(locks: &[kv::LockInfo], now: Timestamp) -> bool {
+    locks.iter().all(|lock| age(lock, now) < YOUNG)
+}
+
+/// Returns true for a pessimistic lock. Fails for types such as TiDB's shared locks, whose fields
+/// have other meanings.
+fn is_pessimistic(lock: &kv::LockInfo) -> Result<bool> {
+    match Op::try_from(lock.lock_type) {
+        Ok(Op::Put | Op::Del | Op::Lock) => Ok(false),
+        Ok(Op::PessimisticLock) => Ok(true),
+        _ => Err(backend(&format!(
+            "another application has left a lock of the unknown type {}: let that application resolve it",
+            lock.lock_type
+        ))),
+    }
+}
+
+impl Session {
+    /// Prepares the repetition of a read that has met the locks in `errors`: resolves them, or
+    /// pauses.
+    pub(crate) async fn pass(&self, errors: Vec<kv::KeyError>, waits: &mut Waits) -> Result<()> {
+        let locks = errors
+            .into_iter()
+            .map(|mut error| error.locked.take().ok_or_else(|| refused(&error)));
+        let locks = locks.collect::<Result<Vec<_>>>()?;
+        waits.attempts += 1;
+        waits.locked_at = Some(Instant::now());
+        if waits.attempts > REREADS || !are_young(&locks, waits.at) {
+            let resolved = Box::pin(self.resolve(locks)).await;
+            let Some((key, age)) = resolved.map_err(|error| self.blame_lock(error, waits))? else {
+                return Ok(());
+            };
+            if waits.max_lock_age.is_some_and(|max| age > max) {
+                return Err(Error::KeyLocked { key });
+            }
+        }
+        let pause = waits.pauses.next(self.until);
+        sleep(pause.ok_or_else(|| self.contended(waits.attempts))?).await;
+        Ok(())
+    }
+
+    /// Returns [`Error::Contended`] if the time limit has ended a request soon after the cluster
+    /// reported a lock; otherwise `error`.
+    pub(crate) fn blame_lock(&self, error: Error, waits: &Waits) -> Error {
+        let was_locked = waits.locked_at.is_some_and(|at| at + ATTEMPT > self.until);
+        match error {
+            Error::Unreachable { .. } if was_locked => self.contended(waits.attempts),
+            error => error,
+        }
+    }
+
+    /// Commits or removes `locks`, as their primary keys say. Stops at the first lock of a running
+    /// transaction, and returns its key and the age of the transaction.
+    pub(crate) async fn resolve(
+        &self,
+        locks: Vec<kv::LockInfo>,
+    ) -> Result<Option<(Bytes, Duration)>> {
+        let now = self.cluster.timestamp(self.until).await?;
+        let is_alike = |a: &kv::LockInfo, b: &kv::LockInfo| {
+            (a.lock_version, &a.primary_lock, a.lock_type)
+                == (b.lock_version, &b.primary_lock, b.lock_type)
+                && a.key < b.key
+        };
+        for locks in locks.chunk_by(is_alike) {
+            if !self.resolve_alike(locks, now).await? {
+                return Ok(Some((locks[0].key.clone(), age(&locks[0], now))));
+            }
+        }
+        Ok(None)
+    }
+
+    /// Resolves sorted locks with the same transaction, primary key and type. Returns false if the
+    /// transaction is undecided.
+    async fn resolve_alike(&self, locks: &[kv::LockInfo], now: Timestamp) -> Result<bool> {
+        let lock = &locks[0];
+        let is_pessimistic = is_pessimistic(lock)?;
+        let has_expired = age(lock, now) > Duration::from_millis(lock.lock_ttl);
+        let status = self.status(kv::CheckTxnStatusRequest {
+            primary_key: lock.primary_lock.clone(),
+            lock_ts: lock.lock_version,
+            // Only a rollback needs the time, and TiKV may ask the placement driver to verify it.
+            current_ts: if has_expired { now.0 } else { 0 },
+            rollback_if_not_exist: has_expired,
+            resolving_pessimistic_lock: is_pessimistic,
+            ..kv::CheckTxnStatusRequest::default()
+        });
+        let status = status.await?;
+        let is_undecided = matches!(
+            status.action(),
+            Action::LockNotExistDoNothing | Action::TtlExpirePessimisticRollback
+        );
+        match &status.error {
+            // The transaction has chosen another primary key, and no longer needs these locks.
+            Some(error) if error.primary_mismatch.is_some() && is_pessimistic => {
+                self.unlock(locks).await?;
+            }
+            Some(error) if error.txn_not_found.is_none() => return Err(refused(error)),
+            Some(_) => return Ok(false),
+            None if status.lock_ttl > 0 || status.lock_info.is_some() => return Ok(false),
+            None if is_pessimistic => self.unlock(locks).await?,
+            None if is_undecided => return Ok(false),
+            None => {
+                let keys: Vec<_> = locks.iter().map(|lock| lock.key.clone()).collect();
+                self.finish(&keys, lock.lock_version, status.commit_version)
+                    .await?;
+            }
+        }
+        Ok(true)
+    }
+
+    pub(crate) async fn status(
+        &self,
+        request: kv::CheckTxnStatusRequest,
+    ) -> Result<kv::CheckTxnStatusResponse> {
+        let request = &request;
+        let send = |route: Route| async move {
+            let context = route.context(self.version);
+            route
+                .store()
+                .kv_check_txn_status(kv::CheckTxnStatusRequest {
+                    context,
+                    // Without this check, TiKV can roll back a secondary key of a committed
+                    // transaction (TiDB issue 42937).
+                    verify_is_primary: true,
+                    ..request.clone()
+                })
+                .await
+        };
+        Ok(self
+            .routes
+            .call(&request.primary_key, self.until, send)
+            .await?
+            .0)
+    }
+
+    /// Commits the locks of a decided transaction on the sorted `keys`, or removes them if
+    /// `commit_version` is 0.
+    pub(crate) async fn finish(
+        &self,
+        keys: &[Bytes],
+        start_version: u64,
+        commit_version: u64,
+    ) -> Result<()> {
+        let parts = self.routes.by_region(keys, |key| key, self.until).await?;
+        let finish = |keys| self.finish_in_turn(keys, start_version, commit_version);
+        in_parallel(parts, finish).await.map(drop)
+    }
+
+    async fn finish_in_turn(
+        &self,
+        mut keys: &[Bytes],
+        start_version: u64,
+        commit_version: u64,
+    ) -> Result<()> {
+        while let Some(first) = keys.first() {
+            let count = |route: &Route| {
+                let mut bytes = 0;
+                let fits = |key: &&Bytes| {
+                    bytes += key.len();
+                    bytes <= RESOLVE_BYTES && route.contains(key)
+                };
+                keys.iter().take(4 * MAX_KEYS).take_while(fits).count()
+            };
+            let send = |route: Route| async move {
+                let (context, keys) = (route.context(self.version), keys[..count(&route)].to_vec());
+                let request = kv::ResolveLockRequest {
+                    context,
+                    start_version,
+                    commit_version,
+                    keys,
+                    txn_infos: Vec::new(),
+                };
+                route.store().kv_resolve_lock(request).await
+            };
+            let (reply, route) = self.routes.call(first, self.until, send).await?;
+            if let Some(error) = reply.error {
+                return Err(refused(&error));
+            }
+            keys = &keys[count(&route)..];
+        }
+        Ok(())
+    }
+
+    /// Removes pessimistic locks, unless their transaction has renewed them.
+    async fn unlock(&self, locks: &[kv::LockInfo]) -> Result<()> {
+        for lock in locks {
+            let send = |route: Route| async move {
+                let request = kv::PessimisticRollbackRequest {
+                    context: route.context(self.version),
+                    start_version: lock.lock_version,
+                    for_update_ts: lock.lock_for_update_ts,
+                    keys: vec![lock.key.clone()],
+                };
+                route.store().kv_pessimistic_rollback(request).await
+            };
+            self.routes.call(&lock.key, self.until, send).await?;
+        }
+        Ok(())
+    }
+}

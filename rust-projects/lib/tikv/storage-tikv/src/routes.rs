@@ -1,0 +1,365 @@
+//! Finds the leader of each region, sends requests to it, and repeats requests that fail.
+
+use std::collections::{BTreeMap, HashMap};
+use std::ops::Bound::{Excluded, Included, Unbounded};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use bytes::Bytes;
+use futures_util::{StreamExt, stream};
+use percolator::{memcomparable_decoded, memcomparable_key};
+use proto::tikv::kvrpcpb::{self as kv, ApiVersion};
+use proto::tikv::pdpb::{self as pd, pd_client::PdClient};
+use proto::tikv::tikvpb::tikv_client::TikvClient;
+use proto::tikv::{errorpb, metapb};
+use storage::Result;
+use tokio::time::Instant;
+use tonic::transport::Channel;
+
+use crate::cluster::{Cluster, Sent};
+use crate::retry::{ATTEMPT, Attempt, Failure, Pauses, check_header, within};
+
+const MAX_REPLY_BYTES: usize = 64 << 20;
+/// Number of regions to which one operation sends requests at the same time.
+const PARALLEL_REGIONS: usize = 32;
+
+/// A region and the connection to its leader.
+#[derive(Clone)]
+pub(crate) struct Route {
+    pub(crate) start: Bytes,
+    /// The first key after the region; empty if the region has no end.
+    pub(crate) end: Bytes,
+    context: kv::Context,
+    address: String,
+    channel: Channel,
+}
+
+impl Route {
+    pub(crate) fn contains(&self, key: &[u8]) -> bool {
+        self.start <= key && (self.end.is_empty() || key < self.end)
+    }
+
+    pub(crate) fn store(&self) -> TikvClient<Channel> {
+        TikvClient::new(self.channel.clone()).max_decoding_message_size(MAX_REPLY_BYTES)
+    }
+
+    pub(crate) fn context(&self, version: ApiVersion) -> Option<kv::Context> {
+        Some(kv::Context {
+            api_version: version.into(),
+            ..self.context.clone()
+        })
+    }
+}
+
+/// A reply of a store.
+pub(crate) trait Reply {
+    fn take_region_error(&mut self) -> Option<errorpb::Error>;
+}
+
+macro_rules! replies {
+    ($($reply:ident)*) => {
+        $(impl Reply for kv::$reply {
+            fn take_region_error(&mut self) -> Option<errorpb::Error> {
+                self.region_error.take()
+            }
+        })*
+    };
+}
+
+replies!(BatchGetResponse ScanResponse PrewriteResponse CommitResponse CheckTxnStatusResponse
+    ResolveLockResponse PessimisticRollbackResponse ScanLockResponse TxnHeartBeatResponse);
+
+/// What the client knows about the regions of a cluster.
+pub(crate) struct Routes {
+    cluster: Arc<Cluster>,
+    cache: Mutex<Cache>,
+}
+
+#[derive(Default)]
+struct Cache {
+    /// The addresses of the stores, by their ids.
+    stores: HashMap<u64, String>,
+    /// The regions, by their first key.
+    routes: BTreeMap<Bytes, Route>,
+}
+
+/// The region that a lookup wants.
+#[derive(Clone, Copy)]
+enum Wanted {
+    OfKey,
+    Previous,
+}
+
+impl Routes {
+    pub(crate) fn new(cluster: Arc<Cluster>) -> Self {
+        Self {
+            cluster,
+            cache: Mutex::default(),
+        }
+    }
+
+    fn cache(&self) -> MutexGuard<'_, Cache> {
+        self.cache.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    fn known<T>(&self, key: &[u8], read: impl FnOnce(&Route) -> T) -> Option<T> {
+        let cache = self.cache();
+        let (_, route) = cache
+            .routes
+            .range::<[u8], _>((Unbounded, Included(key)))
+            .next_back()?;
+        route.contains(key).then(|| read(route))
+    }
+
+    /// Returns the id of the region that contained `key` at the last request; `None` if it is
+    /// unknown.
+    pub(crate) fn known_region(&self, key: &[u8]) -> Option<u64> {
+        self.known(key, |route| route.context.region_id)
+    }
+
+    /// Returns the route to the region of `key`.
+    pub(crate) async fn route(&self, key: &[u8], until: Instant) -> Result<Route> {
+        match self.known(key, Route::clone) {
+            Some(route) => Ok(route),
+            None => Box::pin(self.look_up(key, Wanted::OfKey, until)).await,
+        }
+    }
+
+    /// Returns the start of the region with the keys just below `end`.
+    pub(crate) async fn start_before(&self, end: &Bytes, until: Instant) -> Result<Bytes> {
+        let known = {
+            let cache = self.cache();
+            let last = cache
+                .routes
+                .range::<Bytes, _>((Unbounded, Excluded(end)))
+                .next_back();
+            let last = last.filter(|(_, route)| route.end.is_empty() || route.end >= end);
+            last.map(|(start, _)| start.clone())
+        };
+        if let Some(start) = known {
+            return Ok(start);
+        }
+        let route = self.look_up(end, Wanted::OfKey, until).await?;
+        if route.start < end {
+            return Ok(route.start);
+        }
+        Ok(self.look_up(end, Wanted::Previous, until).await?.start)
+    }
+
+    /// Splits `items`, which are sorted by `key`, into one part for each region. The regions may
+    /// have changed by the time that the parts are sent.
+    pub(crate) async fn by_region<'a, T>(
+        &self,
+        mut items: &'a [T],
+        key: fn(&T) -> &Bytes,
+        until: Instant,
+    ) -> Result<Vec<&'a [T]>> {
+        let mut parts = Vec::new();
+        while let Some(first) = items.first() {
+            let route = self.route(key(first), until).await?;
+            let count = items.partition_point(|item| route.contains(key(item)));
+            parts.extend(items.split_off(..count.max(1)));
+        }
+        Ok(parts)
+    }
+
+    async fn look_up(&self, key: &[u8], wanted: Wanted, until: Instant) -> Result<Route> {
+        let find = |mut driver: PdClient<Channel>, header: Option<pd::RequestHeader>| async move {
+            let request = pd::GetRegionRequest {
+                header,
+                region_key: memcomparable_key(key).into(),
+                need_buckets: false,
+            };
+            let mut found = pd::GetRegionResponse::default();
+            if let Wanted::Previous = wanted {
+                found = driver.get_prev_region(request.clone()).await?.into_inner();
+            }
+            // After a merge, the key's region may be the first one.
+            if found.region.is_none() {
+                found = driver.get_region(request).await?.into_inner();
+            }
+            check_header(found.header.as_ref())?;
+            let leader = found.leader.filter(|leader| leader.store_id != 0);
+            let (region, leader) = found.region.zip(leader).ok_or_else(|| missing("leader"))?;
+            let address = self.address_of(leader, driver, header).await?;
+            Ok(Route {
+                start: decode_bound(&region.start_key)?,
+                end: decode_bound(&region.end_key)?,
+                context: kv::Context {
+                    region_id: region.id,
+                    region_epoch: region.region_epoch,
+                    peer: Some(leader),
+                    cluster_id: header.unwrap_or_default().cluster_id,
+                    ..kv::Context::default()
+                },
+                channel: self.cluster.channel(&address)?,
+                address,
+            })
+        };
+        let route = self.cluster.ask_driver(until, find).await?;
+        let routes = &mut self.cache().routes;
+        while let Some((start, _)) = routes.range(route.start.clone()..).next()
+            && route.contains(start)
+        {
+            routes.remove(&start.clone());
+        }
+        routes.insert(route.start.clone(), route.clone());
+        Ok(route)
+    }
+
+    async fn address_of(
+        &self,
+        metapb::Peer { store_id, .. }: metapb::Peer,
+        mut driver: PdClient<Channel>,
+        header: Option<pd::RequestHeader>,
+    ) -> Attempt<String> {
+        if let Some(address) = self.cache().stores.get(&store_id) {
+            return Ok(address.clone());
+        }
+        let request = pd::GetStoreRequest { header, store_id };
+        let found = driver.get_store(request).await?.into_inner();
+        check_header(found.header.as_ref())?;
+        let address = found.store.ok_or_else(|| missing("store"))?.address;
+        self.cache().stores.insert(store_id, address.clone());
+        Ok(address)
+    }
+
+    /// Returns `route` with another leader; `None` if its address is not found in time.
+    async fn redirect(&self, route: &Route, leader: metapb::Peer, until: Instant) -> Option<Route> {
+        let find = |driver, header| self.address_of(leader, driver, header);
+        let mut route = route.clone();
+        route.address = self.cluster.ask_driver(until, find).await.ok()?;
+        route.channel = self.cluster.channel(&route.address).ok()?;
+        route.context.peer = Some(leader);
+        Some(route)
+    }
+
+    /// Corrects or forgets `route` if `error` says that it is wrong.
+    async fn learn(&self, route: &Route, error: &errorpb::Error, until: Instant) {
+        // A store knows the new leader before the placement driver does.
+        if let Some(leader) = error.not_leader.and_then(|hint| hint.leader)
+            && let Some(route) = self.redirect(route, leader, until).await
+        {
+            self.cache().routes.insert(route.start.clone(), route);
+            return;
+        }
+        let is_right = error.server_is_busy.is_some()
+            || error.max_timestamp_not_synced.is_some()
+            || error.read_index_not_ready.is_some()
+            || error.proposal_in_merging_mode.is_some()
+            || error.stale_command.is_some();
+        let is_right_store = error.not_leader.is_some()
+            || error.epoch_not_match.is_some()
+            || error.region_not_found.is_some();
+        if !is_right {
+            let mut cache = self.cache();
+            cache.routes.remove(&route.start);
+            cache
+                .stores
+                .retain(|_, address| is_right_store || *address != route.address);
+        }
+    }
+
+    /// Forgets all routes to a store. Otherwise each of its regions would wait for it again.
+    fn forget_store(&self, address: &str) {
+        self.cluster.disconnect(address);
+        let mut cache = self.cache();
+        cache.routes.retain(|_, route| route.address != address);
+        cache.stores.retain(|_, known| known != address);
+    }
+
+    /// Sends a request along `route` once. The store may drop it if it still waits at `until`.
+    pub(crate) async fn attempt<R: Reply, F: Future<Output = Sent<R>>>(
+        &self,
+        route: &Route,
+        until: Instant,
+        send: impl FnOnce(Route) -> F,
+    ) -> Attempt<R> {
+        let (mut limited, time) = (route.clone(), until - Instant::now());
+        limited.context.max_execution_duration_ms =
+            time.max(Duration::from_millis(1)).as_millis() as u64;
+        let request = send(limited);
+        let reply = within(until, async { Ok(request.await?.into_inner()) }).await;
+        if let Err(Failure::Temporary(_) | Failure::Permanent(_)) = reply {
+            self.forget_store(&route.address);
+        }
+        let mut reply = reply?;
+        let Some(error) = reply.take_region_error() else {
+            return Ok(reply);
+        };
+        Box::pin(self.learn(route, &error, until)).await;
+        Err(Failure::from(&error))
+    }
+
+    /// Sends a request to the region of `key` until it gets a reply. The request must be
+    /// idempotent. Returns the reply and the route that `send` has used for it; `None` if the
+    /// reply is too long.
+    pub(crate) async fn try_call<R: Reply, F: Future<Output = Sent<R>>>(
+        &self,
+        key: &[u8],
+        until: Instant,
+        send: impl Fn(Route) -> F,
+    ) -> Result<Option<(R, Route)>> {
+        let (mut pauses, began) = (Pauses::default(), Instant::now());
+        loop {
+            let route = self.route(key, until).await?;
+            // Later attempts get more time, because the request may be slow.
+            let limit = until.min(Instant::now() + ATTEMPT + began.elapsed());
+            let failure = match self.attempt(&route, limit, &send).await {
+                Ok(reply) => return Ok(Some((reply, route))),
+                Err(Failure::TooLong) => return Ok(None),
+                Err(failure) => failure,
+            };
+            if !pauses.wait_after(&failure, until).await {
+                return Err(self.cluster.error(failure));
+            }
+        }
+    }
+
+    /// Works like [`Self::try_call`], for a request with a short reply.
+    pub(crate) async fn call<R: Reply, F: Future<Output = Sent<R>>>(
+        &self,
+        key: &[u8],
+        until: Instant,
+        send: impl Fn(Route) -> F,
+    ) -> Result<(R, Route)> {
+        let reply = self.try_call(key, until, send).await?;
+        reply.ok_or_else(|| self.cluster.error(Failure::TooLong))
+    }
+}
+
+/// Runs `work` for several of `parts` at a time. Returns the results in any order. The first error
+/// cancels the remaining work.
+pub(crate) async fn in_parallel<P, T, F: Future<Output = Result<T>>>(
+    parts: Vec<P>,
+    work: impl Fn(P) -> F,
+) -> Result<Vec<T>> {
+    let (mut running, mut results) = (stream::FuturesUnordered::new(), Vec::new());
+    for part in parts {
+        if running.len() == PARALLEL_REGIONS {
+            results.extend(running.next().await.transpose()?);
+        }
+        running.push(work(part));
+    }
+    while let Some(result) = running.next().await {
+        results.push(result?);
+    }
+    Ok(results)
+}
+
+fn missing(what: &str) -> Failure {
+    Failure::Moved(format!("the placement driver knows no {what} for a key"))
+}
+
+fn decode_bound(bound: &Bytes) -> Attempt<Bytes> {
+    if bound.is_empty() {
+        return Ok(Bytes::new());
+    }
+    memcomparable_decoded(bound)
+        .map(Bytes::from)
+        .ok_or_else(|| {
+            Failure::Permanent(
+                "the cluster stores raw keys, and cannot be used for transactions".into(),
+            )
+        })
+}
