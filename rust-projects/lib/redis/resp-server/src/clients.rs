@@ -1,38 +1,33 @@
 //! The list of open connections, and the memory budget that they share.
 //!
-//! Each connection takes a fixed amount, and reports the memory that it uses beyond this amount.
-//! The fixed amounts take at most three quarters of the budget, which limits the number of
-//! connections. If the sum exceeds the budget, the server closes connections until the others fit:
+//! Each connection reports the memory that it uses beyond its small, fixed buffers. If the sum
+//! exceeds the budget, the server closes connections until the others fit:
 //! first those that have not authenticated, then the largest. Redis does the same with
 //! `maxmemory-clients`. The other connections pause until the closed ones have freed their memory.
 //! This cannot deadlock, because closing a connection does not wait for its client.
 
-use std::cmp::Reverse;
 use std::collections::BTreeMap;
-use std::net::{IpAddr, SocketAddr};
-use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
+use std::net::SocketAddr;
+use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
 use commands::SessionSummary;
-use tokio::sync::Notify;
+use secrets::Secret;
+use tokio::sync::{Notify, SetOnce};
 use tokio::task::AbortHandle;
 
 use crate::log_limit::LogLimit;
 use crate::monitor::{Monitor, Monitors};
-use crate::passwords::{Failures, network_of};
+use crate::settings::Setting;
 use crate::slowlog::SlowLog;
-use crate::{Config, Stats, coarse_time, lock};
+use crate::{ClientOptions, Reloading, Settings, Stats, coarse_time, lock};
 
 /// Memory is rounded down to a multiple of this size. So a connection with small requests and
 /// replies takes no lock.
 const MEMORY_UNIT_BYTES: usize = 16 << 10;
-/// Maximum number of connections among which the server chooses one to make room for a new
-/// connection.
-const MAX_CANDIDATES: usize = 128;
-/// Number of the newest connections that are not closed for their fixed memory alone, so that a
-/// client can log in while the budget is used up.
-const SPARED_CONNECTIONS: usize = 32;
+/// The value of [`Client::idle_since_ms`] while the server does not wait for the client.
+const NOT_IDLE: u64 = u64::MAX;
 
 /// A purpose for which a connection uses memory.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -45,20 +40,28 @@ pub enum Memory {
     Session,
     /// Lines of MONITOR that the connection has not taken yet.
     Monitor,
-    /// Bytes that TLS has received before authentication, and may keep.
-    Tls,
 }
 
 /// The open connections of a server.
 #[derive(Debug)]
 pub struct Clients {
-    pub(crate) config: Config,
+    pub(crate) options: ClientOptions,
+    settings: Arc<Settings>,
+    /// Limits on the requests of authenticated clients.
+    pub(crate) limits: resp::Limits,
+    /// The password of the default user; `None` if it needs none.
+    pub(crate) password: Option<Reloading<Secret>>,
     pub(crate) stats: Arc<Stats>,
     pub(crate) started: Instant,
-    pub(crate) failures: Mutex<Failures>,
+    pub(crate) password_log: Mutex<LogLimit>,
     pub(crate) slow_log: Mutex<SlowLog>,
     pub(crate) monitors: Monitors,
     pub(crate) http_log: Mutex<LogLimit>,
+    /// Set when the server stops.
+    pub(crate) stopping: SetOnce<()>,
+    /// Notified when no connection is left.
+    pub(crate) last_closed: Notify,
+    next_id: AtomicU64,
     list: Mutex<List>,
     /// Notified when the memory of all connections fits into the budget again.
     memory_freed: Notify,
@@ -88,21 +91,23 @@ impl Entry {
 }
 
 impl Clients {
-    /// Creates an empty list for [`serve`](crate::serve). The server counts its events in `stats`.
-    pub fn new(mut config: Config, stats: Arc<Stats>) -> Self {
-        let fit = config.options.client_memory_bytes() / 4 * 3 / config.connection_bytes.max(1);
-        if fit < config.max_connections {
-            tracing::warn!(
-                wanted = config.max_connections,
-                granted = fit,
-                "--max-client-memory-mib allows fewer connections than wanted"
-            );
-            config.max_connections = fit;
-        }
+    pub(crate) fn new(
+        options: ClientOptions,
+        settings: Settings,
+        limits: resp::Limits,
+        password: Option<Reloading<Secret>>,
+        stats: Arc<Stats>,
+    ) -> Self {
         Self {
-            config,
+            options,
+            settings: Arc::new(settings),
+            limits,
+            password,
+            stopping: SetOnce::new(),
+            last_closed: Notify::new(),
+            next_id: AtomicU64::new(1),
             started: Instant::now(),
-            failures: Mutex::default(),
+            password_log: Mutex::default(),
             slow_log: Mutex::default(),
             monitors: Monitors::default(),
             http_log: Mutex::default(),
@@ -114,7 +119,7 @@ impl Clients {
 
     /// Returns true while all connections together use more memory than the budget allows.
     pub fn is_budget_exceeded(&self) -> bool {
-        self.stats.memory_bytes.load(Ordering::SeqCst) > self.config.options.client_memory_bytes()
+        self.stats.memory_bytes.load(Ordering::SeqCst) > self.options.client_memory_bytes()
     }
 
     /// Waits until the memory of all connections fits into the budget.
@@ -138,16 +143,23 @@ impl Clients {
         };
         let mut list = lock(&self.list);
         list.entries.insert(entry.client.id, entry);
-        self.update_total(&mut list, 0, self.config.connection_bytes);
+        self.stats.connected.fetch_add(1, Ordering::AcqRel);
     }
 
     /// Removes a connection whose task has ended, and returns its memory to the budget.
     pub(crate) fn remove(&self, client: &Client) {
         let mut list = lock(&self.list);
         if list.entries.remove(&client.id).is_some() {
-            let bytes = self.config.connection_bytes + client.memory_bytes();
-            self.update_total(&mut list, bytes, 0);
+            self.update_total(&mut list, client.memory_bytes(), 0);
+            if self.stats.connected.fetch_sub(1, Ordering::AcqRel) == 1 {
+                self.last_closed.notify_one();
+            }
         }
+    }
+
+    /// Returns the settings that CONFIG SET can change.
+    pub fn settings(&self) -> &Arc<Settings> {
+        &self.settings
     }
 
     /// Returns the counters of the server.
@@ -178,14 +190,27 @@ impl Clients {
         lock(&self.list).entries.values().for_each(Entry::close);
     }
 
-    /// Closes an old connection that has not authenticated. Returns false if there is none.
+    /// Closes the connections that were idle for longer than the timeout.
+    pub(crate) fn close_idle(&self) {
+        let timeout_ms = self.settings.get(Setting::IdleSeconds).cast_unsigned() * 1000;
+        if timeout_ms > 0 {
+            let oldest_ms = (coarse_time().as_millis() as u64).saturating_sub(timeout_ms);
+            let is_idle =
+                |entry: &&Entry| entry.client.idle_since_ms.load(Ordering::Relaxed) < oldest_ms;
+            lock(&self.list)
+                .entries
+                .values()
+                .filter(is_idle)
+                .for_each(Entry::close);
+        }
+    }
+
+    /// Closes the oldest connection that has not authenticated. Returns false if there is none.
     pub(crate) fn close_unauthenticated(&self) -> bool {
         let list = lock(&self.list);
-        let entries = list.entries.values();
-        let waiting = entries.filter(|entry| !entry.is_authenticated && !entry.client.is_closing());
-        let oldest: Vec<_> = waiting.take(2 * MAX_CANDIDATES).collect();
-        let chosen = choose_to_close(oldest.iter().map(|entry| entry.client.peer.ip()));
-        chosen.map(|index| oldest[index].close()).is_some()
+        let mut entries = list.entries.values();
+        let oldest = entries.find(|entry| !entry.is_authenticated && !entry.client.is_closing());
+        oldest.map(Entry::close).is_some()
     }
 
     /// Records that memory of a connection has changed from `old` to `new` bytes.
@@ -193,31 +218,24 @@ impl Clients {
         let before = self.stats.memory_bytes.load(Ordering::Relaxed);
         let after = before - old + new;
         self.stats.memory_bytes.store(after, Ordering::SeqCst);
-        if after > self.config.options.client_memory_bytes() {
+        if after > self.options.client_memory_bytes() {
             self.evict(list);
-        } else if before > self.config.options.client_memory_bytes() {
+        } else if before > self.options.client_memory_bytes() {
             self.memory_freed.notify_waiters();
         }
     }
 
     /// Closes connections until the memory of the others fits into the budget.
     fn evict(&self, list: &mut List) {
-        let size = |entry: &Entry| self.config.connection_bytes + entry.client.memory_bytes();
-        let (mut used, mut open) = (0, Vec::new());
+        let size = |entry: &Entry| entry.client.memory_bytes();
         let newest_first = list.entries.values().rev();
-        for (age, entry) in newest_first
-            .filter(|it| !it.client.is_closing())
-            .enumerate()
-        {
-            used += size(entry);
-            let is_spared = entry.is_authenticated || age < SPARED_CONNECTIONS;
-            if entry.client.memory_bytes() > 0 || !is_spared {
-                open.push(entry);
-            }
-        }
+        let mut open: Vec<_> = newest_first
+            .filter(|entry| size(entry) > 0 && !entry.client.is_closing())
+            .collect();
+        let mut used: usize = open.iter().copied().map(size).sum();
         // The sort is stable, so the oldest of equal connections is closed first.
         open.sort_by_key(|entry| (!entry.is_authenticated, size(entry)));
-        while used > self.config.options.client_memory_bytes()
+        while used > self.options.client_memory_bytes()
             && let Some(entry) = open.pop()
         {
             let bytes = size(entry);
@@ -236,25 +254,12 @@ impl Clients {
     }
 }
 
-/// Returns the index of the connection that must make room for a new one. `peers` are the addresses
-/// of the clients, the oldest connection first.
-///
-/// Chooses the network with the most connections, so that a flood closes its own connections. Looks
-/// only at the older half of them, so that a new connection has time for its first request.
-pub fn choose_to_close(peers: impl ExactSizeIterator<Item = IpAddr>) -> Option<usize> {
-    let (half, mut by_network) = (peers.len().div_ceil(2), BTreeMap::new());
-    for (index, peer) in peers.take(half).enumerate() {
-        let network = network_of(peer);
-        by_network.entry(network).or_insert((0, Reverse(index))).0 += 1;
-    }
-    by_network.into_values().max().map(|(_, first)| first.0)
-}
-
 /// One connection and its part of the memory budget.
 pub struct Client {
     id: u64,
-    pub(crate) peer: SocketAddr,
-    /// The server's address to which the client connected.
+    /// The client's address as CLIENT LIST shows it.
+    pub(crate) peer: String,
+    /// The server's address to which the client connected; for a Unix socket, its first other one.
     pub local: SocketAddr,
     /// The [`coarse_time`] at which the client connected.
     pub(crate) connected_at: Duration,
@@ -265,10 +270,10 @@ pub struct Client {
     pub(crate) closes_after_reply: AtomicBool,
     /// True if the task was aborted. It may not have ended yet.
     is_closing: AtomicBool,
-    /// True if the client uses TLS and has not authenticated.
-    is_throttled: AtomicBool,
+    /// The [`coarse_time`] since which the server waits for the client.
+    idle_since_ms: AtomicU64,
     /// Bytes for each kind of [`Memory`]. They change only while the list is locked.
-    memory: [AtomicUsize; 5],
+    memory: [AtomicUsize; 4],
     pub(crate) clients: Arc<Clients>,
 }
 
@@ -280,9 +285,9 @@ impl std::fmt::Debug for Client {
 }
 
 impl Client {
-    pub(crate) fn new(id: u64, peer: SocketAddr, local: SocketAddr, clients: Arc<Clients>) -> Self {
+    pub(crate) fn new(peer: String, local: SocketAddr, clients: Arc<Clients>) -> Self {
         Self {
-            id,
+            id: clients.next_id.fetch_add(1, Ordering::Relaxed),
             peer,
             local,
             connected_at: coarse_time(),
@@ -290,7 +295,7 @@ impl Client {
             monitor: Monitor::default(),
             closes_after_reply: AtomicBool::new(false),
             is_closing: AtomicBool::new(false),
-            is_throttled: AtomicBool::new(false),
+            idle_since_ms: AtomicU64::new(NOT_IDLE),
             memory: Default::default(),
             clients,
         }
@@ -329,18 +334,18 @@ impl Client {
 
     /// Marks the connection as authenticated, so that new connections cannot take its place.
     pub(crate) fn set_authenticated(&self) {
-        self.is_throttled.store(false, Ordering::Relaxed);
         if let Some(entry) = lock(&self.clients.list).entries.get_mut(&self.id) {
             entry.is_authenticated = true;
         }
     }
 
-    pub(crate) fn throttle(&self) {
-        self.is_throttled.store(true, Ordering::Relaxed);
-    }
-
-    pub(crate) fn is_throttled(&self) -> bool {
-        self.is_throttled.load(Ordering::Relaxed)
+    /// Counts the time until the result is dropped as idle, if the client `can_time_out`.
+    pub(crate) fn begin_idle_time(&self, can_time_out: bool) -> IdleTime<'_> {
+        if can_time_out {
+            self.idle_since_ms
+                .store(coarse_time().as_millis() as u64, Ordering::Relaxed);
+        }
+        IdleTime(self)
     }
 
     pub(crate) fn is_closing(&self) -> bool {
@@ -357,21 +362,39 @@ impl Client {
     }
 }
 
+pub(crate) struct IdleTime<'a>(&'a Client);
+
+impl Drop for IdleTime<'_> {
+    fn drop(&mut self) {
+        self.0.idle_since_ms.store(NOT_IDLE, Ordering::Relaxed);
+    }
+}
+
 #[cfg(test)]
-mod tests {
+pub(crate) mod tests {
     use super::*;
 
     const MIB: usize = 1 << 20;
 
     /// Returns a list with this budget, and its connections 0 to 3. Connection 0 has not
     /// authenticated.
-    fn four_clients(budget_mib: u32) -> (Arc<Clients>, [Arc<Client>; 4]) {
-        let mut config = Config::default();
-        config.options.max_client_memory_mib = budget_mib;
-        let clients = Arc::new(Clients::new(config, Arc::default()));
+    pub(crate) fn four_clients(budget_mib: u32) -> (Arc<Clients>, [Arc<Client>; 4]) {
+        let options = ClientOptions {
+            max_client_memory_mib: budget_mib,
+            ..ClientOptions::default()
+        };
+        let settings = Settings::new(&options);
+        let clients = Arc::new(Clients::new(
+            options,
+            settings,
+            resp::Limits::default(),
+            None,
+            Arc::default(),
+        ));
+        clients.next_id.store(0, Ordering::Relaxed);
         let all = [0, 1, 2, 3].map(|id| {
             let peer = SocketAddr::from(([127, 0, 0, 1], 1));
-            let client = Arc::new(Client::new(id, peer, peer, Arc::clone(&clients)));
+            let client = Arc::new(Client::new(peer.to_string(), peer, Arc::clone(&clients)));
             clients.insert(Arc::clone(&client), tokio::spawn(async {}).abort_handle());
             if id > 0 {
                 client.set_authenticated();
@@ -392,24 +415,10 @@ mod tests {
 
     #[tokio::test]
     async fn monitor_that_does_not_read_is_closed() {
-        for (budget_mib, lines) in [(10, 11), (1024, 33)] {
-            let (clients, all) = four_clients(budget_mib);
-            for _ in 0..lines {
-                assert!(closing(&clients).is_empty());
-                all[1].add_monitor_line(&vec![0; MIB].into());
-            }
-            assert_eq!(closing(&clients), [1]);
-        }
-    }
-
-    #[tokio::test]
-    async fn too_many_monitors_close_the_oldest() {
-        let (clients, all) = four_clients(1024);
-        all[1].set_monitoring(true);
-        for id in 100..132 {
+        let (clients, all) = four_clients(10);
+        for _ in 0..11 {
             assert!(closing(&clients).is_empty());
-            let peer = all[1].peer;
-            Arc::new(Client::new(id, peer, peer, Arc::clone(&clients))).set_monitoring(true);
+            all[1].add_monitor_line(&vec![0; MIB].into());
         }
         assert_eq!(closing(&clients), [1]);
     }
@@ -441,19 +450,6 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn flood_from_one_network_closes_its_own_connections() {
-        let clients = Arc::new(Clients::new(Config::default(), Arc::default()));
-        for id in 0..20 {
-            let network = u16::from(id > 0);
-            let peer = SocketAddr::from(([0x2001, 0xdb8, 0, network, 0, 0, 0, id], 1));
-            let client = Client::new(id.into(), peer, peer, Arc::clone(&clients));
-            clients.insert(Arc::new(client), tokio::spawn(async {}).abort_handle());
-        }
-        assert!((0..3).all(|_| clients.close_unauthenticated()));
-        assert_eq!(closing(&clients), [1, 2, 3]);
-    }
-
-    #[tokio::test]
     async fn only_the_connection_that_uses_most_memory_is_closed() {
         let (clients, all) = four_clients(10);
         all[1].set_memory(Memory::Requests, 4 * MIB);
@@ -474,30 +470,6 @@ mod tests {
         all[1].set_memory(Memory::Requests, 10 * MIB);
         all[0].set_memory(Memory::Requests, MIB);
         assert_eq!(closing(&clients), [0]);
-    }
-
-    #[tokio::test]
-    async fn idle_unauthenticated_clients_yield_to_new_clients() {
-        let mut config = Config {
-            connection_bytes: MIB,
-            ..Config::default()
-        };
-        config.options.max_client_memory_mib = 100;
-        let clients = Arc::new(Clients::new(config, Arc::default()));
-        let connect = |id| {
-            let peer = SocketAddr::from(([127, 0, 0, 1], 1));
-            let client = Arc::new(Client::new(id, peer, peer, Arc::clone(&clients)));
-            clients.insert(Arc::clone(&client), tokio::spawn(async {}).abort_handle());
-            client
-        };
-        let all: Vec<_> = (0..50).map(connect).collect();
-        all[0].set_authenticated();
-        all[0].set_memory(Memory::Requests, 52 * MIB);
-        assert_eq!(closing(&clients), [1, 2]);
-        connect(50);
-        assert_eq!(closing(&clients), [1, 2, 3]);
-        all[0].set_memory(Memory::Requests, 90 * MIB);
-        assert_eq!(closing(&clients), Vec::from_iter(0..19));
     }
 
     #[tokio::test]

@@ -1,7 +1,7 @@
 //! MONITOR: sends a line about each command of the server to the clients that asked for it.
 //!
 //! A command never waits for a monitor. The unsent lines of a monitor count towards the memory
-//! budget, and have a limit of their own. All monitors share one copy of each line, because the
+//! budget. All monitors share one copy of each line, because the
 //! allocator would keep several times the size of many growing buffers.
 
 use std::collections::VecDeque;
@@ -13,14 +13,8 @@ use bytes::Bytes;
 use commands::Session;
 use tokio::sync::Notify;
 
-use crate::passwords::first_secret_argument;
 use crate::{Client, Memory, lock};
 
-/// Maximum number of monitors. Each of them adds to the time of every command, so a further one
-/// closes the oldest.
-const MAX_MONITORS: usize = 32;
-/// Size of the unsent lines at which the server closes a monitor, in bytes.
-const MAX_UNSENT_BYTES: usize = 32 << 20;
 /// Memory for one element of the queue of unsent lines, in bytes.
 const LINE_OVERHEAD_BYTES: usize = 32;
 /// Size from which a connection copies no further lines into its output, in bytes.
@@ -84,10 +78,6 @@ impl Client {
         let mut list = lock(&monitors.list);
         self.monitor.is_on.store(is_on, Ordering::Relaxed);
         if is_on {
-            if list.len() == MAX_MONITORS {
-                let oldest = list.remove(0);
-                self.clients.close(oldest.id());
-            }
             list.push(Arc::clone(self));
         } else {
             list.retain(|other| other.id() != self.id());
@@ -127,11 +117,6 @@ impl Client {
             return;
         }
         let mut unsent = lock(&self.monitor.unsent);
-        if unsent.bytes >= MAX_UNSENT_BYTES {
-            tracing::warn!(peer = %self.peer, "closed a connection that reads the output of MONITOR too slowly");
-            self.clients.close(self.id());
-            return;
-        }
         unsent.lines.push_back(Arc::clone(line));
         unsent.bytes += line.len() + LINE_OVERHEAD_BYTES;
         self.set_memory(Memory::Monitor, unsent.bytes);
@@ -142,7 +127,7 @@ impl Client {
     fn monitor_line(&self, session: &Session, args: &[Bytes]) -> Vec<u8> {
         let now = UNIX_EPOCH.elapsed().unwrap_or_default();
         let (seconds, micros) = (now.as_secs(), now.subsec_micros());
-        let (database, peer) = (session.summary().database, self.peer);
+        let (database, peer) = (session.summary().database, &self.peer);
         let mut line = format!("+{seconds}.{micros:06} [{database} {peer}]").into_bytes();
         for argument in shown_arguments(args, MAX_ARGUMENTS, MAX_ARGUMENT_BYTES) {
             line.extend(b" \"");
@@ -156,6 +141,21 @@ impl Client {
         }
         line.extend(b"\r\n");
         line
+    }
+}
+
+/// Returns the position from which the arguments of a request may contain a password.
+fn first_secret_argument(args: &[Bytes]) -> Option<usize> {
+    let is = |position: usize, word: &str| {
+        args.get(position)
+            .is_some_and(|arg| arg.eq_ignore_ascii_case(word.as_bytes()))
+    };
+    if is(0, "AUTH") {
+        Some(1)
+    } else if is(0, "HELLO") {
+        Some(2)
+    } else {
+        (is(0, "ACL") || is(0, "CONFIG") && is(1, "SET")).then_some(3)
     }
 }
 
