@@ -17,5 +17,5 @@ RUN useradd --uid 1000 kvs && install -d -o kvs -g kvs -m 700 /data
 COPY --from=build /programs/ /usr/local/bin/
 USER 1000
 VOLUME /data
-EXPOSE 4000 2379
+EXPOSE 4000 2379 2380
 CMD ["kvs-server", "--data-dir", "/data", "--addr", "0.0.0.0:4000", "--password-file", "/run/password"]

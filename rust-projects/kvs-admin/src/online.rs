@@ -2,7 +2,8 @@
 //! the result.
 
 use std::fs::{File, TryLockError};
-use std::net::TcpStream;
+use std::io::{Read, Write};
+use std::os::unix::net::UnixStream;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -55,12 +56,19 @@ pub(crate) fn save(
 }
 
 pub(crate) fn is_listening(addr: &str) -> bool {
-    Client::connect(addr, REPLY_TIMEOUT).is_ok()
+UnixStream::connect(addr).is_ok() || Client::connect(addr, REPLY_TIMEOUT).is_ok()
 }
 
 /// Sends BGSAVE, and waits until the server has finished.
 fn bgsave(addr: &str, password: Option<&Secret>) -> Result<(), String> {
-    let mut client = Client::connect(addr, REPLY_TIMEOUT).map_err(|error| error.to_string())?;
+if addr.contains(':') {
+let client = Client::connect(addr, REPLY_TIMEOUT).map_err(|error| error.to_string())?;
+return bgsave_with(client, password); }
+let stream = UnixStream::connect(addr).and_then(|stream| stream.set_read_timeout(Some(REPLY_TIMEOUT)).map(|()| stream));
+bgsave_with(Client::new(stream.map_err(|error| error.to_string())?), password)
+}
+
+fn bgsave_with(mut client: Client<impl Read + Write>, password: Option<&Secret>) -> Result<(), String> {
     if let Some(password) = password {
         call(&mut client, &[b"AUTH", password.as_bytes()])?;
     }
@@ -78,7 +86,7 @@ fn bgsave(addr: &str, password: Option<&Secret>) -> Result<(), String> {
 }
 
 /// Sends a command. Returns the text of a bulk reply, and an empty text for other replies.
-fn call(client: &mut Client<TcpStream>, command: &[&[u8]]) -> Result<String, String> {
+fn call(client: &mut Client<impl Read + Write>, command: &[&[u8]]) -> Result<String, String> {
     match client.call(command).map_err(|error| error.to_string())? {
         Reply::Error(text) if text.starts_with("NOAUTH") => {
             Err("it needs a password; pass --password-file".to_owned())

@@ -22,7 +22,7 @@ fn main() -> ExitCode {
             command_line::print_to_stderr("Key not found");
             ExitCode::FAILURE
         }
-        Err(error @ Failure::Password(_)) => {
+        Err(error @ Failure::Options(_)) => {
             command_line::print_to_stderr(format_args!("kvs-client: {error}"));
             ExitCode::from(MISUSE)
         }

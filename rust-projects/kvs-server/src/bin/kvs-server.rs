@@ -28,7 +28,8 @@ fn main() -> ExitCode {
 
 /// Runs the server. An error consists of the exit code and the message.
 fn run(args: &Args, log: BoxMakeWriter) -> Result<(), (u8, String)> {
-    let filter = args.log_level.parse::<Targets>();
+    // Otherwise anyone could fill the log with invalid handshakes.
+    let filter = format!("rustls=off,{}", args.log_level).parse::<Targets>();
     let filter =
         filter.map_err(|error| (MISUSE, format!("--log-level {}: {error}", args.log_level)))?;
     let lines = tracing_subscriber::fmt::layer()
@@ -40,5 +41,8 @@ fn run(args: &Args, log: BoxMakeWriter) -> Result<(), (u8, String)> {
         .with(lines)
         .init();
     let config = Config::new(args).map_err(|error| (MISUSE, error.to_string()))?;
-    server::run(config).map_err(|error| (FAILURE, error.to_string()))
+    server::run(&config).map_err(|error| match &error {
+        server::ServerError::Clients(cause) if cause.is_misuse() => (MISUSE, error.to_string()),
+        _ => (FAILURE, error.to_string()),
+    })
 }

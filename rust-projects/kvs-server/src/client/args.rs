@@ -1,18 +1,17 @@
 //! The command line of `kvs-client`.
 
 use std::ffi::OsString;
-use std::net::SocketAddr;
 use std::path::PathBuf;
 
 use clap::{Parser, Subcommand};
-
-use crate::server::DEFAULT_ADDR;
+use resp_server::DEFAULT_ADDR;
 
 const EXAMPLES: &str = "\
 Examples:
   kvs-client set greeting hello
   kvs-client get greeting
   kvs-client scan 'user:*' --limit 10
+  kvs-client get k --tls-ca ca.crt --user app --password-file password
   kvs-client export backup.jsonl && kvs-client import backup.jsonl
 
 Exit codes: 0 done, 1 failed (also if `rm` does not find the key), 2 wrong command line.";
@@ -25,17 +24,33 @@ pub struct Args {
     #[command(subcommand)]
     pub action: Action,
 
-    /// Address of the server
-    #[arg(long, global = true, value_name = "HOST:PORT", default_value = DEFAULT_ADDR, value_parser = command_line::address)]
-    pub addr: SocketAddr,
+    /// Address of the server: HOST:PORT, or the path of a Unix socket
+    #[arg(long, global = true, value_name = "ADDRESS", default_value = DEFAULT_ADDR)]
+    pub addr: String,
 
     /// Port of the server, instead of the port of --addr
     #[arg(short, long, global = true, value_name = "N")]
     pub port: Option<u16>,
 
-    /// File with the server's password in its first line; only its owner may have access
+    /// File with the password in its first line; only its owner may have access
     #[arg(long, global = true, value_name = "FILE")]
     pub password_file: Option<PathBuf>,
+
+    /// User to log in as [default: default]
+    #[arg(long, global = true, value_name = "NAME")]
+    pub user: Option<String>,
+
+    /// Use TLS, and trust the CA certificates in this PEM file
+    #[arg(long, global = true, value_name = "FILE")]
+    pub tls_ca: Option<PathBuf>,
+
+    /// Certificate chain to show to the server, in PEM
+    #[arg(long, global = true, value_name = "FILE", requires_all = ["tls_ca", "tls_key"])]
+    pub tls_cert: Option<PathBuf>,
+
+    /// Private key of --tls-cert, in PEM
+    #[arg(long, global = true, value_name = "FILE", requires = "tls_cert")]
+    pub tls_key: Option<PathBuf>,
 
     /// Time to wait for a reply, in seconds
     #[arg(long, global = true, value_name = "SECONDS", default_value_t = 60, value_parser = clap::value_parser!(u64).range(1..))]

@@ -1,19 +1,18 @@
 //! The client: single commands, scans, import and export of pairs, over one blocking connection.
 
 mod args;
+mod connect;
 mod transfer;
 
 use std::ffi::OsString;
 use std::io::{self, Write};
-use std::net::{SocketAddr, TcpStream};
 use std::os::unix::ffi::OsStringExt;
-use std::time::Duration;
 
 use bytes::Bytes;
-use resp::{Client, Reply};
-use secrets::{Secret, SecretError};
+use resp::Reply;
 
 pub use args::{Action, Args};
+use connect::{Server, connect};
 
 /// Number of keys requested per SCAN.
 const SCAN_COUNT: &[u8] = b"512";
@@ -26,10 +25,10 @@ pub enum Failure {
     KeyNotFound,
     /// The connection failed.
     #[error("{0}; the server may have carried out the request")]
-    Connection(#[from] resp::ClientError),
-    /// The password file can't be used.
-    #[error("--password-file: {0}")]
-    Password(#[from] SecretError),
+    Connection(#[source] resp::ClientError),
+    /// The address, or a file that an option names, can't be used.
+    #[error("{0}")]
+    Options(String),
     /// Standard output can't be written.
     #[error("cannot write to standard output: {0}")]
     Output(#[source] io::Error),
@@ -38,29 +37,32 @@ pub enum Failure {
     Other(String),
 }
 
-type Server = Client<TcpStream>;
+impl From<resp::ClientError> for Failure {
+    fn from(error: resp::ClientError) -> Self {
+        /// The first byte of an error message of TLS.
+        const ALERT: u8 = 21;
+        match error {
+            resp::ClientError::Protocol(resp::ReplyError::UnknownType(ALERT)) => {
+                Self::Other("the server requires TLS: pass --tls-ca".to_owned())
+            }
+            error => Self::Connection(error),
+        }
+    }
+}
 
 /// Runs the command in `args` and prints its results to `out`.
 ///
 /// # Errors
 /// [`Failure`] if the command fails.
 pub fn run(args: Args, out: &mut dyn Write) -> Result<(), Failure> {
-    let password = args
-        .password_file
-        .as_deref()
-        .map(Secret::read)
-        .transpose()?;
-    let timeout = Duration::from_secs(args.timeout_s);
-    let mut addr = args.addr;
-    addr.set_port(args.port.unwrap_or(addr.port()));
-    let connect = || connect(addr, timeout, password.as_ref());
+    let server = &mut connect(&args)?;
     match args.action {
         Action::Set { key, value } => {
             let (key, value) = (key.into_vec(), value.into_vec());
-            checked(connect()?.call(&[b"SET", &key, &value])?).map(drop)
+            checked(server.call(&[b"SET", &key, &value])?).map(drop)
         }
-        Action::Get { key } => get(&mut connect()?, &key.into_vec(), out),
-        Action::Rm { key } => match checked(connect()?.call(&[b"DEL", &key.into_vec()])?)? {
+        Action::Get { key } => get(server, &key.into_vec(), out),
+        Action::Rm { key } => match checked(server.call(&[b"DEL", &key.into_vec()])?)? {
             Reply::Integer(0) => Err(Failure::KeyNotFound),
             Reply::Integer(_) => Ok(()),
             other => Err(unexpected(&other)),
@@ -69,34 +71,13 @@ pub fn run(args: Args, out: &mut dyn Write) -> Result<(), Failure> {
             pattern,
             limit,
             json,
-        } => scan(
-            &mut connect()?,
-            pattern,
-            limit.unwrap_or(usize::MAX),
-            json,
-            out,
-        ),
-        Action::Import { file } => transfer::import(&mut connect()?, &file),
+        } => scan(server, pattern, limit.unwrap_or(usize::MAX), json, out),
+        Action::Import { file } => transfer::import(server, &file),
         Action::Export { file, pattern } => {
             let pattern = pattern.map(OsString::into_vec);
-            transfer::export(&mut connect()?, &file, pattern.as_deref(), out)
+            transfer::export(server, &file, pattern.as_deref(), out)
         }
     }
-}
-
-fn connect(
-    addr: SocketAddr,
-    timeout: Duration,
-    password: Option<&Secret>,
-) -> Result<Server, Failure> {
-    let mut server = Client::connect(addr, timeout).map_err(|error| {
-        let message = format!("cannot connect to {addr}: {error}; is kvs-server running there?");
-        Failure::Other(message)
-    })?;
-    if let Some(password) = password {
-        checked(server.call(&[b"AUTH", password.as_bytes()])?)?;
-    }
-    Ok(server)
 }
 
 fn get(server: &mut Server, key: &[u8], out: &mut dyn Write) -> Result<(), Failure> {

@@ -12,10 +12,13 @@ use crate::{DEADLINE, until};
 /// Time limit for a single attempt of a request that is repeated.
 const ATTEMPT: Duration = Duration::from_secs(10);
 
-/// Waits until a server listens on this port, and connects to it.
+/// Waits until a server on this port has opened its data, and connects to it.
 pub fn connect(port: u16) -> Client<TcpStream> {
     until("the server listens", || {
-        Client::connect(("127.0.0.1", port), DEADLINE).ok()
+        let mut client = Client::connect(("127.0.0.1", port), DEADLINE).ok()?;
+        // An unknown command needs no leader, and changes no statistics of commands.
+        let reply = client.call(&[b"PROBE"]);
+        (!matches!(reply, Ok(Reply::Error(text)) if text.starts_with("LOADING"))).then_some(client)
     })
 }
 

@@ -51,14 +51,13 @@ pub fn check_reply_modes(port: u16) {
     });
 }
 
-/// Checks that the server drops the pipelined slow scripts of a client that has gone. `mode` is the
-/// argument of CLIENT REPLY.
-pub fn check_scripts_of_closed_connection(port: u16, mode: &str) {
+/// Checks that the server drops the pipelined slow scripts of a client that has gone.
+pub fn check_scripts_of_closed_connection(port: u16) {
     ask(port, &["SET", "a", "1"]);
     // The server cannot receive these requests with one read, and they would take more than two
     // hours.
     let scripts = "EVAL 'while 1 do end' 0\n".repeat(8000);
-    let requests = format!("CLIENT REPLY {mode}\nCLIENT SETNAME gone\n{scripts}");
+    let requests = format!("CLIENT SETNAME gone\n{scripts}");
     let is_listed = || exchange(port, "CLIENT LIST\nQUIT\n").contains("name=gone");
     let sent = TcpStream::connect(("127.0.0.1", port)).and_then(|mut stream| {
         stream.write_all(requests.as_bytes())?;

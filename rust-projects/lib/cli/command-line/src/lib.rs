@@ -7,6 +7,7 @@
 //! - `--version` with the commit, in release builds;
 //! - the subcommand `completions SHELL`.
 
+mod config_file;
 mod terminal;
 
 use std::net::{SocketAddr, ToSocketAddrs};
@@ -15,6 +16,7 @@ use std::process::exit;
 use clap::{Arg, Command, Parser, value_parser};
 use clap_complete::Shell;
 
+pub use config_file::config_option;
 pub use terminal::{print_to_stderr, stdout};
 
 const COMPLETIONS: &str = "completions";
@@ -24,7 +26,16 @@ const COMPLETIONS: &str = "completions";
 #[must_use]
 pub fn parse<A: Parser>() -> A {
     let mut command = complete(A::command());
-    let matches = command.get_matches_mut();
+    let mut arguments: Vec<_> = std::env::args_os().collect();
+    match config_file::arguments(&command, &arguments) {
+        Ok(more) => arguments.extend(more),
+        Err(message) => command
+            .error(clap::error::ErrorKind::InvalidValue, message)
+            .exit(),
+    }
+    let matches = command
+        .try_get_matches_from_mut(arguments)
+        .unwrap_or_else(|error| error.exit());
     if let Some((COMPLETIONS, arguments)) = matches.subcommand()
         && let Some(shell) = arguments.get_one::<Shell>("shell")
     {
@@ -52,16 +63,35 @@ fn complete(command: Command) -> Command {
     with_variables(command.version(env!("KEYPROOF_VERSION")), &prefix).subcommand(completions)
 }
 
-/// Adds an environment variable to each option with a value, also in subcommands.
+/// Adds an environment variable to each option with a value, also in subcommands. A command with a
+/// configuration file is a server, and also gets variables for its flags.
 fn with_variables(command: Command, prefix: &str) -> Command {
-    let command = command.mut_args(|option| match option.get_long() {
-        Some(long) if option.get_action().takes_values() && option.get_env().is_none() => {
-            let name = format!("{prefix}_{}", variable(long));
+    let is_server = config_file::is_supported(&command);
+    let command = command.mut_args(|option| {
+        let Some(long) = option.get_long().filter(|_| option.get_env().is_none()) else {
+            return option;
+        };
+        let name = format!("{prefix}_{}", variable(long));
+        if is_service_link(&name) {
+            option
+        } else if option.get_action().takes_values() {
             option.env(name).hide_env_values(true)
+        } else if is_server {
+            option
+                .env(name)
+                .hide_env_values(true)
+                .value_parser(clap::builder::BoolishValueParser::new())
+        } else {
+            option
         }
-        _ => option,
     });
     command.mut_subcommands(|command| with_variables(command, prefix))
+}
+
+/// Returns true for a variable such as `KVS_SERVER_PORT=tcp://10.0.0.1:4000`, which Kubernetes sets
+/// in all containers if a service has the name `kvs-server`.
+fn is_service_link(name: &str) -> bool {
+    name.ends_with("_PORT") && std::env::var(name).is_ok_and(|value| value.contains("://"))
 }
 
 fn variable(name: &str) -> String {

@@ -1,7 +1,8 @@
 //! Secrets in files: passwords, tokens and private keys.
 //!
-//! A file that other users can open is refused, unless it is mounted read-only, as Docker and
-//! Kubernetes do with secrets. A new file is accessible only to its owner from the start, and never
+//! A file that other users can open is refused, unless a container platform or the
+//! administrator has provided it in that way: see [`read_private`].
+//! A new file is accessible only to its owner from the start, and never
 //! replaces an existing one. Comparing a [`Secret`] takes the same time for every wrong guess,
 //! whatever its length, and a secret is never printed.
 //!
@@ -12,7 +13,7 @@ use std::fmt;
 use std::fs::{self, File, OpenOptions};
 use std::hash::{BuildHasher, RandomState};
 use std::io::{self, Read, Write};
-use std::os::unix::fs::{OpenOptionsExt, PermissionsExt};
+use std::os::unix::fs::{MetadataExt, OpenOptionsExt, PermissionsExt};
 use std::path::{Path, PathBuf};
 
 use rustix::fs::{CWD, RenameFlags, StatVfsMountFlags, fstatvfs, renameat_with};
@@ -63,7 +64,12 @@ pub enum SecretError {
     },
 }
 
-/// Reads the file `path`, which must be accessible to its owner only, or be mounted read-only.
+/// Reads the file `path`, which must be accessible to its owner only. Exceptions:
+///
+/// - Everybody may read a secret of Docker or Kubernetes, and a file on a read-only mount.
+/// - A group may read a file of root, like the keys of the group `ssl-cert` on Debian.
+/// - A group may use a file in its set-group-ID directory. Kubernetes changes all files of a volume
+///   in this way for `fsGroup`.
 ///
 /// # Errors
 /// [`SecretError::Read`]; [`SecretError::Exposed`]; [`SecretError::TooLong`] over 1 MiB.
@@ -75,8 +81,8 @@ pub fn read_private(path: &Path) -> Result<Vec<u8>, SecretError> {
     let file = File::open(path).map_err(read_error)?;
     let metadata = file.metadata().map_err(read_error)?;
     if is_exposed(
-        metadata.permissions().mode(),
-        is_mounted_read_only(&file),
+        metadata.mode() & !intended_group_access(path, &metadata),
+        is_mounted_read_only(&file) || is_container_secret(path),
         is_in_private_directory(path),
     ) {
         return Err(SecretError::Exposed(path.to_owned()));
@@ -96,11 +102,37 @@ pub fn read_private(path: &Path) -> Result<Vec<u8>, SecretError> {
 
 /// Returns true if a file with this `mode` must be refused. In a container, the program often
 /// cannot own its secrets or change their mode.
-fn is_exposed(mode: u32, is_mounted_read_only: bool, is_in_private_directory: bool) -> bool {
+fn is_exposed(mode: u32, is_mounted: bool, is_in_private_directory: bool) -> bool {
     let is_private = mode & 0o077 == 0;
-    let is_mounted_secret = is_mounted_read_only && mode & 0o022 == 0;
+    let is_mounted_secret = is_mounted && mode & 0o022 == 0;
     let is_hidden = is_in_private_directory && mode & 0o222 == 0;
     !(is_private || is_mounted_secret || is_hidden)
+}
+
+/// Returns the bits of the mode that the group of a file may have.
+fn intended_group_access(path: &Path, file: &fs::Metadata) -> u32 {
+    const SET_GROUP_ID: u32 = 0o2000;
+    let dir = path
+        .canonicalize()
+        .and_then(|path| path.with_file_name(".").metadata());
+    if dir.is_ok_and(|dir| dir.mode() & SET_GROUP_ID != 0 && dir.gid() == file.gid()) {
+        0o060
+    } else if file.uid() == 0 && file.gid() != 0 {
+        0o040
+    } else {
+        0
+    }
+}
+
+/// Docker puts secrets into `/run/secrets`. Kubernetes links to a directory whose name begins with
+/// two dots.
+fn is_container_secret(path: &Path) -> bool {
+    path.canonicalize().is_ok_and(|path| {
+        path.starts_with("/run/secrets")
+            || path
+                .iter()
+                .any(|name| name.as_encoded_bytes().starts_with(b".."))
+    })
 }
 
 fn is_mounted_read_only(file: &File) -> bool {
@@ -186,8 +218,7 @@ pub struct Secret {
 }
 
 impl Secret {
-    /// Reads the first line of `path`, which must be accessible to its owner only, or be mounted
-    /// read-only.
+    /// Reads the first line of a file that [`read_private`] accepts.
     ///
     /// # Errors
     /// [`SecretError`].
@@ -272,6 +303,25 @@ mod tests {
         let path = dir.path().join("password");
         file("s3cret", 0o444).persist(&path).unwrap();
         assert!(Secret::read(&path).unwrap().matches(b"s3cret"));
+    }
+
+    #[test]
+    fn secrets_and_volumes_of_kubernetes_are_accepted() {
+        let dir = tempfile::tempdir().unwrap();
+        let path = |name| dir.path().join(name);
+        fs::create_dir(path("..data")).unwrap();
+        std::os::unix::fs::symlink("..data/password", path("password")).unwrap();
+        for (mode, is_accepted) in [(0o644, true), (0o666, false)] {
+            file("s3cret", mode)
+                .persist(path("..data/password"))
+                .unwrap();
+            assert_eq!(Secret::read(&path("password")).is_ok(), is_accepted);
+        }
+        fs::set_permissions(&dir, fs::Permissions::from_mode(0o2775)).unwrap();
+        for (mode, is_accepted) in [(0o660, true), (0o664, false)] {
+            file("s3cret", mode).persist(path("TOKEN")).unwrap();
+            assert_eq!(Secret::read(&path("TOKEN")).is_ok(), is_accepted);
+        }
     }
 
     #[test]

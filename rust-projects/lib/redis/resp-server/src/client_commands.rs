@@ -1,29 +1,38 @@
-//! The commands about all connections of a server: CLIENT INFO, CLIENT LIST, CLIENT KILL and
-//! SLOWLOG.
+//! The commands about all connections of a server: CLIENT INFO, CLIENT LIST, CLIENT KILL,
+//! CONFIG SET and SLOWLOG.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
+use std::time::Instant;
 
 use bytes::Bytes;
 use commands::{CommandId, Connections, Session};
 use resp::Reply;
 
-use crate::{Client, Clients, Memory, coarse_time, integer, lock, parse};
+use crate::{Client, Clients, Memory, coarse_time, integer, lock, parse, tls};
 
 const SYNTAX: &str = "ERR syntax error";
 const NO_SUCH_CLIENT: &str = "ERR No such client";
-/// Maximum number of arguments of CLIENT KILL. Each filter is compared with all connections.
-const MAX_KILL_ARGUMENTS: usize = 32;
 
 impl Connections for Clients {
     fn requires_password(&self) -> bool {
-        self.config.password.is_some()
+        self.password.is_some()
     }
 
-    fn authenticate(&self, session: &Session, user: &[u8], password: &[u8]) -> bool {
-        let client = self.find(session.id());
-        client.is_some_and(|client| client.check_password(user, password))
+    fn is_default_password(&self, password: &[u8]) -> bool {
+        self.password
+            .as_ref()
+            .is_none_or(|expected| expected.get().matches(password))
+    }
+
+    fn report_wrong_password(&self, session: &Session) {
+        let total = self.stats.auth_failures.fetch_add(1, Ordering::Relaxed) + 1;
+        if let Some(client) = self.find(session.id())
+            && lock(&self.password_log).allows(Instant::now())
+        {
+            tracing::warn!(peer = %client.peer, total, "a client sent a wrong password");
+        }
     }
 
     fn local_addr(&self, session: &Session) -> Option<SocketAddr> {
@@ -36,6 +45,12 @@ impl Connections for Clients {
         };
         own.record_session(session);
         let result = match name {
+            ("ACL", "GENPASS") => generate_password(args),
+            ("CONFIG", "RESETSTAT") => {
+                self.stats.reset();
+                Ok(Reply::OK)
+            }
+            ("CONFIG", "SET") => Ok(self.settings().change(args)),
             ("CLIENT", "INFO") => Ok(describe(&[own])),
             ("CLIENT", "LIST") => list(self.open(), args),
             ("CLIENT", "KILL") => kill(&own, self.open(), args),
@@ -46,6 +61,25 @@ impl Connections for Clients {
         };
         result.unwrap_or_else(Reply::error)
     }
+}
+
+/// `ACL GENPASS [bits]`: returns random hexadecimal digits.
+fn generate_password(args: &[Bytes]) -> Result<Reply, &'static str> {
+    let bits = match args {
+        [] => Some(256_usize),
+        [bits] => parse(bits).filter(|bits| (1..=4096).contains(bits)),
+        _ => None,
+    };
+    let mut digits = vec![
+        0;
+        bits.ok_or("ERR expected a number of bits from 1 to 4096")?
+            .div_ceil(4)
+    ];
+    let filled = tls::provider().secure_random.fill(&mut digits);
+    filled.map_err(|_| "ERR the operating system provides no random numbers")?;
+    Ok(Reply::bulk(String::from_iter(
+        digits.iter().map(|digit| format!("{:x}", digit % 16)),
+    )))
 }
 
 /// `CLIENT LIST [TYPE type | ID id ...]`: returns one line for each connection.
@@ -76,7 +110,7 @@ fn kill(
             filter(&mut clients, b"ADDR", address)?;
             clients.first().map(|_| Reply::OK).ok_or(NO_SUCH_CLIENT)?
         }
-        (filters, []) if args.len() <= MAX_KILL_ARGUMENTS => {
+        (filters, []) => {
             let mut skips_own = true;
             for [name, value] in filters {
                 match name.eq_ignore_ascii_case(b"SKIPME") {
@@ -109,14 +143,15 @@ fn filter(clients: &mut Vec<Arc<Client>>, name: &[u8], value: &[u8]) -> Result<(
             let id = id.ok_or("ERR client-id should be greater than 0")?;
             clients.retain(|client| client.id() == id);
         }
-        b"ADDR" => clients.retain(|client| Some(client.peer) == address),
+        b"ADDR" => clients.retain(|client| client.peer.as_bytes() == value),
         b"LADDR" => clients.retain(|client| Some(client.local) == address),
         b"MAXAGE" => {
             let seconds: u64 = parse(value).ok_or("ERR value is not an integer or out of range")?;
             clients.retain(|client| client.age_s() >= seconds);
         }
-        b"USER" if value == b"default" => {}
-        b"USER" => return Err("ERR No such user: the only user is 'default'"),
+        b"USER" => {
+            clients.retain(|client| lock(&client.last_activity).1.user_name().as_bytes() == value)
+        }
         b"TYPE" => match &value.to_ascii_lowercase()[..] {
             b"normal" => {}
             b"master" | b"replica" | b"slave" | b"pubsub" => clients.clear(),
@@ -163,7 +198,7 @@ impl Client {
         let command = session.last_command.map(CommandId::lowercase_name);
         format!(
             "id={id} addr={addr} laddr={laddr} name={name} age={age} idle={idle} flags={flags} db={db} sub=0 psub=0 multi={multi} watch={watch} \
-             qbuf={qbuf} omem={omem} tot-mem={memory} cmd={cmd} user=default resp={resp} lib-name={library} lib-ver={version}\n",
+             qbuf={qbuf} omem={omem} tot-mem={memory} cmd={cmd} user={user} resp={resp} lib-name={library} lib-ver={version}\n",
             id = self.id(),
             addr = self.peer,
             laddr = self.local,
@@ -178,6 +213,7 @@ impl Client {
             omem = self.memory_for(Memory::Replies) + self.memory_for(Memory::Monitor),
             memory = self.memory_bytes(),
             cmd = command.as_deref().unwrap_or("NULL"),
+            user = session.user_name(),
             resp = session.protocol.number(),
             library = text(&session.library_name),
             version = text(&session.library_version),

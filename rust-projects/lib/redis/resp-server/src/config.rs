@@ -1,20 +1,60 @@
-//! The settings of a server.
+//! The command-line options that `kvs-server` and `kvs-node` share.
 
-use std::time::Duration;
+use std::net::SocketAddr;
+use std::path::PathBuf;
 
 use clap::builder::{PossibleValuesParser, TypedValueParser};
-use commands::eviction::{MemoryLimit, Policy};
+use commands::eviction::Policy;
 use secrets::Secret;
+use tokio_rustls::TlsAcceptor;
 
-/// Approximate memory of a connection without TLS: its task, its session, and the buffers that are
-/// too small to be counted.
-pub const CONNECTION_BYTES: usize = 32 << 10;
-/// Approximate memory of a connection with TLS.
-pub const TLS_CONNECTION_BYTES: usize = CONNECTION_BYTES + (24 << 10);
+use crate::{Address, Reloading, tls};
 
-/// Command-line options that both servers have.
-#[derive(Debug, Clone, Copy, clap::Args)]
+/// Default address of the servers and of the client.
+pub const DEFAULT_ADDR: &str = "127.0.0.1:4000";
+
+/// The options about Redis clients.
+#[derive(Debug, Clone, clap::Args)]
 pub struct ClientOptions {
+    /// Address for Redis clients: HOST:PORT, or the path of a Unix socket; repeat for more. Port 0
+    /// picks a free port. An address that other machines can reach needs --password-file or
+    /// --client-tls-ca
+    #[arg(long, value_name = "ADDRESS", value_delimiter = ',', default_value = DEFAULT_ADDR)]
+    pub addr: Vec<Address>,
+
+    /// Port to listen on, instead of the port of --addr
+    #[arg(short, long, value_name = "N")]
+    pub port: Option<u16>,
+
+    /// Permissions of a Unix socket, in octal
+    #[arg(long, alias = "unixsocketperm", value_name = "MODE", default_value = "600", value_parser = mode)]
+    pub socket_mode: u32,
+
+    /// File with the password of the user `default` in its first line; reloaded when it changes
+    #[arg(long, value_name = "FILE")]
+    pub password_file: Option<PathBuf>,
+
+    /// Certificate chain to show to clients, in PEM; reloaded when it changes. Clients must then
+    /// use TLS, except on Unix sockets
+    #[arg(long, alias = "tls-cert-file", value_name = "FILE")]
+    pub client_tls_cert: Option<PathBuf>,
+
+    /// Private key of --client-tls-cert, in PEM
+    #[arg(long, alias = "tls-key-file", value_name = "FILE")]
+    pub client_tls_key: Option<PathBuf>,
+
+    /// CA certificates in PEM; clients must then show a certificate of this CA
+    #[arg(long, alias = "tls-ca-cert-file", value_name = "FILE")]
+    pub client_tls_ca: Option<PathBuf>,
+
+    /// Maximum number of Redis clients; further clients get an error
+    #[arg(long, alias = "maxclients", value_name = "N", default_value_t = Self::default().max_connections, value_parser = clap::value_parser!(u32).range(1..))]
+    pub max_connections: u32,
+
+    /// Time without traffic after which a connection is closed, in seconds; 0 for never
+    #[arg(long, alias = "timeout", value_name = "SECONDS", default_value_t = 0)]
+    pub idle_timeout_s: u32,
+
     /// Memory for the requests, replies and transactions of all clients together, in MiB; above
     /// it, the largest connections are closed
     #[arg(long, value_name = "MIB", default_value_t = Self::default().max_client_memory_mib, value_parser = clap::value_parser!(u32).range(16..))]
@@ -38,6 +78,15 @@ pub struct ClientOptions {
 impl Default for ClientOptions {
     fn default() -> Self {
         Self {
+            addr: DEFAULT_ADDR.parse().into_iter().collect(),
+            port: None,
+            socket_mode: 0o600,
+            password_file: None,
+            client_tls_cert: None,
+            client_tls_key: None,
+            client_tls_ca: None,
+            max_connections: 10_000,
+            idle_timeout_s: 0,
             max_client_memory_mib: 1024,
             slowlog_ms: 10,
             max_memory: 0,
@@ -52,25 +101,67 @@ impl ClientOptions {
         (self.max_client_memory_mib as usize).saturating_mul(1 << 20)
     }
 
-    /// Returns the limit on the size of the data, or `None` if there is none.
-    pub fn data_limit(&self) -> Option<MemoryLimit> {
-        (self.max_memory > 0).then_some(MemoryLimit {
-            max_bytes: self.max_memory,
-            policy: self.max_memory_policy,
-        })
+    /// Returns true if clients need a password or a certificate. TLS alone accepts every client.
+    pub fn authenticates_clients(&self) -> bool {
+        self.password_file.is_some() || self.client_tls_ca.is_some()
     }
 
-    pub(crate) fn slowlog_threshold(&self) -> Duration {
-        Duration::from_millis(self.slowlog_ms.into())
+    /// Returns the first address that is not a Unix socket.
+    pub fn tcp_addr(&self) -> Option<SocketAddr> {
+        self.addresses().find_map(|address| address.tcp())
+    }
+
+    pub(crate) fn addresses(&self) -> impl Iterator<Item = Address> {
+        self.addr.iter().map(|address| address.with_port(self.port))
+    }
+
+    pub(crate) fn read_password(&self) -> Result<Option<Reloading<Secret>>, String> {
+        let Some(path) = self.password_file.clone() else {
+            return Ok(None);
+        };
+        let paths = vec![path.clone()];
+        let load = move || Secret::read(&path).map_err(|error| format!("--password-file: {error}"));
+        Reloading::new("the password", paths, load).map(Some)
+    }
+
+    pub(crate) fn read_certificates(&self) -> Result<Option<Reloading<TlsAcceptor>>, String> {
+        let files = [
+            &self.client_tls_cert,
+            &self.client_tls_key,
+            &self.client_tls_ca,
+        ]
+        .map(Option::clone);
+        let paths = files.iter().flatten().cloned().collect();
+        match files {
+            [None, None, None] => Ok(None),
+            [Some(cert), Some(key), ca] => {
+                let load = move || tls::client_acceptor(&cert, &key, ca.as_deref());
+                Reloading::new("the certificates for clients", paths, load).map(Some)
+            }
+            _ => Err(
+                "--client-tls-cert and --client-tls-key must be used together: pass all or none"
+                    .to_owned(),
+            ),
+        }
     }
 }
 
-/// Parses a number of bytes. As in Redis, `1kb` is 1024 bytes.
-fn size(text: &str) -> Result<u64, &'static str> {
+fn mode(text: &str) -> Result<u32, &'static str> {
+    let mode = u32::from_str_radix(text, 8)
+        .ok()
+        .filter(|&mode| mode <= 0o777);
+    mode.ok_or("expected three octal digits, as in 660")
+}
+
+/// Parses a number of bytes. As in Redis, `1kb` is 1024 bytes, and `1k` is 1000.
+pub(crate) fn size(text: &str) -> Result<u64, &'static str> {
     const EXPECTED: &str = "expected a whole number with the unit kb, mb or gb, as in 512mb";
     let digits = text.trim_end_matches(char::is_alphabetic);
     let unit = match &*text[digits.len()..].to_ascii_lowercase() {
-        "" => 1,
+        "" | "b" => 1,
+        "k" => 1000,
+        "m" => 1_000_000,
+        "g" => 1_000_000_000,
         "kb" | "kib" => 1 << 10,
         "mb" | "mib" => 1 << 20,
         "gb" | "gib" => 1 << 30,
@@ -86,27 +177,6 @@ fn policy() -> impl TypedValueParser<Value = Policy> {
         all.find(|policy| policy.name() == name)
             .ok_or("unknown policy")
     })
-}
-
-/// The settings of a server.
-#[derive(Debug, Clone, Default)]
-pub struct Config {
-    /// The port on which the server listens, for INFO and CONFIG GET.
-    pub port: u16,
-    /// Maximum number of open connections. Further clients get an error reply and are
-    /// disconnected, unless the server can close a connection that has not authenticated.
-    pub max_connections: usize,
-    /// Memory that each connection takes from the budget in addition to its requests and replies,
-    /// in bytes: [`CONNECTION_BYTES`] or [`TLS_CONNECTION_BYTES`].
-    pub connection_bytes: usize,
-    /// Time after which a connection without any traffic is closed; `None` to keep it open.
-    pub idle_timeout: Option<Duration>,
-    /// Password that clients must send first; `None` if they need none.
-    pub password: Option<Secret>,
-    /// Limits on the requests of authenticated clients.
-    pub limits: resp::Limits,
-    /// The memory budget and the threshold of the slow log.
-    pub options: ClientOptions,
 }
 
 #[cfg(test)]

@@ -7,8 +7,9 @@ use std::sync::atomic::Ordering::Relaxed;
 use commands::keyspace::{KeyCount, Summary};
 use commands::{REDIS_VERSION, lookups};
 
+use crate::Clients;
 use crate::process::Usage;
-use crate::{Clients, slowlog};
+use crate::settings::Setting;
 
 /// The reply to INFO while it is being collected.
 #[derive(Debug)]
@@ -92,7 +93,7 @@ impl Clients {
     /// Returns the fields of INFO about the process and its connections. `requested` are the
     /// arguments of INFO.
     pub fn info<'a>(&self, requested: &'a [String]) -> Info<'a> {
-        let (config, stats) = (&self.config, &self.stats);
+        let (settings, stats) = (self.settings(), &self.stats);
         let mut info = Info {
             requested,
             sections: Vec::new(),
@@ -101,7 +102,7 @@ impl Clients {
         info.set("Server", "redis_mode", "standalone");
         info.set("Server", "os", std::env::consts::OS);
         info.set("Server", "process_id", std::process::id());
-        info.set("Server", "tcp_port", config.port);
+        info.set("Server", "tcp_port", self.port());
         info.set(
             "Server",
             "uptime_in_seconds",
@@ -114,7 +115,7 @@ impl Clients {
         );
         // There are no blocking commands, but `redis-cli --stat` needs this field.
         info.set("Clients", "blocked_clients", 0);
-        info.set("Clients", "maxclients", config.max_connections);
+        info.set("Clients", "maxclients", settings.max_connections());
         if let Some(usage) = Usage::read() {
             info.set("Memory", "used_memory", usage.resident_bytes);
             info.set("Memory", "used_memory_rss", usage.resident_bytes);
@@ -127,10 +128,9 @@ impl Clients {
             "mem_clients_normal",
             stats.memory_bytes.load(Relaxed),
         );
-        let policy = config.options.max_memory_policy;
-        info.set("Memory", "maxmemory", config.options.max_memory);
-        info.set("Memory", "maxmemory_policy", policy.name());
-        // A server accepts clients only after it has opened its data.
+        let policy = settings.show(Setting::MaxMemoryPolicy);
+        info.set("Memory", "maxmemory", settings.show(Setting::MaxMemory));
+        info.set("Memory", "maxmemory_policy", policy);
         info.set("Persistence", "loading", 0);
         info.set(
             "Stats",
@@ -164,29 +164,25 @@ impl Clients {
 
     /// Returns the parameters of CONFIG GET that both servers have.
     pub fn parameters(&self) -> Vec<(&'static str, String)> {
-        let config = &self.config;
-        let timeout = config.idle_timeout.unwrap_or_default();
-        let slow = config.options.slowlog_threshold();
-        vec![
+        let fixed = [
             // redis-benchmark needs `appendonly` and `save`.
             ("appendonly", "yes".to_owned()),
             ("save", String::new()),
             ("databases", commands::Database::COUNT.to_string()),
-            ("maxclients", config.max_connections.to_string()),
             (
                 "maxmemory-clients",
-                config.options.client_memory_bytes().to_string(),
+                self.options.client_memory_bytes().to_string(),
             ),
-            ("maxmemory", config.options.max_memory.to_string()),
-            (
-                "maxmemory-policy",
-                config.options.max_memory_policy.name().to_owned(),
-            ),
-            ("port", config.port.to_string()),
-            ("slowlog-log-slower-than", slow.as_micros().to_string()),
-            ("slowlog-max-len", slowlog::MAX_ENTRIES.to_string()),
-            ("timeout", timeout.as_secs().to_string()),
-        ]
+            ("notify-keyspace-events", String::new()),
+            ("port", self.port().to_string()),
+        ];
+        let changeable =
+            Setting::ALL.map(|setting| (setting.name(), self.settings().show(setting)));
+        fixed.into_iter().chain(changeable).collect()
+    }
+
+    fn port(&self) -> u16 {
+        self.options.tcp_addr().map_or(0, |addr| addr.port())
     }
 }
 

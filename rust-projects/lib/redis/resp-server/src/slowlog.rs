@@ -9,11 +9,10 @@ use commands::{Command, Session};
 use resp::Reply;
 
 use crate::monitor::shown_arguments;
+use crate::settings::Setting;
 use crate::{Client, integer, lock, parse};
 
-/// Limits of the slow log, as in Redis: number of entries, arguments per entry, and bytes per
-/// argument.
-pub(crate) const MAX_ENTRIES: usize = 128;
+/// Limits of an entry, as in Redis: number of arguments, and bytes per argument.
 const MAX_ARGUMENTS: usize = 32;
 const MAX_ARGUMENT_BYTES: usize = 128;
 /// Number of entries that `SLOWLOG GET` returns without a count.
@@ -34,7 +33,7 @@ impl SlowLog {
         let Some(count @ -1..) = count else {
             return Reply::error("ERR count should be greater than or equal to -1");
         };
-        let count = usize::try_from(count).unwrap_or(MAX_ENTRIES);
+        let count = usize::try_from(count).unwrap_or(usize::MAX);
         Reply::Array(self.0.iter().take(count).cloned().collect())
     }
 
@@ -61,7 +60,7 @@ impl Client {
         took: Duration,
     ) {
         let clients = &self.clients;
-        let is_slow = took >= clients.config.options.slowlog_threshold();
+        let is_slow = clients.settings().is_slow(took);
         if took.is_zero() && !is_slow {
             return;
         }
@@ -78,14 +77,14 @@ impl Client {
             shown.push(format!("... ({others} more commands)").into());
         }
         let entries = &mut lock(&clients.slow_log).0;
-        entries.truncate(MAX_ENTRIES - 1);
         entries.push_front(Reply::Array(vec![
             integer(clients.stats.slow_commands.fetch_add(1, Ordering::Relaxed)),
             integer(UNIX_EPOCH.elapsed().unwrap_or_default().as_secs()),
             integer(took.as_micros()),
             Reply::Array(shown.into_iter().map(Reply::bulk).collect()),
-            Reply::bulk(self.peer.to_string()),
+            Reply::bulk(self.peer.clone()),
             Reply::Bulk(session.summary().name),
         ]));
+        entries.truncate(clients.settings().get(Setting::SlowlogEntries) as usize);
     }
 }

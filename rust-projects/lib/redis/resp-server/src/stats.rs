@@ -1,14 +1,22 @@
 //! The counters of a server, and the metrics made from them.
 
+use std::collections::BTreeMap;
+use std::path::PathBuf;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering::Relaxed};
-use std::time::{Duration, Instant};
+use std::sync::{Arc, Mutex};
+use std::time::{Duration, Instant, UNIX_EPOCH};
 
 use commands::{CommandId, lookups};
 
+use crate::http::{Disk, Load};
 use crate::process::Usage;
 use crate::prometheus::{Counter, Page};
+use crate::{lock, tls};
 
-/// Counters of a server since its start.
+/// Number of days before the expiry of a certificate from which the server warns.
+const CERTIFICATE_WARNING_DAYS: u64 = 30;
+
+/// Counters of a server since its start, or since CONFIG RESETSTAT.
 #[derive(Debug, Default)]
 pub struct Stats {
     /// Number of open connections.
@@ -32,9 +40,20 @@ pub struct Stats {
     pub(crate) slow_commands: AtomicU64,
     pub(crate) commands_per_second: AtomicU64,
     pub(crate) commands: CommandStats,
+    /// Expiry times in seconds since 1970, by the option that names the certificate.
+    certificate_expiries: Mutex<BTreeMap<&'static str, u64>>,
 }
 
 impl Stats {
+    /// Returns the figures for the status page, for a server whose data is on `disk`.
+    pub fn load(&self, disk: Option<Disk>) -> Load {
+        Load {
+            requests: self.commands.total_calls(),
+            clients: self.connected.load(Relaxed) as u64,
+            disk,
+        }
+    }
+
     /// Adds the metrics that both servers have to `page`.
     pub fn add_metrics(&self, page: &mut Page) {
         page.gauge(
@@ -58,6 +77,13 @@ impl Stats {
         for (name, calls, _) in self.commands.used() {
             commands.series(&[("command", &name)], calls as f64);
         }
+        let expiries = page.gauge(
+            "kvs_certificate_expiry_timestamp_seconds",
+            "Time at which a certificate of this server expires, in seconds since 1970.",
+        );
+        for (option, expiry_s) in lock(&self.certificate_expiries).iter() {
+            expiries.series(&[("option", option)], *expiry_s as f64);
+        }
         if let Some(usage) = Usage::read() {
             crate::values! { page;
                 gauge "kvs_resident_memory_bytes" "Resident memory of the process." = usage.resident_bytes;
@@ -66,15 +92,61 @@ impl Stats {
         }
     }
 
-    /// Updates [`Stats::commands_per_second`] once per second. Never completes.
-    pub(crate) async fn measure_command_rate(&self) {
+    /// Keeps the expiry time of the certificate in the file of `option` in the metrics, and warns
+    /// once a day if it is near. Never completes.
+    pub async fn watch_certificate(self: Arc<Self>, option: &'static str, path: PathBuf) {
+        const DAY_S: u64 = 86_400;
+        let mut day_of_warning = 0;
         loop {
-            let (began, before) = (Instant::now(), self.commands.total_calls());
-            tokio::time::sleep(Duration::from_secs(1)).await;
-            let calls = self.commands.total_calls() - before;
-            let rate = calls as f64 / began.elapsed().as_secs_f64();
-            self.commands_per_second.store(rate.round() as u64, Relaxed);
+            let path = path.clone();
+            if let Ok(Some(expiry_s)) =
+                tokio::task::spawn_blocking(move || tls::expiry_s(option, &path)).await
+            {
+                lock(&self.certificate_expiries).insert(option, expiry_s);
+                let now_s = UNIX_EPOCH.elapsed().unwrap_or_default().as_secs();
+                let days_left = expiry_s.saturating_sub(now_s) / DAY_S;
+                if days_left < CERTIFICATE_WARNING_DAYS && day_of_warning != now_s / DAY_S {
+                    day_of_warning = now_s / DAY_S;
+                    tracing::warn!(
+                        option,
+                        days_left,
+                        "a certificate expires soon or has expired: replace its files"
+                    );
+                }
+            }
+            tokio::time::sleep(Duration::from_secs(5)).await;
         }
+    }
+
+    /// Waits for a second, and then updates [`Stats::commands_per_second`].
+    pub(crate) async fn measure_for_a_second(&self) {
+        let (began, before) = (Instant::now(), self.commands.total_calls());
+        tokio::time::sleep(Duration::from_secs(1)).await;
+        let calls = self.commands.total_calls().saturating_sub(before);
+        let rate = calls as f64 / began.elapsed().as_secs_f64();
+        self.commands_per_second.store(rate.round() as u64, Relaxed);
+    }
+
+    /// Sets the counters of the sections `Stats` and `Commandstats` of INFO to 0.
+    pub(crate) fn reset(&self) {
+        let own = [
+            &self.accepted,
+            &self.rejected,
+            &self.evicted,
+            &self.bytes_in,
+            &self.bytes_out,
+            &self.protocol_errors,
+            &self.auth_failures,
+        ];
+        let commands = self
+            .commands
+            .0
+            .iter()
+            .flat_map(|one| [one.calls.inner(), one.micros.inner()]);
+        commands
+            .chain(own)
+            .for_each(|counter| counter.store(0, Relaxed));
+        lookups::reset();
     }
 }
 

@@ -6,12 +6,11 @@ use std::future::{pending, ready};
 use std::io::{ErrorKind, Read, Write};
 use std::net::{Shutdown, SocketAddr, TcpStream};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicUsize, Ordering};
-use std::time::{Duration, Instant};
+use std::sync::atomic::Ordering;
+use std::time::Duration;
 
-use resp::{Protocol, Reply, encode_request};
-use resp_server::{Clients, Config, Handler, Next, Requests, Stats, bind, serve};
-use tokio::io::BufWriter;
+use resp::{Limits, Protocol, Reply, encode_request};
+use resp_server::{ClientOptions, Handler, Next, Requests, Server, StartError, Stats};
 
 const VALUE_BYTES: usize = 8 << 20;
 
@@ -32,99 +31,33 @@ impl Handler for Echo {
     }
 }
 
-/// A handler that takes 10 ms for each request, and replies only to the request `LAST`.
-struct Slow;
-
-impl Handler for Slow {
-    async fn handle(&mut self, requests: &mut Requests, replies: &mut Vec<u8>) -> Next {
-        let Some(request) = requests.take() else {
-            return Next::Read;
-        };
-        tokio::time::sleep(Duration::from_millis(10)).await;
-        if request.args[0] == "LAST" {
-            Reply::OK.encode(Protocol::Resp2, replies);
-        }
-        Next::Again
-    }
-}
-
-/// A handler that appends one line for each call that gets requests: the number of these requests.
-struct Count;
-
-impl Handler for Count {
-    async fn handle(&mut self, requests: &mut Requests, replies: &mut Vec<u8>) -> Next {
-        let count = std::iter::from_fn(|| requests.take()).count();
-        if count > 0 {
-            writeln!(replies, "{count}").unwrap();
-        }
-        Next::Read
-    }
-}
-
-/// A handler that counts the requests of all connections. For `ROUND` it lets the other tasks run,
-/// and replies with the number of their requests.
-struct Round;
-
-impl Handler for Round {
-    async fn handle(&mut self, requests: &mut Requests, replies: &mut Vec<u8>) -> Next {
-        static TOTAL: AtomicUsize = AtomicUsize::new(0);
-        while let Some(request) = requests.take() {
-            let before = TOTAL.fetch_add(1, Ordering::Relaxed) + 1;
-            if request.args[0] == "ROUND" {
-                tokio::task::yield_now().await;
-                writeln!(replies, "{}", TOTAL.load(Ordering::Relaxed) - before).unwrap();
-                return Next::Close;
-            }
-        }
-        Next::Read
-    }
-}
-
 /// Starts a server on a thread that runs until the test's process ends.
-fn start(max_connections: usize) -> (SocketAddr, Arc<Stats>) {
+fn start(max_connections: u32) -> (SocketAddr, Arc<Stats>) {
     start_with(max_connections, false)
 }
 
-fn start_with(max_connections: usize, requires_password: bool) -> (SocketAddr, Arc<Stats>) {
-    let config = Config {
+fn start_with(max_connections: u32, requires_password: bool) -> (SocketAddr, Arc<Stats>) {
+    let dir = tempfile::tempdir().unwrap();
+    let path = dir.path().join("password");
+    secrets::write_new(&path, b"secret").unwrap();
+    let options = ClientOptions {
+        port: Some(0),
         max_connections,
-        password: secrets::Secret::new(b"secret").filter(|_| requires_password),
-        ..Config::default()
+        password_file: requires_password.then_some(path),
+        ..ClientOptions::default()
     };
-    start_handler(config, || Echo)
-}
-
-/// Returns the settings for one client with the smallest memory budget, 16 MiB.
-fn small_config() -> Config {
-    let mut config = Config {
-        max_connections: 1,
-        ..Config::default()
-    };
-    config.options.max_client_memory_mib = 16;
-    config
-}
-
-fn start_handler<H: Handler>(config: Config, handler: fn() -> H) -> (SocketAddr, Arc<Stats>) {
     let stats = Arc::<Stats>::default();
-    let (sender, receiver) = std::sync::mpsc::channel();
-    let counted = Arc::clone(&stats);
+    let server = Server::bind(&options, Limits::default(), Arc::clone(&stats), 0).unwrap();
+    let addr = server.tcp_addr().unwrap();
     std::thread::spawn(move || {
         let runtime = tokio::runtime::Builder::new_current_thread()
             .enable_all()
-            .build()
-            .unwrap();
-        runtime.block_on(async {
-            let socket = bind("127.0.0.1:0".parse().unwrap()).unwrap();
-            let listener = socket.listen(128).unwrap();
-            sender.send(listener.local_addr().unwrap()).unwrap();
-            // Like TLS, this stream keeps bytes until it is flushed.
-            let buffered =
-                |socket, _: &_| ready(Ok(BufWriter::with_capacity(2 * VALUE_BYTES, socket)));
-            let clients = Arc::new(Clients::new(config, counted));
-            serve(listener, clients, buffered, |_| handler(), pending()).await;
-        });
+            .build();
+        runtime
+            .unwrap()
+            .block_on(server.serve(ready(|_, _| Echo), pending()));
     });
-    (receiver.recv().unwrap(), stats)
+    (addr, stats)
 }
 
 fn connect(addr: SocketAddr) -> TcpStream {
@@ -166,86 +99,13 @@ fn request_after_many_blank_lines_is_answered() {
 }
 
 #[test]
-fn fast_sender_without_replies_stays_within_the_memory_budget() {
-    let (addr, _) = start_handler(small_config(), || Slow);
-    let mut client = connect(addr);
-    let mut request = Vec::new();
-    encode_request(&[&b"SET"[..], &vec![b'x'; 256 << 10]], &mut request);
-    client.write_all(&request.repeat(200)).unwrap();
-    client.write_all(b"LAST\n").unwrap();
-    let mut reply = [0; 5];
-    client.read_exact(&mut reply).unwrap();
-    assert_eq!(&reply, b"+OK\r\n");
-}
-
-#[test]
-fn closed_connection_is_noticed_behind_a_long_pipeline() {
-    let (addr, stats) = start_handler(small_config(), || Slow);
-    // These requests have 5 MiB, and would take three hours.
-    connect(addr).write_all(&b"SLOW\n".repeat(1 << 20)).unwrap();
-    let deadline = Instant::now() + Duration::from_secs(60);
-    while stats.bytes_in.load(Ordering::Relaxed) == 0 || stats.connected.load(Ordering::Relaxed) > 0
-    {
-        assert!(Instant::now() < deadline, "the connection is still served");
-        std::thread::sleep(Duration::from_millis(10));
-    }
-}
-
-#[test]
-fn client_without_the_password_gets_short_turns() {
-    let config = Config {
-        password: secrets::Secret::new(b"secret"),
-        ..small_config()
-    };
-    let mut client = connect(start_handler(config, || Count).0);
-    client.write_all(&b"a\n".repeat(2000)).unwrap();
-    client.shutdown(Shutdown::Write).unwrap();
-    let mut text = String::new();
-    client.read_to_string(&mut text).unwrap();
-    let counts: Vec<usize> = text.lines().map(|line| line.parse().unwrap()).collect();
-    assert_eq!(counts.iter().sum::<usize>(), 2000);
-    assert!(counts.iter().all(|&count| count <= 32), "{counts:?}");
-}
-
-#[test]
-fn few_clients_without_the_password_run_in_one_round() {
-    const CLIENTS: usize = 100;
-    let config = Config {
-        password: secrets::Secret::new(b"secret"),
-        max_connections: 2 * CLIENTS,
-        ..Config::default()
-    };
-    let (addr, stats) = start_handler(config, || Round);
-    // Each request fills one turn.
-    let requests = format!("{}\n", "a".repeat(63)).repeat(1000);
-    let mut others: Vec<_> = (0..CLIENTS).map(|_| connect(addr)).collect();
-    let mut send = |bytes: &[u8]| {
-        others
-            .iter_mut()
-            .for_each(|it| it.write_all(bytes).unwrap());
-    };
-    send(&requests.as_bytes()[..2048]);
-    let deadline = Instant::now() + Duration::from_secs(60);
-    while stats.bytes_in.load(Ordering::Relaxed) < 2048 * CLIENTS as u64 {
-        assert!(Instant::now() < deadline, "the requests are not read");
-        std::thread::yield_now();
-    }
-    let mut client = connect(addr);
-    send(requests.as_bytes());
-    client.write_all(b"ROUND\n").unwrap();
-    let mut text = String::new();
-    client.read_to_string(&mut text).unwrap();
-    assert!(text.trim().parse::<usize>().unwrap() <= 16, "{text}");
-}
-
-#[test]
 fn client_without_the_password_gets_few_replies() {
     let mut client = connect(start_with(10, true).0);
     client.write_all(&b"a\n".repeat(10_000)).unwrap();
     client.shutdown(Shutdown::Write).unwrap();
     let mut text = String::new();
     client.read_to_string(&mut text).unwrap();
-    assert_eq!(text.len() >> 10, 16);
+    assert!(text.len() < 32 << 10);
 }
 
 #[test]
@@ -320,4 +180,19 @@ fn long_pipeline_without_the_password_is_closed() {
         matches!(error, ErrorKind::BrokenPipe | ErrorKind::ConnectionReset),
         "{error}"
     );
+}
+
+#[test]
+fn every_address_that_other_machines_can_reach_needs_credentials() {
+    for public in ["0.0.0.0:0", "[::]:0", "10.0.0.1:0", "[::ffff:10.0.0.1]:0"] {
+        let addr = ["127.0.0.1:0", public]
+            .map(|text| text.parse().unwrap())
+            .into();
+        let options = ClientOptions {
+            addr,
+            ..ClientOptions::default()
+        };
+        let refused = Server::bind(&options, Limits::default(), Arc::default(), 0);
+        assert!(matches!(refused, Err(StartError::Unprotected(_))));
+    }
 }

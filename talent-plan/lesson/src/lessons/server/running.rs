@@ -60,6 +60,7 @@ impl Server {
         let mut patience = Patience::new(self.id());
         loop {
             let error = match TcpStream::connect_timeout(&address, Duration::from_secs(10)) {
+                Ok(_) if self.is_loading() => ErrorKind::ResourceBusy.into(),
                 Ok(stream) => return Connection::new(stream, self.id()).map_err(|e| e.to_string()),
                 Err(error) => error,
             };
@@ -110,6 +111,13 @@ impl Server {
         {
             sleep(Duration::from_millis(2));
         }
+    }
+
+    /// Returns true while `kvs-server` answers `LOADING`. Asking with a request would disturb an
+    /// unfinished server of a learner.
+    fn is_loading(&self) -> bool {
+        end_of_file(&self.output)
+            .is_ok_and(|log| log.contains("kvs-server is starting") && !log.contains("listening"))
     }
 
     fn status(&mut self) -> Option<Status> {

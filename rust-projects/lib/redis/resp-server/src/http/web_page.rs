@@ -4,10 +4,10 @@
 use std::net::{IpAddr, SocketAddr};
 
 /// The body of the reply to a request for which [`is_from_web_page`] is true.
-pub const WEB_PAGE_REFUSAL: &str = "requests of web pages are refused: enter the URL directly, with 127.0.0.1 or localhost as the host\n";
+pub(super) const WEB_PAGE_REFUSAL: &str = "requests of web pages are refused: enter the URL directly, with 127.0.0.1 or localhost as the host";
 
 /// Returns true if a web page may have caused an HTTP request. A URL that the user enters in the
-/// browser does not count.
+/// browser does not count, nor does a request of the status page.
 ///
 /// `header` returns the value of a header by its name in lower case. If `is_loopback` is true, the
 /// header `Host` must also be an IP address or `localhost`, because the owner of any other name can
@@ -15,7 +15,7 @@ pub const WEB_PAGE_REFUSAL: &str = "requests of web pages are refused: enter the
 pub fn is_from_web_page<'a>(header: impl Fn(&str) -> Option<&'a [u8]>, is_loopback: bool) -> bool {
     header("origin").is_some()
         || header("referer").is_some()
-        || header("sec-fetch-site").is_some_and(|site| site != b"none")
+        || header("sec-fetch-site").is_some_and(|site| site != b"none" && site != b"same-origin")
         || is_loopback
             && header("host").is_some_and(|host| !str::from_utf8(host).is_ok_and(is_fixed_host))
 }

@@ -1,0 +1,221 @@
+//! Configuration, addresses, TLS, users, and the start.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::fs;
+use std::os::unix::fs::PermissionsExt;
+use std::path::Path;
+use std::process::Command;
+
+use resp::Reply;
+use test_support::administration::{check_memory_limit, check_users, play};
+use test_support::client_commands::exchange;
+use test_support::{
+    Process, ask, free_ports, http_get, is_installed, private_file, skip, stderr, until,
+};
+
+use crate::harness::{CLIENT, SERVER, Server};
+
+fn command(program: &str, dir: &Path, arguments: &str) -> Command {
+    let mut command = Command::new(program);
+    command.current_dir(dir).args(arguments.split(' '));
+    command
+}
+
+fn can_write(dir: &Path, options: &str) -> bool {
+    command(CLIENT, dir, &format!("set a 1 {options}"))
+        .output()
+        .unwrap()
+        .status
+        .success()
+}
+
+#[test]
+fn users_are_enforced_and_survive_a_crash_but_settings_do_not() {
+    let dir = tempfile::tempdir().unwrap();
+    let server = Server::start(dir.path(), &[]);
+    check_users([server.addr.port(); 2]);
+    check_memory_limit([server.addr.port(); 2]);
+    server.kill();
+    let server = Server::start(dir.path(), &[]);
+    play(
+        [server.addr.port(); 2],
+        "0 AUTH gone password => WRONGPASS\n0 AUTH app new\n0 SET app:1 1",
+    );
+}
+
+#[test]
+fn changed_settings_take_effect() {
+    let (server, _dir) = Server::in_memory(&[]);
+    let mut idle = server.raw();
+    play(
+        [server.addr.port(); 2],
+        "
+        0 CONFIG SET maxmemory 1gb => needs the engine
+        0 CONFIG SET slowlog-log-slower-than 0 slowlog-max-len 1
+        0 ACL SETUSER app >password
+        0 SLOWLOG GET => (redacted)
+        0 SLOWLOG LEN => :1
+        0 CONFIG RESETSTAT
+        0 INFO stats => total_connections_received:0
+        0 CONFIG SET timeout 1
+    ",
+    );
+    assert_eq!(idle.until_closed(), "");
+}
+
+#[test]
+fn commands_have_the_categories_of_redis() {
+    if !is_installed("redis-server") {
+        return skip("redis-server is not installed");
+    }
+    let ((server, dir), port) = (Server::in_memory(&[]), free_ports(1).start);
+    let options = format!("--bind 127.0.0.1 --port {port} --logfile log");
+    let _redis = Process::start(command("redis-server", dir.path(), &options)).unwrap();
+    let names = |port, request: &[&str]| match ask(port, request) {
+        Reply::Array(names) => names.into_iter().map(|name| match name {
+            Reply::Bulk(name) => name.escape_ascii().to_string(),
+            other => panic!("{other:?}"),
+        }),
+        other => panic!("{other:?}"),
+    };
+    let [ours, theirs] = [server.addr.port(), port].map(|port| {
+        let mut all = BTreeMap::<_, BTreeSet<_>>::new();
+        for category in names(server.addr.port(), &["ACL", "CAT"]) {
+            for name in names(port, &["ACL", "CAT", &category]) {
+                all.entry(name).or_default().insert(category.clone());
+            }
+        }
+        all
+    });
+    // Redis 7.2 has moved WAIT.
+    for (name, categories) in ours.iter().filter(|(name, _)| *name != "wait") {
+        assert_eq!(categories, theirs.get(name).unwrap_or(categories), "{name}");
+    }
+}
+
+#[test]
+fn command_line_overrides_the_environment_and_the_file() {
+    let dir = tempfile::tempdir().unwrap();
+    let configured = |text| {
+        fs::write(dir.path().join("conf"), text).unwrap();
+        command(SERVER, dir.path(), "--config conf --max-memory 33")
+    };
+    let mut start = configured("# comment\nmaxmemory 11\nmaxclients 11\ndata-dir \"my data\"\n");
+    start.envs([
+        ("KVS_SERVER_MAX_MEMORY", "22"),
+        ("KVS_SERVER_MAX_CONNECTIONS", "22"),
+        ("KVS_SERVER_PORT", "tcp://10.0.0.1:4000"),
+    ]);
+    let server = Server::run(start).unwrap();
+    assert_eq!(
+        [server.info("maxmemory"), server.info("maxclients")],
+        [33, 22]
+    );
+    assert!(dir.path().join("my data").is_dir());
+    let error = stderr(&configured("\nrequirepass s3cret\n").output().unwrap());
+    assert!(
+        error.contains("conf, line 2") && !error.contains("s3cret"),
+        "{error}"
+    );
+}
+
+#[test]
+fn unix_socket_replaces_only_the_socket_of_a_dead_server() {
+    let dir = tempfile::tempdir().unwrap();
+    let (dir, port) = (dir.path(), free_ports(1).start);
+    let start = |addr: &str| {
+        command(
+            SERVER,
+            dir,
+            &format!("--engine memory --log-level off --addr {addr}"),
+        )
+    };
+    let mut server = Process::start(start(&format!("a.sock,127.0.0.1:{port}"))).unwrap();
+    ask(port, &["PING"]);
+    server.kill();
+    server.restart().unwrap();
+    ask(port, &["PING"]);
+    fs::write(dir.join("file"), "").unwrap();
+    for taken in ["a.sock", "./file"] {
+        assert!(stderr(&start(taken).output().unwrap()).contains("cannot listen"));
+    }
+    assert!(can_write(dir, "--addr a.sock"));
+    assert_eq!(
+        dir.join("a.sock").metadata().unwrap().permissions().mode() & 0o777,
+        0o600
+    );
+    assert!(server.terminate().unwrap().success());
+    assert!(!dir.join("a.sock").exists() && dir.join("file").exists());
+}
+
+#[test]
+fn replaced_certificate_and_password_are_used_without_a_restart() {
+    let dir = tempfile::tempdir().unwrap();
+    let dir = dir.path();
+    for name in ["old", "new"] {
+        let pair = rcgen::generate_simple_self_signed(["127.0.0.1".to_owned()]).unwrap();
+        fs::write(dir.join(format!("{name}.crt")), pair.cert.pem()).unwrap();
+        private_file(
+            &dir.join(format!("{name}.key")),
+            &pair.signing_key.serialize_pem(),
+        );
+        private_file(&dir.join(format!("{name}.password")), name);
+    }
+    let install = |name, kinds: &[&str]| {
+        for kind in kinds {
+            std::os::unix::fs::symlink(format!("{name}.{kind}"), dir.join("link")).unwrap();
+            fs::rename(dir.join("link"), dir.join(kind)).unwrap();
+        }
+    };
+    install("old", &["crt", "key", "password"]);
+    let server = Server::run(command(
+        SERVER,
+        dir,
+        "--tls-cert crt --tls-key key --password-file password",
+    ))
+    .unwrap();
+    let works = |ca, password| {
+        can_write(
+            dir,
+            &format!(
+                "--addr {} --user default --tls-ca {ca}.crt --password-file {password}.password",
+                server.addr
+            ),
+        )
+    };
+    install("new", &["crt"]);
+    until("the warning about the key", || {
+        server.log().find("cannot reload")
+    });
+    assert!(works("old", "old"));
+    install("new", &["key", "password"]);
+    until("the new files are used", || {
+        works("new", "new").then_some(())
+    });
+    assert!(!works("old", "new") && !works("new", "old"));
+}
+
+#[test]
+fn server_answers_and_stops_while_it_opens_its_data() {
+    let (dir, port) = (tempfile::tempdir().unwrap(), free_ports(2).start);
+    // Opening a named pipe blocks.
+    assert!(
+        command("mkfifo", dir.path(), "KEYPROOF")
+            .status()
+            .unwrap()
+            .success()
+    );
+    let options = format!(
+        "--data-dir . --log-level off --port {port} --metrics-addr 127.0.0.1:{}",
+        port + 1
+    );
+    let mut server = Process::start(command(SERVER, dir.path(), &options)).unwrap();
+    let status = |path| until("the page", || http_get(("127.0.0.1", port + 1), path).ok()).0;
+    assert_eq!([status("/livez"), status("/healthz")], [200, 503]);
+    let replies = exchange(port, "SELECT 1\nPING\nINFO\nQUIT\n");
+    assert!(
+        replies.starts_with("+OK\r\n-LOADING") && replies.contains("loading:1"),
+        "{replies}"
+    );
+    assert!(server.terminate().unwrap().success());
+}

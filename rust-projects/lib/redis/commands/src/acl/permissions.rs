@@ -1,0 +1,190 @@
+//! Decides whether a user may send a command.
+
+use bytes::Bytes;
+use resp::Reply;
+
+use super::user::{Checked, Grant, READ, User, WRITE};
+use crate::arguments::one_line;
+use crate::command::{COMMANDS, Spec};
+use crate::syntax::{SYNTAX, Syntax};
+use crate::{Command, CommandKind};
+
+/// The categories of Redis 7. Rules may name those that have no commands here.
+const CATEGORIES: [&str; 21] = [
+    "keyspace",
+    "read",
+    "write",
+    "set",
+    "sortedset",
+    "list",
+    "hash",
+    "string",
+    "bitmap",
+    "hyperloglog",
+    "geo",
+    "stream",
+    "pubsub",
+    "admin",
+    "fast",
+    "slow",
+    "blocking",
+    "dangerous",
+    "connection",
+    "transaction",
+    "scripting",
+];
+
+/// Returns true if `syntax`, which describes `spec` or one of its subcommands, is in `category`.
+fn is_in(category: &str, spec: &Spec, syntax: &Syntax) -> bool {
+    let has_tag = |tag| syntax.categories.contains(&tag);
+    has_tag(category)
+        || match category {
+            "all" => true,
+            "slow" => !has_tag("fast"),
+            "dangerous" => has_tag("admin"),
+            "write" => spec.flow == CommandKind::Write,
+            "read" => {
+                spec.flow == CommandKind::Read
+                    && !matches!(syntax.name, "ECHO" | "HELP" | "PING" | "TIME")
+            }
+            "keyspace" => syntax.group == "generic" && !has_tag("connection"),
+            "transaction" => syntax.group == "transactions",
+            _ => syntax.group == category,
+        }
+}
+
+/// Returns the categories of a command or subcommand for COMMAND INFO.
+pub(crate) fn categories(spec: &Spec, syntax: &Syntax) -> Reply {
+    let own = CATEGORIES
+        .iter()
+        .filter(|category| is_in(category, spec, syntax));
+    Reply::Set(
+        own.map(|name| Reply::Simple(format!("@{name}").into()))
+            .collect(),
+    )
+}
+
+/// Returns all commands and subcommands, with names such as `get` and `client|kill`.
+fn all_commands() -> impl Iterator<Item = (String, &'static Spec, &'static Syntax)> {
+    COMMANDS
+        .iter()
+        .zip(SYNTAX.iter())
+        .flat_map(|(spec, command)| {
+            let subcommands = std::iter::once(None).chain(command.subcommands.iter().map(Some));
+            subcommands.map(move |sub| (full_name(spec, sub), spec, sub.unwrap_or(command)))
+        })
+}
+
+fn full_name(spec: &Spec, subcommand: Option<&Syntax>) -> String {
+    let name = subcommand.map_or(spec.name.to_owned(), |sub| {
+        format!("{}|{}", spec.name, sub.name)
+    });
+    name.to_ascii_lowercase()
+}
+
+/// `ACL CAT [category]`: returns the categories, or the commands in one.
+pub(crate) fn list_category(category: Option<&Bytes>) -> Reply {
+    let Some(category) = category.map(|name| one_line(name).to_ascii_lowercase()) else {
+        return Reply::Array(CATEGORIES.map(Reply::bulk).into());
+    };
+    if !CATEGORIES.contains(&&category[..]) {
+        return Reply::error(format!("ERR Unknown category '{category}'"));
+    }
+    // A command that needs a subcommand is never executed by itself.
+    let members = all_commands().filter(|(_, spec, syntax)| {
+        is_in(&category, spec, syntax) && (syntax.subcommands.is_empty() || spec.arity == -1)
+    });
+    Reply::Array(members.map(|(name, ..)| Reply::bulk(name)).collect())
+}
+
+/// Refuses a new rule that names an unknown command or category, which is probably a typing error.
+pub(super) fn check_rule(rule: &[u8]) -> Checked {
+    let is_known = match &rule.to_ascii_lowercase()[..] {
+        [b'+' | b'-', b'@', name @ ..] => {
+            name == b"all" || CATEGORIES.iter().any(|known| known.as_bytes() == name)
+        }
+        [b'+' | b'-', name @ ..] => all_commands().any(|(known, ..)| known.as_bytes() == name),
+        _ => true,
+    };
+    is_known
+        .then_some(())
+        .ok_or("Unknown command or category name in ACL")
+}
+
+impl User {
+    /// Checks that this user may send `command` with its keys and channels.
+    ///
+    /// # Errors
+    /// The reply `NOPERM`.
+    pub fn check(&self, command: &Command<'_>) -> Result<(), Reply> {
+        self.denied(command).map_or(Ok(()), |action| {
+            Err(Reply::error(format!(
+                "NOPERM this user has no permissions to {action}"
+            )))
+        })
+    }
+
+    /// Describes the first thing in `command` that this user may not do.
+    pub(super) fn denied(&self, command: &Command<'_>) -> Option<String> {
+        let subcommand = command.subcommand().ok().flatten();
+        if command.needs_login() && !self.may_run(command, subcommand) {
+            return Some(format!(
+                "run the '{}' command",
+                full_name(command.spec, subcommand)
+            ));
+        }
+        let key_of_subcommand = subcommand
+            .filter(|sub| sub.begins_with_key())
+            .and(command.args.get(2));
+        for (position, key) in command.keys().chain(key_of_subcommand).enumerate() {
+            let needed = needed_access(command, position);
+            let covers =
+                |grant: &Grant| grant.access & needed == needed && grant.pattern.matches(key);
+            if !self.keys.iter().any(covers) {
+                return Some(format!("access the '{}' key", one_line(key)));
+            }
+        }
+        let covers: fn(&Grant, &Bytes) -> bool = match command.name() {
+            "SUBSCRIBE" => |grant, channel| grant.pattern.matches(channel),
+            "PSUBSCRIBE" => |grant, pattern| grant.text == "*" || grant.text == *pattern,
+            _ => return None,
+        };
+        let is_denied =
+            |channel: &&Bytes| !self.channels.iter().any(|grant| covers(grant, channel));
+        let channel = command.args[1..].iter().find(is_denied)?;
+        Some(format!("access the '{}' channel", one_line(channel)))
+    }
+
+    fn may_run(&self, command: &Command<'_>, subcommand: Option<&Syntax>) -> bool {
+        let syntax = subcommand.unwrap_or(&SYNTAX[command.id().index()]);
+        let covers = |target: &str| match target.strip_prefix('@') {
+            Some(category) => is_in(category, command.spec, syntax),
+            None => {
+                let (name, sub) = target.split_once('|').unwrap_or((target, syntax.name));
+                name.eq_ignore_ascii_case(command.name()) && sub.eq_ignore_ascii_case(syntax.name)
+            }
+        };
+        let last = self.commands.iter().rfind(|rule| covers(&rule[1..]));
+        last.is_some_and(|rule| rule.starts_with('+'))
+    }
+}
+
+/// Returns the access that `command` needs to its key number `position`. As in Redis, reading means
+/// learning or copying the value; its existence and its size need any access at all.
+fn needed_access(command: &Command<'_>, position: usize) -> u8 {
+    let reveals_value = |option: &Bytes| {
+        ["GET", "IFEQ", "IFNE"]
+            .iter()
+            .any(|name| option.eq_ignore_ascii_case(name.as_bytes()))
+    };
+    match (command.name(), position) {
+        ("EXISTS" | "MEMORY" | "OBJECT" | "STRLEN" | "TOUCH" | "TYPE" | "WATCH", _) => 0,
+        ("ATTEST" | "EVAL_RO" | "EVALSHA_RO", _) | ("COPY", 0) => READ,
+        ("SET", _) if !command.args[3..].iter().any(reveals_value) => WRITE,
+        ("APPEND" | "MSET" | "MSETNX" | "PSETEX" | "SETEX" | "SETNX" | "SETRANGE", _)
+        | ("DEL" | "EXPIRE" | "EXPIREAT" | "PERSIST" | "PEXPIRE" | "PEXPIREAT" | "UNLINK", _)
+        | ("COPY" | "RENAME" | "RENAMENX", 1) => WRITE,
+        _ if command.flow() == CommandKind::Read => READ,
+        _ => READ | WRITE,
+    }
+}

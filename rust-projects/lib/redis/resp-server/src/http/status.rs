@@ -1,0 +1,89 @@
+//! The data of the status page.
+
+use serde::Serialize;
+
+/// The state of a cluster, or of a single server.
+#[derive(Clone, Debug, Serialize)]
+pub struct Status {
+    /// Name of the cluster; `None` for a single server.
+    pub cluster: Option<String>,
+    /// The nodes, ordered by id. A single server is node 1.
+    pub nodes: Vec<Node>,
+}
+
+impl Status {
+    /// Returns the status of a single server. `state` is a [`Node::state`].
+    #[must_use]
+    pub fn of_server(state: &str, load: Option<Load>) -> Self {
+        let node = Node {
+            id: 1,
+            state: state.to_owned(),
+            raft: None,
+            load,
+        };
+        Self {
+            cluster: None,
+            nodes: vec![node],
+        }
+    }
+
+    pub(super) fn to_json(&self) -> String {
+        serde_json::to_string(self).expect("a status has only numbers and texts") + "\n"
+    }
+}
+
+/// The state of one node.
+#[derive(Clone, Debug, Serialize)]
+pub struct Node {
+    /// The value of `--id`.
+    pub id: u64,
+    /// In a cluster, a role such as `leader`, or `unreachable`. For a single server, `loading`,
+    /// `serving` or `failed`.
+    pub state: String,
+    /// `None` for a single server and for a node that does not answer.
+    pub raft: Option<Raft>,
+    /// `None` for a node that does not answer.
+    pub load: Option<Load>,
+}
+
+/// A node's term and its positions in the Raft log.
+#[derive(Clone, Copy, Debug, Serialize)]
+pub struct Raft {
+    /// The highest term that the node has seen.
+    pub term: u64,
+    /// Index of the last entry.
+    pub last: u64,
+    /// Index of the last entry that the node knows to be committed.
+    pub committed: u64,
+    /// Index of the last entry that is applied to the state.
+    pub applied: u64,
+}
+
+/// The use that clients make of a node.
+#[derive(Clone, Copy, Debug, Serialize)]
+pub struct Load {
+    /// Number of Redis commands and TiKV requests since the start. The page computes the rate.
+    pub requests: u64,
+    /// Number of connected Redis clients.
+    pub clients: u64,
+    /// `None` if the node has no data directory, or the size is unknown.
+    pub disk: Option<Disk>,
+}
+
+/// The file system of a data directory.
+#[derive(Clone, Copy, Debug, Serialize)]
+pub struct Disk {
+    total_bytes: u64,
+    available_bytes: u64,
+}
+
+impl Disk {
+    /// Returns `None` if `total_bytes` is 0 or `u64::MAX`, which stand for an unknown size.
+    #[must_use]
+    pub fn new(total_bytes: u64, available_bytes: u64) -> Option<Self> {
+        (1..u64::MAX).contains(&total_bytes).then_some(Self {
+            total_bytes,
+            available_bytes,
+        })
+    }
+}

@@ -1,0 +1,208 @@
+//! Listening sockets: TCP and Unix.
+
+use std::fmt;
+use std::fs::{self, Permissions};
+use std::io::{self, ErrorKind};
+use std::net::SocketAddr;
+use std::os::fd::{AsFd, OwnedFd};
+use std::os::unix::fs::{FileTypeExt, PermissionsExt};
+use std::path::{Path, PathBuf};
+use std::str::FromStr;
+use std::time::Duration;
+
+use rustix::net::sockopt;
+use tokio::io::{AsyncRead, AsyncWrite};
+use tokio::net::{TcpListener, TcpSocket, TcpStream, UnixListener, UnixSocket};
+
+/// Number of connections that the operating system queues until they are accepted.
+const BACKLOG: i32 = 4096;
+/// Settings of TCP keepalive: the operating system closes a connection after about seven minutes
+/// without a sign of the client.
+const KEEPALIVE_IDLE: Duration = Duration::from_secs(300);
+const KEEPALIVE_INTERVAL: Duration = Duration::from_secs(30);
+const KEEPALIVE_PROBES: u32 = 4;
+
+/// The address of a server: `HOST:PORT`, or the path of a Unix socket.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Address {
+    /// An IP address and a port.
+    Tcp(SocketAddr),
+    /// A path that contains `/`, ends with `.sock`, or follows `unix:`.
+    Unix(PathBuf),
+}
+
+impl Address {
+    /// Returns the IP address and the port; `None` for a Unix socket.
+    pub fn tcp(&self) -> Option<SocketAddr> {
+        match self {
+            Self::Tcp(addr) => Some(*addr),
+            Self::Unix(_) => None,
+        }
+    }
+
+    /// Returns this address with `port` in place of its own, if both exist.
+    pub fn with_port(&self, port: Option<u16>) -> Self {
+        let mut address = self.clone();
+        if let (Self::Tcp(addr), Some(port)) = (&mut address, port) {
+            addr.set_port(port);
+        }
+        address
+    }
+}
+
+impl FromStr for Address {
+    type Err = String;
+
+    fn from_str(text: &str) -> Result<Self, String> {
+        if let Some(path) = text.strip_prefix("unix:") {
+            Ok(Self::Unix(path.strip_prefix("//").unwrap_or(path).into()))
+        } else if text.contains("://") {
+            Err("expected HOST:PORT or the path of a Unix socket, not a URL".to_owned())
+        } else if text.contains('/') || text.ends_with(".sock") {
+            Ok(Self::Unix(text.into()))
+        } else {
+            command_line::address(text).map(Self::Tcp)
+        }
+    }
+}
+
+impl fmt::Display for Address {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Tcp(addr) => addr.fmt(f),
+            Self::Unix(path) => path.display().fmt(f),
+        }
+    }
+}
+
+/// Binds `addr` without accepting connections yet. A restarted server can bind the same address at
+/// once. If the address is in use, tries for half a second, because a killed process may still be
+/// closing its sockets.
+///
+/// # Errors
+/// The error of the operating system, for example if the address is in use.
+pub fn bind(addr: SocketAddr) -> io::Result<TcpSocket> {
+    bind_tcp(addr, false)
+}
+
+fn bind_tcp(addr: SocketAddr, excludes_ipv4: bool) -> io::Result<TcpSocket> {
+    let socket = match addr {
+        SocketAddr::V4(_) => TcpSocket::new_v4(),
+        SocketAddr::V6(_) => TcpSocket::new_v6(),
+    }?;
+    socket.set_reuseaddr(true)?;
+    if excludes_ipv4 && addr.is_ipv6() {
+        sockopt::set_ipv6_v6only(&socket, true)?;
+    }
+    for _ in 0..50 {
+        match socket.bind(addr) {
+            Err(error) if error.kind() == ErrorKind::AddrInUse => {
+                std::thread::sleep(Duration::from_millis(10))
+            }
+            bound => return bound.map(|()| socket),
+        }
+    }
+    socket.bind(addr)?;
+    Ok(socket)
+}
+
+/// Binds `path`. Replaces the socket of a killed server, but no other file.
+fn bind_unix(path: &Path, mode: u32) -> io::Result<UnixSocket> {
+    let is_socket = path
+        .symlink_metadata()
+        .is_ok_and(|file| file.file_type().is_socket());
+    let is_refused = |error: io::Error| error.kind() == ErrorKind::ConnectionRefused;
+    if is_socket && std::os::unix::net::UnixStream::connect(path).is_err_and(is_refused) {
+        fs::remove_file(path)?;
+    }
+    let socket = UnixSocket::new_stream()?;
+    socket.bind(path)?;
+    // Nobody can connect before the socket listens.
+    fs::set_permissions(path, Permissions::from_mode(mode))?;
+    Ok(socket)
+}
+
+/// A listening socket that belongs to no runtime. Dropping it removes the file of a Unix socket.
+#[derive(Debug)]
+pub(crate) struct Bound {
+    socket: OwnedFd,
+    /// The address, with the port that the operating system has chosen.
+    pub(crate) address: Address,
+}
+
+impl Bound {
+    /// Listens on `address`. `mode` is for a Unix socket. `[::]` includes IPv4, unless the server
+    /// `has_ipv4` sockets too.
+    pub(crate) fn new(address: &Address, mode: u32, has_ipv4: bool) -> io::Result<Self> {
+        let (socket, address) = match address {
+            Address::Tcp(addr) => {
+                let socket = bind_tcp(*addr, has_ipv4)?;
+                (
+                    socket.as_fd().try_clone_to_owned()?,
+                    Address::Tcp(socket.local_addr()?),
+                )
+            }
+            Address::Unix(path) => (
+                bind_unix(path, mode)?.as_fd().try_clone_to_owned()?,
+                address.clone(),
+            ),
+        };
+        rustix::net::listen(&socket, BACKLOG)?;
+        Ok(Self { socket, address })
+    }
+
+    /// Registers the socket with the current runtime.
+    pub(crate) fn register(&self) -> io::Result<Listener> {
+        let socket = self.socket.try_clone()?;
+        match self.address {
+            Address::Tcp(_) => TcpListener::from_std(socket.into()).map(Listener::Tcp),
+            Address::Unix(_) => UnixListener::from_std(socket.into()).map(Listener::Unix),
+        }
+    }
+}
+
+impl Drop for Bound {
+    fn drop(&mut self) {
+        if let Address::Unix(path) = &self.address {
+            let _ = fs::remove_file(path);
+        }
+    }
+}
+
+/// A connection of any kind, with or without TLS.
+pub(crate) trait Stream: AsyncRead + AsyncWrite + Unpin + Send {}
+
+impl<S: AsyncRead + AsyncWrite + Unpin + Send> Stream for S {}
+
+/// The client's and the server's address of a TCP connection; `None` for a Unix socket.
+pub(crate) type Ends = Option<(SocketAddr, SocketAddr)>;
+
+pub(crate) enum Listener {
+    Tcp(TcpListener),
+    Unix(UnixListener),
+}
+
+impl Listener {
+    pub(crate) async fn accept(&self) -> io::Result<(Box<dyn Stream>, Ends)> {
+        match self {
+            Self::Tcp(listener) => {
+                let (socket, peer) = listener.accept().await?;
+                if let Err(error) = set_options(&socket) {
+                    tracing::debug!(%error, "cannot set the socket options of a connection");
+                }
+                let local = socket.local_addr()?;
+                Ok((Box::new(socket), Some((peer, local))))
+            }
+            Self::Unix(listener) => Ok((Box::new(listener.accept().await?.0), None)),
+        }
+    }
+}
+
+fn set_options(socket: &TcpStream) -> io::Result<()> {
+    socket.set_nodelay(true)?;
+    sockopt::set_socket_keepalive(socket, true)?;
+    sockopt::set_tcp_keepidle(socket, KEEPALIVE_IDLE)?;
+    sockopt::set_tcp_keepintvl(socket, KEEPALIVE_INTERVAL)?;
+    sockopt::set_tcp_keepcnt(socket, KEEPALIVE_PROBES)?;
+    Ok(())
+}

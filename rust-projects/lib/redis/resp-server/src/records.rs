@@ -1,0 +1,148 @@
+//! Reads and writes the users and the replicated settings, which are records in the data.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use commands::acl::{self, User};
+use commands::{Session, stored_settings};
+use resp::Reply;
+
+use crate::settings::Setting;
+use crate::{Client, Clients, Settings, lock};
+
+const FOLLOW_INTERVAL: Duration = Duration::from_secs(1);
+
+/// Access to the data.
+pub trait Records: Send {
+    /// Executes one command as the default user, and returns its reply.
+    fn run(&mut self, args: Vec<Bytes>) -> impl Future<Output = Reply> + Send;
+}
+
+impl Client {
+    /// Prepares a request for which [`Session::needs_records`] is true. `records` must see all
+    /// acknowledged writes. If it fails, the session will refuse the request.
+    pub async fn exchange_records(
+        &self,
+        session: &mut Session,
+        args: &[Bytes],
+        records: &mut impl Records,
+    ) {
+        if let Some(command) = session.user_to_load(args).map(acl::load_command) {
+            match user(records.run(command).await) {
+                Ok(user) => session.set_loaded_user(args, user),
+                Err(reply) => session.refuse_next(reply),
+            }
+        }
+        let settings = self.clients.settings();
+        if let [name, verb, rest @ ..] = args
+            && name.eq_ignore_ascii_case(b"CONFIG")
+            && settings.is_replicated()
+            && rest
+                .iter()
+                .any(|name| name.to_ascii_lowercase().starts_with(b"maxmemory"))
+            && session.allows(args, self.clients.password.is_some())
+        {
+            if !verb.eq_ignore_ascii_case(b"SET") {
+                load_settings(settings, records).await;
+            } else if !session.executes_at_once() {
+                session.refuse_next(Reply::error(
+                    "ERR the memory limit of a cluster cannot be set after MULTI or SUBSCRIBE",
+                ));
+            } else if let Err(reply) = store_settings(settings, rest, records).await {
+                session.refuse_next(reply);
+            }
+        }
+    }
+}
+
+impl Clients {
+    /// Returns a client for the server's own requests. It has no connection, and is in no list.
+    pub fn internal_client(self: &Arc<Self>) -> Arc<Client> {
+        Arc::new(Client::new(
+            "internal".to_owned(),
+            ([127, 0, 0, 1], 0).into(),
+            Arc::clone(self),
+        ))
+    }
+
+    /// Once per second, reads the replicated settings, and closes the connections of deleted and
+    /// disabled users. `records` may read this server's own copy of the data. Never completes.
+    pub async fn follow_records(&self, records: &mut impl Records) {
+        loop {
+            if self.settings().is_replicated() {
+                load_settings(self.settings(), records).await;
+            }
+            for ((name, generation), ids) in self.logins() {
+                if let Ok(found) = user(records.run(acl::load_command(name.as_bytes())).await)
+                    && found.is_none_or(|found| found.generation() > generation)
+                {
+                    ids.into_iter().for_each(|id| self.close(id));
+                }
+            }
+            tokio::time::sleep(FOLLOW_INTERVAL).await;
+        }
+    }
+
+    /// Returns the ids of the connections by the name and the generation of their user.
+    fn logins(&self) -> BTreeMap<(String, u64), Vec<u64>> {
+        let mut logins = BTreeMap::<_, Vec<_>>::new();
+        for client in self.open() {
+            if let Some(user) = &lock(&client.last_activity).1.user {
+                logins
+                    .entry((user.name().to_owned(), user.generation()))
+                    .or_default()
+                    .push(client.id());
+            }
+        }
+        logins
+    }
+}
+
+fn record(reply: Reply) -> Result<Option<Bytes>, Reply> {
+    match reply {
+        // A copy does not keep a larger buffer in memory.
+        Reply::Bulk(record) => Ok(Some(Bytes::copy_from_slice(&record))),
+        Reply::Null => Ok(None),
+        error => Err(error),
+    }
+}
+
+fn user(reply: Reply) -> Result<Option<Arc<User>>, Reply> {
+    let user = record(reply)?.map(User::from_record).transpose();
+    Ok(user.map_err(|error| error.to_reply())?.map(Arc::new))
+}
+
+/// Keeps the last known values if the data cannot be read.
+async fn load_settings(settings: &Settings, records: &mut impl Records) {
+    for setting in Setting::REPLICATED {
+        let Ok(stored) = record(
+            records
+                .run(stored_settings::load_command(setting.name()))
+                .await,
+        ) else {
+            return;
+        };
+        settings.set(setting, settings.with_stored(setting, stored.as_deref()));
+    }
+}
+
+async fn store_settings(
+    settings: &Settings,
+    args: &[Bytes],
+    records: &mut impl Records,
+) -> Result<(), Reply> {
+    let mut pairs = Vec::new();
+    for (setting, value) in settings.check(args)? {
+        if Setting::REPLICATED.contains(&setting) {
+            pairs.push([setting.name().into(), settings.to_stored(setting, value)]);
+        }
+    }
+    let reply = records.run(stored_settings::store_command(pairs)).await;
+    if reply == Reply::OK {
+        Ok(())
+    } else {
+        Err(reply)
+    }
+}

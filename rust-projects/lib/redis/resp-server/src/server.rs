@@ -1,0 +1,307 @@
+//! Starts a server, accepts its connections, and stops it.
+
+use std::io;
+use std::net::{Ipv4Addr, SocketAddr};
+use std::pin::pin;
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use std::time::Duration;
+
+use commands::Session;
+use tokio::io::AsyncWriteExt;
+use tokio::sync::{SetOnce, oneshot};
+use tokio::task::JoinSet;
+use tokio::time;
+use tokio_rustls::TlsAcceptor;
+
+use crate::connection::Connection;
+use crate::listener::{Bound, Listener, Stream};
+use crate::loading::Loading;
+use crate::{
+    Address, Client, ClientOptions, Clients, Handler, OpenFileLimitError, Reloading, Settings,
+    Stats,
+};
+
+/// Time that connections have to finish their current requests when the server stops.
+const DRAIN_TIMEOUT: Duration = Duration::from_secs(5);
+/// Pause after a failed `accept`, so that a lack of file descriptors does not become a busy loop.
+const ACCEPT_RETRY_DELAY: Duration = Duration::from_millis(100);
+const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(10);
+/// Time for which the first clients wait, so that a fast start answers no request with `LOADING`.
+const FAST_START: Duration = Duration::from_millis(250);
+
+/// Reasons why a server cannot listen. Each message says what to change.
+#[derive(Debug, thiserror::Error)]
+pub enum StartError {
+    /// Other machines can reach the address, and clients need no credentials.
+    #[error(
+        "--addr {0} can be reached from other machines: set a password with --password-file FILE, require client certificates with --client-tls-ca, or listen on 127.0.0.1"
+    )]
+    Unprotected(SocketAddr),
+    /// A file with a password, a certificate or a key cannot be used.
+    #[error("{0}")]
+    Credentials(String),
+    /// The limit on open files is too low.
+    #[error(transparent)]
+    OpenFiles(#[from] OpenFileLimitError),
+    /// The operating system refuses the address.
+    #[error("cannot listen on {0}: {1}; choose another address with --addr")]
+    Listen(Address, #[source] io::Error),
+}
+
+impl StartError {
+    /// Returns true if the options are wrong, so that a second try cannot succeed.
+    pub fn is_misuse(&self) -> bool {
+        matches!(self, Self::Unprotected(_) | Self::Credentials(_))
+    }
+}
+
+/// A server that listens, but accepts no connections before [`Server::serve`].
+#[derive(Debug)]
+pub struct Server {
+    sockets: Vec<Bound>,
+    tls: Option<Reloading<TlsAcceptor>>,
+    clients: Arc<Clients>,
+}
+
+impl Server {
+    /// Reads the credentials, raises the limit on open files, and listens on all addresses.
+    ///
+    /// `limits` apply to the requests of authenticated clients. `other_connections` is the number
+    /// of connections that the program needs for other ports.
+    ///
+    /// # Errors
+    /// [`StartError`].
+    pub fn bind(
+        options: &ClientOptions,
+        limits: resp::Limits,
+        stats: Arc<Stats>,
+        other_connections: usize,
+    ) -> Result<Self, StartError> {
+        let password = options.read_password().map_err(StartError::Credentials)?;
+        let tls = options
+            .read_certificates()
+            .map_err(StartError::Credentials)?;
+        let tcp = || options.addresses().filter_map(|address| address.tcp());
+        if let Some(public) = tcp().find(|addr| !addr.ip().to_canonical().is_loopback())
+            && !options.authenticates_clients()
+        {
+            return Err(StartError::Unprotected(public));
+        }
+        let settings = Settings::new(options);
+        settings.fit_open_files(other_connections)?;
+        let has_ipv4 = tcp().any(|addr| addr.is_ipv4());
+        let listen = |address| {
+            Bound::new(&address, options.socket_mode, has_ipv4)
+                .map_err(|error| StartError::Listen(address, error))
+        };
+        let sockets: Vec<_> = options.addresses().map(listen).collect::<Result<_, _>>()?;
+        let options = ClientOptions {
+            addr: sockets
+                .iter()
+                .map(|socket| socket.address.clone())
+                .collect(),
+            port: None,
+            ..options.clone()
+        };
+        let clients = Arc::new(Clients::new(options, settings, limits, password, stats));
+        Ok(Self {
+            sockets,
+            tls,
+            clients,
+        })
+    }
+
+    /// Returns the first address that is not a Unix socket, with the port that was really bound.
+    pub fn tcp_addr(&self) -> Option<SocketAddr> {
+        self.clients.options.tcp_addr()
+    }
+
+    /// Returns all addresses for the log, separated by commas.
+    pub fn addresses(&self) -> String {
+        Vec::from_iter(self.sockets.iter().map(|socket| socket.address.to_string())).join(",")
+    }
+
+    /// Returns the connections and the settings.
+    pub fn clients(&self) -> &Arc<Clients> {
+        &self.clients
+    }
+
+    /// Serves clients until `stop` completes, then lets every connection finish the requests that
+    /// it is executing.
+    ///
+    /// `ready` returns the function that makes the handler of a connection. Until then, commands
+    /// that need the data get the error `LOADING`.
+    pub async fn serve<F, H>(self, ready: impl Future<Output = F>, stop: impl Future<Output = ()>)
+    where
+        F: Fn(Arc<Client>, Session) -> H + Send + Sync + 'static,
+        H: Handler,
+    {
+        let mut tasks = self.background_tasks();
+        let acceptor = Arc::new(Acceptor {
+            clients: self.clients,
+            tls: self.tls,
+            make_handler: Arc::default(),
+        });
+        for socket in self.sockets {
+            tasks.spawn(Arc::clone(&acceptor).accept_all(socket));
+        }
+        let mut stop = pin!(stop);
+        tokio::select! {
+            () = stop.as_mut() => {}
+            make_handler = ready => {
+                let _ = acceptor.make_handler.set(make_handler);
+                stop.await;
+            }
+        }
+        tasks.shutdown().await;
+        drain(&acceptor.clients).await;
+    }
+
+    fn background_tasks(&self) -> JoinSet<()> {
+        let (mut tasks, clients) = (JoinSet::new(), Arc::clone(&self.clients));
+        if let Some(password) = &clients.password {
+            tasks.spawn(password.clone().watch());
+        }
+        if let Some((tls, path)) = self
+            .tls
+            .clone()
+            .zip(clients.options.client_tls_cert.clone())
+        {
+            tasks.spawn(tls.watch());
+            tasks.spawn(Arc::clone(&clients.stats).watch_certificate("--client-tls-cert", path));
+        }
+        tasks.spawn(async move {
+            loop {
+                clients.stats.measure_for_a_second().await;
+                clients.close_idle();
+            }
+        });
+        tasks
+    }
+}
+
+/// What the tasks of all listening sockets share.
+struct Acceptor<F> {
+    clients: Arc<Clients>,
+    tls: Option<Reloading<TlsAcceptor>>,
+    make_handler: Arc<SetOnce<F>>,
+}
+
+impl<F, H> Acceptor<F>
+where
+    F: Fn(Arc<Client>, Session) -> H + Send + Sync + 'static,
+    H: Handler,
+{
+    async fn accept_all(self: Arc<Self>, socket: Bound) {
+        let _ = time::timeout(FAST_START, self.make_handler.wait()).await;
+        loop {
+            let error = match socket.register() {
+                Ok(listener) => loop {
+                    if let Err(error) = self.accept(&listener, &socket.address).await {
+                        break error;
+                    }
+                },
+                Err(error) => error,
+            };
+            tracing::warn!(%error, "cannot accept a connection");
+            time::sleep(ACCEPT_RETRY_DELAY).await;
+        }
+    }
+
+    async fn accept(&self, listener: &Listener, address: &Address) -> io::Result<()> {
+        let (mut stream, ends) = listener.accept().await?;
+        let (clients, stats) = (&self.clients, &self.clients.stats);
+        stats.accepted.fetch_add(1, Ordering::Relaxed);
+        if stats.connected.load(Ordering::Acquire) >= clients.settings().max_connections() {
+            if !clients.close_unauthenticated() {
+                stats.rejected.fetch_add(1, Ordering::Relaxed);
+                // The send buffer of a new connection always has room for this error message.
+                let _ = stream
+                    .write_all(b"-ERR max number of clients reached\r\n")
+                    .await;
+                return Ok(());
+            }
+            // Let the closed connection release its file descriptor.
+            tokio::task::yield_now().await;
+        }
+        let (peer, local) = match ends {
+            Some((peer, local)) => (peer.to_string(), local),
+            None => (
+                format!("{address}:0"),
+                clients
+                    .options
+                    .tcp_addr()
+                    .unwrap_or((Ipv4Addr::LOCALHOST, 0).into()),
+            ),
+        };
+        let tls = ends.and(self.tls.as_ref()).map(Reloading::get);
+        self.spawn(
+            stream,
+            tls,
+            Arc::new(Client::new(peer, local, Arc::clone(clients))),
+        );
+        Ok(())
+    }
+
+    fn spawn(&self, stream: Box<dyn Stream>, tls: Option<Arc<TlsAcceptor>>, client: Arc<Client>) {
+        let handler = Loading::new(Arc::clone(&client), Arc::clone(&self.make_handler));
+        let (listed, is_listed) = oneshot::channel::<Listed>();
+        let task = tokio::spawn(async move {
+            let Ok(listed) = is_listed.await else { return };
+            match Box::pin(handshake(stream, tls)).await {
+                Ok(stream) => Connection::new(stream, handler, &listed.0).run().await,
+                Err(error) => {
+                    tracing::debug!(peer = %listed.0.peer, %error, "TLS handshake failed")
+                }
+            }
+        });
+        self.clients
+            .insert(Arc::clone(&client), task.abort_handle());
+        let _ = listed.send(Listed(client));
+    }
+}
+
+async fn handshake(
+    stream: Box<dyn Stream>,
+    tls: Option<Arc<TlsAcceptor>>,
+) -> io::Result<Box<dyn Stream>> {
+    match tls {
+        None => Ok(stream),
+        Some(tls) => Ok(Box::new(
+            time::timeout(HANDSHAKE_TIMEOUT, tls.accept(stream)).await??,
+        )),
+    }
+}
+
+/// Keeps a client in the list until its task ends, is aborted, or panics.
+struct Listed(Arc<Client>);
+
+impl Drop for Listed {
+    fn drop(&mut self) {
+        self.0.set_monitoring(false);
+        self.0.clients.remove(&self.0);
+    }
+}
+
+/// Waits until all connections are closed, for at most [`DRAIN_TIMEOUT`].
+async fn drain(clients: &Clients) {
+    let _ = clients.stopping.set(());
+    let connected = || clients.stats.connected.load(Ordering::Acquire);
+    tracing::info!(
+        connections = connected(),
+        "stopping: waiting until all connections are closed"
+    );
+    let all_closed = async {
+        while connected() > 0 {
+            clients.last_closed.notified().await;
+        }
+    };
+    if time::timeout(DRAIN_TIMEOUT, all_closed).await.is_err() {
+        tracing::warn!(
+            connections = connected(),
+            "closing connections that did not finish in time"
+        );
+        clients.close_all();
+    }
+}

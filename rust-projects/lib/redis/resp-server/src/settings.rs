@@ -1,0 +1,302 @@
+//! The settings that CONFIG SET can change, under the names that Redis uses.
+
+use std::ops::RangeInclusive;
+use std::sync::atomic::{AtomicBool, AtomicI64, AtomicUsize, Ordering::Relaxed};
+use std::time::Duration;
+
+use bytes::Bytes;
+use commands::eviction::{MemoryLimit, Policy};
+use resp::Reply;
+
+use crate::config::size;
+use crate::{ClientOptions, OpenFileLimitError, raise_open_file_limit};
+
+/// A setting. Each value is a number; that of the policy is its position in [`Policy::ALL`].
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Setting {
+    MaxClients,
+    MaxMemory,
+    MaxMemoryPolicy,
+    SlowlogMicros,
+    SlowlogEntries,
+    IdleSeconds,
+}
+
+impl Setting {
+    pub(crate) const ALL: [Self; 6] = [
+        Self::MaxClients,
+        Self::MaxMemory,
+        Self::MaxMemoryPolicy,
+        Self::SlowlogMicros,
+        Self::SlowlogEntries,
+        Self::IdleSeconds,
+    ];
+    /// The settings about the data, which must be the same on all nodes of a cluster.
+    pub(crate) const REPLICATED: [Self; 2] = [Self::MaxMemory, Self::MaxMemoryPolicy];
+
+    pub(crate) fn name(self) -> &'static str {
+        match self {
+            Self::MaxClients => "maxclients",
+            Self::MaxMemory => "maxmemory",
+            Self::MaxMemoryPolicy => "maxmemory-policy",
+            Self::SlowlogMicros => "slowlog-log-slower-than",
+            Self::SlowlogEntries => "slowlog-max-len",
+            Self::IdleSeconds => "timeout",
+        }
+    }
+
+    fn in_options(self, options: &ClientOptions) -> i64 {
+        match self {
+            Self::MaxClients => options.max_connections.into(),
+            Self::MaxMemory => options.max_memory.cast_signed(),
+            Self::MaxMemoryPolicy => options.max_memory_policy as i64,
+            Self::SlowlogMicros => i64::from(options.slowlog_ms) * 1000,
+            Self::SlowlogEntries => 128,
+            Self::IdleSeconds => options.idle_timeout_s.into(),
+        }
+    }
+
+    fn parse(self, text: &[u8]) -> Result<i64, String> {
+        let text = str::from_utf8(text).unwrap_or_default();
+        let number = |range: RangeInclusive<i64>| {
+            let number = text.parse().ok().filter(|number| range.contains(number));
+            number.ok_or_else(|| {
+                format!(
+                    "expected a number from {} to {}",
+                    range.start(),
+                    range.end()
+                )
+            })
+        };
+        match self {
+            Self::MaxClients => number(1..=u32::MAX.into()),
+            Self::MaxMemory => Ok(size(text)?.cast_signed()),
+            Self::MaxMemoryPolicy => {
+                let names = Policy::ALL.map(Policy::name);
+                let position = names
+                    .iter()
+                    .position(|name| text.eq_ignore_ascii_case(name));
+                Ok(position.ok_or_else(|| format!("expected one of {}", names.join(", ")))? as i64)
+            }
+            Self::SlowlogMicros => number(-1..=i64::MAX),
+            Self::SlowlogEntries | Self::IdleSeconds => number(0..=u32::MAX.into()),
+        }
+    }
+
+    pub(crate) fn show(self, value: i64) -> String {
+        match self {
+            Self::MaxMemoryPolicy => Policy::ALL[value as usize].name().to_owned(),
+            Self::MaxMemory => value.cast_unsigned().to_string(),
+            _ => value.to_string(),
+        }
+    }
+}
+
+/// The current values of the settings that can change while the server runs.
+#[derive(Debug)]
+pub struct Settings {
+    values: [AtomicI64; Setting::ALL.len()],
+    /// The values that the options gave.
+    initial: [i64; Setting::ALL.len()],
+    /// Number of connections that the program needs for other ports.
+    other_connections: AtomicUsize,
+    can_evict: AtomicBool,
+    is_replicated: AtomicBool,
+}
+
+impl Settings {
+    /// Returns the settings that `options` give.
+    pub fn new(options: &ClientOptions) -> Self {
+        let initial = Setting::ALL.map(|setting| setting.in_options(options));
+        Self {
+            values: initial.map(AtomicI64::new),
+            initial,
+            other_connections: 0.into(),
+            can_evict: true.into(),
+            is_replicated: false.into(),
+        }
+    }
+
+    /// Returns the limit on the size of the data, or `None` if there is none.
+    #[inline]
+    pub fn memory_limit(&self) -> Option<MemoryLimit> {
+        memory_limit(Setting::REPLICATED.map(|setting| self.get(setting)))
+    }
+
+    /// Returns the memory limit of a cluster. `read` returns the
+    /// [stored](commands::stored_settings) value of a setting. The leader must not use
+    /// [`Settings::memory_limit`], which can be a second old.
+    ///
+    /// # Errors
+    /// The error of `read`.
+    pub fn stored_memory_limit<E>(
+        &self,
+        read: impl Fn(&[u8]) -> Result<Option<Bytes>, E>,
+    ) -> Result<Option<MemoryLimit>, E> {
+        let value = |setting: Setting| {
+            Ok(self.with_stored(setting, read(setting.name().as_bytes())?.as_deref()))
+        };
+        Ok(memory_limit([
+            value(Setting::MaxMemory)?,
+            value(Setting::MaxMemoryPolicy)?,
+        ]))
+    }
+
+    /// Lets CONFIG SET refuse a memory limit, because the backend cannot enforce one.
+    pub fn forbid_memory_limit(&self) {
+        self.can_evict.store(false, Relaxed);
+    }
+
+    /// Lets CONFIG SET store the memory limit in the data, so that it applies to all nodes.
+    pub fn replicate(&self) {
+        self.is_replicated.store(true, Relaxed);
+    }
+
+    pub(crate) fn is_replicated(&self) -> bool {
+        self.is_replicated.load(Relaxed)
+    }
+
+    pub(crate) fn max_connections(&self) -> usize {
+        self.get(Setting::MaxClients) as usize
+    }
+
+    pub(crate) fn is_slow(&self, took: Duration) -> bool {
+        u64::try_from(self.get(Setting::SlowlogMicros))
+            .is_ok_and(|micros| took >= Duration::from_micros(micros))
+    }
+
+    #[inline]
+    pub(crate) fn get(&self, setting: Setting) -> i64 {
+        self.values[setting as usize].load(Relaxed)
+    }
+
+    pub(crate) fn show(&self, setting: Setting) -> String {
+        setting.show(self.get(setting))
+    }
+
+    pub(crate) fn set(&self, setting: Setting, value: i64) {
+        if self.values[setting as usize].swap(value, Relaxed) != value {
+            tracing::info!(
+                "CONFIG SET has changed {} to {}",
+                setting.name(),
+                setting.show(value)
+            );
+        }
+    }
+
+    /// Returns the text to store for a replicated setting. It is empty for the value of the
+    /// option, so that the option counts again.
+    pub(crate) fn to_stored(&self, setting: Setting, value: i64) -> Bytes {
+        let differs = value != self.initial[setting as usize];
+        if differs {
+            setting.show(value).into()
+        } else {
+            Bytes::new()
+        }
+    }
+
+    /// Returns the value of a replicated setting, given the text in the data.
+    pub(crate) fn with_stored(&self, setting: Setting, stored: Option<&[u8]>) -> i64 {
+        stored
+            .and_then(|text| setting.parse(text).ok())
+            .unwrap_or(self.initial[setting as usize])
+    }
+
+    /// Raises the limit on open files, and lowers the number of connections if it is still too low.
+    pub(crate) fn fit_open_files(
+        &self,
+        other_connections: usize,
+    ) -> Result<(), OpenFileLimitError> {
+        self.other_connections.store(other_connections, Relaxed);
+        let wanted = self.max_connections();
+        let granted = self.possible_connections(wanted)?;
+        if granted < wanted {
+            tracing::warn!(
+                wanted,
+                granted,
+                "the limit on open files (ulimit -n) allows fewer connections than wanted"
+            );
+            self.values[Setting::MaxClients as usize].store(granted as i64, Relaxed);
+        }
+        Ok(())
+    }
+
+    /// If files are scarce, the other ports get at most half of them.
+    fn possible_connections(&self, wanted: usize) -> Result<usize, OpenFileLimitError> {
+        let others = self.other_connections.load(Relaxed);
+        Ok(raise_open_file_limit(wanted + others)?
+            .map_or(wanted, |fit| wanted.min(fit - others.min(fit / 2))))
+    }
+
+    /// `CONFIG SET name value ...`: changes all of these settings, or none.
+    pub(crate) fn change(&self, args: &[Bytes]) -> Reply {
+        match self.check(args) {
+            Ok(changes) => {
+                changes
+                    .into_iter()
+                    .for_each(|(setting, value)| self.set(setting, value));
+                Reply::OK
+            }
+            Err(reply) => reply,
+        }
+    }
+
+    /// Checks the names and values of CONFIG SET. The error is the reply for the client.
+    pub(crate) fn check(&self, args: &[Bytes]) -> Result<Vec<(Setting, i64)>, Reply> {
+        let (pairs, []) = args.as_chunks() else {
+            return Err(Reply::error("ERR syntax error"));
+        };
+        let check = |[name, value]: &[Bytes; 2]| {
+            let name = name[..name.len().min(64)]
+                .to_ascii_lowercase()
+                .escape_ascii()
+                .to_string();
+            self.check_one(&name, value).map_err(|why| {
+                Reply::error(format!(
+                    "ERR CONFIG SET failed (possibly related to argument '{name}') - {why}"
+                ))
+            })
+        };
+        pairs.iter().map(check).collect()
+    }
+
+    fn check_one(&self, name: &str, text: &[u8]) -> Result<(Setting, i64), String> {
+        let Some(setting) = Setting::ALL
+            .into_iter()
+            .find(|setting| setting.name() == name)
+        else {
+            return Err(match name {
+                "requirepass" => {
+                    "use --password-file; the server reloads that file when it changes".to_owned()
+                }
+                "appendfsync" => {
+                    "restart kvs-server with --sync; a cluster always syncs".to_owned()
+                }
+                _ => format!(
+                    "only these settings can change: {}",
+                    Setting::ALL.map(Setting::name).join(", ")
+                ),
+            });
+        };
+        let value = setting.parse(text)?;
+        match setting {
+            Setting::MaxMemory if value != 0 && !self.can_evict.load(Relaxed) => {
+                Err("a memory limit needs the engine `kvs`".to_owned())
+            }
+            Setting::MaxClients
+                if self.possible_connections(value as usize).ok() != Some(value as usize) =>
+            {
+                Err("the limit on open files (ulimit -n) is too low".to_owned())
+            }
+            _ => Ok((setting, value)),
+        }
+    }
+}
+
+#[inline]
+fn memory_limit([max_bytes, policy]: [i64; 2]) -> Option<MemoryLimit> {
+    (max_bytes != 0).then(|| MemoryLimit {
+        max_bytes: max_bytes.cast_unsigned(),
+        policy: Policy::ALL[policy as usize],
+    })
+}

@@ -1,0 +1,144 @@
+//! Reads certificates and keys in PEM format. Each error is a message for the operator that names
+//! the file and `option`, the command-line option that gave its path.
+
+mod short_chains;
+
+use std::fmt::Display;
+use std::fs;
+use std::path::Path;
+use std::sync::Arc;
+use std::time::Duration;
+
+use rustls::client::WebPkiServerVerifier;
+use rustls::client::danger::ServerCertVerifier;
+use rustls::crypto::CryptoProvider;
+use rustls::pki_types::pem::PemObject;
+use rustls::pki_types::{CertificateDer, PrivateKeyDer, UnixTime};
+use rustls::server::WebPkiClientVerifier;
+use rustls::server::danger::ClientCertVerifier;
+use rustls::{CertificateError, RootCertStore, ServerConfig};
+use tokio_rustls::TlsAcceptor;
+
+use short_chains::ShortChains;
+pub use short_chains::check_length;
+
+/// Returns the cryptographic algorithms for all connections.
+pub fn provider() -> Arc<CryptoProvider> {
+    Arc::new(rustls::crypto::ring::default_provider())
+}
+
+/// Returns the acceptor for Redis clients. With `ca`, they must show a certificate.
+pub(crate) fn client_acceptor(
+    cert: &Path,
+    key: &Path,
+    ca: Option<&Path>,
+) -> Result<TlsAcceptor, String> {
+    let chain = certificates("--client-tls-cert", cert)?;
+    let private = private_key("--client-tls-key", key)?;
+    let builder = ServerConfig::builder_with_provider(provider())
+        .with_safe_default_protocol_versions()
+        .expect("the provider has suites for TLS 1.2 and 1.3");
+    let builder = match ca {
+        None => builder.with_no_client_auth(),
+        Some(ca) => builder.with_client_cert_verifier(client_verifier("--client-tls-ca", ca)?),
+    };
+    let config = builder.with_single_cert(chain, private);
+    config
+        .map(acceptor)
+        .map_err(|error| unfit(&error, "--client-tls-key", cert, key))
+}
+
+/// Returns an acceptor that resumes no sessions. A resumed session would skip the check of the
+/// client's certificate, which may have expired.
+pub fn acceptor(mut config: ServerConfig) -> TlsAcceptor {
+    config.session_storage = Arc::new(rustls::server::NoServerSessionStorage {});
+    config.send_tls13_tickets = 0;
+    Arc::new(config).into()
+}
+
+/// Returns the earliest expiry time of the certificates in a file, in seconds since 1970; `None` if
+/// the file cannot be parsed.
+pub fn expiry_s(option: &str, path: &Path) -> Option<u64> {
+    let chain = certificates(option, path).ok()?;
+    // rustls reveals this time only in an error. It checks the time before the issuer, so any CA
+    // will do.
+    let verifier = client_verifier(option, path).ok()?;
+    let never = UnixTime::since_unix_epoch(Duration::MAX);
+    let expiry = |certificate| match verifier.verify_client_cert(certificate, &[], never) {
+        Err(rustls::Error::InvalidCertificate(CertificateError::ExpiredContext {
+            not_after,
+            ..
+        })) => Some(not_after.as_secs()),
+        _ => None,
+    };
+    chain.iter().filter_map(expiry).min()
+}
+
+/// Reads the certificates of a file, which must contain at least one.
+pub fn certificates(option: &str, path: &Path) -> Result<Vec<CertificateDer<'static>>, String> {
+    let pem = fs::read(path)
+        .map_err(|error| format!("{option}: cannot read {}: {error}", path.display()))?;
+    match CertificateDer::pem_slice_iter(&pem).collect::<Result<Vec<_>, _>>() {
+        Ok(found) if found.is_empty() => Err(format!(
+            "{option}: {} does not hold a certificate in PEM",
+            path.display()
+        )),
+        found => found.map_err(|error| unexpected(option, path, "a certificate", error)),
+    }
+}
+
+/// Reads a private key from a file that [`secrets::read_private`] accepts.
+pub fn private_key(option: &str, path: &Path) -> Result<PrivateKeyDer<'static>, String> {
+    let pem = secrets::read_private(path).map_err(|error| format!("{option}: {error}"))?;
+    // The error of the parser can quote a line of the file.
+    PrivateKeyDer::from_pem_slice(&pem).map_err(|_| {
+        format!(
+            "{option}: {} does not hold a private key in PEM",
+            path.display()
+        )
+    })
+}
+
+/// Returns a verifier that accepts clients with a certificate of the CA in the file `path`.
+pub fn client_verifier(option: &str, path: &Path) -> Result<Arc<dyn ClientCertVerifier>, String> {
+    WebPkiClientVerifier::builder_with_provider(roots(option, path)?, provider())
+        .build()
+        .map(|verifier| Arc::new(ShortChains(verifier)) as _)
+        .map_err(|error| unexpected(option, path, "certificates of a CA", error))
+}
+
+/// Returns a verifier that accepts servers with a certificate of the CA in the file `path`.
+pub fn server_verifier(option: &str, path: &Path) -> Result<Arc<dyn ServerCertVerifier>, String> {
+    WebPkiServerVerifier::builder_with_provider(roots(option, path)?, provider())
+        .build()
+        .map(|verifier| Arc::new(ShortChains(verifier)) as _)
+        .map_err(|error| unexpected(option, path, "certificates of a CA", error))
+}
+
+fn roots(option: &str, path: &Path) -> Result<Arc<RootCertStore>, String> {
+    let mut roots = RootCertStore::empty();
+    for certificate in certificates(option, path)? {
+        let added = roots.add(certificate);
+        added.map_err(|error| unexpected(option, path, "certificates of a CA", error))?;
+    }
+    Ok(Arc::new(roots))
+}
+
+/// Returns the message for a private key that cannot be used with the certificate.
+pub fn unfit(error: &rustls::Error, option: &str, cert: &Path, key: &Path) -> String {
+    match error {
+        rustls::Error::InconsistentKeys(_) => format!(
+            "the key in {} does not belong to the certificate in {}",
+            key.display(),
+            cert.display()
+        ),
+        other => unexpected(option, key, "a private key that can be used", other),
+    }
+}
+
+fn unexpected(option: &str, path: &Path, wanted: &str, error: impl Display) -> String {
+    format!(
+        "{option}: {} does not hold {wanted} in PEM: {error}",
+        path.display()
+    )
+}
