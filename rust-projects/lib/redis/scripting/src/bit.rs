@@ -1,14 +1,10 @@
 //! The library `bit` of Redis (Lua BitOp): operations on integers with 32 bits.
 
-use std::sync::Arc;
-
-use mlua::{FromLua, Lua, MultiValue, Result, Table};
-
-use crate::limits::Guard;
+use mlua::{Lua, Result, Table, Variadic};
 
 type Binary = fn(i32, i32) -> i32;
 
-pub(crate) fn library(lua: &Lua, guard: &Arc<Guard>) -> Result<Table> {
+pub(crate) fn library(lua: &Lua) -> Result<Table> {
     let library = lua.create_table()?;
     for (name, operation) in [
         ("tobit", (|x| x) as fn(i32) -> i32),
@@ -33,13 +29,9 @@ pub(crate) fn library(lua: &Lua, guard: &Arc<Guard>) -> Result<Table> {
         ("bor", |x, y| x | y),
         ("bxor", |x, y| x ^ y),
     ] {
-        let guard = Arc::clone(guard);
-        let body = move |lua: &Lua, (first, others): (f64, MultiValue)| {
-            others.into_iter().try_fold(to_bits(first), |x, y| {
-                // Converting a long string to a number takes long.
-                guard.check()?;
-                Ok(operation(x, to_bits(f64::from_lua(y, lua)?)))
-            })
+        let body = move |_: &Lua, (first, others): (f64, Variadic<f64>)| {
+            let others = others.into_iter().map(to_bits);
+            Ok(others.fold(to_bits(first), operation))
         };
         library.raw_set(name, lua.create_function(body)?)?;
     }

@@ -1,7 +1,7 @@
 //! Converts between replies and Lua values, by the rules of Redis for scripts that use RESP2.
 
 use bytes::Bytes;
-use mlua::{Lua, Result, Table, Value};
+use mlua::{IntoLua, Lua, Result, Table, Value};
 use resp::Reply;
 
 use crate::limits::{Guard, ITEM_BYTES, Limit, MAX_DATA_BYTES, MAX_DEPTH};
@@ -10,7 +10,7 @@ use crate::limits::{Guard, ITEM_BYTES, Limit, MAX_DATA_BYTES, MAX_DEPTH};
 const MAX_LINE_BYTES: usize = 4096;
 
 /// Converts the reply to a command to the value that the script gets.
-pub(crate) fn to_lua(lua: &Lua, reply: Reply, guard: &Guard) -> Result<Value> {
+pub(crate) fn to_lua(lua: &Lua, reply: Reply) -> Result<Value> {
     Ok(match reply {
         Reply::Simple(text) => Value::Table(lua.create_table_from([("ok", &*text)])?),
         Reply::Error(text) => Value::Table(lua.create_table_from([("err", &*text)])?),
@@ -22,25 +22,25 @@ pub(crate) fn to_lua(lua: &Lua, reply: Reply, guard: &Guard) -> Result<Value> {
         }
         Reply::Null | Reply::NullArray => Value::Boolean(false),
         Reply::Array(items) | Reply::Set(items) | Reply::Push(items) | Reply::Several(items) => {
-            list(lua, items, guard)?
+            list(lua, items)?
         }
-        Reply::Map(pairs) => list(lua, pairs.into_iter().flat_map(<[_; 2]>::from), guard)?,
+        Reply::Map(pairs) => list(lua, pairs.into_iter().flat_map(<[_; 2]>::from))?,
     })
 }
 
 /// Converts `items` to a Lua table.
-pub(crate) fn list(
-    lua: &Lua,
-    items: impl IntoIterator<Item = Reply>,
-    guard: &Guard,
-) -> Result<Value> {
-    let table = lua.create_table()?;
-    for item in items {
-        // Lua compares a new string with all strings that have the same hash, which can take long.
-        guard.check()?;
-        table.raw_push(to_lua(lua, item, guard)?)?;
+pub(crate) fn list(lua: &Lua, items: impl IntoIterator<Item = Reply>) -> Result<Value> {
+    let items = items.into_iter().map(Item);
+    lua.create_sequence_from(items).map(Value::Table)
+}
+
+/// An item of a list, which is converted only when Lua stores it.
+struct Item(Reply);
+
+impl IntoLua for Item {
+    fn into_lua(self, lua: &Lua) -> Result<Value> {
+        to_lua(lua, self.0)
     }
-    Ok(Value::Table(table))
 }
 
 /// Converts the result of a script to its reply. Calls no metamethods.
@@ -87,7 +87,6 @@ impl ReplyBuilder<'_> {
     }
 
     fn table(&mut self, table: &Table, depth: usize) -> Result<Reply> {
-        self.guard.check()?;
         if let Value::String(text) = table.raw_get("err")? {
             return Ok(Reply::error(line(&text.as_bytes())));
         }

@@ -1,102 +1,276 @@
-//! `cjson.decode`. The parser creates the Lua values directly, so Lua's limit on memory covers
-//! them.
+//! The library `cjson`. Lua strings are bytes, so unlike `serde_json` it does not require UTF-8.
 
-use std::cell::Cell;
-use std::fmt;
+use std::io::Write;
 
-use mlua::{Lua, Value};
-use serde::de::{DeserializeSeed, Deserializer, Error, MapAccess, SeqAccess, Visitor};
+use mlua::{Error, Lua, LuaString, Result, Table, Value};
 
-use crate::limits::Guard;
+use crate::limits::{Guard, Limit, MAX_MEMORY_BYTES};
 
-pub(crate) fn decode(lua: &Lua, text: &[u8], guard: &Guard) -> mlua::Result<Value> {
-    let failure = &Cell::new(None);
-    let mut parser = serde_json::Deserializer::from_slice(text);
-    let builder = Builder {
-        lua,
-        guard,
-        failure,
-    };
-    let value = builder.deserialize(&mut parser);
-    value
-        .and_then(|value| parser.end().map(|()| value))
-        .map_err(|error| {
-            let invalid = || mlua::Error::runtime(format!("invalid JSON: {error}"));
-            failure.take().unwrap_or_else(invalid)
-        })
+/// Maximum nesting of arrays and objects. Each level needs about 2 kB of stack.
+const MAX_DEPTH: usize = 128;
+/// The bytes that have a short escape sequence.
+const ESCAPED: &[u8] = b"\"\\/\x08\x0c\n\r\t";
+/// The letter after the backslash, for each byte of [`ESCAPED`].
+const ESCAPE_LETTERS: &[u8] = b"\"\\/bfnrt";
+
+/// `cjson.encode`. Calls no metamethods.
+pub(crate) fn encode(lua: &Lua, value: Value, guard: &Guard) -> Result<LuaString> {
+    let text = Vec::with_capacity(256);
+    let mut encoder = Encoder { lua, guard, text };
+    encoder.value(value, 0)?;
+    lua.create_string(encoder.text)
 }
 
-#[derive(Clone, Copy)]
-struct Builder<'a> {
+struct Encoder<'a> {
     lua: &'a Lua,
     guard: &'a Guard,
-    /// The Lua error that stopped the parser.
-    failure: &'a Cell<Option<mlua::Error>>,
+    text: Vec<u8>,
 }
 
-impl Builder<'_> {
-    /// Ends the parsing if `result` is an error or the script's time is over.
-    fn check<T, E: Error>(self, result: mlua::Result<T>) -> Result<T, E> {
-        self.guard.check().and(result).map_err(|error| {
-            let converted = E::custom(&error);
-            self.failure.set(Some(error));
-            converted
+impl Encoder<'_> {
+    fn value(&mut self, value: Value, depth: usize) -> Result<()> {
+        // A small table can contain the same string or table many times.
+        if self.text.len() > MAX_MEMORY_BYTES {
+            return Err(self.guard.stop(Limit::Memory));
+        }
+        match value {
+            Value::Table(_) if depth == MAX_DEPTH => {
+                Err(Error::runtime("Cannot serialise, excessive nesting"))
+            }
+            Value::Table(table) => match array_length(&table)? {
+                0 => self.object(&table, depth + 1),
+                length => self.array(&table, length, depth + 1),
+            },
+            other => self.scalar(other),
+        }
+    }
+
+    fn scalar(&mut self, value: Value) -> Result<()> {
+        match value {
+            Value::Nil | Value::LightUserData(_) => self.text.extend(b"null"),
+            Value::Boolean(is_true) => write!(self.text, "{is_true}")?,
+            Value::String(text) => self.string(&text.as_bytes())?,
+            Value::Integer(number) if number.unsigned_abs() < 10_u64.pow(14) => {
+                write!(self.text, "{number}")?;
+            }
+            Value::Number(number) if !number.is_finite() => {
+                return Err(unserialisable(&value, "must not be NaN or Inf"));
+            }
+            // Lua rounds a number to 14 digits, as `cjson` does.
+            other => match self.lua.coerce_string(other.clone())? {
+                Some(digits) => self.text.extend_from_slice(&digits.as_bytes()),
+                None => return Err(unserialisable(&other, "type not supported")),
+            },
+        }
+        Ok(())
+    }
+
+    fn string(&mut self, mut rest: &[u8]) -> Result<()> {
+        let is_special = |byte: &u8| matches!(byte, ..b' ' | b'"' | b'\\' | b'/' | 0x7f);
+        self.text.push(b'"');
+        while let Some(at) = rest.iter().position(is_special) {
+            self.text.extend_from_slice(&rest[..at]);
+            match ESCAPED.iter().position(|&byte| byte == rest[at]) {
+                Some(index) => self.text.extend([b'\\', ESCAPE_LETTERS[index]]),
+                None => write!(self.text, "\\u{:04x}", rest[at])?,
+            }
+            rest = &rest[at + 1..];
+        }
+        self.text.extend_from_slice(rest);
+        self.text.push(b'"');
+        Ok(())
+    }
+
+    fn array(&mut self, table: &Table, length: i64, depth: usize) -> Result<()> {
+        for index in 1..=length {
+            self.text.push(if index == 1 { b'[' } else { b',' });
+            self.value(table.raw_get(index)?, depth)?;
+        }
+        self.text.push(b']');
+        Ok(())
+    }
+
+    fn object(&mut self, table: &Table, depth: usize) -> Result<()> {
+        self.text.push(b'{');
+        table.for_each(|key, value| {
+            self.key(key)?;
+            self.value(value, depth)?;
+            self.text.push(b',');
+            Ok(())
+        })?;
+        self.text.pop_if(|last| *last == b',');
+        self.text.push(b'}');
+        Ok(())
+    }
+
+    fn key(&mut self, key: Value) -> Result<()> {
+        let quote: &[u8] = match key {
+            Value::String(_) => b"",
+            Value::Integer(_) | Value::Number(_) => b"\"",
+            _ => return Err(unserialisable(&key, "table key must be a number or string")),
+        };
+        self.text.extend(quote);
+        self.scalar(key)?;
+        self.text.extend(quote);
+        self.text.push(b':');
+        Ok(())
+    }
+}
+
+fn unserialisable(value: &Value, reason: &str) -> Error {
+    Error::runtime(format!("Cannot serialise {}: {reason}", value.type_name()))
+}
+
+/// Returns the highest key if all keys are positive integers, and otherwise 0.
+fn array_length(table: &Table) -> Result<i64> {
+    let (mut length, mut count) = (0, 0);
+    for pair in table.pairs::<Value, bool>() {
+        let (Value::Integer(index @ 1..), _) = pair? else {
+            return Ok(0);
+        };
+        (length, count) = (length.max(index), count + 1);
+    }
+    if length > 10 && length > 2 * count {
+        return Err(Error::runtime(
+            "Cannot serialise table: excessively sparse array",
+        ));
+    }
+    Ok(length)
+}
+
+/// `cjson.decode`. It creates the Lua values directly, so Lua's limit on memory covers them.
+pub(crate) fn decode(lua: &Lua, text: &[u8]) -> Result<Value> {
+    let mut decoder = Decoder {
+        lua,
+        length: text.len(),
+        rest: text,
+    };
+    let value = decoder.value(0)?;
+    match decoder.rest.trim_ascii_start() {
+        [] => Ok(value),
+        _ => Err(decoder.expected("the end")),
+    }
+}
+
+struct Decoder<'a> {
+    lua: &'a Lua,
+    /// Length of the whole text, for the position in an error.
+    length: usize,
+    rest: &'a [u8],
+}
+
+impl Decoder<'_> {
+    fn value(&mut self, depth: usize) -> Result<Value> {
+        if self.accept(b'"') {
+            self.string().map(Value::String)
+        } else if self.accept(b'[') {
+            self.table(b']', depth + 1).map(Value::Table)
+        } else if self.accept(b'{') {
+            self.table(b'}', depth + 1).map(Value::Table)
+        } else {
+            self.literal().ok_or_else(|| self.expected("a value"))
+        }
+    }
+
+    fn literal(&mut self) -> Option<Value> {
+        let belongs = |byte: &&u8| byte.is_ascii_alphanumeric() || b"+-.".contains(byte);
+        let length = self.rest.iter().take_while(belongs).count();
+        let value = match &self.rest[..length] {
+            b"null" => Value::NULL,
+            b"true" => Value::Boolean(true),
+            b"false" => Value::Boolean(false),
+            [b'.', ..] => return None,
+            digits => Value::Number(str::from_utf8(digits).ok()?.parse().ok()?),
+        };
+        self.rest = &self.rest[length..];
+        Some(value)
+    }
+
+    /// Reads the rest of an array or an object, up to the bracket `end`.
+    fn table(&mut self, end: u8, depth: usize) -> Result<Table> {
+        if depth > MAX_DEPTH {
+            return Err(Error::runtime("Found too many nested data structures"));
+        }
+        let table = self.lua.create_table()?;
+        let mut count = 0;
+        while !self.accept(end) {
+            if count > 0 {
+                self.expect(b',')?;
+            }
+            count += 1;
+            if end == b']' {
+                table.raw_seti(count, self.value(depth)?)?;
+            } else {
+                table.raw_set(self.key()?, self.value(depth)?)?;
+            }
+        }
+        Ok(table)
+    }
+
+    fn key(&mut self) -> Result<LuaString> {
+        self.expect(b'"')?;
+        let key = self.string()?;
+        self.expect(b':')?;
+        Ok(key)
+    }
+
+    /// Reads the rest of a string, after its first quotation mark.
+    fn string(&mut self) -> Result<LuaString> {
+        let mut text = Vec::new();
+        while let Some(at) = memchr::memchr2(b'"', b'\\', self.rest) {
+            let (plain, is_end) = (&self.rest[..at], self.rest[at] == b'"');
+            self.rest = &self.rest[at + 1..];
+            if is_end && text.is_empty() {
+                return self.lua.create_string(plain);
+            }
+            text.extend_from_slice(plain);
+            if is_end {
+                return self.lua.create_string(text);
+            }
+            let escaped = self.escape().ok_or_else(|| self.expected("an escape"))?;
+            write!(text, "{escaped}")?;
+        }
+        Err(self.expected("the end of the string"))
+    }
+
+    /// Reads the rest of an escape sequence, after its backslash.
+    fn escape(&mut self) -> Option<char> {
+        let letter = *self.rest.split_off_first()?;
+        if letter != b'u' {
+            return Some(ESCAPED[memchr::memchr(letter, ESCAPE_LETTERS)?].into());
+        }
+        let first = self.code_unit()?;
+        char::from_u32(first.into()).or_else(|| {
+            self.rest = self.rest.strip_prefix(b"\\u")?;
+            char::decode_utf16([first, self.code_unit()?]).next()?.ok()
         })
     }
-}
 
-impl<'de> DeserializeSeed<'de> for Builder<'_> {
-    type Value = Value;
-
-    fn deserialize<D: Deserializer<'de>>(self, parser: D) -> Result<Value, D::Error> {
-        parser.deserialize_any(self)
-    }
-}
-
-impl<'de> Visitor<'de> for Builder<'_> {
-    type Value = Value;
-
-    fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("a JSON value")
+    /// Reads a unit of UTF-16 as four hexadecimal digits.
+    fn code_unit(&mut self) -> Option<u16> {
+        self.rest
+            .split_off(..4)?
+            .iter()
+            .try_fold(0, |unit, &digit| {
+                Some(unit << 4 | char::from(digit).to_digit(16)? as u16)
+            })
     }
 
-    fn visit_unit<E>(self) -> Result<Value, E> {
-        Ok(Value::NULL)
+    /// Skips blanks. Then reads `byte` and returns true, if it comes next.
+    fn accept(&mut self, byte: u8) -> bool {
+        self.rest = self.rest.trim_ascii_start();
+        self.rest.first() == Some(&byte) && self.rest.split_off_first().is_some()
     }
 
-    fn visit_bool<E>(self, value: bool) -> Result<Value, E> {
-        Ok(Value::Boolean(value))
-    }
-
-    fn visit_i64<E>(self, value: i64) -> Result<Value, E> {
-        Ok(Value::Number(value as f64))
-    }
-
-    fn visit_u64<E>(self, value: u64) -> Result<Value, E> {
-        Ok(Value::Number(value as f64))
-    }
-
-    fn visit_f64<E>(self, value: f64) -> Result<Value, E> {
-        Ok(Value::Number(value))
-    }
-
-    fn visit_str<E: Error>(self, value: &str) -> Result<Value, E> {
-        self.check(self.lua.create_string(value)).map(Value::String)
-    }
-
-    fn visit_seq<A: SeqAccess<'de>>(self, mut items: A) -> Result<Value, A::Error> {
-        let table = self.check(self.lua.create_table())?;
-        while let Some(item) = items.next_element_seed(self)? {
-            self.check(table.raw_push(item))?;
+    fn expect(&mut self, byte: u8) -> Result<()> {
+        if self.accept(byte) {
+            return Ok(());
         }
-        Ok(Value::Table(table))
+        Err(self.expected(&format!("'{}'", char::from(byte))))
     }
 
-    fn visit_map<A: MapAccess<'de>>(self, mut pairs: A) -> Result<Value, A::Error> {
-        let table = self.check(self.lua.create_table())?;
-        while let Some((key, value)) = pairs.next_entry_seed(self, self)? {
-            self.check(table.raw_set(key, value))?;
-        }
-        Ok(Value::Table(table))
+    fn expected(&self, what: &str) -> Error {
+        let at = self.length - self.rest.len() + 1;
+        Error::runtime(format!("invalid JSON: expected {what} at character {at}"))
     }
 }

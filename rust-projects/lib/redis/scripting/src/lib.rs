@@ -24,9 +24,8 @@
 //!   `limits` stops it.
 //! - `calls` executes the Redis commands of a script, and `convert` converts between replies and
 //!   Lua values.
-//! - `pattern` replaces Lua's pattern matching, which cannot be interrupted. `json` is
-//!   `cjson.decode`, and `bit` is the library `bit`.
-//! - `lua_changes.h` limits the time of Lua's own operations: table lookups and garbage collection.
+//! - `json` and `bit` are the libraries `cjson` and `bit`.
+//! - `lua_changes.h` lets the time limit interrupt Lua's pattern matching.
 
 mod bit;
 mod cache;
@@ -34,7 +33,6 @@ mod calls;
 mod convert;
 mod json;
 mod limits;
-mod pattern;
 mod sandbox;
 mod script;
 #[cfg(test)]
@@ -97,9 +95,7 @@ impl From<storage::Error> for Failure {
 
 impl From<Limit> for Failure {
     fn from(limit: Limit) -> Self {
-        Self::Refused(format!(
-            "ERR the script was stopped and changed nothing: {limit}"
-        ))
+        Self::Data(commands::Error::OverBudget(format!("the script was stopped and changed nothing: {limit}")))
     }
 }
 
@@ -152,7 +148,9 @@ impl Interpreter {
         let is_cached = name.starts_with(b"EVALSHA");
         let script = if is_cached {
             match cache::get(context.reader, &args[0])? {
-                Some(text) => Script::parse(text)?,
+                Some(text) => {
+                    Script::with_hash(String::from_utf8_lossy(&args[0]).to_ascii_lowercase(), text)?
+                }
                 None => return refuse("NOSCRIPT No matching script. Please use EVAL."),
             }
         } else {

@@ -16,13 +16,12 @@ use storage::Batch;
 use crate::calls::Calls;
 use crate::limits::{Guard, Limit, MAX_MEMORY_BYTES};
 use crate::script::{Script, sha1_hex};
-use crate::{Clock, Failure, Result, bit, convert, json, pattern};
+use crate::{Clock, Failure, Result, bit, convert, json};
 
 /// The name of every script in error messages, as in Redis.
 const SCRIPT_NAME: &str = "@user_script";
-/// Number of Lua instructions between two checks of the time. It is small, because one instruction
-/// can copy or compare megabytes.
-const CHECK_INSTRUCTIONS: u32 = 4;
+/// Number of Lua instructions between two checks of the time.
+const CHECK_INSTRUCTIONS: u32 = 1000;
 /// If compiled scripts and garbage use more than this many bytes, the Lua state is not reused for
 /// the next script.
 const MAX_KEPT_BYTES: usize = 8 << 20;
@@ -53,12 +52,10 @@ impl Sandbox {
         let guard = Arc::new(Guard::new(clock));
         let host = lua.create_table_from([
             ("catch", function(&lua, &guard, catch)?),
-            ("find", function(&lua, &guard, pattern::find)?),
+            ("encode_json", function(&lua, &guard, json::encode)?),
             (
                 "decode_json",
-                function(&lua, &guard, |lua, text: LuaString, guard| {
-                    json::decode(lua, &text.as_bytes(), guard)
-                })?,
+                lua.create_function(|lua, text: LuaString| json::decode(lua, &text.as_bytes()))?,
             ),
             (
                 "sha1hex",
@@ -70,10 +67,12 @@ impl Sandbox {
             ),
         ])?;
         host.raw_set("redis_version", commands::REDIS_VERSION)?;
+        // The pattern matcher calls this function: see `lua_changes.h`.
+        let check_time = function(&lua, &guard, |_, (), guard| guard.check())?;
+        lua.set_named_registry_value("check_time", check_time)?;
         let setup = lua.load(include_str!("sandbox.lua")).set_name("=library");
-        let run = setup.call((host, bit::library(&lua, &guard)?, Value::NULL))?;
-        // One instruction can call hundreds of C functions as metamethods.
-        let triggers = HookTriggers::ON_CALLS.every_nth_instruction(CHECK_INSTRUCTIONS);
+        let run = setup.call((host, bit::library(&lua)?, Value::NULL))?;
+        let triggers = HookTriggers::new().every_nth_instruction(CHECK_INSTRUCTIONS);
         let timer = Arc::clone(&guard);
         lua.set_global_hook(triggers, move |_, _| {
             timer.check().map(|()| VmState::Continue)
@@ -115,7 +114,7 @@ impl Sandbox {
         let (lua, guard) = (&self.lua, &*self.guard);
         let function = self.compile(script)?;
         let [keys, values] =
-            args.map(|args| convert::list(lua, args.iter().cloned().map(Reply::Bulk), guard));
+            args.map(|args| convert::list(lua, args.iter().cloned().map(Reply::Bulk)));
         let mut hasher = DefaultHasher::new();
         hasher.write_u64(seed);
         let seed = hasher.finish() as u32;
@@ -124,10 +123,10 @@ impl Sandbox {
         let result = lua.scope(|scope| {
             let call = scope.create_function(|lua, values| match execute(values)? {
                 Reply::Error(message) => Err(Error::external(CommandError(message.into()))),
-                reply => convert::to_lua(lua, reply, guard),
+                reply => convert::to_lua(lua, reply),
             })?;
-            let pcall = scope
-                .create_function(|lua, values| convert::to_lua(lua, execute(values)?, guard))?;
+            let pcall =
+                scope.create_function(|lua, values| convert::to_lua(lua, execute(values)?))?;
             self.run.call((function, keys?, values?, call, pcall, seed))
         });
         let changes = calls.into_inner().finish().map_err(Failure::Data)?;

@@ -27,6 +27,11 @@ pub(crate) struct Flags {
 
 impl Script {
     pub(crate) fn parse(text: Bytes) -> Result<Self> {
+        Self::with_hash(sha1_hex(&text), text)
+    }
+
+    /// Parses a script whose hash is known. Hashing a long script takes longer than running it.
+    pub(crate) fn with_hash(sha: String, text: Bytes) -> Result<Self> {
         if text.len() > MAX_SCRIPT_BYTES {
             return refuse(format!(
                 "ERR the script is {} bytes long, the limit is {MAX_SCRIPT_BYTES}: pass data as arguments",
@@ -41,7 +46,7 @@ impl Script {
             flags = Some(parse_flags(&String::from_utf8_lossy(&code.split_to(end)))?);
         }
         Ok(Self {
-            sha: sha1_hex(&text),
+            sha,
             text,
             code,
             flags,

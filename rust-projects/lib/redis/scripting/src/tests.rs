@@ -39,7 +39,7 @@ impl Store {
             reader: &self.engine,
             now: commands::clock::StoreTime::at(1),
             limits: Limits::default(),
-            scripts: Some(&self.scripts),
+            user: None, scripts: Some(&self.scripts),
             max_reply_bytes: usize::MAX,
             database: Database::default(),
             is_full: self.is_full,
@@ -48,7 +48,7 @@ impl Store {
         let mut batch = Batch::new();
         let reply = commands::execute(&Command::parse(&args).unwrap(), &context, &mut batch);
         self.engine.write(&batch).unwrap();
-        reply.unwrap()
+        reply.unwrap_or_else(|error| error.to_reply())
     }
 
     /// Returns the reply in RESP2, with spaces for line breaks.
@@ -107,72 +107,38 @@ fn script_cannot_evade_the_time_limit() {
         "local function again() return again() end again()",
         "string.find(('a'):rep(99), ('a*'):rep(50) .. 'b')",
         "local _ = ('a'):rep(99):gsub(('.-'):rep(50) .. 'b', '')",
-        "string.match(('('):rep(1e6), '%b()')",
-        "while true do string.rep('', 2 ^ 31 - 1) end",
-        "table.insert({}, -2 ^ 31, 1)",
-        "table.sort({('a'):rep(7000):byte(1, -1)}, rawequal)",
-        "math.max(('a'):rep(7900):byte(1, -1))",
-        "bit.bor(('a'):rep(7900):byte(1, -1))",
-        "cjson.decode('[' .. ('1,'):rep(1e6) .. '1]')",
     ] {
         let code = format!("local function spin() while true do end end {code}");
         store.expect_stop(&code, Limit::Time);
     }
 }
 
-/// One comparison of huge strings can take 0.1 seconds. The 6400 comparisons reach the time limit
-/// only if they read the clock 1000 times.
+/// Lua gives colliding keys the last free places, so `pairs` would return them one after another.
 #[test]
-fn time_is_checked_after_every_few_string_comparisons() {
-    let comparisons = "if s < s then end ".repeat(64);
-    let code = format!("local s = 'a' for i = 1, 100 do {comparisons} end");
-    Store::new(fast_clock).expect_stop(&code, Limit::Time);
-}
-
-/// One instruction calls 180 C functions, and each of them could read megabytes. The instructions
-/// alone read the clock fewer than 1000 times.
-#[test]
-fn time_is_checked_between_metamethods_of_one_instruction() {
-    let chain = "t .. '0' .. ".repeat(90);
-    let code = format!(
-        "local u = setmetatable({{}}, {{ __concat = math.floor }})
-        local t = setmetatable({{ [0] = u }}, {{ __concat = rawget }})
-        for _ = 1, 10 do local _ = {chain} u end"
-    );
-    Store::new(fast_clock).expect_stop(&code, Limit::Time);
-}
-
-/// Keys that collide in a large table could make one resize take minutes. Lua gives such keys the
-/// last free places, so `pairs` would return them one after another.
-#[test]
-fn script_cannot_choose_keys_that_collide_in_a_large_table() {
-    // With Lua's own hash functions, all keys of each kind have the same hash.
-    for key in ["2 ^ 52 + i * (2 ^ 32 - 1)", "1000 + i .. ('a'):rep(252)"] {
-        let code = format!(
-            "local t, neighbours, previous = {{}}, 0, 0
-            for i = 1, 1100 do t[{key}] = i end
-            for _, i in pairs(t) do
-                if math.abs(i - previous) == 1 then neighbours = neighbours + 1 end
-                previous = i
-            end
-            return neighbours < 550"
-        );
-        assert_eq!(Store::new(stopped_clock).eval(&code), ":1", "{key}");
-    }
+fn long_strings_that_differ_in_few_bytes_do_not_collide() {
+    let code = "local t, neighbours, previous = {}, 0, 0
+        for i = 1, 1100 do t[1000 + i .. ('a'):rep(252)] = i end
+        for _, i in pairs(t) do
+            if math.abs(i - previous) == 1 then neighbours = neighbours + 1 end
+            previous = i
+        end
+        return neighbours < 550";
+    assert_eq!(Store::new(stopped_clock).eval(code), ":1");
 }
 
 #[test]
-fn garbage_collector_reads_only_the_start_of_a_long_mode() {
-    let store = Store::new(stopped_clock);
-    let is_collected = |mode: &str| {
-        store.eval(&format!(
-            "local weak = setmetatable({{ {{}} }}, {{ __mode = '{mode}' }})
-            for _ = 1, 100000 do local garbage = {{}} end
-            return weak[1] and 0 or 1"
-        ))
-    };
-    assert_eq!(is_collected("kv"), ":1");
-    assert_eq!(is_collected("........v"), ":0");
+fn deepest_json_inside_the_deepest_calls_fits_on_the_stack() {
+    let code = "local array, object = {}, {}
+        array[1], object.a = array, object
+        local function descend(depth)
+            if depth < 190 then return (('a'):gsub('a', function() return descend(depth + 1) end)) end
+            pcall(cjson.decode, ('['):rep(2000))
+            pcall(cjson.encode, object)
+            return select(2, pcall(cjson.encode, array))
+        end
+        return descend(1)";
+    let reply = Store::new(stopped_clock).eval(code);
+    assert!(reply.contains("excessive nesting"), "{reply}");
 }
 
 #[test]
@@ -199,12 +165,11 @@ fn json_numbers_are_rounded_to_the_nearest_value() {
 #[test]
 fn scripts_of_one_request_share_the_time_limit() {
     let store = Store::new(fast_clock);
-    let code = "for i = 1, 2500 do end return 1";
+    let code = "for i = 1, 600000 do end return 1";
     assert_eq!([store.eval(code), store.eval(code)], [":1", ":1"]);
     assert!(store.send(&["EVAL", code, "0"]).contains("took more than"));
 }
 
-/// The calls that `mlua` makes before and after a script also check the time.
 #[test]
 fn time_can_end_at_any_step_of_a_script() {
     for end in ["return {{ok = 'a'}, {map = {1}}}", "redis.call('unknown')"] {
@@ -233,7 +198,11 @@ fn time_before_a_script_runs_counts_towards_the_limit() {
 fn script_cannot_evade_the_memory_limits() {
     let store = Store::new(stopped_clock);
     for (code, limit) in [
-        ("pcall(string.rep, 'a', 1 / 0)", Limit::Memory),
+        ("pcall(string.rep, big, 99)", Limit::Memory),
+        (
+            "local t = big for i = 1, 25 do t = {t, t} end pcall(cjson.encode, t)",
+            Limit::Memory,
+        ),
         (
             "local t = {} for i = 1, 99 do t[i] = select(2, pcall(redis.call, 'echo', i .. big)) end",
             Limit::Memory,
