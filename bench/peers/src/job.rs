@@ -14,7 +14,9 @@ use std::time::Instant;
 use serde::{Deserialize, Serialize};
 
 use super::stores::Name;
-use super::{Result, Scale, doing, engine, open, writers, zk};
+#[cfg(feature = "zk")]
+use super::zk;
+use super::{Result, Scale, doing, engine, open, writers};
 
 /// Results of a measurement: values by name. The names contain the units.
 pub(crate) type Figures = BTreeMap<String, f64>;
@@ -42,6 +44,7 @@ pub(crate) enum Job {
     /// Overwrite all values several times, and measure the disk space.
     Overwrite,
     /// Measure an operation on zero-knowledge proofs.
+    #[cfg(feature = "zk")]
     Zk {
         circuit: zk::Circuit,
         task: zk::Task,
@@ -87,6 +90,7 @@ fn run(order: &Order) -> Result<Figures> {
         }),
         Job::Open { pairs } => open::open(&order.dir, pairs),
         Job::Overwrite => open::overwrite(order),
+        #[cfg(feature = "zk")]
         Job::Zk { circuit, task } => zk::run_task(circuit, task, &order.dir),
     }
 }

@@ -22,8 +22,10 @@ mod server;
 mod shared_store;
 mod stores;
 mod txn;
+#[cfg(feature = "zk")]
 mod wallet;
 mod writers;
+#[cfg(feature = "zk")]
 mod zk;
 
 use std::fmt::Display;
@@ -57,9 +59,10 @@ pub(crate) fn wrong(result: impl Display) -> Error {
 
 const EXAMPLES: &str = "\
 Examples:
-  cargo run --release -p bench -- server --runs 3     kvs-server beside redis-server
+  cargo run --release -p bench -- server --runs 3
   cargo run --release -p bench -- raft txn --json FILE
-  cargo run -p bench -- engine --quick                a try with tiny sizes";
+  cargo run -p bench -- engine --quick        # a try with tiny sizes
+  cargo run --release -p bench --features zk -- zk wallet";
 
 /// Compares keyproof with similar projects and prints a table for each comparison.
 #[derive(Debug, Parser)]
@@ -83,6 +86,7 @@ struct Arguments {
     /// File to which all samples are written
     #[arg(long, value_name = "FILE")]
     json: Option<PathBuf>,
+    #[cfg(feature = "zk")]
     #[command(flatten)]
     wallet: wallet::Options,
 }
@@ -95,8 +99,12 @@ enum Target {
     Writers,
     /// Time to open a store, memory and disk space
     Open,
-    /// kvs-server, compared with redis-server
+    /// kvs-server, compared with Valkey, Redis and Kvrocks
     Server,
+    /// Lua scripts, compared with Valkey and Redis
+    Scripts,
+    /// Values of four times the cache, compared with Kvrocks
+    LargeData,
     /// kvs-node, compared with etcd
     Raft,
     /// Transactions, compared with raw keys
@@ -104,8 +112,10 @@ enum Target {
     /// kvs-server --store, compared with tikv-client
     SharedStore,
     /// The prover, compared with snarkjs and ark-groth16
+    #[cfg(feature = "zk")]
     Zk,
     /// A mixer's user on anvil, with a large pool and an empty one
+    #[cfg(feature = "zk")]
     Wallet,
 }
 
@@ -119,11 +129,15 @@ impl Target {
             Self::Engine => &[("engine", engine::section)],
             Self::Writers => &[("writers", writers::section)],
             Self::Open => &[("open", open::section)],
-            Self::Server => &[("server", server::section)],
+            Self::Server => &[("server", server::commands)],
+            Self::Scripts => &[("scripts", server::scripts)],
+            Self::LargeData => &[("large-data", server::large_data)],
             Self::Raft => &[("raft", raft::load), ("raft failover", raft::fail_over)],
             Self::Txn => &[("txn", txn::section)],
             Self::SharedStore => &[("shared-store", shared_store::section)],
+            #[cfg(feature = "zk")]
             Self::Zk => &[("zk", zk::section)],
+            #[cfg(feature = "zk")]
             Self::Wallet => &[("wallet", wallet::section)],
         }
     }
@@ -187,6 +201,7 @@ pub(crate) struct Bench {
     pub(crate) runs: usize,
     /// Number of times that a leader is killed.
     pub(crate) trials: usize,
+    #[cfg(feature = "zk")]
     pub(crate) wallet: wallet::Options,
     dir: PathBuf,
 }
@@ -196,12 +211,18 @@ impl Bench {
     /// because the directory is in memory.
     fn new(arguments: &Arguments) -> Result<Self> {
         let quick = arguments.quick;
-        // `txn`, `shared-store` and `wallet` may run in a debug build, because they measure only
+        // Some comparisons may run in a debug build, because they measure only
         // other programs.
-        let measures_itself = arguments
-            .targets
-            .iter()
-            .any(|target| !matches!(target, Target::Txn | Target::SharedStore | Target::Wallet));
+        let measures_itself = arguments.targets.iter().any(|target| match target {
+            Target::Server
+            | Target::Scripts
+            | Target::LargeData
+            | Target::Txn
+            | Target::SharedStore => false,
+            #[cfg(feature = "zk")]
+            Target::Wallet => false,
+            _ => true,
+        });
         if cfg!(debug_assertions) && measures_itself && !quick {
             return Err("this is an unoptimised build: use `cargo run --release -p bench`, or add --quick to try it".into());
         }
@@ -223,6 +244,7 @@ impl Bench {
             quick,
             runs: arguments.runs.map_or(runs, |runs| runs as usize),
             trials: arguments.trials.map_or(trials, |trials| trials as usize),
+            #[cfg(feature = "zk")]
             wallet: arguments.wallet.clone(),
             dir,
         })
@@ -279,6 +301,7 @@ fn run(arguments: &Arguments) -> Result<()> {
     let mut results = Results::new(arguments.json.clone());
     for target in &arguments.targets {
         for (name, measure) in target.comparisons() {
+            eprintln!("bench: measuring {name}");
             let mut section = bench.section();
             measure(&bench, &mut section)?;
             results.add(name, section)?;
