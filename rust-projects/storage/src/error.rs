@@ -14,6 +14,12 @@ pub type Result<T> = std::result::Result<T, Error>;
 /// An error of an engine. Each variant says what the caller should do.
 #[derive(Debug, Clone, thiserror::Error)]
 pub enum Error {
+    /// The time that the server has saved for its next start has the wrong length.
+    #[error("the saved time of the server has {len} bytes instead of 16; run `kvs-admin verify`")]
+    InvalidClock {
+        /// Length of the stored bytes.
+        len: usize,
+    },
     /// The key is longer than the engine accepts. Nothing was written; shorten the key.
     #[error("the key is {len} bytes long, the limit is {max}")]
     KeyTooLarge {
@@ -230,6 +236,11 @@ impl Error {
                 source: Arc::new(source),
             },
         }
+    }
+
+    /// Returns true if a read within [`crate::file::without_waiting`] needs the disk.
+    pub fn would_block(&self) -> bool {
+        matches!(self, Self::Io { source, .. } if source.kind() == io::ErrorKind::WouldBlock)
     }
 
     /// Returns true if stored data is lost: it is corrupt, its file is missing or too short, or the

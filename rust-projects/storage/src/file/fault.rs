@@ -50,7 +50,7 @@ use super::{File, FileSystem};
 
 struct Shared {
     state: Mutex<State>,
-    /// Signalled when [`FaultFs::release_syncs`] lets the waiting syncs continue.
+    /// Signalled when waiting syncs or reads may continue.
     released: Condvar,
 }
 
@@ -201,6 +201,17 @@ impl FaultFs {
     pub fn release_syncs(&self) {
         self.state().syncs_held = false;
         self.0.released.notify_all();
+    }
+
+    /// While `is_held` is true, reads wait as if nothing were cached and the disk were stuck.
+    pub fn hold_reads(&self, is_held: bool) {
+        self.state().reads_held = is_held;
+        self.0.released.notify_all();
+    }
+
+    /// Returns the number of reads that wait because of [`FaultFs::hold_reads`].
+    pub fn waiting_reads(&self) -> usize {
+        self.state().waiting_reads
     }
 
     /// Cuts the power: every later operation on this disk fails. Returns a copy of the disk as it

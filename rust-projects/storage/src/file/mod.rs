@@ -7,6 +7,7 @@
 
 #[cfg(feature = "fault")]
 pub mod fault;
+mod no_wait;
 mod partial_dir;
 mod real;
 
@@ -14,6 +15,7 @@ use std::fmt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+pub use no_wait::without_waiting;
 pub use partial_dir::{PartialDir, partial_path, refuse_partial_copy};
 pub use real::RealFs;
 

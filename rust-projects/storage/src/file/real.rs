@@ -91,7 +91,10 @@ impl RealFs {
     pub fn access_warning(self, dir: &Path) -> Option<String> {
         let mode = fs::metadata(dir).ok()?.mode();
         let dir = dir.display();
-        (mode & 0o077 != 0).then(|| {
+        // The set-group-ID bit shows that the group should have access, as with Kubernetes'
+        // fsGroup.
+        let others = if mode & 0o2000 == 0 { 0o077 } else { 0o007 };
+        (mode & others != 0).then(|| {
             format!("other users have access to the data directory: run `chmod 700 {dir}`")
         })
     }
@@ -104,6 +107,13 @@ struct RealFile {
 }
 
 impl RealFile {
+    #[cfg(target_os = "linux")]
+    fn read_without_waiting(&self, buffer: &mut [u8], offset: u64) -> rustix::io::Result<usize> {
+        let flags = rustix::io::ReadWriteFlags::NOWAIT;
+        let buffers = &mut [io::IoSliceMut::new(buffer)];
+        rustix::io::preadv2(&self.file, buffers, offset, flags)
+    }
+
     fn fail(&self, op: &'static str) -> impl Fn(io::Error) -> Error {
         move |source| Error::io(op, &self.path, source)
     }
@@ -111,6 +121,17 @@ impl RealFile {
 
 impl File for RealFile {
     fn read_exact_at(&self, buffer: &mut [u8], offset: u64) -> Result<()> {
+        #[cfg(target_os = "linux")]
+        if !super::no_wait::may_wait() {
+            match self.read_without_waiting(buffer, offset) {
+                Ok(len) if len == buffer.len() => return Ok(()),
+                Ok(_) | Err(rustix::io::Errno::AGAIN) => {
+                    return Err(self.fail("read")(io::ErrorKind::WouldBlock.into()));
+                }
+                // Some file systems cannot tell whether a read would wait.
+                Err(_) => {}
+            }
+        }
         self.file
             .read_exact_at(buffer, offset)
             .map_err(self.fail("read"))
@@ -118,9 +139,7 @@ impl File for RealFile {
 
     #[cfg(target_os = "linux")]
     fn read_cached_at(&self, buffer: &mut [u8], offset: u64) -> bool {
-        let (len, flags) = (buffer.len(), rustix::io::ReadWriteFlags::NOWAIT);
-        let buffers = &mut [io::IoSliceMut::new(buffer)];
-        rustix::io::preadv2(&self.file, buffers, offset, flags) == Ok(len)
+        self.read_without_waiting(buffer, offset) == Ok(buffer.len())
     }
 
     fn write_all_at(&self, data: &[u8], offset: u64) -> Result<()> {

@@ -198,8 +198,30 @@ struct FaultFile {
     path: PathBuf,
 }
 
+impl FaultFile {
+    fn wait_while_reads_are_held(&self) -> Result<()> {
+        let mut state = self.fs.state();
+        if state.reads_held && !crate::file::no_wait::may_wait() {
+            return Err(Error::io(
+                "read",
+                &self.path,
+                io::ErrorKind::WouldBlock.into(),
+            ));
+        }
+        state.waiting_reads += 1;
+        let state = self
+            .fs
+            .0
+            .released
+            .wait_while(state, |state| state.reads_held);
+        state.unwrap_or_else(PoisonError::into_inner).waiting_reads -= 1;
+        Ok(())
+    }
+}
+
 impl File for FaultFile {
     fn read_exact_at(&self, buffer: &mut [u8], offset: u64) -> Result<()> {
+        self.wait_while_reads_are_held()?;
         let (path, len) = (self.path.clone(), buffer.len());
         let operation = Operation::Read { path, offset, len };
         let complete = self.fs.observe(&operation, |state| {

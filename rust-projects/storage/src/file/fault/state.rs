@@ -46,6 +46,8 @@ pub(super) struct State {
     pub(super) crash_at: Option<(u64, usize)>,
     pub(super) crashed: bool,
     pub(super) syncs_held: bool,
+    pub(super) reads_held: bool,
+    pub(super) waiting_reads: usize,
 }
 
 impl State {
@@ -59,6 +61,8 @@ impl State {
             crash_at: None,
             crashed: false,
             syncs_held: false,
+            reads_held: false,
+            waiting_reads: 0,
         }
     }
 
