@@ -1,5 +1,5 @@
 //! Checks the allowed dependencies between the workspace's crates, and the layers inside
-//! `kvstore-raft`.
+//! `kvstore-raft` and of `replica`.
 //!
 //! [`TABLE`] lists the architecture from the bottom up. A crate may depend only on crates above it
 //! in the table, so there are no cycles. Dev-dependencies count too, except those on
@@ -22,6 +22,7 @@ const TABLE: &[(&str, &str)] = &[
     ("commands", "storage resp"),
     ("scripting", "storage resp commands"),
     ("resp-server", "resp secrets command-line commands"),
+    ("executor", "storage resp commands scripting resp-server"),
     ("history", ""),
     ("simulation", ""),
     ("planted-bugs", ""),
@@ -36,28 +37,29 @@ const TABLE: &[(&str, &str)] = &[
     ("test-support", "resp"),
     ("percolator", "storage history"),
     ("attestation", "resp"),
+    ("replica", "attestation storage raft"),
     (
-        "replica",
-        "attestation storage resp commands scripting raft percolator",
+        "redis-replica",
+        "attestation storage resp commands executor raft replica",
     ),
     ("proto", ""),
     ("storage-tikv", "storage percolator proto"),
     (
         "kvs-server",
-        "storage storage-tikv resp secrets command-line resp-server commands scripting",
+        "storage storage-tikv resp secrets command-line resp-server commands executor scripting",
     ),
     (
         "kvstore-raft",
-        "storage resp secrets command-line resp-server commands scripting raft raft-log attestation replica percolator proto",
+        "storage resp secrets command-line resp-server commands executor redis-replica raft raft-log attestation replica percolator proto",
     ),
     (
         "raft-sim",
-        "storage resp commands scripting raft raft-log replica history simulation",
+        "storage resp commands executor redis-replica raft raft-log replica history simulation",
     ),
     ("raft-model", "raft"),
     (
         "kvs-admin",
-        "storage storage-tikv resp secrets command-line commands kvstore-raft",
+        "storage storage-tikv resp secrets command-line commands executor kvstore-raft",
     ),
     ("gadgets", ""),
     ("bn254", ""),
@@ -103,7 +105,7 @@ const TABLE: &[(&str, &str)] = &[
     ),
     (
         "cluster-tests",
-        "storage storage-tikv resp commands resp-server command-line kvs-server kvstore-raft proto history test-support zk-prove",
+        "storage storage-tikv resp commands executor resp-server command-line kvs-server kvstore-raft proto history test-support zk-prove",
     ),
     ("systems-common", "secrets ptau proof"),
     ("zk-prove-fold", "gadgets proof merkle-proof systems-common"),
@@ -134,27 +136,27 @@ const LAYERS: &[&str] = &[
     "node",
     "services",
 ];
-const LAYERED: &str = "rust-projects/kvstore-raft/src";
+/// The same for `replica`.
+const REPLICA_LAYERS: &[&str] = &["format", "state", "execution", "settings", "message", "event", "server", "protocol", "replica"];
+const LAYERED: [(&str, &[&str]); 2] = [("rust-projects/kvstore-raft/src", LAYERS), ("rust-projects/lib/cluster/replica/src", REPLICA_LAYERS)];
 
 /// Checks the dependencies between the crates, and the imports between the modules of
-/// `kvstore-raft`.
+/// `kvstore-raft` and of `replica`.
 pub(crate) fn run() -> Result<(), Error> {
     let mut findings = findings(&Metadata::read()?, TABLE);
     for path in files()? {
-        if let Ok(module) = path.strip_prefix(LAYERED) {
-            findings.extend(upward_imports(module, &read(&path)?));
-        }
+for layered in LAYERED { if let Ok(module) = path.strip_prefix(layered.0) { findings.extend(upward_imports(layered, module, &read(&path)?)); } }
     }
     report(findings)
 }
 
-/// Returns a message for each import in `source` that [`LAYERS`] does not allow. `module` is the
+/// Returns a message for each import in `source` that `layers` does not allow. `module` is the
 /// path of the source file.
-fn upward_imports(module: &Path, source: &str) -> Vec<String> {
+fn upward_imports((root, layers): (&str, &[&str]), module: &Path, source: &str) -> Vec<String> {
     let own: Vec<_> = module.iter().filter_map(OsStr::to_str).collect();
-    let layer = |name: &str| LAYERS.iter().position(|layer| *layer == name);
+    let layer = |name: &str| layers.iter().position(|layer| *layer == name);
     let Some(own_layer) = layer(own[0].trim_end_matches(".rs")) else {
-        // A file outside of the modules in [`LAYERS`] combines these modules, so it may import all
+        // A file outside of the modules in `layers` combines these modules, so it may import all
         // of them.
         return Vec::new();
     };
@@ -167,7 +169,7 @@ fn upward_imports(module: &Path, source: &str) -> Vec<String> {
     });
     let is_upward = |(name, part): &(&str, &str)| match layer(name) {
         Some(other) if other == own_layer => {
-            *name == "services" && Some(*part) != own[1].split('.').next()
+            matches!(*name, "services" | "protocol") && Some(*part) != own[1].split('.').next()
         }
         Some(other) => other > own_layer,
         None => false,
@@ -176,7 +178,7 @@ fn upward_imports(module: &Path, source: &str) -> Vec<String> {
     upward
         .map(|(name, part)| {
             format!(
-                "{LAYERED}/{} must not use `{name}::{part}`",
+                "{root}/{} must not use `{name}::{part}`",
                 module.display()
             )
         })
@@ -283,7 +285,7 @@ mod tests {
     fn module_imports_from_a_higher_layer_are_reported() {
         let check = |module: &str, import: &str| {
             let source = format!("use crate::{import};\n");
-            upward_imports(Path::new(module), &source).len()
+            upward_imports(LAYERED[0], Path::new(module), &source).len()
         };
         assert_eq!(check("node/thread.rs", "metrics::Metrics"), 0);
         assert_eq!(check("node/thread.rs", "node::peers::Peers"), 0);

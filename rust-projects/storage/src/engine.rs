@@ -44,12 +44,6 @@ pub trait Reader {
         Ok(self.get(key)?.is_some())
     }
 
-    /// Returns the length of the value of `key` in bytes, if the key exists and the reader knows
-    /// the length without I/O.
-    fn known_len(&self, _key: &[u8]) -> Option<usize> {
-        None
-    }
-
     /// Announces reads of `keys`, so that the reader can load their data into the processor's
     /// cache. Performs no I/O, and does not change the result of any read.
     fn prefetch(&self, _keys: &[&[u8]]) {}
@@ -258,10 +252,6 @@ impl<T: Reader + ?Sized> Reader for Box<T> {
 
     fn contains(&self, key: &[u8]) -> Result<bool> {
         (**self).contains(key)
-    }
-
-    fn known_len(&self, key: &[u8]) -> Option<usize> {
-        (**self).known_len(key)
     }
 
     fn prefetch(&self, keys: &[&[u8]]) {

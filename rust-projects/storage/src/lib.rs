@@ -21,6 +21,7 @@
 //! network nor an async runtime.
 
 mod batch;
+pub mod clock;
 mod engine;
 mod error;
 pub mod file;
@@ -38,6 +39,7 @@ pub mod memory;
 mod mutex;
 #[cfg(feature = "fjall")]
 mod occupied;
+mod overlay;
 mod owner;
 mod range;
 #[cfg(feature = "sled")]
@@ -54,6 +56,7 @@ pub use fjall_engine::FjallEngine;
 pub use flatten::flatten;
 pub use identity::{Identity, belongs_to_node};
 pub use memory::MemoryEngine;
+pub use overlay::{Overlay, PendingChanges};
 pub use owner::{EngineKind, Owner};
 pub use range::{Direction, KeyRange, successor};
 #[cfg(feature = "sled")]

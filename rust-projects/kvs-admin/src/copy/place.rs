@@ -10,7 +10,8 @@ use std::time::{Duration, Instant, UNIX_EPOCH};
 use bytes::Bytes;
 use commands::clock::StoreTime;
 use commands::pairs::Pair;
-use commands::{Command, Context, Database, LocalState, Overlay, keyspace};
+use commands::{Database, LocalState, keyspace};
+use executor::{Budget, Effects, Request};
 use resp::{Client, Reply};
 use secrets::Secret;
 use storage::file::RealFs;
@@ -113,6 +114,13 @@ fn keep(view: &View, ttl_s: u32) -> Result<bool, Failure> {
     Ok(view.keep(&format!("keyproof-copy-{}", view.timestamp()), ttl_s)?)
 }
 
+fn no_data(view: &View) -> Failure {
+    let at = view.timestamp();
+    Failure::Copy(format!(
+        "the source has no data for the timestamp {at}: empty the target, and copy again without --at"
+    ))
+}
+
 impl Opened {
     pub(super) fn source(place: &Place, password: Option<&Secret>) -> Result<Self, Failure> {
         Ok(match place {
@@ -168,10 +176,7 @@ impl Opened {
         let now = engine.view()?.timestamp();
         let view = engine.view_at(at.map_or(now, Timestamp));
         if view.timestamp() > now || !keep(&view, KEEP_S)? {
-            let at = view.timestamp();
-            return Err(Failure::Copy(format!(
-                "the source has no data for the timestamp {at}: empty the target, and copy again without --at"
-            )));
+            return Err(no_data(&view));
         }
         Ok(Some(frozen.insert(view).timestamp().0))
     }
@@ -207,7 +212,9 @@ impl Opened {
                 let pairs = stored_pairs(view, time_of(view), after);
                 Box::new(pairs.map(move |pair| {
                     if kept.elapsed() > KEEP_INTERVAL {
-                        keep(view, KEEP_S)?;
+                        if !keep(view, KEEP_S)? {
+                            return Err(no_data(view));
+                        }
                         kept = Instant::now();
                     }
                     pair
@@ -224,8 +231,6 @@ impl Opened {
             Self::Directory(engine, local) => (StoreTime::at(wall_ms()), engine, &*local),
             Self::Cluster(engine, local, _) => (time_of(&engine.view()?), engine, &*local),
         };
-        let (mut overlay, mut batch, mut database) =
-            (Overlay::new(engine), Batch::new(), Database::default());
         let limits = engine.limits();
         // A long value is stored in chunks, so only the size of a batch limits it.
         let limits = Limits {
@@ -234,34 +239,23 @@ impl Opened {
                 .max(limits.batch_bytes / 8 * 7 + keyspace::VALUE_OVERHEAD_BYTES),
             ..limits
         };
-        let mut replies = Vec::new();
-        for command in requests.iter().flat_map(|args| Command::parse(args)) {
-            let context = Context {
-                reader: &overlay,
-                now,
-                limits,
-                scripts: None,
-                max_reply_bytes: usize::MAX,
-                is_full: false,
-                database,
-                local,
-            };
-            let before = batch.len();
-            replies.push(match commands::execute(&command, &context, &mut batch)? {
-                Reply::Error(text) => {
-                    let key = command.keys().next().cloned().unwrap_or_default();
-                    return Err(Failure::Copy(format!(
-                        "the target refuses the key \"{}\": {text}",
-                        key.escape_ascii()
-                    )));
-                }
-                reply => reply,
-            });
-            database = command.database_after(&context);
-            overlay.apply(&batch.ops()[before..]);
+        let budget = Budget { limits, clock: || Duration::ZERO, ..Budget::default() };
+        let (view, mut effects) = (executor::View::new(engine, now, local), Effects::default());
+        let reply = match Request::transaction(Database::default(), requests.to_vec(), Vec::new()) {
+            Ok(request) => executor::execute(&request, &view, &budget, &mut effects)?,
+            Err(refusal) => refusal,
+        };
+        let Reply::Array(replies) = reply else {
+            return Err(Failure::Copy(format!("the target refuses a transaction: {reply:?}")));
+        };
+        for (args, reply) in requests.iter().zip(&replies) {
+            if let ([_, key, ..], Reply::Error(text)) = (&args[..], reply) {
+                let key = key.escape_ascii();
+                return Err(Failure::Copy(format!("the target refuses the key \"{key}\": {text}")));
+            }
         }
-        if !batch.is_empty() {
-            engine.write(&batch)?;
+        if !effects.batch.is_empty() {
+            engine.write(&effects.batch)?;
         }
         Ok(replies)
     }

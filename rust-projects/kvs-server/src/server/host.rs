@@ -8,9 +8,8 @@ use resp_server::{Clients, Info, REDIS_VERSION};
 use storage::{Durability, EngineKind};
 
 use super::backup::Backups;
-use super::clock::Clock;
-use super::committer::Committer;
 use super::config::{Config, sync_name};
+use super::local::{Clock, Committer};
 
 pub(crate) struct ServerHost {
     pub(crate) backups: Backups,

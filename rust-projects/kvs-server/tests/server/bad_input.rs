@@ -190,7 +190,7 @@ fn changes_of_a_transaction_must_fit_into_the_memory_budget() {
     for (command, count) in [("COPY k c REPLACE\r\n", 20), ("FLUSHALL\r\n", 4000)] {
         raw.send(format!("MULTI\r\n{}EXEC\r\n", command.repeat(count)).as_bytes());
         raw.expect(format!("+OK\r\n{}", "+QUEUED\r\n".repeat(count)).as_bytes());
-        raw.expect(b"-ERR the transaction takes more than 16777216 bytes\r\n");
+        raw.expect(b"-ERR the request would write more than 16777216 bytes; nothing was done, ask for less at a time\r\n");
     }
 }
 
@@ -220,7 +220,7 @@ fn size_of_a_reply_with_many_values_is_limited() {
     );
     raw.send(format!("MULTI\r\n{}EXEC\r\n", "GET k\r\n".repeat(1000)).as_bytes());
     raw.expect(format!("+OK\r\n{}", "+QUEUED\r\n".repeat(1000)).as_bytes());
-    raw.expect(b"-ERR the replies would take more than 67108864 bytes: ask for less in one transaction\r\n");
+    raw.expect(b"-ERR the request would return more than 67108864 bytes; nothing was done, ask for less at a time\r\n");
     let grown = memory_bytes(server.process.id(), "VmHWM") - before;
     assert!(grown < 100 << 20, "{grown} bytes more");
     // A reply within the limit is sent.
@@ -282,21 +282,4 @@ fn ten_thousand_idle_connections_take_little_memory() {
         grown / CONNECTIONS as u64
     );
     is_alive(&server);
-}
-
-#[test]
-fn memory_budget_limits_the_number_of_connections() {
-    let (server, _dir) = Server::in_memory(&["--max-client-memory-mib", "16"]);
-    let mut first = server.raw();
-    first.ask(b"PING\r\n", b"+PONG\r\n");
-    let others = (0..400).map(|_| {
-        let mut raw = server.raw();
-        raw.send(b"PING\r\n");
-        let mut reply = [0];
-        let is_served = raw.stream.read_exact(&mut reply).is_ok() && reply == *b"+";
-        is_served.then_some(raw)
-    });
-    let served: Vec<_> = others.flatten().collect();
-    assert!((370..384).contains(&served.len()), "{}", served.len());
-    first.ask(b"PING\r\n", b"+PONG\r\n");
 }

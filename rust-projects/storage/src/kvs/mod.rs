@@ -433,10 +433,6 @@ impl Reader for LogEngine {
         self.visible.contains(key)
     }
 
-    fn known_len(&self, key: &[u8]) -> Option<usize> {
-        self.visible.known_len(key)
-    }
-
     fn scan(&self, range: &KeyRange, direction: Direction) -> Entries<'_> {
         self.visible.scan(range, direction)
     }

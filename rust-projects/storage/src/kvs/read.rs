@@ -138,10 +138,6 @@ impl Reader for View {
         Ok(version.is_some_and(|version| version.is_put()))
     }
 
-    fn known_len(&self, key: &[u8]) -> Option<usize> {
-        self.shared.index.get(key, || self.at())?.value_len()
-    }
-
     /// A point read waits for memory twice: for the cell of the index, and for the cached value.
     /// For a group of keys, these waits overlap (Chen et al., *Improving Hash Join Performance
     /// through Prefetching*, ICDE 2004, section 4).

@@ -16,4 +16,5 @@ mod kvs_race;
 mod lost_writes;
 mod model;
 mod model_crash;
+mod overlay;
 mod support;

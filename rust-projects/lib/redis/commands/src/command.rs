@@ -1,19 +1,36 @@
 //! The table of commands, and the look-up of a command by name.
 
+use std::ops::Range;
+
 use bytes::Bytes;
 use resp::Reply;
 use storage::Batch;
 
 use crate::arguments::{self, one_line, unknown_command, wrong_arity};
 use crate::error::{OUT_OF_MEMORY, Outcome, Stop, settle};
+use crate::number::parse_i64;
 use crate::syntax::Syntax;
 use crate::{
-    Context, Database, Result, counters, expiry, generic, inspect, scan, strings, subcommand,
+    Context, Database, Result, acl, counters, expiry, generic, inspect, scan, stored_settings,
+    strings, subcommand,
 };
 
 /// A function that executes one command and adds its changes to the batch. The arguments begin with
 /// the command's name, and their number is already checked.
 type Run = fn(&[Bytes], &Context<'_>, &mut Batch) -> Outcome;
+
+/// A function that returns the positions of keys among the arguments; `None` if the arguments are
+/// invalid.
+type FindKeys = fn(&[Bytes]) -> Option<Range<usize>>;
+
+/// Flag of a command that runs a script or works on all keys.
+const SLOW: u8 = 1;
+/// Flag of a write that is allowed above the memory limit.
+const ALLOW_OOM: u8 = 2;
+/// Flag of a command that only removes, lists or overwrites keys.
+const IGNORES_VALUES: u8 = 4;
+/// Flag of a read that needs neither the data nor the time.
+const NO_DATA: u8 = 8;
 
 /// The effect of a command on the data.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -39,12 +56,28 @@ pub(crate) struct Spec {
     /// between two keys, as in Redis' COMMAND. A negative position is counted from the end.
     /// All three are 0 if the command has no keys.
     pub(crate) keys: (i8, i8, i8),
+    /// Finds the further keys, whose positions depend on the arguments.
+    pub(crate) movable_keys: Option<FindKeys>,
+    flags: u8,
+    /// Replaces `flow` if some subcommands of a command about the server use the data.
+    flow_of: Option<fn(&[Bytes]) -> CommandKind>,
     /// True if the first argument is one of the subcommands in `syntax.txt`.
     pub(crate) has_subcommands: bool,
     run: Run,
 }
 
 impl Spec {
+    const fn with(self, flags: u8) -> Self {
+        Self { flags, ..self }
+    }
+
+    const fn with_keys(self, find: FindKeys) -> Self {
+        Self {
+            movable_keys: Some(find),
+            ..self
+        }
+    }
+
     const fn with_subcommands(self) -> Self {
         Self {
             has_subcommands: true,
@@ -59,12 +92,21 @@ const TWO_KEYS: (i8, i8, i8) = (1, 2, 1);
 const ALL_KEYS: (i8, i8, i8) = (1, -1, 1);
 const KEY_VALUE_PAIRS: (i8, i8, i8) = (1, -1, 2);
 
+/// Finds the keys that follow their number, which is the argument at position `AT`.
+fn counted_keys<const AT: usize>(args: &[Bytes]) -> Option<Range<usize>> {
+    let count = usize::try_from(parse_i64(&args[AT])?).ok()?;
+    (count < args.len() - AT).then(|| AT + 1..AT + 1 + count)
+}
+
 const fn read(name: &'static str, arity: i8, keys: (i8, i8, i8), run: Run) -> Spec {
     Spec {
         name,
         arity,
         flow: CommandKind::Read,
         keys,
+        movable_keys: None,
+        flow_of: None,
+        flags: 0,
         has_subcommands: false,
         run,
     }
@@ -80,6 +122,7 @@ const fn write(name: &'static str, arity: i8, keys: (i8, i8, i8), run: Run) -> S
 const fn script(name: &'static str, arity: i8) -> Spec {
     Spec {
         flow: CommandKind::Script,
+        flags: SLOW,
         ..read(name, arity, NO_KEYS, crate::scripts::run)
     }
 }
@@ -91,8 +134,17 @@ const fn connection(name: &'static str, arity: i8, keys: (i8, i8, i8)) -> Spec {
     }
 }
 
+const fn server(name: &'static str, flow_of: fn(&[Bytes]) -> CommandKind, run: Run) -> Spec {
+    Spec {
+        flow_of: Some(flow_of),
+        run,
+        ..connection(name, -2, NO_KEYS).with_subcommands()
+    }
+}
+
 /// All commands, sorted by name. Each command also needs a line in `syntax.txt`.
 pub(crate) static COMMANDS: &[Spec] = &[
+    server("ACL", acl::kind, acl::run),
     write("APPEND", 3, ONE_KEY, strings::append),
     connection("ATTEST", -2, NO_KEYS).with_subcommands(),
     connection("AUTH", -2, NO_KEYS),
@@ -100,31 +152,31 @@ pub(crate) static COMMANDS: &[Spec] = &[
     connection("CLIENT", -2, NO_KEYS).with_subcommands(),
     connection("CLUSTER", -2, NO_KEYS).with_subcommands(),
     connection("COMMAND", -1, NO_KEYS).with_subcommands(),
-    connection("CONFIG", -2, NO_KEYS).with_subcommands(),
+    server("CONFIG", stored_settings::kind, stored_settings::run),
     write("COPY", -3, TWO_KEYS, generic::copy),
-    read("DBSIZE", 1, NO_KEYS, generic::dbsize),
+    read("DBSIZE", 1, NO_KEYS, generic::dbsize).with(SLOW),
     write("DECR", 2, ONE_KEY, counters::decr),
     write("DECRBY", 3, ONE_KEY, counters::decrby),
-    write("DEL", -2, ALL_KEYS, generic::del),
-    write("DELEX", -2, ONE_KEY, strings::delex),
-    write("DELIFEQ", 3, ONE_KEY, strings::delifeq),
+    write("DEL", -2, ALL_KEYS, generic::del).with(ALLOW_OOM | IGNORES_VALUES),
+    write("DELEX", -2, ONE_KEY, strings::delex).with(ALLOW_OOM),
+    write("DELIFEQ", 3, ONE_KEY, strings::delifeq).with(ALLOW_OOM),
     connection("DISCARD", 1, NO_KEYS),
-    read("ECHO", 2, NO_KEYS, generic::echo),
-    script("EVAL", -3),
-    script("EVALSHA", -3),
-    script("EVALSHA_RO", -3),
-    script("EVAL_RO", -3),
+    read("ECHO", 2, NO_KEYS, generic::echo).with(NO_DATA),
+    script("EVAL", -3).with_keys(counted_keys::<2>),
+    script("EVALSHA", -3).with_keys(counted_keys::<2>),
+    script("EVALSHA_RO", -3).with_keys(counted_keys::<2>),
+    script("EVAL_RO", -3).with_keys(counted_keys::<2>),
     connection("EXEC", 1, NO_KEYS),
     read("EXISTS", -2, ALL_KEYS, generic::exists),
-    write("EXPIRE", -3, ONE_KEY, expiry::expire),
-    write("EXPIREAT", -3, ONE_KEY, expiry::expireat),
+    write("EXPIRE", -3, ONE_KEY, expiry::expire).with(ALLOW_OOM),
+    write("EXPIREAT", -3, ONE_KEY, expiry::expireat).with(ALLOW_OOM),
     read("EXPIRETIME", 2, ONE_KEY, expiry::expiretime),
-    write("FLUSHALL", -1, NO_KEYS, generic::flushall),
-    write("FLUSHDB", -1, NO_KEYS, generic::flushdb),
+    write("FLUSHALL", -1, NO_KEYS, generic::flushall).with(SLOW | ALLOW_OOM),
+    write("FLUSHDB", -1, NO_KEYS, generic::flushdb).with(SLOW | ALLOW_OOM),
     read("GET", 2, ONE_KEY, strings::get),
     read("GETBIT", 3, ONE_KEY, strings::getbit),
-    write("GETDEL", 2, ONE_KEY, strings::getdel),
-    write("GETEX", -2, ONE_KEY, strings::getex),
+    write("GETDEL", 2, ONE_KEY, strings::getdel).with(ALLOW_OOM),
+    write("GETEX", -2, ONE_KEY, strings::getex).with(ALLOW_OOM),
     read("GETRANGE", 4, ONE_KEY, strings::getrange),
     write("GETSET", 3, ONE_KEY, strings::getset),
     connection("HELLO", -1, NO_KEYS),
@@ -132,33 +184,33 @@ pub(crate) static COMMANDS: &[Spec] = &[
     write("INCRBY", 3, ONE_KEY, counters::incrby),
     write("INCRBYFLOAT", 3, ONE_KEY, counters::incrbyfloat),
     connection("INFO", -1, NO_KEYS),
-    read("KEYS", 2, NO_KEYS, scan::keys),
+    read("KEYS", 2, NO_KEYS, scan::keys).with(SLOW),
     connection("LASTSAVE", 1, NO_KEYS),
     read("MEMORY", -2, NO_KEYS, inspect::memory).with_subcommands(),
     read("MGET", -2, ALL_KEYS, strings::mget),
     connection("MONITOR", 1, NO_KEYS),
-    write("MSET", -3, KEY_VALUE_PAIRS, strings::mset),
+    write("MSET", -3, KEY_VALUE_PAIRS, strings::mset).with(IGNORES_VALUES),
     write("MSETNX", -3, KEY_VALUE_PAIRS, strings::msetnx),
     connection("MULTI", 1, NO_KEYS),
     read("OBJECT", -2, NO_KEYS, inspect::object).with_subcommands(),
-    write("PERSIST", 2, ONE_KEY, expiry::persist),
-    write("PEXPIRE", -3, ONE_KEY, expiry::pexpire),
-    write("PEXPIREAT", -3, ONE_KEY, expiry::pexpireat),
+    write("PERSIST", 2, ONE_KEY, expiry::persist).with(ALLOW_OOM),
+    write("PEXPIRE", -3, ONE_KEY, expiry::pexpire).with(ALLOW_OOM),
+    write("PEXPIREAT", -3, ONE_KEY, expiry::pexpireat).with(ALLOW_OOM),
     read("PEXPIRETIME", 2, ONE_KEY, expiry::pexpiretime),
-    read("PING", -1, NO_KEYS, generic::ping),
-    write("PSETEX", 4, ONE_KEY, strings::psetex),
+    read("PING", -1, NO_KEYS, generic::ping).with(NO_DATA),
+    write("PSETEX", 4, ONE_KEY, strings::psetex).with(IGNORES_VALUES),
     connection("PSUBSCRIBE", -2, NO_KEYS),
     read("PTTL", 2, ONE_KEY, expiry::pttl),
     connection("PUNSUBSCRIBE", -1, NO_KEYS),
     connection("QUIT", -1, NO_KEYS),
-    read("RANDOMKEY", 1, NO_KEYS, inspect::randomkey),
+    read("RANDOMKEY", 1, NO_KEYS, inspect::randomkey).with(SLOW),
     connection("READONLY", 1, NO_KEYS),
     connection("READWRITE", 1, NO_KEYS),
     write("RENAME", 3, TWO_KEYS, generic::rename),
     write("RENAMENX", 3, TWO_KEYS, generic::renamenx),
     connection("RESET", 1, NO_KEYS),
     connection("ROLE", 1, NO_KEYS),
-    read("SCAN", -2, NO_KEYS, scan::scan),
+    read("SCAN", -2, NO_KEYS, scan::scan).with(SLOW | IGNORES_VALUES),
     script("SCRIPT", -2).with_subcommands(),
     Spec {
         run: generic::select,
@@ -167,7 +219,7 @@ pub(crate) static COMMANDS: &[Spec] = &[
     connection("SENTINEL", -2, NO_KEYS).with_subcommands(),
     write("SET", -3, ONE_KEY, strings::set),
     write("SETBIT", 4, ONE_KEY, strings::setbit),
-    write("SETEX", 4, ONE_KEY, strings::setex),
+    write("SETEX", 4, ONE_KEY, strings::setex).with(IGNORES_VALUES),
     write("SETNX", 3, ONE_KEY, strings::setnx),
     write("SETRANGE", 4, ONE_KEY, strings::setrange),
     connection("SLOWLOG", -2, NO_KEYS).with_subcommands(),
@@ -177,9 +229,10 @@ pub(crate) static COMMANDS: &[Spec] = &[
     read("TOUCH", -2, ALL_KEYS, generic::touch),
     read("TTL", 2, ONE_KEY, expiry::ttl),
     read("TYPE", 2, ONE_KEY, generic::type_of),
-    write("UNLINK", -2, ALL_KEYS, generic::del),
+    write("UNLINK", -2, ALL_KEYS, generic::del).with(ALLOW_OOM | IGNORES_VALUES),
     connection("UNSUBSCRIBE", -1, NO_KEYS),
     connection("UNWATCH", 1, NO_KEYS),
+    connection("WAIT", 3, NO_KEYS),
     connection("WATCH", -2, ALL_KEYS),
 ];
 
@@ -191,6 +244,16 @@ impl CommandId {
     /// Returns the ids of all commands, in ascending order.
     pub fn all() -> impl Iterator<Item = Self> {
         (0..COMMANDS.len()).map(Self)
+    }
+
+    /// Returns the command again without a search. [`Command::parse`] must have found this id for
+    /// the same `args`.
+    #[inline]
+    pub fn with_args(self, args: &[Bytes]) -> Command<'_> {
+        Command {
+            spec: &COMMANDS[self.0],
+            args,
+        }
     }
 
     /// Returns the position, counted from 0.
@@ -253,44 +316,58 @@ impl<'a> Command<'a> {
 
     /// Returns the command's effect on the data.
     pub fn flow(&self) -> CommandKind {
-        self.spec.flow
+        self.spec
+            .flow_of
+            .map_or(self.spec.flow, |flow_of| flow_of(self.args))
+    }
+
+    /// Returns true for ACL and CONFIG. They can use the data, but scripts must not call them.
+    pub fn is_about_server(&self) -> bool {
+        self.spec.flow_of.is_some()
+    }
+
+    /// Returns false for the commands that every client may send.
+    pub(crate) fn needs_login(&self) -> bool {
+        !matches!(self.name(), "AUTH" | "HELLO" | "QUIT" | "RESET")
     }
 
     /// Returns whether the command may write.
     pub fn is_write(&self) -> bool {
-        matches!(self.spec.flow, CommandKind::Write | CommandKind::Script)
+        matches!(self.flow(), CommandKind::Write | CommandKind::Script)
     }
 
-    /// Returns true for the write commands that do more than remove keys, change their expiry, or
-    /// give them a name that is not longer.
-    fn adds_data(&self) -> bool {
+    /// Returns the arguments, beginning with the name.
+    pub fn args(&self) -> &'a [Bytes] {
+        self.args
+    }
+
+    /// Returns true for the writes that are refused above the memory limit.
+    pub fn adds_data(&self) -> bool {
         if matches!(self.name(), "RENAME" | "RENAMENX") {
             return self.args[2].len() > self.args[1].len();
         }
-        self.flow() == CommandKind::Write
-            && !matches!(
-                self.name(),
-                "DEL"
-                    | "DELEX"
-                    | "DELIFEQ"
-                    | "EXPIRE"
-                    | "EXPIREAT"
-                    | "FLUSHALL"
-                    | "FLUSHDB"
-                    | "GETDEL"
-                    | "GETEX"
-                    | "PERSIST"
-                    | "PEXPIRE"
-                    | "PEXPIREAT"
-                    | "UNLINK"
-            )
+        self.spec.flow == CommandKind::Write && self.spec.flags & ALLOW_OOM == 0
     }
 
-    /// Returns true for a *blind write*, whose reply does not depend on the old value: MSET, or SET
-    /// without options. Whether it reads the old value depends on the [`crate::LocalState`] of
-    /// the server.
-    pub fn is_blind(&self) -> bool {
-        matches!((self.name(), self.args.len()), ("MSET", _) | ("SET", 3))
+    /// Returns true if the command runs a script, or works on all keys.
+    pub fn can_be_slow(&self) -> bool {
+        self.spec.flags & SLOW != 0
+    }
+
+    /// Returns false for PING and ECHO.
+    pub fn needs_data(&self) -> bool {
+        self.spec.flags & NO_DATA == 0
+    }
+
+    /// Returns true if the command only removes, lists or overwrites keys.
+    pub fn ignores_values(&self) -> bool {
+        match (self.name(), self.args) {
+            ("SET", [_, _, _]) => true,
+            ("SET", [_, _, _, option, _]) => ["EX", "PX", "EXAT", "PXAT"]
+                .iter()
+                .any(|name| option.eq_ignore_ascii_case(name.as_bytes())),
+            _ => self.spec.flags & IGNORES_VALUES != 0,
+        }
     }
 
     /// Returns the database for the next command: the one that a valid SELECT names, otherwise that
@@ -324,10 +401,12 @@ impl<'a> Command<'a> {
             last => usize::from(last.unsigned_abs()) + 1,
         };
         let (first, step) = (usize::from(first.unsigned_abs()), step.unsigned_abs());
+        let movable = self.spec.movable_keys.and_then(|find| find(self.args));
         self.args[..end]
             .iter()
             .skip(first)
             .step_by(usize::from(step).max(1))
+            .chain(&self.args[movable.unwrap_or_default()])
     }
 }
 
@@ -337,6 +416,11 @@ impl<'a> Command<'a> {
 /// # Errors
 /// Reading failed, or the stored data has an unknown format. The batch is then unchanged.
 pub fn execute(command: &Command<'_>, context: &Context<'_>, batch: &mut Batch) -> Result<Reply> {
+    if let Some(user) = context.user
+        && let Err(refusal) = user.check(command)
+    {
+        return Ok(refusal);
+    }
     if context.is_full && command.adds_data() {
         return Ok(Reply::error(OUT_OF_MEMORY));
     }

@@ -23,14 +23,15 @@ pub struct Context<'a> {
     pub limits: Limits,
     /// The interpreter for scripts. Without one, scripts get an error reply.
     pub scripts: Option<&'a dyn Scripts>,
-    /// Maximum memory of a reply, in bytes. A command with a larger reply is refused and changes
-    /// nothing, so all replicas of the data need the same value.
+    /// Maximum memory of a reply, in bytes. A command with a larger reply fails with
+    /// [`crate::Error::OverBudget`].
     pub max_reply_bytes: usize,
     /// True if the data exceeds the memory limit, and no key can be evicted. Commands that add
     /// data are then refused.
     pub is_full: bool,
-    /// The selected database. [`crate::Session::handle`] replaces it by the database of its
-    /// connection.
+    /// The user whose permissions apply; `None` allows everything.
+    pub user: Option<&'a crate::acl::User>,
+    /// The selected database.
     pub database: Database,
     /// The state that the server keeps in memory for this data.
     pub local: &'a LocalState,
@@ -57,8 +58,8 @@ impl Context<'_> {
         Ok(self.get(key)?.is_some())
     }
 
-    /// Works like [`Context::get`], and counts a hit or a miss. Writing commands must not use it,
-    /// because every node of a cluster executes them.
+    /// Works like [`Context::get`], and counts a hit or a miss. As in Redis, only reading
+    /// commands count.
     #[inline]
     pub(crate) fn look_up(&self, key: &[u8]) -> Result<Option<Metadata>> {
         let metadata = self.get(key)?;

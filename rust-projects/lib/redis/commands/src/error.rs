@@ -8,15 +8,18 @@ pub type Result<T> = std::result::Result<T, Error>;
 /// The reason why a command could not be executed.
 #[derive(Debug, Clone, thiserror::Error)]
 pub enum Error {
+    /// The request exceeds a limit on its time or memory. Unlike an error reply, this discards the
+    /// whole transaction or script.
+    #[error("{0}")]
+    OverBudget(String),
     /// The engine failed to read.
     #[error(transparent)]
     Storage(#[from] storage::Error),
-    /// The time that the server has saved for its next start has the wrong length.
-    #[error("the saved time of the server has {len} bytes instead of 16; run `kvs-admin verify`")]
-    InvalidClock {
-        /// Length of the stored bytes.
-        len: usize,
-    },
+    /// The record of a user cannot be parsed.
+    #[error(
+        "the record of a user has an unknown format: use the version that wrote it, or ACL DELUSER"
+    )]
+    InvalidUser,
     /// A stored value has flags that this version does not know. Use the version that wrote it.
     #[error(
         "the value of key {key:?} has unknown flags {flags:#04x}: a newer version wrote it, use that version"

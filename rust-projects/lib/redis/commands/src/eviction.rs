@@ -1,7 +1,6 @@
 //! The memory limit: chooses and removes keys when the data becomes too large.
 //!
-//! One server chooses the keys ([`crate::LocalState::plan_eviction`]), because the choice depends
-//! on the reads that it has seen. Every replica then removes the same keys ([`Eviction::apply`]).
+//! [`crate::LocalState::plan_eviction`] chooses the keys, and [`Eviction::apply`] removes them.
 //! The size of the data is [`keyspace::used_bytes`].
 
 use bytes::Bytes;
@@ -107,7 +106,7 @@ fn find(reader: &dyn Reader, victim: &Bytes) -> Result<Option<(Database, Bytes, 
 /// The state of a server that has a memory limit.
 #[derive(Debug)]
 pub(crate) struct Evictor {
-    limit: MemoryLimit,
+    pub(crate) limit: MemoryLimit,
     /// The order in which keys were used; `None` if the policy does not need it.
     pub(crate) recency: Option<Recency>,
     /// Size of the records that were written since the data was last measured, plus the earlier
@@ -116,14 +115,15 @@ pub(crate) struct Evictor {
     /// Number of bytes that can be written before the data must be measured again; `None` if it
     /// must be measured now.
     room: Option<u64>,
-    is_full: bool,
+    pub(crate) is_full: bool,
 }
 
 impl Evictor {
-    pub(crate) fn new(limit: MemoryLimit) -> Self {
+    pub(crate) fn new(limit: MemoryLimit, recency: Option<Recency>) -> Self {
         Self {
             limit,
-            recency: (limit.policy == Policy::AllKeysLru).then(|| Recency::new(limit.max_bytes)),
+            recency: (limit.policy == Policy::AllKeysLru)
+                .then(|| recency.unwrap_or_default().restart(limit.max_bytes)),
             written: 0,
             room: None,
             is_full: false,
@@ -144,13 +144,19 @@ impl Evictor {
         }
     }
 
+    pub(crate) fn must_measure(&self) -> bool {
+        self.room.is_none_or(|room| self.written > room)
+    }
+
     pub(crate) fn plan(&mut self, reader: &dyn Reader, now: StoreTime) -> Result<Eviction> {
-        if self.room.is_some_and(|room| self.written <= room) {
+        if !self.must_measure() {
             return Ok(Eviction {
                 victims: Vec::new(),
                 is_full: self.is_full,
             });
         }
+        // If a read fails, the data must not grow.
+        self.is_full = true;
         let used = keyspace::used_bytes(reader)?;
         let excess = used.saturating_sub(self.limit.max_bytes);
         let goal = excess.min(STEP_BYTES + 2 * self.written);

@@ -43,8 +43,6 @@ pub(crate) struct Pattern {
     reached_by: Vec<u64>,
     /// The states that stay active for any next byte, because a `*` follows them.
     starred: Vec<u64>,
-    /// The possible states of the text read so far.
-    states: Vec<u64>,
 }
 
 impl Pattern {
@@ -76,7 +74,6 @@ impl Pattern {
             words,
             reached_by: vec![0; 256 * words],
             starred: vec![0; words],
-            states: vec![0; words],
         };
         for state in stars {
             compiled.starred[state / 64] |= 1 << (state % 64);
@@ -99,25 +96,28 @@ impl Pattern {
         compiled
     }
 
-    /// Returns whether the whole `text` matches. Changes only buffers that the next call
-    /// overwrites.
-    pub(crate) fn matches(&mut self, text: &[u8]) -> bool {
+    /// Returns whether the whole `text` matches.
+    pub(crate) fn matches(&self, text: &[u8]) -> bool {
         if text.len() < self.items {
             return false;
         }
         let last = 1 << (self.items % 64);
         let last_starred = self.starred[self.items / 64] & last;
-        self.states.fill(0);
-        self.states[0] = 1;
+        // The possible states of the text read so far. Most patterns need only one word.
+        let possible: &mut [u64] = if self.words == 1 {
+            &mut [0]
+        } else {
+            &mut vec![0; self.words]
+        };
+        possible[0] = 1;
         for &byte in text {
-            if self.states[self.items / 64] & last_starred != 0 {
+            if possible[self.items / 64] & last_starred != 0 {
                 return true;
             }
             let row = usize::from(fold(byte, self.case)) * self.words;
             let reached = &self.reached_by[row..row + self.words];
             let (mut carry, mut any) = (0, 0);
-            for ((states, reached), starred) in
-                self.states.iter_mut().zip(reached).zip(&self.starred)
+            for ((states, reached), starred) in possible.iter_mut().zip(reached).zip(&self.starred)
             {
                 let next = (*states << 1 | carry) & reached | *states & starred;
                 carry = *states >> 63;
@@ -128,7 +128,7 @@ impl Pattern {
                 return false;
             }
         }
-        self.states[self.items / 64] & last != 0
+        possible[self.items / 64] & last != 0
     }
 
     /// Returns the number of steps beyond [`FREE_STEPS`] that are needed to match a text of `len`

@@ -38,8 +38,8 @@ impl Items {
     pub(crate) fn check_fits(&self, bytes: usize) -> Outcome<()> {
         if bytes > self.max_bytes - self.bytes {
             let ([subject, advice], max) = (self.words, self.max_bytes);
-            return Err(Stop::Refuse(Reply::error(format!(
-                "ERR {subject} would take more than {max} bytes: {advice}"
+            return Err(Stop::Fail(crate::Error::OverBudget(format!(
+                "{subject} would take more than {max} bytes: {advice}"
             ))));
         }
         Ok(())

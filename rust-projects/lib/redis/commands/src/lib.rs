@@ -4,14 +4,13 @@
 //!
 //! [`execute`] takes a command, the stored data and the time, and returns the reply and the changes
 //! as a [`storage::Batch`]. [`Session`] adds the state of a connection: protocol version,
-//! authentication, MULTI, WATCH. A single server and a replicated state machine use the same code.
+//! authentication, MULTI. The crate `executor` combines them into requests.
 //!
 //! # What it guarantees
 //!
 //! The same command on the same data at the same time gives the same reply and the same batch on
 //! every machine: there is no clock, no randomness, no floating point and no unordered map. Only
-//! the replies of SCAN and RANDOMKEY depend on the [`LocalState`] of a server, and only the time
-//! limit of EXEC depends on [`SessionContext::clock`].
+//! the replies of SCAN and RANDOMKEY depend on the [`LocalState`] of a server.
 //! Commands never see expired keys, even if these are still stored. If a command fails, the batch
 //! is unchanged.
 //!
@@ -42,8 +41,8 @@
 //! [`keyspace`] describes the storage format, [`pairs`] the exchange format. `docs/commands.md`
 //! lists the commands and the differences from Redis.
 
+pub mod acl;
 mod arguments;
-pub mod clock;
 mod command;
 mod context;
 mod counters;
@@ -62,29 +61,24 @@ mod local;
 pub mod lookups;
 mod number;
 mod options;
-mod overlay;
 pub mod pairs;
 pub mod plain;
 mod recency;
 mod scan;
 mod scripts;
 mod session;
+pub mod stored_settings;
 mod strings;
 mod subcommand;
 mod syntax;
-mod watch;
 
 pub use command::{Command, CommandId, CommandKind, execute};
 pub use context::{Context, Scripts};
 pub use error::{Error, OUT_OF_MEMORY, Result};
 pub use keyspace::Database;
 pub use local::LocalState;
-pub use overlay::Overlay;
-pub use session::{
-    Admitted, Connections, Decision, Endpoint, ExecSize, ServerInfo, Session, SessionContext,
-    SessionSummary, Topology, can_be_slow, check_exec_time, overload_refusal,
-};
-pub use watch::{WatchTable, Watches};
+pub use session::{Admitted, Connections, Endpoint, ServerInfo, Session, SessionSummary, Topology};
+pub use storage::{Overlay, clock};
 
 /// The Redis version that clients and scripts see. Some clients choose their commands according to
 /// this version.

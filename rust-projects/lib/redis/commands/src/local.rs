@@ -1,6 +1,6 @@
 //! The state that a server keeps in memory for the commands of all connections.
 
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Mutex, MutexGuard, OnceLock, PoisonError};
 
 use bytes::Bytes;
@@ -33,8 +33,10 @@ pub struct LocalState {
     /// True if the filter was built from the stored data.
     is_loaded: bool,
     random_numbers: AtomicU64,
-    /// Empty if the server has no memory limit.
-    evictor: OnceLock<Mutex<Evictor>>,
+    /// `None` if the server has no memory limit.
+    evictor: Mutex<Option<Evictor>>,
+    /// True if there is an evictor. Without one, commands need not take its lock.
+    has_limit: AtomicBool,
 }
 
 impl LocalState {
@@ -62,9 +64,7 @@ impl LocalState {
     /// changes that were computed with another `LocalState`. With a memory limit, the server
     /// must record all changes.
     pub fn record(&self, ops: &[Op]) {
-        if let Some(evictor) = self.evictor.get() {
-            lock(evictor).record(ops);
-        }
+        self.with_evictor(|evictor| evictor.record(ops));
         for op in ops {
             if let Op::Put { key, .. } = op {
                 self.record_put(key);
@@ -72,9 +72,40 @@ impl LocalState {
         }
     }
 
-    /// Sets the memory limit. Further calls have no effect.
-    pub fn limit_memory(&self, limit: MemoryLimit) {
-        self.evictor.get_or_init(|| Mutex::new(Evictor::new(limit)));
+    /// Sets or removes the memory limit. Takes almost no time if the limit stays the same.
+    #[inline]
+    pub fn limit_memory(&self, limit: Option<MemoryLimit>) {
+        if self.with_evictor(|evictor| evictor.limit) != limit {
+            let mut evictor = lock(&self.evictor);
+            let recency = evictor.take().and_then(|old| old.recency);
+            *evictor = limit.map(|limit| Evictor::new(limit, recency));
+            self.has_limit.store(limit.is_some(), Ordering::Relaxed);
+        }
+    }
+
+    /// Returns true if the last eviction has left the data above the memory limit.
+    #[inline]
+    pub fn is_full(&self) -> bool {
+        self.with_evictor(|evictor| evictor.is_full) == Some(true)
+    }
+
+    /// Returns false if [`LocalState::plan_eviction`] would have nothing to do.
+    #[inline]
+    pub fn needs_eviction(&self) -> bool {
+        self.with_evictor(|evictor| evictor.must_measure()) == Some(true)
+    }
+
+    /// Forgets the size of the data. Call it if recorded changes may have been discarded.
+    pub fn restart_eviction(&self) {
+        self.with_evictor(|evictor| *evictor = Evictor::new(evictor.limit, evictor.recency.take()));
+    }
+
+    #[inline]
+    fn with_evictor<T>(&self, work: impl FnOnce(&mut Evictor) -> T) -> Option<T> {
+        if !self.has_limit.load(Ordering::Relaxed) {
+            return None;
+        }
+        lock(&self.evictor).as_mut().map(work)
     }
 
     /// Chooses the next keys to remove because of the memory limit. Reads nothing if the data is
@@ -83,10 +114,8 @@ impl LocalState {
     /// # Errors
     /// Reading failed, or a value has an unknown format.
     pub fn plan_eviction(&self, reader: &dyn Reader, now: StoreTime) -> Result<Eviction> {
-        match self.evictor.get() {
-            Some(evictor) => lock(evictor).plan(reader, now),
-            None => Ok(Eviction::default()),
-        }
+        self.with_evictor(|evictor| evictor.plan(reader, now))
+            .unwrap_or_else(|| Ok(Eviction::default()))
     }
 
     /// Returns the engine keys of the metadata records that commands have read since the last call,
@@ -114,7 +143,7 @@ impl LocalState {
     }
 
     fn with_recency<T>(&self, work: impl FnOnce(&mut Recency) -> T) -> Option<T> {
-        lock(self.evictor.get()?).recency.as_mut().map(work)
+        self.with_evictor(|evictor| evictor.recency.as_mut().map(work))?
     }
 
     fn record_put(&self, engine_key: &[u8]) {

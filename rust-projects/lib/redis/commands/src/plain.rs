@@ -234,6 +234,7 @@ mod tests {
                 reader: &engine,
                 now: Default::default(),
                 limits: engine.limits(),
+                user: None,
                 scripts: None,
                 max_reply_bytes: usize::MAX,
                 database: Database::default(),

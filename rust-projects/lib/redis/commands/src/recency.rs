@@ -44,11 +44,13 @@ fn cost(key: &[u8]) -> u64 {
 }
 
 impl Recency {
-    /// Creates an empty list of used keys, for data with a memory limit of `data_bytes`.
-    pub(crate) fn new(data_bytes: u64) -> Self {
+    /// Keeps the order for data with a memory limit of `data_bytes`, and searches for unused keys
+    /// from the beginning.
+    pub(crate) fn restart(self, data_bytes: u64) -> Self {
         Self {
             max_bytes: data_bytes.saturating_mul(2),
-            ..Self::default()
+            first_unused: Bytes::new(),
+            ..self
         }
     }
 

@@ -26,7 +26,7 @@ pub(crate) fn keys(args: &[Bytes], context: &Context<'_>, _: &mut Batch) -> Outc
     let range = context
         .database
         .value_range(&glob::literal_prefix(&args[1]));
-    let mut pattern = Pattern::new(&args[1], Case::Sensitive);
+    let pattern = Pattern::new(&args[1], Case::Sensitive);
     let mut extra_steps = 0;
     let expired = keyspace::expired_keys(context.reader, context.database, context.now)?;
     let mut keys = Items::new(context, "the reply", "use SCAN");
@@ -107,7 +107,7 @@ fn read_page(
     options: &ScanOptions<'_>,
     range: &KeyRange,
 ) -> Result<(u64, Vec<Reply>)> {
-    let mut pattern = options
+    let pattern = options
         .pattern
         .map(|pattern| Pattern::new(pattern, Case::Sensitive));
     let max_bytes = context.max_reply_bytes.min(MAX_PAGE_BYTES);
@@ -122,7 +122,7 @@ fn read_page(
         }
         let key = engine_key.slice(1..);
         bytes += size_of::<Reply>() + key.len();
-        let is_match = pattern.as_mut().is_none_or(|pattern| {
+        let is_match = pattern.as_ref().is_none_or(|pattern| {
             extra_steps += pattern.extra_steps(key.len());
             pattern.matches(&key)
         });
@@ -172,6 +172,7 @@ mod tests {
                 reader: &engine,
                 now: Default::default(),
                 limits: engine.limits(),
+                user: None,
                 scripts: None,
                 max_reply_bytes: usize::MAX,
                 database: Database::default(),

@@ -364,8 +364,8 @@ fn pairs<'a>(args: &'a [Bytes], context: &Context<'_>, command: &str) -> Outcome
     }
     let max = context.limits.batch_bytes;
     if batch_bytes > max {
-        return Err(Stop::Refuse(Reply::error(format!(
-            "ERR the pairs take more than {max} bytes"
+        return Err(Stop::Fail(crate::Error::OverBudget(format!(
+            "the pairs take more than {max} bytes"
         ))));
     }
     Ok(pairs)
@@ -415,8 +415,8 @@ fn value_reply(context: &Context<'_>, key: &[u8], metadata: Option<Metadata>) ->
 fn check_reply(context: &Context<'_>, metadata: &Metadata, len: usize) -> Outcome<()> {
     let max = context.max_reply_bytes;
     if len > max && metadata.inline().is_none() {
-        return Err(Stop::Refuse(Reply::error(format!(
-            "ERR the reply would take more than {max} bytes: read the value in parts with GETRANGE"
+        return Err(Stop::Fail(crate::Error::OverBudget(format!(
+            "the reply would take more than {max} bytes: read the value in parts with GETRANGE"
         ))));
     }
     Ok(())

@@ -11,6 +11,8 @@ pub(crate) struct Syntax {
     pub(crate) usage: &'static str,
     pub(crate) summary: &'static str,
     pub(crate) group: &'static str,
+    /// The ACL categories that follow neither from the group nor from the table of commands.
+    pub(crate) categories: Vec<&'static str>,
     pub(crate) arguments: Vec<Argument>,
     pub(crate) subcommands: Vec<Syntax>,
 }
@@ -36,12 +38,15 @@ pub(crate) static SYNTAX: LazyLock<Vec<Syntax>> = LazyLock::new(|| {
         if let Some(name) = line.strip_prefix("== ") {
             group = name;
         } else if let Some((usage, summary)) = line.trim().split_once(" -- ") {
+            let mut parts = usage.split(" @");
+            let usage = parts.next().unwrap_or_default();
             let (name, arguments) = usage.split_once(' ').unwrap_or((usage, ""));
             let syntax = Syntax {
                 name,
                 usage,
                 summary,
                 group,
+                categories: parts.collect(),
                 arguments: parse_sequence(&mut tokens(arguments).peekable()),
                 subcommands: Vec::new(),
             };
@@ -60,6 +65,12 @@ impl Syntax {
     pub(crate) fn of(name: &str) -> Option<&'static Self> {
         let found = SYNTAX.binary_search_by_key(&name, |command| command.name);
         SYNTAX.get(found.ok()?)
+    }
+
+    pub(crate) fn begins_with_key(&self) -> bool {
+        self.arguments
+            .first()
+            .is_some_and(|argument| matches!(argument.kind, Kind::Key(_)))
     }
 
     /// Returns the number of arguments plus `names`, which is 1 for a command and 2 for a

@@ -34,6 +34,4 @@ pub use client::{Client, ClientError};
 pub use connection::{Connection, ConnectionError};
 pub use reply::{Protocol, Reply};
 pub use reply_parser::{ReplyError, ReplyLimits, ReplyParser};
-pub use request::{
-    Limits, ProtocolError, Request, RequestParser, encode_request, peek_single_arguments,
-};
+pub use request::{Limits, ProtocolError, Request, RequestParser, encode_request};

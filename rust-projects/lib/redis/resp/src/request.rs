@@ -129,29 +129,6 @@ pub fn encode_request<A: AsRef<[u8]>>(args: &[A], out: &mut Vec<u8>) {
     }
 }
 
-/// Returns the argument of each request at the start of `input` that has exactly one, such as `GET
-/// key`. Stops at the first other request. Does not validate the requests, so use the result only
-/// as a hint.
-#[inline]
-pub fn peek_single_arguments(mut input: &[u8]) -> impl Iterator<Item = &[u8]> {
-    std::iter::from_fn(move || {
-        let (_name, rest) = split_bulk(input.strip_prefix(b"*2\r\n")?)?;
-        let (argument, rest) = split_bulk(rest)?;
-        input = rest;
-        Some(argument)
-    })
-}
-
-/// Returns the byte string at the start of `input`, and the bytes after it.
-#[inline]
-fn split_bulk(input: &[u8]) -> Option<(&[u8], &[u8])> {
-    let Length::Complete(len, line_len) = parse_length(input.strip_prefix(b"$")?) else {
-        return None;
-    };
-    let (content, rest) = input[1 + line_len..].split_at_checked(len.try_into().ok()?)?;
-    Some((content, rest.get(2..)?))
-}
-
 /// State of the parser.
 #[derive(Debug, Clone, Copy)]
 enum State {
@@ -483,7 +460,7 @@ enum Progress {
 
 #[cfg(test)]
 mod tests {
-    use super::{RequestParser, encode_request, peek_single_arguments};
+    use super::{RequestParser, encode_request};
     use bytes::BytesMut;
 
     fn encoded(args: &[&[u8]]) -> Vec<u8> {
@@ -514,22 +491,6 @@ mod tests {
             }
             let examined = parser.examined;
             assert!(examined <= most, "{examined} bytes, not {most}");
-        }
-    }
-
-    #[test]
-    fn peeking_stops_at_an_incomplete_or_different_request() {
-        let mut input = Vec::new();
-        encode_request(&["GET", "a"], &mut input);
-        let first_len = input.len();
-        encode_request(&["incr", ""], &mut input);
-        for len in 0..input.len() {
-            let count = peek_single_arguments(&input[..len]).count();
-            assert_eq!(count, usize::from(len >= first_len));
-        }
-        for other in ["", "*1\r\n$4\r\nPING\r\n", "*2\r\n$-1\r\n", "GET b\r\n"] {
-            let input = [&input, other.as_bytes()].concat();
-            assert!(peek_single_arguments(&input).eq([&b"a"[..], b""]));
         }
     }
 }

@@ -70,15 +70,6 @@ pub fn expiry_in(engine_key: &[u8], record: &[u8]) -> Option<u64> {
     rest.try_get_u64().ok().filter(|_| expires)
 }
 
-/// Returns the length of a value in bytes if a record of the engine is the metadata of a value with
-/// chunks.
-pub fn chunked_len_in(engine_key: &[u8], record: &Bytes) -> Option<usize> {
-    let (database, _) = Database::of_value_key(engine_key)?;
-    let (flags, value) = decode(engine_key, record.clone(), FLAG_EXPIRES | FLAG_CHUNKS).ok()?;
-    let chunks = Chunks::decode(database, &value.payload)?;
-    (flags & FLAG_CHUNKS != 0).then_some(chunks.len)
-}
-
 /// Announces reads of the first of `keys` to `reader`: see [`Reader::prefetch`].
 pub fn prefetch<'a>(reader: &dyn Reader, database: Database, keys: impl Iterator<Item = &'a [u8]>) {
     let mut buffer = [database.column(Column::Metadata); 4 * STACK_KEY_BYTES];

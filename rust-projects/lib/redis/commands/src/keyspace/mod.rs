@@ -47,7 +47,7 @@ pub(crate) use chunks::{CHUNK_BYTES, Chunks};
 pub(crate) use database::Column;
 pub use database::Database;
 pub(crate) use metadata::{Content, Metadata};
-pub use metadata::{PREFETCH_KEYS, Value, chunked_len_in, encode, expiry_in, prefetch};
+pub use metadata::{PREFETCH_KEYS, Value, encode, expiry_in, prefetch};
 pub use repair::{Repair, repair};
 use sizes::TIME_BYTES;
 pub(crate) use sizes::counted_bytes;
@@ -94,12 +94,19 @@ pub fn set(batch: &mut Batch, key: &[u8], payload: &[u8], expires_at_ms: Option<
 
 /// First byte of the engine keys under which the crate `scripting` stores scripts.
 pub const SCRIPT_COLUMN: u8 = b'x';
+/// First byte of the engine keys of [users](crate::acl). The name follows.
+pub const USER_COLUMN: u8 = b'U';
+/// First byte of the engine keys of [stored settings](crate::stored_settings). The name follows.
+pub(crate) const SETTING_COLUMN: u8 = b'S';
 
 /// Returns whether `engine_key` belongs to the format of this module.
 pub fn owns(engine_key: &[u8]) -> bool {
     Database::split(engine_key).is_some()
         || engine_key == NEXT_ID_KEY
-        || engine_key.first() == Some(&SCRIPT_COLUMN)
+        || matches!(
+            engine_key,
+            [SCRIPT_COLUMN | USER_COLUMN | SETTING_COLUMN, ..]
+        )
         || engine_key == crate::clock::CLOCK_KEY
 }
 

@@ -8,19 +8,18 @@ use super::describe;
 use super::queue::Transaction;
 use super::replies::{map, text};
 use super::{Admitted, ReplyMode, ServerInfo, Session};
+use crate::acl::DEFAULT_USER;
 use crate::arguments::{self, capitals, one_line, quoted};
 use crate::error::SYNTAX;
 use crate::glob::{Case, Pattern};
 use crate::number::parse_i64;
 use crate::{Command, subcommand};
 
-const WRONG_PASSWORD: &str = "WRONGPASS invalid username-password pair or user is disabled.";
 const NO_PASSWORD_CONFIGURED: &str = "ERR AUTH <password> called without any password configured for the default \
      user. Are you sure your configuration is correct?";
 const HELLO_NEEDS_AUTH: &str = "NOAUTH HELLO must be called with the client already authenticated, otherwise the \
      HELLO <proto> AUTH <user> <pass> option can be used to authenticate the client and select the RESP protocol \
      version at the same time";
-const DEFAULT_USER: &[u8] = b"default";
 /// Maximum length of a client's name, in bytes; Redis has no limit.
 const MAX_NAME_BYTES: usize = 1024;
 /// Number of arguments of INFO after which further ones are ignored. There are far fewer sections.
@@ -30,12 +29,8 @@ const MAX_INFO_SECTIONS: usize = 64;
 const MAX_CONFIG_PATTERN_BYTES: usize = 4096;
 
 impl Session {
-    /// Executes a command about the connection that needs neither data nor watched keys.
-    pub(super) fn execute_connection_command(
-        &mut self,
-        command: &Command<'_>,
-        host: &dyn ServerInfo,
-    ) -> Reply {
+    /// Executes the command of [`Admitted::Connection`], or such a command of a transaction.
+    pub fn execute(&mut self, command: &Command<'_>, host: &dyn ServerInfo) -> Reply {
         let args = command.args;
         if command.spec.has_subcommands
             && args
@@ -45,6 +40,7 @@ impl Session {
             return subcommand::help(command.name());
         }
         match command.name() {
+            "ACL" => self.acl(args, host),
             "ATTEST" => {
                 Reply::error("ERR only the nodes of a cluster support ATTEST: use `kvs-node`")
             }
@@ -60,7 +56,7 @@ impl Session {
                 Err(reply) => reply,
             },
             "COMMAND" => describe::execute(args),
-            "CONFIG" => config(args, host),
+            "CONFIG" => self.config(args, host),
             "HELLO" => self.hello(args, host),
             "INFO" => info(args, host),
             "LASTSAVE" => Reply::Integer(host.last_backup_s().cast_signed()),
@@ -68,7 +64,7 @@ impl Session {
                 self.is_monitoring = true;
                 Reply::OK
             }
-            "MULTI" => self.multi(),
+
             "PSUBSCRIBE" | "PUNSUBSCRIBE" | "SUBSCRIBE" | "UNSUBSCRIBE" => {
                 self.change_subscriptions(command)
             }
@@ -89,12 +85,14 @@ impl Session {
             }
             // This UNWATCH was queued by MULTI: EXEC has already removed the watched keys.
             "UNWATCH" => Reply::OK,
+            // A server with replicas answers this itself.
+            "WAIT" => Reply::Integer(0),
             // [`Session::admit`] handles all other commands, and never queues them.
             other => Reply::error(format!("ERR {other} is not allowed here")),
         }
     }
 
-    fn multi(&mut self) -> Reply {
+    pub(super) fn multi(&mut self) -> Reply {
         if self.transaction.is_some() {
             return Reply::error("ERR MULTI calls can not be nested");
         }
@@ -102,28 +100,37 @@ impl Session {
         Reply::OK
     }
 
+    fn config(&self, args: &[Bytes], host: &dyn ServerInfo) -> Reply {
+        let verb = capitals(&args[1]);
+        if verb == "GET" {
+            return get_config(args, host);
+        }
+        // Every setting accepts the value that it has, even if it cannot change.
+        let current = host.config();
+        let differs = |pair: &&[Bytes]| {
+            !current.iter().any(|(name, value)| {
+                pair[0].eq_ignore_ascii_case(name.as_bytes())
+                    && pair.get(1).is_some_and(|new| new == value)
+            })
+        };
+        let changes: Vec<_> = args[2..]
+            .chunks(2)
+            .filter(differs)
+            .flatten()
+            .cloned()
+            .collect();
+        host.connections()
+            .execute(self, ("CONFIG", &verb), &changes)
+    }
+
     /// `AUTH [user] password`: authenticates the client.
     fn auth(&mut self, args: &[Bytes], host: &dyn ServerInfo) -> Reply {
         match args {
             [_, _] if !host.requires_password() => Reply::error(NO_PASSWORD_CONFIGURED),
-            [_, password] => self.log_in(DEFAULT_USER, password, host),
+            [_, password] => self.log_in(DEFAULT_USER.as_bytes(), password, host),
             [_, user, password] => self.log_in(user, password, host),
             _ => Reply::error(SYNTAX),
         }
-    }
-
-    fn log_in(&mut self, user: &[u8], password: &[u8], host: &dyn ServerInfo) -> Reply {
-        // If the server has no password, the default user can authenticate with any password.
-        let is_right = if host.requires_password() {
-            host.connections().authenticate(self, user, password)
-        } else {
-            user == DEFAULT_USER
-        };
-        if !is_right {
-            return Reply::error(WRONG_PASSWORD);
-        }
-        self.is_authenticated = true;
-        Reply::OK
     }
 
     /// `HELLO [2 | 3 [AUTH user password] [SETNAME name]]`: selects the protocol version and
@@ -177,9 +184,7 @@ impl Session {
     }
 
     pub(super) fn reset(&mut self) -> Admitted<'static> {
-        let watches = std::mem::take(&mut self.watches);
         *self = Self {
-            watches,
             last_command: self.last_command,
             ..Self::new(self.id)
         };
@@ -253,6 +258,18 @@ impl Session {
     }
 }
 
+/// Checks the arguments of `WAIT replicas milliseconds`.
+pub(super) fn check_wait(args: &[Bytes]) -> Result<(), Reply> {
+    Err(Reply::error(
+        match (parse_i64(&args[1]), parse_i64(&args[2])) {
+            (None, _) => crate::error::NOT_AN_INTEGER,
+            (_, None) => "ERR timeout is not an integer or out of range",
+            (_, Some(..0)) => "ERR timeout is negative",
+            _ => return Ok(()),
+        },
+    ))
+}
+
 fn check_name(name: &[u8]) -> std::result::Result<(), Reply> {
     if !name.iter().all(u8::is_ascii_graphic) {
         return Err(Reply::error(
@@ -268,13 +285,13 @@ fn check_name(name: &[u8]) -> std::result::Result<(), Reply> {
 }
 
 #[derive(Default)]
-struct HelloOptions<'a> {
-    login: Option<(&'a Bytes, &'a Bytes)>,
+pub(super) struct HelloOptions<'a> {
+    pub(super) login: Option<(&'a Bytes, &'a Bytes)>,
     name: Option<&'a Bytes>,
 }
 
 impl<'a> HelloOptions<'a> {
-    fn parse(mut args: &'a [Bytes]) -> std::result::Result<Self, Reply> {
+    pub(super) fn parse(mut args: &'a [Bytes]) -> std::result::Result<Self, Reply> {
         let mut options = Self::default();
         while let [option, rest @ ..] = args {
             args = match (&capitals(option)[..], rest) {
@@ -309,7 +326,7 @@ fn info(args: &[Bytes], host: &dyn ServerInfo) -> Reply {
 }
 
 /// `CONFIG GET pattern ...`: returns the settings whose names match a pattern.
-fn config(args: &[Bytes], host: &dyn ServerInfo) -> Reply {
+fn get_config(args: &[Bytes], host: &dyn ServerInfo) -> Reply {
     let bytes: usize = args[2..].iter().map(|pattern| pattern.len() + 1).sum();
     if bytes > MAX_CONFIG_PATTERN_BYTES {
         return Reply::error(format!(
@@ -319,7 +336,7 @@ fn config(args: &[Bytes], host: &dyn ServerInfo) -> Reply {
     let parameters = host.config();
     let mut is_wanted = vec![false; parameters.len()];
     for pattern in &args[2..] {
-        let mut pattern = Pattern::new(pattern, Case::Insensitive);
+        let pattern = Pattern::new(pattern, Case::Insensitive);
         for (is_wanted, (name, _)) in is_wanted.iter_mut().zip(&parameters) {
             *is_wanted = *is_wanted || pattern.matches(name.as_bytes());
         }

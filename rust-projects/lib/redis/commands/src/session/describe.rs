@@ -7,7 +7,7 @@ use resp::Reply;
 use super::replies::map;
 use crate::arguments::capitals;
 use crate::command::{COMMANDS, Spec, find};
-use crate::number::parse_i64;
+
 use crate::subcommand;
 use crate::syntax::{Argument, Kind, SYNTAX, Syntax};
 use crate::{Command, CommandKind};
@@ -64,16 +64,6 @@ fn flags(all: &[(&'static str, bool)]) -> Reply {
     Reply::Set(set.map(|&(name, _)| Reply::Simple(name.into())).collect())
 }
 
-/// Returns true for EVAL and its variants, whose second argument is the number of keys.
-fn has_key_count(spec: &Spec) -> bool {
-    spec.flow == CommandKind::Script && !spec.has_subcommands
-}
-
-fn begins_with_key(subcommand: &Syntax) -> bool {
-    let first = subcommand.arguments.first();
-    first.is_some_and(|argument| matches!(argument.kind, Kind::Key(_)))
-}
-
 fn get_keys(request: &[Bytes]) -> Reply {
     // Client libraries compare these errors with the texts of Redis.
     if find(&request[0]).is_none() {
@@ -89,19 +79,18 @@ fn get_keys(request: &[Bytes]) -> Reply {
 /// Returns the keys of a request, or `None` if its arguments are invalid.
 fn keys(request: &[Bytes]) -> Option<Vec<Bytes>> {
     let command = Command::parse(request).ok()?;
-    if has_key_count(command.spec) {
-        let count = usize::try_from(parse_i64(&request[2])?).ok()?;
-        return Some(request[3..].get(..count)?.to_vec());
+    if let Some(find) = command.spec.movable_keys {
+        find(request)?;
     }
     Some(match command.subcommand().ok()? {
-        Some(subcommand) if begins_with_key(subcommand) => vec![request[2].clone()],
+        Some(subcommand) if subcommand.begins_with_key() => vec![request[2].clone()],
         _ => command.keys().cloned().collect(),
     })
 }
 
 /// Returns the entry of a command in COMMAND INFO.
 fn info(spec: &Spec) -> Reply {
-    let entry = |name, arity: i8, keys: [i8; 3], subcommands| {
+    let entry = |name, syntax: &Syntax, arity: i8, keys: [i8; 3], subcommands| {
         let flags = flags(&[
             ("readonly", spec.flow == CommandKind::Read),
             ("write", spec.flow == CommandKind::Write),
@@ -109,23 +98,25 @@ fn info(spec: &Spec) -> Reply {
                 "noscript",
                 matches!(spec.flow, CommandKind::Connection | CommandKind::Script),
             ),
-            ("movablekeys", has_key_count(spec)),
+            ("movablekeys", spec.movable_keys.is_some()),
         ]);
         let mut entry = vec![name, Reply::Integer(arity.into()), flags];
         entry.extend(keys.map(|position| Reply::Integer(position.into())));
-        // The three empty lists: categories, hints and key specifications.
-        entry.extend((0..3).map(|_| Reply::Set(Vec::new())));
+        entry.push(crate::acl::categories(spec, syntax));
+        // The two empty lists: hints and key specifications.
+        entry.extend((0..2).map(|_| Reply::Set(Vec::new())));
         entry.push(Reply::Array(subcommands));
         Reply::Array(entry)
     };
     let subcommands = subcommand::all(spec.name).iter().map(|subcommand| {
-        let keys = if begins_with_key(subcommand) {
+        let keys = if subcommand.begins_with_key() {
             [2, 2, 1]
         } else {
             [0; 3]
         };
         entry(
             subcommand_name(spec.name, subcommand),
+            subcommand,
             subcommand.arity(2),
             keys,
             Vec::new(),
@@ -133,6 +124,7 @@ fn info(spec: &Spec) -> Reply {
     });
     entry(
         lowercase(spec.name),
+        Syntax::of(spec.name).expect("every command has a line in syntax.txt"),
         spec.arity,
         spec.keys.into(),
         subcommands.collect(),

@@ -3,8 +3,6 @@
 use bytes::Bytes;
 use resp::Reply;
 
-use crate::Command;
-
 /// Approximate memory that a queued argument takes in addition to its content, in bytes.
 const ARGUMENT_OVERHEAD_BYTES: usize = 64;
 
@@ -20,12 +18,6 @@ impl Transaction {
     /// Returns the number of queued requests.
     pub(super) fn len(&self) -> usize {
         self.requests.len()
-    }
-
-    /// Returns true if `matches` is true for one of the queued commands.
-    pub(super) fn contains(&self, matches: fn(&Command<'_>) -> bool) -> bool {
-        let mut commands = self.requests.iter().flat_map(|args| Command::parse(args));
-        commands.any(|command| matches(&command))
     }
 
     /// Queues a request for EXEC. Marks the transaction as failed if it would take more than
@@ -56,7 +48,7 @@ impl Transaction {
     }
 }
 
-pub(super) fn too_large(max_bytes: usize) -> Reply {
+fn too_large(max_bytes: usize) -> Reply {
     Reply::error(format!(
         "ERR the transaction takes more than {max_bytes} bytes"
     ))

@@ -4,28 +4,9 @@ use std::net::SocketAddr;
 
 use bytes::Bytes;
 use resp::Reply;
-use storage::Batch;
 
 use super::{Session, Topology};
-use crate::{Command, Context, WatchTable};
-
-/// The server's next action after a command.
-#[derive(Debug, Clone, PartialEq)]
-pub enum Decision {
-    /// Send the reply.
-    Reply(Reply),
-    /// Send the reply, then close the connection.
-    Close(Reply),
-}
-
-impl Decision {
-    /// Returns the reply, without the action that follows it.
-    pub fn into_reply(self) -> Reply {
-        match self {
-            Self::Reply(reply) | Self::Close(reply) => reply,
-        }
-    }
-}
+use crate::Command;
 
 /// The next action of the server for a request, as returned by [`Session::admit`].
 pub enum Admitted<'a> {
@@ -35,8 +16,12 @@ pub enum Admitted<'a> {
     Unwatch(Reply),
     /// Send the reply, then close the connection.
     Close(Reply),
-    /// Execute this command: it reads or writes data, or is WATCH or ATTEST.
+    /// Execute this command: it reads or writes data.
     Execute(Command<'a>),
+    /// Wait for the earlier requests, then pass this command to [`Session::execute`].
+    Connection(Command<'a>),
+    /// Watch these keys.
+    Watch(&'a [Bytes]),
     /// Execute the requests of a transaction, without other commands in between. Send their replies
     /// as one array.
     Exec(Vec<Vec<Bytes>>),
@@ -47,15 +32,17 @@ pub trait Connections {
     /// Returns true if clients must authenticate.
     fn requires_password(&self) -> bool;
 
-    /// Returns true if `password` is the password of `user`, which is `default` unless the client
-    /// names another user. Must compare in constant time.
-    fn authenticate(&self, session: &Session, user: &[u8], password: &[u8]) -> bool;
+    /// Returns true if the default user can log in with `password`. Must compare in constant time.
+    fn is_default_password(&self, password: &[u8]) -> bool;
+
+    /// Counts and logs a failed login.
+    fn report_wrong_password(&self, session: &Session);
 
     /// Returns the address at which the client has reached this server; `None` if the connection
     /// was closed.
     fn local_addr(&self, session: &Session) -> Option<SocketAddr>;
 
-    /// Executes CLIENT INFO, CLIENT LIST, CLIENT KILL or SLOWLOG. `name` is the command and the
+    /// Executes a command such as CLIENT LIST or CONFIG SET. `name` is the command and the
     /// subcommand in capitals, and `args` follow them.
     fn execute(&self, session: &Session, name: (&str, &str), args: &[Bytes]) -> Reply;
 }
@@ -100,35 +87,4 @@ pub trait ServerInfo {
     fn last_backup_s(&self) -> u64 {
         0
     }
-
-    /// Returns true if commands are executed through a replicated log. Such a server has READONLY,
-    /// and its transactions contain only commands over the data.
-    fn is_replicated(&self) -> bool {
-        false
-    }
-
-    /// Returns the reply to all commands that may write, if the server can no longer write.
-    fn write_refusal(&self) -> Option<Reply> {
-        None
-    }
-
-    /// Returns true if the session must refuse scripts and other expensive requests with BUSY.
-    fn is_overloaded(&self) -> bool {
-        false
-    }
-}
-
-/// The data, time and server for one call of [`Session::handle`].
-pub struct SessionContext<'a> {
-    /// The data, the time and the limits for this call.
-    pub context: Context<'a>,
-    /// Receives the changes of the request. Changes that the batch already contains must be
-    /// visible through `context.reader`.
-    pub batch: &'a mut Batch,
-    /// The keys watched by all sessions over the same data.
-    pub watches: &'a mut WatchTable,
-    /// The server's passwords, settings and statistics.
-    pub host: &'a dyn ServerInfo,
-    /// Returns the time since a fixed moment. Only the time limit of EXEC uses it.
-    pub clock: fn() -> std::time::Duration,
 }

@@ -1,12 +1,14 @@
 //! The state of one connection.
 
 use std::collections::BTreeSet;
+use std::sync::Arc;
 
 use bytes::Bytes;
-use resp::Protocol;
+use resp::{Protocol, Reply};
 
 use super::queue::Transaction;
-use crate::{CommandId, Database, Watches};
+use crate::acl::User;
+use crate::{CommandId, Database};
 
 /// The requests that get a reply, as chosen with CLIENT REPLY.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -31,6 +33,11 @@ pub struct Session {
     pub(super) id: u64,
     pub(super) protocol: Protocol,
     pub(super) is_authenticated: bool,
+    pub(super) user: Option<Arc<User>>,
+    /// The stored user that the next AUTH or HELLO names.
+    pub(super) login_candidate: Option<Arc<User>>,
+    /// The reply to the next request, if the server has already refused it.
+    pub(super) refusal: Option<Box<Reply>>,
     pub(super) name: Bytes,
     pub(super) library_name: Bytes,
     pub(super) library_version: Bytes,
@@ -41,7 +48,7 @@ pub struct Session {
     pub(super) is_monitoring: bool,
     pub(super) subscriptions: BTreeSet<Subscription>,
     pub(super) transaction: Option<Transaction>,
-    pub(super) watches: Watches,
+    pub(super) watched_keys: usize,
     pub(super) reads_stale: bool,
     pub(super) database: Database,
 }
@@ -53,6 +60,9 @@ impl Session {
             id,
             protocol: Protocol::Resp2,
             is_authenticated: false,
+            user: None,
+            login_candidate: None,
+            refusal: None,
             name: Bytes::new(),
             library_name: Bytes::new(),
             library_version: Bytes::new(),
@@ -62,7 +72,7 @@ impl Session {
             is_monitoring: false,
             subscriptions: BTreeSet::new(),
             transaction: None,
-            watches: Watches::default(),
+            watched_keys: 0,
             reads_stale: false,
             database: Database::default(),
         }
@@ -73,8 +83,8 @@ impl Session {
         self.id
     }
 
-    /// Returns the protocol for the reply. Read it after [`Session::admit`] or [`Session::handle`],
-    /// which may change it.
+    /// Returns the protocol for the reply. Read it after [`Session::admit`] or
+    /// [`Session::execute`], which may change it.
     pub fn protocol(&self) -> Protocol {
         self.protocol
     }
@@ -95,26 +105,24 @@ impl Session {
         self.is_authenticated
     }
 
-    /// Returns true if the client accepts outdated data from a replica (READONLY). Read it after
-    /// [`Session::admit`], which may change it.
+    /// Returns true if the client accepts outdated data from a replica (READONLY).
     pub fn reads_stale(&self) -> bool {
         self.reads_stale
     }
 
-    /// Returns the approximate memory for the open transaction and the watched keys, in bytes.
+    /// Returns the approximate memory for the open transaction, in bytes.
     pub fn memory_bytes(&self) -> usize {
         let transaction = self.transaction.as_ref();
-        transaction.map_or(0, |open| open.queued_bytes) + self.watches.bytes()
+        transaction.map_or(0, |open| open.queued_bytes)
     }
 
-    /// Returns the selected database. Read it after [`Session::admit`], which may change it.
+    /// Returns the selected database.
     pub fn database(&self) -> Database {
         self.database
     }
 
-    /// Selects a database. A replicated store calls it after it has executed a transaction that
-    /// contains SELECT.
-    pub fn select(&mut self, database: Database) {
-        self.database = database;
+    /// Sets the number of watched keys that CLIENT LIST shows.
+    pub fn set_watched_keys(&mut self, count: usize) {
+        self.watched_keys = count;
     }
 }

@@ -19,7 +19,7 @@ impl Subscription {
     fn new(name: &[u8], is_pattern: bool) -> Self {
         let mut channels = vec![NEW_MASTER, NEW_REPLICA];
         if is_pattern {
-            let mut pattern = Pattern::for_texts(name, Case::Sensitive, NEW_MASTER.len());
+            let pattern = Pattern::for_texts(name, Case::Sensitive, NEW_MASTER.len());
             channels.retain(|channel| pattern.matches(channel.as_bytes()));
         } else {
             channels.retain(|channel| channel.as_bytes() == name);

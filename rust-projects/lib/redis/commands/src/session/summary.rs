@@ -1,10 +1,13 @@
 //! The state of a session as other clients see it.
 
+use std::sync::Arc;
+
 use bytes::Bytes;
 use resp::Protocol;
 
 use super::Session;
 use super::queue::Transaction;
+use crate::acl::{DEFAULT_USER, User};
 use crate::{CommandId, Database};
 
 /// The state of a session for CLIENT LIST, MONITOR and SLOWLOG.
@@ -30,6 +33,15 @@ pub struct SessionSummary {
     pub is_monitoring: bool,
     /// The result of [`Session::last_command`].
     pub last_command: Option<CommandId>,
+    /// The result of [`Session::user`].
+    pub user: Option<Arc<User>>,
+}
+
+impl SessionSummary {
+    /// Returns the name of the user.
+    pub fn user_name(&self) -> &str {
+        self.user.as_deref().map_or(DEFAULT_USER, User::name)
+    }
 }
 
 impl Session {
@@ -42,10 +54,11 @@ impl Session {
             database: self.database,
             protocol: self.protocol,
             queued_commands: self.transaction.as_ref().map(Transaction::len),
-            watched_keys: self.watches.len(),
+            watched_keys: self.watched_keys,
             reads_stale: self.reads_stale,
             is_monitoring: self.is_monitoring,
             last_command: self.last_command,
+            user: self.user.clone(),
         }
     }
 }

@@ -1,6 +1,5 @@
 //! Helpers shared by the tests.
 
-pub(crate) mod script;
 pub(crate) mod store;
 
 use bytes::Bytes;

@@ -51,6 +51,7 @@ impl Store {
         let context = Context {
             reader,
             now: StoreTime::at(self.now_ms),
+            user: None,
             scripts: None,
             limits: Limits::default(),
             max_reply_bytes: usize::MAX,

@@ -4,10 +4,9 @@ use std::ops::Bound;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
 use bytes::Bytes;
-use commands::Overlay;
 use proptest::collection::vec;
 use proptest::prelude::*;
-use storage::{Direction, Engine, KeyRange, MemoryEngine, Op, Reader};
+use storage::{Direction, Engine, KeyRange, MemoryEngine, Op, Overlay, Reader};
 
 /// Generates short keys of few different bytes, so that changes often concern the same key. The
 /// empty key and 0xff bytes are special cases for ranges by prefix.

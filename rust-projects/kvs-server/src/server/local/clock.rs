@@ -6,10 +6,10 @@ use std::sync::atomic::{AtomicI64, Ordering};
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 use commands::clock::{JumpDetector, MAX_SKEW_MS, SAVE_INTERVAL_MS, SteadyClock, StoreTime};
-use commands::keyspace;
+use commands::{LocalState, keyspace};
+use executor::{Budget, Effects, Request, View};
 use storage::{Batch, Durability};
 
-use super::EXPIRE_SLICE;
 use super::damage::DamagedAsEmpty;
 
 /// The clock by which keys expire.
@@ -114,15 +114,15 @@ impl ClockUpdater {
 
 /// Removes all keys that have expired at `time`.
 fn remove_expired(engine: &dyn Durability, time: StoreTime) -> commands::Result<()> {
+    let (reader, local) = (DamagedAsEmpty(engine.latest()), LocalState::default());
+    let view = View::new(&reader, time, &local);
     loop {
-        let mut batch = Batch::new();
-        let max_bytes = keyspace::EXPIRY_STEP_BYTES;
-        let reader = DamagedAsEmpty(engine.latest());
-        keyspace::expire_due(&reader, time, EXPIRE_SLICE, max_bytes, &mut batch)?;
-        if batch.is_empty() {
+        let mut effects = Effects::default();
+        executor::execute(&Request::expire(), &view, &Budget::default(), &mut effects)?;
+        if effects.batch.is_empty() {
             return Ok(());
         }
-        engine.submit(&batch)?;
+        engine.submit(&effects.batch)?;
     }
 }
 

@@ -27,9 +27,14 @@ use std::collections::BTreeMap;
 use std::ops::Bound;
 
 use bytes::Bytes;
-use storage::{Direction, Entries, KeyRange, Keys, Op, Reader, Result, Usage, successor};
+
+use crate::{Direction, Entries, KeyRange, Keys, Op, Reader, Result, Usage, successor};
 
 type Scan<'a, T> = Box<dyn Iterator<Item = Result<T>> + Send + 'a>;
+
+/// The changes of an [`Overlay`], without the reader below it.
+#[derive(Debug, Default)]
+pub struct PendingChanges(BTreeMap<Bytes, Option<Bytes>>, Vec<KeyRange>);
 
 /// A reader that shows the data of another reader together with changes that are not applied yet.
 pub struct Overlay<'a> {
@@ -45,12 +50,22 @@ pub struct Overlay<'a> {
 impl<'a> Overlay<'a> {
     /// Creates an overlay of `below` without changes.
     pub fn new(below: &'a dyn Reader) -> Self {
+        Self::with_changes(below, PendingChanges::default())
+    }
+
+    /// Creates an overlay of `below` that begins with the changes of an earlier overlay.
+    pub fn with_changes(below: &'a dyn Reader, changes: PendingChanges) -> Self {
         Self {
             below,
-            pending: BTreeMap::new(),
-            deleted_ranges: Vec::new(),
+            pending: changes.0,
+            deleted_ranges: changes.1,
             usage: RefCell::default(),
         }
+    }
+
+    /// Returns all changes so far.
+    pub fn into_changes(self) -> PendingChanges {
+        PendingChanges(self.pending, self.deleted_ranges)
     }
 
     /// Adds `ops` after all earlier changes.
@@ -183,13 +198,6 @@ impl Reader for Overlay<'_> {
         match self.known(key) {
             Some(value) => Ok(value.is_some()),
             None => self.below.contains(key),
-        }
-    }
-
-    fn known_len(&self, key: &[u8]) -> Option<usize> {
-        match self.known(key) {
-            Some(value) => value.map(|value| value.len()),
-            None => self.below.known_len(key),
         }
     }
 

@@ -17,26 +17,23 @@
 //! ```
 
 use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex};
 
 use bytes::{Bytes, BytesMut};
 use commands::clock::StoreTime;
-use commands::{
-    Connections, Context, Decision, LocalState, ServerInfo, Session, SessionContext, WatchTable,
-    keyspace,
-};
+use commands::{Connections, ServerInfo, Session, keyspace};
 use resp::{Reply, RequestParser};
-use storage::{Batch, Engine, Limits, MemoryEngine};
-pub(crate) use test_support::show_reply as show;
+use storage::{Batch, Engine, Limits};
+use test_support::show_reply;
 
-use crate::support::stored;
+use crate::support::{Client, Store};
 
 /// Start time of every scenario, in milliseconds since 1970.
 const START_MS: u64 = 1_700_000_000_000;
 
-#[derive(Default)]
+#[derive(Clone, Default)]
 pub(crate) struct TestHost {
     pub(crate) password: Option<Vec<u8>>,
-    pub(crate) is_replicated: bool,
 }
 
 impl Connections for TestHost {
@@ -48,9 +45,11 @@ impl Connections for TestHost {
         self.password.is_some()
     }
 
-    fn authenticate(&self, _: &Session, user: &[u8], password: &[u8]) -> bool {
-        user == b"default" && self.password.as_deref() == Some(password)
+    fn is_default_password(&self, password: &[u8]) -> bool {
+        self.password.as_deref().is_none_or(|own| own == password)
     }
+
+    fn report_wrong_password(&self, _: &Session) {}
 
     fn execute(&self, session: &Session, name: (&str, &str), _: &[Bytes]) -> Reply {
         Reply::bulk(format!("{} {} of client {}", name.0, name.1, session.id()))
@@ -77,20 +76,14 @@ impl ServerInfo for TestHost {
     fn version(&self) -> &'static str {
         "7.0.15"
     }
-
-    fn is_replicated(&self) -> bool {
-        self.is_replicated
-    }
 }
 
 struct World {
-    data: MemoryEngine,
+    store: Arc<Mutex<Store>>,
     now_ms: u64,
     limits: Limits,
     max_reply_bytes: usize,
-    local: LocalState,
-    watches: WatchTable,
-    sessions: BTreeMap<u64, Session>,
+    clients: BTreeMap<u64, Client>,
     host: TestHost,
     cursor: String,
 }
@@ -98,13 +91,11 @@ struct World {
 /// Runs a scenario and returns its text with the actual replies.
 pub(crate) fn play(script: &str) -> String {
     let mut world = World {
-        data: MemoryEngine::new(),
+        store: Store::new(),
         now_ms: START_MS,
         limits: Limits::default(),
         max_reply_bytes: usize::MAX,
-        local: LocalState::default(),
-        watches: WatchTable::new(),
-        sessions: BTreeMap::new(),
+        clients: BTreeMap::new(),
         host: TestHost::default(),
         cursor: String::new(),
     };
@@ -133,11 +124,10 @@ impl World {
     fn direct(&mut self, directive: &str) -> String {
         match directive.split_once(' ').unwrap_or((directive, "")) {
             ("sweep", "") => return self.sweep(),
-            ("stored", "") => return format!("  {} entries\n", stored(&self.data).len()),
-            ("close", id) => {
-                let mut session = self.sessions.remove(&id.parse().unwrap()).unwrap();
-                session.end(&mut self.watches);
+            ("stored", "") => {
+                return format!("  {} entries\n", self.store.lock().unwrap().records());
             }
+            ("close", id) => drop(self.clients.remove(&id.parse().unwrap())),
             ("password", password) => self.host.password = Some(password.into()),
             ("limit", bytes) => {
                 self.limits.value_bytes =
@@ -155,9 +145,9 @@ impl World {
 
     fn sweep(&mut self) -> String {
         let mut batch = Batch::new();
-        let swept =
-            keyspace::expire_due(&self.data, self.now(), 1000, usize::MAX, &mut batch).unwrap();
-        self.data.write(&batch).unwrap();
+        let data = &self.store.lock().unwrap().data;
+        let swept = keyspace::expire_due(data, self.now(), 1000, usize::MAX, &mut batch).unwrap();
+        data.write(&batch).unwrap();
         format!("  {} entries, {} keys\n", swept.entries, swept.keys)
     }
 
@@ -169,38 +159,27 @@ impl World {
             id.parse().unwrap()
         };
         let args = parse(&request.replace("$cursor", &self.cursor));
-        let mut batch = Batch::new();
-        let now = self.now();
-        let session = self.sessions.entry(id).or_insert_with(|| Session::new(id));
-        let mut env = SessionContext {
-            clock: Default::default,
-            context: Context {
-                reader: &self.data,
-                now,
-                limits: self.limits,
-                scripts: None,
-                max_reply_bytes: self.max_reply_bytes,
-                database: commands::Database::default(),
-                is_full: false,
-                local: &self.local,
-            },
-            batch: &mut batch,
-            watches: &mut self.watches,
-            host: &self.host,
-        };
-        let decision = session.handle(&args, &mut env).unwrap();
-        let protocol = session.protocol();
-        self.data.write(&batch).unwrap();
-        let closes = matches!(decision, Decision::Close(_));
-        let mut text = show(&decision.into_reply(), protocol);
+        self.store.lock().unwrap().now = self.now();
+        let client = self
+            .clients
+            .entry(id)
+            .or_insert_with(|| Client::new(&self.store, id));
+        client.0.backend_mut().host = self.host.clone();
+        client.budget().limits = self.limits;
+        client.budget().reply_bytes = self.max_reply_bytes;
+        let replies = client.pipeline(vec![args]);
+        let mut text: String = replies
+            .iter()
+            .map(|(reply, protocol)| show_reply(reply, *protocol))
+            .collect();
         if request.starts_with("SCAN")
             && let Some(cursor) = text.split('"').nth(1).filter(|cursor| *cursor != "0")
         {
             self.cursor = cursor.to_owned();
         }
-        if closes {
+        if client.0.is_closed() {
             text += "  (closed)\n";
-            self.sessions.remove(&id).unwrap().end(&mut self.watches);
+            self.clients.remove(&id);
         }
         text
     }

@@ -39,15 +39,8 @@ fn damaged_key_does_not_stop_the_expiry_of_other_keys() {
     commands::keyspace::set(&mut batch, b"other", b"value", Some(1));
     server.engine.write(&batch).unwrap();
     // The test server does not remove expired keys itself.
-    let engine: Arc<dyn Durability> = Arc::new(server.engine.clone());
-    let config = Config::new(&Args::parse_from(["kvs-server"])).unwrap();
-    let (committer, committing) = Committer::start(Arc::clone(&engine)).unwrap();
-    let executor = Executor::new(engine, Arc::clone(&committer), &config).unwrap();
-    assert_eq!(
-        executor.pipeline().expire(EXPIRE_SLICE).unwrap(),
-        (false, 1)
-    );
-    committer.stop(committing);
+    assert_eq!(Turn::new(&server.store).expire(Reads::MayWait), Some(false));
+    assert_eq!(server.store.host.expired_keys.get(), 1);
 }
 
 #[test]

@@ -1,22 +1,24 @@
-//! Runs every scenario in `tests/scenarios` and compares the replies.
+//! Runs every scenario in `commands/tests/scenarios` and compares the replies.
 //!
-//! `BLESS=1 cargo test -p commands --test all scenarios` writes the expected replies anew; review
+//! `BLESS=1 cargo test -p executor --test all scenarios` writes the expected replies anew; review
 //! the difference.
 
-use crate::support;
+use crate::script::play;
+
+const COMMANDS: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../commands");
 
 #[test]
 fn every_command_scenario_gets_its_expected_replies() {
-    test_support::check_scenarios(env!("CARGO_MANIFEST_DIR"), support::script::play);
+    test_support::check_scenarios(COMMANDS, play);
 }
 
 #[test]
 fn every_command_occurs_in_a_test_scenario() {
-    let all: String = test_support::scenarios(env!("CARGO_MANIFEST_DIR"))
+    let all: String = test_support::scenarios(COMMANDS)
         .iter()
         .map(|(_, text)| text.to_ascii_uppercase())
         .collect();
-    let table = support::script::play("> COMMAND LIST\n");
+    let table = play("> COMMAND LIST\n");
     let names: Vec<&str> = table
         .lines()
         .filter_map(|line| line.trim().strip_prefix('"'))

@@ -8,9 +8,7 @@
 
 use std::time::Duration;
 
-use storage::{Batch, Reader};
-
-use crate::{Error, Result};
+use crate::{Batch, Error, Reader, Result};
 
 /// A wall clock counts as wrong if it differs from the store's Unix time by more than this many
 /// milliseconds.
@@ -24,7 +22,7 @@ pub const SAVE_INTERVAL_MS: u64 = 5000;
 pub const CLOCK_KEY: &[u8] = b"t";
 /// This bit is set in a stored expiry time if the other bits are a Unix time. Otherwise they are a
 /// steady time.
-pub(crate) const ABSOLUTE: u64 = 1 << 63;
+pub const ABSOLUTE: u64 = 1 << 63;
 /// Differences up to this many milliseconds do not change the offset, because they can be errors of
 /// measurement.
 const TOLERANCE_MS: u64 = 50;

@@ -15,17 +15,21 @@ use storage::{Durability, SyncPolicy};
 use tokio::sync::{mpsc, oneshot};
 
 use super::*;
+use crate::server::{Args, runtime};
 
 mod damage;
 mod pipelines;
 mod wakeups;
 
+/// Number of keys in one step of expiry.
+const EXPIRE_SLICE: usize = 128;
 const DEADLINE: Duration = Duration::from_secs(60);
 /// Time after which a test assumes that no reply will arrive.
 const QUIET: Duration = Duration::from_millis(100);
 
 struct TestServer {
     addr: SocketAddr,
+    store: Arc<Store>,
     engine: LogEngine,
     disk: FaultFs,
     stop: Option<oneshot::Sender<()>>,
@@ -61,31 +65,40 @@ impl TestServer {
         };
         let (stop, stopped) = oneshot::channel::<()>();
         let (blocking, mut blocks) = mpsc::unbounded_channel::<Box<dyn FnOnce() + Send>>();
-        let (sender, receiver) = std::sync::mpsc::channel();
+        let args = Args::parse_from(
+            ["kvs-server", "--addr=127.0.0.1:0", "--threads=1"]
+                .iter()
+                .chain(options),
+        );
+        let config = Config::new(&args).unwrap();
+        let server =
+            resp_server::Server::bind(&config.clients, Default::default(), Arc::default(), 0)
+                .unwrap();
+        let store = Store::new(opened, &config, server.clients()).unwrap();
+        let (addr, served) = (server.tcp_addr().unwrap(), Arc::clone(&store));
         let thread = thread::spawn(move || {
-            let args = Args::parse_from(["kvs-server"].iter().chain(options));
-            let config = Config::new(&args).unwrap();
-            let (committer, committing) = Committer::start(Arc::clone(&opened.engine)).unwrap();
-            let runtime = runtime(1).unwrap();
-            runtime.block_on(async {
-                let any = "127.0.0.1:0".parse().unwrap();
-                let (listener, addr) = listen(bind(any, "--addr").unwrap(), any, "--addr").unwrap();
-                let shared = share(config, opened, &committer, addr).unwrap();
-                tokio::spawn(Arc::clone(&committer).relay());
+            runtime(&config).unwrap().block_on(async {
+                tokio::spawn(Arc::clone(&served.host.committer).relay());
                 tokio::spawn(async move {
                     while let Some(block) = blocks.recv().await {
                         block();
                     }
                 });
-                sender.send(addr).unwrap();
-                let stop = async { drop(stopped.await) };
-                serve_clients(&shared, listener, stop).await;
+                let handler = move |client, session| {
+                    executor::ClientHandler::new(
+                        Arc::clone(&client),
+                        session,
+                        served.backend(client),
+                    )
+                };
+                server
+                    .serve(std::future::ready(handler), async { drop(stopped.await) })
+                    .await;
             });
-            drop(runtime);
-            committer.stop(committing);
         });
         Self {
-            addr: receiver.recv().unwrap(),
+            addr,
+            store,
             engine,
             disk,
             stop: Some(stop),
@@ -116,8 +129,13 @@ impl TestServer {
 impl Drop for TestServer {
     fn drop(&mut self) {
         self.disk.release_syncs();
+        self.disk.hold_reads(false);
         drop(self.stop.take());
         let ended = self.thread.take().map(JoinHandle::join);
+        self.store
+            .host
+            .committer
+            .stop(lock(&self.store.committing).take());
         assert!(thread::panicking() || matches!(ended, Some(Ok(()))));
     }
 }
@@ -170,6 +188,30 @@ fn replies_wait_until_the_written_value_is_synced() {
     server.disk.release_syncs();
     receive(&mut writer, "+OK\r\n");
     receive(&mut reader, "$5\r\nvalue\r\n");
+}
+
+#[test]
+fn read_from_the_disk_does_not_delay_other_clients() {
+    for (request, reply) in [
+        ("GET cold", "$1\r\n5"),
+        ("INCR cold", ":6"),
+        (
+            "EVAL \"redis.call('INCR', 'n') return redis.call('INCR', 'cold') + redis.call('GET', 'n')\" 0",
+            ":7",
+        ),
+    ] {
+        let server = TestServer::start(SyncPolicy::Always);
+        let mut other = server.client();
+        call(&mut other, "SET cold 1");
+        server.disk.hold_reads(true);
+        let mut reader = server.send(&format!("{request}\r\n"));
+        test_support::until("the read waits", || {
+            (server.disk.waiting_reads() > 0).then_some(())
+        });
+        assert_eq!(call(&mut other, "SET cold 5"), Reply::OK);
+        server.disk.hold_reads(false);
+        receive(&mut reader, reply);
+    }
 }
 
 #[test]
@@ -230,11 +272,6 @@ fn after_a_failed_sync_writes_are_refused_and_reads_work() {
 
         let message = error_of(call(&mut client, "SET key lost"));
         assert!(message.starts_with("UNKNOWN outcome: "), "{message}");
-        client
-            .call(&[b"PING"])
-            .expect_err("closed after an unknown outcome");
-
-        let mut client = server.client();
         // A write that was never acknowledged is not visible.
         assert_eq!(call(&mut client, "GET key"), Reply::bulk("safe"));
         for write in [
@@ -284,11 +321,8 @@ fn long_keys_expire_on_a_full_disk() {
         files: Arc::new(disk.clone()),
         ..Options::default()
     };
-    let engine: Arc<dyn Durability> =
-        Arc::new(LogEngine::open(Path::new("/data"), options).unwrap());
-    let config = Config::new(&Args::parse_from(["kvs-server"])).unwrap();
-    let (committer, committing) = Committer::start(Arc::clone(&engine)).unwrap();
-    let executor = Executor::new(Arc::clone(&engine), Arc::clone(&committer), &config).unwrap();
+    let engine = LogEngine::open(Path::new("/data"), options).unwrap();
+    let server = TestServer::start_on(disk.clone(), engine.clone(), &[]);
     let mut batch = storage::Batch::new();
     for number in 0..EXPIRE_SLICE {
         let key = format!("{number:060000}");
@@ -297,9 +331,8 @@ fn long_keys_expire_on_a_full_disk() {
     engine.submit(&batch).unwrap();
     engine.commit().unwrap();
     disk.set_capacity(Some(disk.used_bytes()));
-    let (has_more, keys) = executor.pipeline().expire(EXPIRE_SLICE).unwrap();
-    assert!(has_more && keys > 0);
-    committer.stop(committing);
+    assert_eq!(Turn::new(&server.store).expire(Reads::MayWait), Some(true));
+    assert!(server.store.host.expired_keys.get() > 0);
 }
 
 #[test]

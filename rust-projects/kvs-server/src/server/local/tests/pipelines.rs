@@ -206,66 +206,8 @@ fn clients_that_set_ttls_also_remove_expired_keys() {
     }
     server.engine.submit(&batch).unwrap();
     let mut client = server.client();
-    for _ in 0..EXPIRE_SLICE {
+    for _ in 0..EXPIRE_SLICE * 3 / 2 {
         assert_eq!(call(&mut client, "SET key value EX 999"), Reply::OK);
     }
     assert_eq!(call(&mut client, "DBSIZE"), Reply::Integer(1));
-}
-
-#[test]
-fn late_requests_are_executed_only_if_they_are_cheap() {
-    let server = TestServer::start(SyncPolicy::Never);
-    let mut client = server.client();
-    call(&mut client, "SETRANGE large 1000000 x");
-    call(&mut client, &format!("SET small {}", "x".repeat(60_000)));
-    // The milestones store a large value in one record. It must be refused without being read.
-    let mut old = storage::Batch::new();
-    commands::keyspace::set(&mut old, b"old", &vec![0; 1 << 20], None);
-    storage::Engine::write(&server.engine, &old).unwrap();
-    let reads_old = |op: &_| matches!(op, Operation::Read { len, .. } if *len >= 1 << 20);
-    server.disk.fail_from(1, Fault::Io, reads_old);
-    let busy = "BUSY the request has waited too long";
-    let aborted = format!("-EXECABORT Transaction discarded because of: {busy}");
-    let busy = &format!("-{busy}")[..];
-    let cases: [(&[&str], &str, &str); 8] = [
-        (&[], "SET a 1", "+OK"),
-        (&[], "EVAL return 0", busy),
-        (&[], "GETDEL large", busy),
-        (&[], "SETNX old x", busy),
-        (&[], "MGET small small small small small", busy),
-        (&["MULTI", "INCR b"], "EXEC", "*1\r\n:1"),
-        (&["MULTI", "KEYS *"], "EXEC", &aborted),
-        (&["MULTI", "SETBIT c 9999999 1", "GET c"], "EXEC", busy),
-    ];
-    let mut streams = cases.map(|(queued, ..)| {
-        let mut stream = server.send("");
-        expect(&mut stream, &["PING"], &["+PONG"]);
-        for &request in queued {
-            let reply = if request == "MULTI" { "+OK" } else { "+QUEUED" };
-            expect(&mut stream, &[request], &[reply]);
-        }
-        stream
-    });
-    let mut scripts: Vec<_> = (0..40).map(|_| server.send("")).collect();
-    for stream in &mut scripts {
-        expect(stream, &["PING"], &["+PONG"]);
-    }
-    // Block the server's only thread, so that all requests wait in the kernel. Each script takes
-    // one second.
-    let (sent, has_sent) = std::sync::mpsc::channel::<()>();
-    let (block, is_blocked) = std::sync::mpsc::channel();
-    let wait = move || assert!(block.send(()).is_ok() && has_sent.recv().is_err());
-    server.blocking.send(Box::new(wait)).unwrap();
-    is_blocked.recv_timeout(DEADLINE).unwrap();
-    for stream in &mut scripts {
-        stream.write_all(b"EVAL 'while 1 do end' 0\n").unwrap();
-    }
-    for (stream, (_, request, _)) in streams.iter_mut().zip(cases) {
-        stream.write_all(format!("{request}\n").as_bytes()).unwrap();
-    }
-    drop((sent, scripts));
-    for (stream, (.., reply)) in streams.iter_mut().zip(cases) {
-        receive(stream, reply);
-    }
-    assert_eq!(call(&mut client, "EXISTS large a b c"), Reply::Integer(3));
 }

@@ -1,0 +1,195 @@
+//! The backend for an engine on this machine.
+//!
+//! A connection executes its requests on its own thread, under one lock, and submits their changes
+//! to the engine (`pending`). It waits for the disk only after it has released the lock:
+//!
+//! - Replies wait until the `committer` has made all changes durable that they may depend on.
+//! - A read that needs the disk discards its request. Another thread loads the data into the
+//!   caches, and the request is executed again.
+
+mod backend;
+mod clock;
+mod committer;
+mod damage;
+mod pending;
+#[cfg(test)]
+mod tests;
+mod turn;
+
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::thread::JoinHandle;
+use std::time::Duration;
+
+use commands::{LocalState, keyspace};
+use executor::{Budget, EXPIRY_INTERVAL, Executor, Request, View};
+use resp_server::{Client, Clients};
+use storage::{EngineKind, Limits};
+use tokio::time;
+
+pub(super) use clock::Clock;
+pub(super) use committer::Committer;
+
+use super::backup::Backups;
+use super::host::ServerHost;
+use super::open::{self, OpenEngine};
+use super::{Config, Data, ServerError};
+use backend::LocalBackend;
+use clock::ClockUpdater;
+use turn::{Reads, State, Turn};
+
+/// Maximum number of threads that load data from the disk.
+pub(super) const DISK_READERS: usize = 32;
+/// Maximum time for which the removal of expired keys keeps its thread.
+const EXPIRY_TURN: Duration = Duration::from_millis(50);
+
+/// The data of the server, shared by all connections.
+pub(super) struct Store {
+    pub(super) host: Arc<ServerHost>,
+    budget: Budget,
+    local: Arc<LocalState>,
+    state: Mutex<State>,
+    committing: Mutex<Option<JoinHandle<()>>>,
+}
+
+impl Data for Store {
+    type Backend = LocalBackend;
+    type Pages = ServerHost;
+
+    fn open(config: &Config, clients: &Arc<Clients>) -> Result<Arc<Self>, ServerError> {
+        let opened = open::open(
+            config.engine,
+            &config.data_dir,
+            config.sync,
+            config.cache_bytes,
+        )?;
+        Self::new(opened, config, clients)
+    }
+
+    fn backend(self: &Arc<Self>, client: Arc<Client>) -> LocalBackend {
+        LocalBackend::new(Arc::clone(self), client)
+    }
+
+    fn close(&self) -> Result<(), ServerError> {
+        lock(&self.state).time.save();
+        self.host.committer.stop(lock(&self.committing).take());
+        let synced = self.host.committer.sync();
+        synced.map_err(|unknown| ServerError::NotSynced(unknown.to_string()))
+    }
+
+    fn start(self: &Arc<Self>, addr: &str) -> Arc<ServerHost> {
+        tokio::spawn(Arc::clone(self).maintain());
+        tracing::info!(
+            version = env!("CARGO_PKG_VERSION"),
+            %addr,
+            engine = %self.host.engine.kind(),
+            data_dir = %self.host.config.data_dir.display(),
+            sync = super::config::sync_name(self.host.engine.sync_policy()),
+            "listening"
+        );
+        Arc::clone(&self.host)
+    }
+}
+
+impl Store {
+    fn new(
+        opened: OpenEngine,
+        config: &Config,
+        clients: &Arc<Clients>,
+    ) -> Result<Arc<Self>, ServerError> {
+        let engine = opened.engine;
+        if engine.kind() != EngineKind::Kvs {
+            if clients.settings().memory_limit().is_some() {
+                return Err(ServerError::MemoryLimit(engine.kind()));
+            }
+            clients.settings().forbid_memory_limit();
+        }
+        let time = ClockUpdater::resume(Arc::clone(&engine))?;
+        let local = Arc::new(LocalState::load(engine.latest())?);
+        let executor = Executor::new(Arc::clone(&local), 0, resp_server::coarse_time);
+        let (committer, thread) =
+            Committer::start(Arc::clone(&engine)).map_err(ServerError::Start)?;
+        Ok(Arc::new(Self {
+            budget: budget(config, engine.limits()),
+            host: Arc::new(ServerHost {
+                backups: Backups::new(opened.checkpoint, &config.data_dir),
+                clock: Arc::clone(&time.clock),
+                config: config.clone(),
+                clients: Arc::clone(clients),
+                engine,
+                engine_stats: opened.stats,
+                committer,
+                expired_keys: Arc::default(),
+                evicted_keys: Arc::default(),
+            }),
+            local,
+            state: Mutex::new(State::new(executor, time)),
+            committing: Mutex::new(thread),
+        }))
+    }
+
+    /// Commits writes, removes expired keys and follows the wall clock. This task must run as long
+    /// as clients are served.
+    pub(super) async fn maintain(self: Arc<Self>) {
+        tokio::spawn(Arc::clone(&self.host.committer).relay());
+        let mut ticks = time::interval(EXPIRY_INTERVAL);
+        ticks.set_missed_tick_behavior(time::MissedTickBehavior::Delay);
+        loop {
+            // On a busy server, take twice as much time as the other tasks.
+            let mut turn_ends = ticks.tick().await;
+            while self.expire_some().await {
+                let now = time::Instant::now();
+                if now >= turn_ends {
+                    tokio::task::yield_now().await;
+                    turn_ends = time::Instant::now() + (2 * now.elapsed()).min(EXPIRY_TURN);
+                }
+            }
+        }
+    }
+
+    /// Removes some expired keys. Returns true if there may be more.
+    async fn expire_some(self: &Arc<Self>) -> bool {
+        let mut has_more = Turn::new(self).expire(Reads::CachedOnly);
+        if has_more.is_none() {
+            self.warm_up(vec![Request::expire()]).await;
+            has_more = Turn::new(self).expire(Reads::MayWait);
+        }
+        self.host.committer.request_commit();
+        has_more == Some(true)
+    }
+
+    /// Loads the data for `requests` into the caches, on another thread.
+    async fn warm_up(self: &Arc<Self>, requests: Vec<Request>) {
+        let store = Arc::clone(self);
+        let loading = tokio::task::spawn_blocking(move || {
+            let view = View::new(
+                store.host.engine.latest(),
+                store.host.clock.now(),
+                &store.local,
+            );
+            executor::warm_up(&requests, &view, &store.budget);
+        });
+        // After a failure, the request reads from the disk itself.
+        let _ = loading.await;
+    }
+}
+
+fn budget(config: &Config, engine: Limits) -> Budget {
+    // SETRANGE and APPEND must not build a value that is too long for a reply.
+    let value_bytes = config.max_value_bytes.min(config.max_message_bytes());
+    Budget {
+        limits: Limits {
+            value_bytes: engine
+                .value_bytes
+                .min(value_bytes + keyspace::VALUE_OVERHEAD_BYTES),
+            batch_bytes: engine.batch_bytes.min(config.clients.client_memory_bytes()),
+            ..engine
+        },
+        reply_bytes: config.max_message_bytes(),
+        ..Budget::default()
+    }
+}
+
+/// Ignores poisoning: the next turn discards everything that a panic has left unfinished.
+fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}

@@ -1,0 +1,144 @@
+//! The changes of a turn that are not submitted to the engine yet.
+//!
+//! A request that does not read, such as a plain SET, need not wait until earlier changes are in
+//! the engine. So consecutive writes form one batch, with one frame in the log. A read submits the
+//! pending changes first.
+//!
+//! ```text
+//!   SET a 1   SET b 2   INCR a           SET c 3   end of the turn
+//!   `-- pending --'     reads: submit    `-- pending --'  submit
+//! ```
+
+use std::cell::RefCell;
+
+use bytes::Bytes;
+use executor::Effects;
+use resp::Reply;
+use storage::{Batch, Direction, Durability, Entries, Error, KeyRange, Keys, Reader, Result};
+
+/// Number and size of the pending changes at which they are submitted. Larger batches are not
+/// cheaper per request.
+const MAX_OPS: usize = 128;
+const MAX_BYTES: usize = 64 << 10;
+
+#[derive(Debug, Default)]
+pub(super) struct Pending {
+    batch: Batch,
+    bytes: usize,
+    /// For each request in `batch`, the index of its reply and the end of its changes.
+    requests: Vec<(usize, usize)>,
+    /// The requests whose changes the engine has refused, by the index of their replies.
+    refused: Vec<(usize, Error)>,
+}
+
+impl Pending {
+    /// Discards what a panic has left unfinished.
+    pub(super) fn clear(&mut self) {
+        self.clear_batch();
+        self.refused.clear();
+    }
+
+    /// Takes the changes of the request whose reply has this `index`.
+    #[inline]
+    pub(super) fn add(&mut self, index: usize, effects: &mut Effects, engine: &dyn Durability) {
+        if effects.batch.is_empty() {
+            return;
+        }
+        self.bytes += effects.written_bytes;
+        self.batch.append(&mut effects.batch);
+        self.requests.push((index, self.batch.len()));
+        if self.batch.len() >= MAX_OPS || self.bytes >= MAX_BYTES {
+            self.submit(engine);
+        }
+    }
+
+    #[inline]
+    pub(super) fn submit(&mut self, engine: &dyn Durability) {
+        if !self.batch.is_empty() {
+            if let Err(error) = engine.submit(&self.batch) {
+                self.submit_singly(engine, &error);
+            }
+            self.clear_batch();
+        }
+    }
+
+    /// Submits the last changes, and replaces the reply to each refused request by an error.
+    pub(super) fn finish(&mut self, engine: &dyn Durability, replies: &mut [Reply]) {
+        self.submit(engine);
+        for (index, error) in self.refused.drain(..) {
+            let code = match error {
+                Error::DiskFull { .. } => "ERR disk full:",
+                // The engine failed during this write. Only a restart shows whether it exists.
+                Error::Poisoned { .. } | Error::Backend { .. } => "UNKNOWN outcome:",
+                _ => "ERR",
+            };
+            replies[index] = Reply::error(format!("{code} {error}"));
+        }
+    }
+
+    /// Submits the changes of each request alone, after the whole batch failed with `error`. So a
+    /// change that the engine refuses does not affect other requests.
+    #[cold]
+    fn submit_singly(&mut self, engine: &dyn Durability, error: &Error) {
+        let mut start = 0;
+        for &(index, end) in &self.requests {
+            let result = match error {
+                Error::KeyTooLarge { .. }
+                | Error::ValueTooLarge { .. }
+                | Error::BatchTooLarge { .. }
+                | Error::DiskFull { .. } => {
+                    engine.submit(&self.batch.ops()[start..end].iter().cloned().collect())
+                }
+                _ => Err(error.clone()),
+            };
+            self.refused
+                .extend(result.err().map(|error| (index, error)));
+            start = end;
+        }
+    }
+
+    fn clear_batch(&mut self) {
+        self.batch.clear();
+        self.bytes = 0;
+        self.requests.clear();
+    }
+}
+
+/// The latest state of the engine. A read submits the pending changes first.
+pub(super) struct PendingReader<'a> {
+    pub(super) engine: &'a dyn Durability,
+    pub(super) pending: &'a RefCell<Pending>,
+}
+
+impl<'a> PendingReader<'a> {
+    fn reader(&self) -> &'a dyn Reader {
+        self.pending.borrow_mut().submit(self.engine);
+        self.engine.latest()
+    }
+}
+
+impl Reader for PendingReader<'_> {
+    fn get(&self, key: &[u8]) -> Result<Option<Bytes>> {
+        self.reader().get(key)
+    }
+
+    fn multi_get(&self, keys: &[&[u8]]) -> Result<Vec<Option<Bytes>>> {
+        self.reader().multi_get(keys)
+    }
+
+    fn contains(&self, key: &[u8]) -> Result<bool> {
+        self.reader().contains(key)
+    }
+
+    fn scan(&self, range: &KeyRange, direction: Direction) -> Entries<'_> {
+        self.reader().scan(range, direction)
+    }
+
+    fn scan_keys(&self, range: &KeyRange, direction: Direction) -> Keys<'_> {
+        self.reader().scan_keys(range, direction)
+    }
+
+    fn usage(&self, column: u8) -> Result<storage::Usage> {
+        self.reader().usage(column)
+    }
+}

@@ -1,0 +1,200 @@
+//! The work under the lock of the [`Store`].
+
+use std::cell::RefCell;
+use std::sync::MutexGuard;
+
+use commands::clock::StoreTime;
+use executor::{Effects, Error, Executor, Request, Result};
+use resp::Reply;
+use storage::{Reader, Seq};
+
+use super::clock::ClockUpdater;
+use super::damage::DamagedAsEmpty;
+use super::pending::{Pending, PendingReader};
+use super::{Store, lock};
+
+/// The state that the lock protects.
+pub(super) struct State {
+    pub(super) executor: Executor,
+    pub(super) time: ClockUpdater,
+    /// The effects of the current request; reused to save allocations.
+    effects: Effects,
+    pending: RefCell<Pending>,
+    /// True if expiry or eviction has failed, and has removed no key since.
+    has_warned: bool,
+}
+
+impl State {
+    pub(super) fn new(executor: Executor, time: ClockUpdater) -> Self {
+        Self {
+            executor,
+            time,
+            effects: Effects::default(),
+            pending: RefCell::default(),
+            has_warned: false,
+        }
+    }
+}
+
+/// Whether a request may wait for the disk, and so delay all other clients.
+#[derive(Clone, Copy)]
+pub(super) enum Reads {
+    CachedOnly,
+    MayWait,
+}
+
+/// The execution of some requests under the lock. All of them see the same time.
+pub(super) struct Turn<'a> {
+    store: &'a Store,
+    state: MutexGuard<'a, State>,
+    now: StoreTime,
+    /// True after a failed commit. Writes are then refused, and reads must not return changes that
+    /// were never acknowledged.
+    has_failed: bool,
+    maintenance_reads: Reads,
+    pub(super) read_bytes: usize,
+}
+
+impl<'a> Turn<'a> {
+    pub(super) fn new(store: &'a Store) -> Self {
+        let mut state = lock(&store.state);
+        state.pending.get_mut().clear();
+        let memory_limit = store.host.clients.settings().memory_limit();
+        store.local.limit_memory(memory_limit);
+        Self {
+            store,
+            state,
+            now: store.host.clock.now(),
+            has_failed: store.host.committer.has_failed(),
+            // Eviction cannot be left to the background task, because writes would get OOM.
+            maintenance_reads: memory_limit.map_or(Reads::CachedOnly, |_| Reads::MayWait),
+            read_bytes: 0,
+        }
+    }
+
+    /// Executes a client's request, whose reply will be at `index` for [`Turn::finish`]. Returns
+    /// `None` if it needs the disk.
+    #[inline]
+    pub(super) fn execute(
+        &mut self,
+        index: usize,
+        request: &Request,
+        reads: Reads,
+    ) -> Option<Reply> {
+        let engine = &*self.store.host.engine;
+        // Also refuse writes that would change nothing. DEL would confirm that a key is absent, but
+        // a write with an unknown outcome may create it at the restart.
+        if self.has_failed && request.writes() {
+            let cause = engine.poisoned().unwrap_or_default();
+            return Some(Error::from(storage::Error::Poisoned { cause }).to_reply());
+        }
+        while let Some(step) = self.state.executor.next_maintenance()
+            && self.maintain(&step, self.maintenance_reads).is_ok()
+            && !self.has_failed
+        {}
+        match self.run(request, reads) {
+            Ok(reply) => {
+                let state = &mut *self.state;
+                state
+                    .pending
+                    .get_mut()
+                    .add(index, &mut state.effects, engine);
+                Some(reply)
+            }
+            Err(error) if matches!(reads, Reads::CachedOnly) && needs_disk(&error) => None,
+            Err(error) => Some(error.to_reply()),
+        }
+    }
+
+    /// Submits the pending changes, and replaces the replies to those that the engine has refused.
+    /// Returns the position that must be durable before the replies are sent.
+    pub(super) fn finish(mut self, replies: &mut [Reply]) -> Seq {
+        let engine = &*self.store.host.engine;
+        self.state.pending.get_mut().finish(engine, replies);
+        if self.has_failed { 0 } else { engine.applied() }
+    }
+
+    /// Removes some expired keys, and updates the clock. Returns whether there may be more expired
+    /// keys; `None` if it needs the disk.
+    pub(super) fn expire(mut self, reads: Reads) -> Option<bool> {
+        let has_more = match self.maintain(&Request::expire(), reads) {
+            Err(error) if needs_disk(&error) => return None,
+            result => result.unwrap_or(false),
+        };
+        if !has_more {
+            self.state.time.follow_wall_clock();
+        }
+        self.state.time.save();
+        Some(has_more)
+    }
+
+    /// Executes and submits a step of expiry or eviction. Returns [`Effects::has_more`].
+    fn maintain(&mut self, step: &Request, reads: Reads) -> Result<bool> {
+        if self.has_failed {
+            return Ok(false);
+        }
+        let host = &self.store.host;
+        self.state.pending.get_mut().submit(&*host.engine);
+        let result = self.run(step, reads).and_then(|_| {
+            let State {
+                effects,
+                has_warned,
+                ..
+            } = &mut *self.state;
+            if !effects.batch.is_empty() {
+                let submitted = host.engine.submit(&effects.batch);
+                submitted.inspect_err(|_| self.store.local.restart_eviction())?;
+                host.expired_keys.inc_by(effects.expired_keys);
+                host.evicted_keys.inc_by(effects.evicted_keys);
+                *has_warned = false;
+            }
+            Ok(effects.has_more)
+        });
+        result.inspect_err(|error| {
+            if !needs_disk(error) && !std::mem::replace(&mut self.state.has_warned, true) {
+                tracing::warn!(%error, "cannot remove expired or evicted keys");
+            }
+        })
+    }
+
+    #[inline]
+    fn run(&mut self, request: &Request, reads: Reads) -> Result<Reply> {
+        let State {
+            executor,
+            effects,
+            pending,
+            ..
+        } = &mut *self.state;
+        let engine = &*self.store.host.engine;
+        let latest = PendingReader { engine, pending };
+        let exact: &dyn Reader = if self.has_failed { engine } else { &latest };
+        let tolerant = DamagedAsEmpty(exact);
+        let reader = if request.ignores_values() {
+            &tolerant
+        } else {
+            exact
+        };
+        effects.clear();
+        let mut execute =
+            || executor.execute(request, reader, self.now, &self.store.budget, effects);
+        let result = match reads {
+            Reads::MayWait => execute(),
+            Reads::CachedOnly => storage::file::without_waiting(|| {
+                // Interrupting a script is expensive, so try its keys first.
+                if request.can_be_slow() {
+                    let mut errors = request.keys().filter_map(|key| exact.get(&key).err());
+                    errors
+                        .find(storage::Error::would_block)
+                        .map_or(Ok(()), Err)?;
+                }
+                execute()
+            }),
+        };
+        self.read_bytes += effects.read_bytes;
+        result
+    }
+}
+
+fn needs_disk(error: &Error) -> bool {
+    matches!(error, Error::Storage(error) if error.would_block())
+}

@@ -1,0 +1,89 @@
+//! The interface between a connection and the place where the data is stored.
+
+use std::time::Duration;
+
+use commands::{Command, ServerInfo, Session};
+use resp::Reply;
+use resp_server::Event;
+
+use crate::{Budget, Request, Watch};
+
+/// Time for which a request may wait in a backend's queue. It then gets [`Refusal::Busy`].
+pub const MAX_WAIT: Duration = Duration::from_secs(5);
+
+/// One connection's access to the data: the local engine, the Raft log or TiKV.
+pub trait Backend: Send + 'static {
+    /// If true, PING and ECHO are submitted as reads, so they fail while the data is unavailable.
+    const SUBMITS_PING: bool = false;
+
+    /// Returns the server's connections, settings and statistics.
+    fn server(&self) -> &dyn ServerInfo;
+
+    /// Returns the budget of a request that writes. Its `limits.batch_bytes` also limits the
+    /// commands that MULTI queues.
+    fn budget(&self) -> &Budget;
+
+    /// Executes the first of `requests` and any number of the following ones, in order. Commits
+    /// their effects, and appends one reply for each of them to the empty `replies`. The handler
+    /// submits the other requests again, so stop when the replies become large.
+    ///
+    /// The future is dropped if the server closes the connection.
+    fn submit(
+        &mut self,
+        requests: &[Request],
+        replies: &mut Vec<Reply>,
+    ) -> impl Future<Output = ()> + Send;
+
+    /// Returns the execution time of each request of the last [`Backend::submit`], for SLOWLOG. If
+    /// the list is empty, the whole call counts as the time of its first request.
+    fn durations(&self) -> &[Duration] {
+        &[]
+    }
+
+    /// Announces that no transaction will use `watches`. This only frees memory early.
+    fn unwatch(&mut self, _watches: &[Watch]) {}
+
+    /// Runs before a command about the connection or the server, such as INFO, once the client's
+    /// permission is checked. May fetch facts for [`Backend::server`]. Returns a reply if the
+    /// backend implements the command itself.
+    fn prepare(
+        &mut self,
+        _command: &Command<'_>,
+        _session: &Session,
+    ) -> impl Future<Output = Option<Reply>> + Send {
+        async { None }
+    }
+
+    /// Returns an event that occurs when [`Backend::take_messages`] has something to return.
+    fn next_message(&self) -> Event {
+        Box::pin(std::future::pending())
+    }
+
+    /// Returns the new messages for a client that has subscribed to channels.
+    fn take_messages(&mut self, _session: &Session) -> Option<Reply> {
+        None
+    }
+}
+
+/// The reasons why a backend has no result for a request. The texts are the error replies.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+pub enum Refusal {
+    /// The backend's queue is full, or the request has waited for [`MAX_WAIT`].
+    #[error("BUSY the server is overloaded; nothing was done, try again later")]
+    Busy,
+    /// The data cannot be reached, for the given reason.
+    #[error("CLUSTERDOWN {0}; nothing was done, try again later")]
+    Unavailable(String),
+    /// The commit was interrupted, for the given reason.
+    #[error(
+        "UNKNOWN outcome: {0}; the request may have been applied, or may be applied later: read the data before you retry"
+    )]
+    Unknown(String),
+}
+
+impl Refusal {
+    /// Returns the error reply to send to the client.
+    pub fn to_reply(&self) -> Reply {
+        Reply::error(self.to_string())
+    }
+}

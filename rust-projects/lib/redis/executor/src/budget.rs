@@ -1,0 +1,205 @@
+//! The limits on one request, and the reader that counts its work.
+
+use std::cell::Cell;
+use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
+use std::time::Duration;
+
+use bytes::Bytes;
+use commands::clock::StoreTime;
+use commands::{Error, Result, keyspace};
+use storage::{Direction, Entries, KeyRange, Keys, Limits, Reader, Usage};
+
+/// Time after which a transaction starts no further command, and is discarded.
+const MAX_TRANSACTION_TIME: Duration = Duration::from_secs(5);
+/// Number of bytes added to each record that is read, because even a small record takes time.
+const RECORD_BYTES: usize = 256;
+
+/// The limits on one request. Above a limit, it fails with [`Error::OverBudget`] and changes
+/// nothing. Transactions and scripts also have fixed limits on their time.
+#[derive(Debug, Clone, Copy)]
+pub struct Budget {
+    /// Limits on the length of a key, of a value, and of all changed keys and values together.
+    pub limits: Limits,
+    /// Maximum memory of the reply, in bytes.
+    pub reply_bytes: usize,
+    /// Maximum number of bytes to read. Each record counts as its size plus 256 bytes.
+    pub read_bytes: usize,
+    /// Time after which the request may read no further record.
+    pub read_time: Option<Duration>,
+    /// Returns the time since a fixed moment. A simulator passes a constant.
+    pub clock: fn() -> Duration,
+}
+
+impl Default for Budget {
+    /// Returns the default limits of the engines, and no limit on replies and reads.
+    fn default() -> Self {
+        Self {
+            limits: Limits::default(),
+            reply_bytes: usize::MAX,
+            read_bytes: usize::MAX,
+            read_time: None,
+            clock: resp_server::coarse_time,
+        }
+    }
+}
+
+impl Budget {
+    #[inline]
+    pub(crate) fn check_size(&self, reply_bytes: usize, written_bytes: usize) -> Result<()> {
+        if reply_bytes > self.reply_bytes {
+            Err(exceeded(format_args!(
+                "return more than {} bytes",
+                self.reply_bytes
+            )))
+        } else if written_bytes > self.limits.batch_bytes {
+            Err(exceeded(format_args!(
+                "write more than {} bytes",
+                self.limits.batch_bytes
+            )))
+        } else {
+            Ok(())
+        }
+    }
+
+    pub(crate) fn check_transaction_time(&self, began: Duration) -> Result<()> {
+        if (self.clock)().saturating_sub(began) > MAX_TRANSACTION_TIME {
+            return Err(exceeded(format_args!(
+                "take more than {MAX_TRANSACTION_TIME:?}"
+            )));
+        }
+        Ok(())
+    }
+}
+
+#[cold]
+fn exceeded(limit: std::fmt::Arguments<'_>) -> Error {
+    Error::OverBudget(format!(
+        "the request would {limit}; nothing was done, ask for less at a time"
+    ))
+}
+
+/// Counts the reads of one request.
+pub(crate) struct Meter<'a> {
+    budget: &'a Budget,
+    deadline: Option<Duration>,
+    /// Atomic only because scans are `Send`. A request runs on one thread.
+    read_bytes: AtomicUsize,
+}
+
+impl Meter<'_> {
+    pub(crate) fn read_bytes(&self) -> usize {
+        self.read_bytes.load(Relaxed)
+    }
+
+    #[inline]
+    fn count(&self, bytes: usize) -> storage::Result<()> {
+        let total = self.read_bytes() + RECORD_BYTES + bytes;
+        self.read_bytes.store(total, Relaxed);
+        let is_late = self.deadline.is_some_and(|at| (self.budget.clock)() > at);
+        if total > self.budget.read_bytes || is_late {
+            return Err(storage::Error::TooSlow);
+        }
+        Ok(())
+    }
+
+    /// Names the limit if `error` comes from this meter. A reader can only return storage errors.
+    pub(crate) fn explain(&self, error: Error) -> Error {
+        if !matches!(error, Error::Storage(storage::Error::TooSlow)) {
+            error
+        } else if self.read_bytes() > self.budget.read_bytes {
+            exceeded(format_args!(
+                "read more than {} bytes",
+                self.budget.read_bytes
+            ))
+        } else if let Some(time) = self.budget.read_time {
+            exceeded(format_args!("read for more than {time:.0?}"))
+        } else {
+            error
+        }
+    }
+}
+
+/// A reader that fails once a request has used up its budget.
+pub(crate) struct Metered<'a> {
+    reader: &'a dyn Reader,
+    now: StoreTime,
+    pub(crate) meter: Meter<'a>,
+    /// See [`crate::Effects::expired_from_ms`].
+    pub(crate) expired_from_ms: Cell<u64>,
+}
+
+impl<'a> Metered<'a> {
+    #[inline]
+    pub(crate) fn new(reader: &'a dyn Reader, now: StoreTime, budget: &'a Budget) -> Self {
+        let meter = Meter {
+            budget,
+            deadline: budget
+                .read_time
+                .map(|time| (budget.clock)().saturating_add(time)),
+            read_bytes: AtomicUsize::new(0),
+        };
+        Self {
+            reader,
+            now,
+            meter,
+            expired_from_ms: Cell::new(0),
+        }
+    }
+
+    #[inline]
+    fn count(&self, key: &[u8], value: Option<&Bytes>) -> storage::Result<()> {
+        let expiry = value.and_then(|value| keyspace::expiry_in(key, value));
+        if let Some(at) = expiry.filter(|&at| self.now.has_passed(at)) {
+            let from_ms = self
+                .now
+                .steady_ms
+                .saturating_add_signed(self.now.remaining_ms(at) + 1);
+            self.expired_from_ms.update(|ms| ms.max(from_ms));
+        }
+        self.meter.count(value.map_or(0, Bytes::len))
+    }
+}
+
+impl Reader for Metered<'_> {
+    fn get(&self, key: &[u8]) -> storage::Result<Option<Bytes>> {
+        let value = self.reader.get(key)?;
+        self.count(key, value.as_ref())?;
+        Ok(value)
+    }
+
+    fn multi_get(&self, keys: &[&[u8]]) -> storage::Result<Vec<Option<Bytes>>> {
+        let values = self.reader.multi_get(keys)?;
+        for (key, value) in keys.iter().zip(&values) {
+            self.count(key, value.as_ref())?;
+        }
+        Ok(values)
+    }
+
+    fn contains(&self, key: &[u8]) -> storage::Result<bool> {
+        self.meter.count(0)?;
+        self.reader.contains(key)
+    }
+
+    fn scan(&self, range: &KeyRange, direction: Direction) -> Entries<'_> {
+        let meter = &self.meter;
+        Box::new(self.reader.scan(range, direction).map(move |entry| {
+            let (key, value) = entry?;
+            meter.count(key.len() + value.len())?;
+            Ok((key, value))
+        }))
+    }
+
+    fn scan_keys(&self, range: &KeyRange, direction: Direction) -> Keys<'_> {
+        let meter = &self.meter;
+        Box::new(self.reader.scan_keys(range, direction).map(move |key| {
+            let key = key?;
+            meter.count(key.len())?;
+            Ok(key)
+        }))
+    }
+
+    fn usage(&self, column: u8) -> storage::Result<Usage> {
+        self.meter.count(0)?;
+        self.reader.usage(column)
+    }
+}

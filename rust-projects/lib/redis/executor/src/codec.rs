@@ -1,0 +1,170 @@
+//! Requests and replies as bytes, for a node that passes a request to its leader.
+//!
+//! Numbers are big-endian. A list or a byte string begins with its length as `u32`, and each
+//! variant with one byte. RESP would not do: it cannot tell a missing array from a missing value.
+
+use std::sync::Arc;
+
+use bytes::{Buf, BufMut, Bytes};
+use commands::Database;
+use commands::acl::User;
+use resp::Reply;
+
+use crate::request::{Body, Call};
+use crate::{Request, Version, Watch};
+
+/// Maximum nesting of a decoded reply. It is above the limit for the replies of scripts.
+const MAX_DEPTH: usize = 256;
+
+impl Request {
+    /// Appends the request to `out`. A stale read becomes an ordinary read.
+    pub fn encode(&self, out: &mut Vec<u8>) {
+        out.push(self.database.number());
+        put_bytes(
+            self.user.as_ref().map_or(&[][..], |user| user.record()),
+            out,
+        );
+        let put_all =
+            |all: &[Bytes], out: &mut _| put_list(all, |one, out| put_bytes(one, out), out);
+        match &self.body {
+            Body::Command(call) => put_all(&call.args, tagged(0, out)),
+            Body::Transaction(calls, watches) => {
+                put_list(calls, |call, out| put_all(&call.args, out), tagged(1, out));
+                put_list(watches, put_watch, out);
+            }
+            Body::Watch(keys) => put_all(keys, tagged(2, out)),
+            Body::Expire => out.push(3),
+            Body::ExpireEntries(entries) => put_all(entries, tagged(4, out)),
+            Body::Evict => out.push(5),
+        }
+    }
+
+    /// Takes a request from the start of `input`. Returns `None` if the bytes are invalid, or if
+    /// this version does not know a command.
+    pub fn decode(input: &mut Bytes) -> Option<Self> {
+        let database = Database::new(input.try_get_u8().ok()?)?;
+        let record = Some(get_bytes(input)?).filter(|record| !record.is_empty());
+        let user = record
+            .map(User::from_record)
+            .transpose()
+            .ok()?
+            .map(Arc::new);
+        let get_call = |input: &mut Bytes| Call::parse(get_list(input, get_bytes)?).ok();
+        let body = match input.try_get_u8().ok()? {
+            0 => Body::Command(get_call(input)?),
+            1 => Body::Transaction(get_list(input, get_call)?, get_list(input, get_watch)?),
+            2 => Body::Watch(get_list(input, get_bytes)?),
+            3 => Body::Expire,
+            4 => Body::ExpireEntries(get_list(input, get_bytes)?),
+            5 => Body::Evict,
+            _ => return None,
+        };
+        Some(Self {
+            user,
+            ..Self::new(database, body)
+        })
+    }
+}
+
+/// Appends `reply` to `out`. This takes at most [`Reply::memory_bytes`].
+pub fn encode_reply(reply: &Reply, out: &mut Vec<u8>) {
+    let put_pair = |(key, value): &(Reply, Reply), out: &mut Vec<u8>| {
+        encode_reply(key, out);
+        encode_reply(value, out);
+    };
+    match reply {
+        Reply::Simple(text) if text == "OK" => out.push(b'k'),
+        Reply::Simple(text) => put_bytes(text.as_bytes(), tagged(b'+', out)),
+        Reply::Error(text) => put_bytes(text.as_bytes(), tagged(b'-', out)),
+        Reply::Integer(number) => tagged(b':', out).put_i64(*number),
+        Reply::Bulk(bytes) => put_bytes(bytes, tagged(b'$', out)),
+        Reply::Null => out.push(b'_'),
+        Reply::NullArray => out.push(b'n'),
+        Reply::Array(items) => put_list(items, encode_reply, tagged(b'*', out)),
+        Reply::Map(pairs) => put_list(pairs, put_pair, tagged(b'%', out)),
+        Reply::Set(items) => put_list(items, encode_reply, tagged(b'~', out)),
+        Reply::Push(items) => put_list(items, encode_reply, tagged(b'>', out)),
+        Reply::Several(items) => put_list(items, encode_reply, tagged(b's', out)),
+        Reply::Double(number) => tagged(b',', out).put_f64(*number),
+        Reply::Boolean(value) => tagged(b'#', out).push(u8::from(*value)),
+        Reply::BigNumber(digits) => put_bytes(digits, tagged(b'(', out)),
+        Reply::Verbatim { format, text } => {
+            put_bytes(format, tagged(b'=', out));
+            put_bytes(text, out);
+        }
+    }
+}
+
+/// Takes a reply from the start of `input`. Returns `None` if the bytes are invalid.
+pub fn decode_reply(input: &mut Bytes) -> Option<Reply> {
+    get_reply(input, MAX_DEPTH)
+}
+
+fn get_reply(input: &mut Bytes, depth: usize) -> Option<Reply> {
+    let item = |input: &mut Bytes| get_reply(input, depth.checked_sub(1)?);
+    let text = |input: &mut Bytes| String::from_utf8(get_bytes(input)?.to_vec()).ok();
+    Some(match input.try_get_u8().ok()? {
+        b'k' => Reply::OK,
+        b'+' => Reply::Simple(text(input)?.into()),
+        b'-' => Reply::error(text(input)?),
+        b':' => Reply::Integer(input.try_get_i64().ok()?),
+        b'$' => Reply::Bulk(get_bytes(input)?),
+        b'_' => Reply::Null,
+        b'n' => Reply::NullArray,
+        b'*' => Reply::Array(get_list(input, item)?),
+        b'%' => Reply::Map(get_list(input, |input| Some((item(input)?, item(input)?)))?),
+        b'~' => Reply::Set(get_list(input, item)?),
+        b'>' => Reply::Push(get_list(input, item)?),
+        b's' => Reply::Several(get_list(input, item)?),
+        b',' => Reply::Double(input.try_get_f64().ok()?),
+        b'#' => Reply::Boolean(input.try_get_u8().ok()? == 1),
+        b'(' => Reply::BigNumber(get_bytes(input)?),
+        b'=' => Reply::Verbatim {
+            format: *get_bytes(input)?.first_chunk()?,
+            text: get_bytes(input)?,
+        },
+        _ => return None,
+    })
+}
+
+fn put_watch(watch: &Watch, out: &mut Vec<u8>) {
+    put_bytes(&watch.key, out);
+    out.put_u64(watch.since.epoch);
+    out.put_u64(watch.since.position);
+    out.push(watch.existed.into());
+}
+
+fn get_watch(input: &mut Bytes) -> Option<Watch> {
+    Some(Watch {
+        key: get_bytes(input)?,
+        since: Version {
+            epoch: input.try_get_u64().ok()?,
+            position: input.try_get_u64().ok()?,
+        },
+        existed: input.try_get_u8().ok()? == 1,
+    })
+}
+
+fn tagged(tag: u8, out: &mut Vec<u8>) -> &mut Vec<u8> {
+    out.push(tag);
+    out
+}
+
+fn put_bytes(bytes: &[u8], out: &mut Vec<u8>) {
+    out.put_u32(bytes.len() as u32);
+    out.extend_from_slice(bytes);
+}
+
+fn get_bytes(input: &mut Bytes) -> Option<Bytes> {
+    let len = input.try_get_u32().ok()? as usize;
+    (len <= input.len()).then(|| input.split_to(len))
+}
+
+fn put_list<T>(items: &[T], put: impl Fn(&T, &mut Vec<u8>), out: &mut Vec<u8>) {
+    out.put_u32(items.len() as u32);
+    items.iter().for_each(|item| put(item, out));
+}
+
+fn get_list<T>(input: &mut Bytes, get: impl Fn(&mut Bytes) -> Option<T>) -> Option<Vec<T>> {
+    (0..input.try_get_u32().ok()?).map(|_| get(input)).collect()
+}

@@ -1,0 +1,260 @@
+//! The function that turns a request into a reply and effects.
+
+use commands::clock::StoreTime;
+use commands::keyspace::{self, EXPIRY_STEP_BYTES, Swept};
+use commands::{CommandKind, Context, LocalState, OUT_OF_MEMORY, Overlay, Result, Scripts};
+use resp::Reply;
+use storage::{Batch, Op, Reader};
+
+use crate::budget::Metered;
+use crate::request::{Body, Call};
+use crate::{Budget, Request, Watcher, watch};
+
+/// Maximum number of keys that one [`Request::expire`] removes.
+pub(crate) const EXPIRY_STEP_KEYS: usize = 128;
+
+/// If set, replaces [`View::now`] in the whole process, so that scenarios with TTLs get the same
+/// replies from every backend.
+#[cfg(feature = "test-clock")]
+pub static TEST_CLOCK: std::sync::OnceLock<fn() -> StoreTime> = std::sync::OnceLock::new();
+
+/// The state on which a request is executed.
+#[derive(Clone, Copy)]
+pub struct View<'a> {
+    /// The data, with the effects of all earlier requests. It must not change during the request.
+    pub reader: &'a dyn Reader,
+    /// The current time. Its steady time must not decrease from one request to the next.
+    pub now: StoreTime,
+    /// The state that this server keeps in memory for the data.
+    pub local: &'a LocalState,
+    /// The interpreter. Only requests that may write need it.
+    pub scripts: Option<&'a dyn Scripts>,
+    /// The record of writes. Without it, every watched key counts as changed.
+    pub watcher: Option<&'a dyn Watcher>,
+}
+
+impl<'a> View<'a> {
+    /// Creates a view without scripts and WATCH, which is enough for [`crate::Access::Read`].
+    pub fn new(reader: &'a dyn Reader, now: StoreTime, local: &'a LocalState) -> Self {
+        Self {
+            reader,
+            now,
+            local,
+            scripts: None,
+            watcher: None,
+        }
+    }
+}
+
+/// What a backend must commit before it replies, for one request or for several.
+#[derive(Debug, Default)]
+pub struct Effects {
+    /// The changes of the data.
+    pub batch: Batch,
+    /// False if `batch` only frees space, so that it may be committed on a full disk.
+    pub needs_space: bool,
+    /// Size of the keys and values in `batch`, in bytes.
+    pub written_bytes: usize,
+    /// Number of bytes read, as [`Budget::read_bytes`] counts them. Includes failed requests.
+    pub read_bytes: usize,
+    /// The steady time from which all expired keys that were read count as expired; 0 if there
+    /// were none. The replies are only right if no later request runs at an earlier time.
+    pub expired_from_ms: u64,
+    /// Number of keys that expiry has removed.
+    pub expired_keys: u64,
+    /// Number of keys that eviction has removed.
+    pub evicted_keys: u64,
+    /// True if the last step of expiry or eviction has left work for another one.
+    pub has_more: bool,
+}
+
+impl Effects {
+    /// Removes all effects, and keeps the allocated memory.
+    #[inline]
+    pub fn clear(&mut self) {
+        let mut batch = std::mem::take(&mut self.batch);
+        batch.clear();
+        *self = Self {
+            batch,
+            ..Self::default()
+        };
+    }
+
+    fn count_expired(&mut self, swept: Swept) -> Reply {
+        self.expired_keys += swept.keys as u64;
+        self.has_more = swept.has_more;
+        Reply::OK
+    }
+}
+
+/// Executes `request`: returns its reply, and adds its changes to `effects`. A client's mistake,
+/// such as a wrong syntax, is a reply.
+///
+/// # Errors
+/// The request exceeds `budget`, reading failed, or the stored data has an unknown format. No
+/// change is added. Send [`commands::Error::to_reply`], or execute the request again.
+#[inline]
+pub fn execute(
+    request: &Request,
+    view: &View<'_>,
+    budget: &Budget,
+    effects: &mut Effects,
+) -> Result<Reply> {
+    #[cfg(feature = "test-clock")]
+    let view = &View {
+        now: TEST_CLOCK.get().map_or(view.now, |clock| clock()),
+        ..*view
+    };
+    let reader = Metered::new(view.reader, view.now, budget);
+    let user = match &request.user {
+        None => None,
+        Some(user) => match user.current(view.reader)? {
+            None => return Ok(commands::acl::revoked()),
+            current => current,
+        },
+    };
+    let context = Context {
+        reader: &reader,
+        now: view.now,
+        limits: budget.limits,
+        scripts: view.scripts,
+        max_reply_bytes: budget.reply_bytes,
+        is_full: request.writes() && view.local.is_full(),
+        database: request.database,
+        user: user.as_deref(),
+        local: view.local,
+    };
+    let before = effects.batch.len();
+    let result = run(&request.body, &context, view.watcher, budget, effects).and_then(|reply| {
+        let changes = &effects.batch.ops()[before..];
+        let written_bytes = size(changes);
+        // A single command checks the size of its reply itself, before it builds the reply.
+        budget.check_size(0, written_bytes)?;
+        effects.written_bytes += written_bytes;
+        effects.needs_space |= changes.iter().any(|op| matches!(op, Op::Put { .. }));
+        Ok(reply)
+    });
+    if let Some(scripts) = view.scripts {
+        scripts.end_request();
+    }
+    effects.read_bytes += reader.meter.read_bytes();
+    effects.expired_from_ms = effects.expired_from_ms.max(reader.expired_from_ms.get());
+    result.map_err(|error| {
+        effects.batch.truncate(before);
+        reader.meter.explain(error)
+    })
+}
+
+/// Executes the first of `requests` and some of the following ones, and discards the results. The
+/// data that they need is then in the caches, up to 16 MiB. The data may change meanwhile, so a
+/// backend can wait for its disk here without holding a lock.
+pub fn warm_up(requests: &[Request], view: &View<'_>, budget: &Budget) {
+    const MAX_BYTES: usize = 16 << 20;
+    let scripts = crate::Interpreter::new(budget.clock);
+    let view = View {
+        scripts: Some(&scripts),
+        watcher: Some(&watch::Unchanged),
+        ..*view
+    };
+    let mut budget = Budget {
+        reply_bytes: MAX_BYTES,
+        read_bytes: MAX_BYTES,
+        ..*budget
+    };
+    commands::lookups::uncounted(|| {
+        for request in requests {
+            let mut effects = Effects::default();
+            if execute(request, &view, &budget, &mut effects).is_err() {
+                break;
+            }
+            budget.read_bytes = budget.read_bytes.saturating_sub(effects.read_bytes);
+        }
+    });
+}
+
+#[inline]
+fn run(
+    body: &Body,
+    context: &Context<'_>,
+    watcher: Option<&dyn Watcher>,
+    budget: &Budget,
+    effects: &mut Effects,
+) -> Result<Reply> {
+    let (reader, now, batch) = (context.reader, context.now, &mut effects.batch);
+    match body {
+        Body::Command(call) => commands::execute(&call.command(), context, batch),
+        Body::Transaction(_, watches) if watch::any_changed(watches, context, watcher)? => {
+            Ok(Reply::NullArray)
+        }
+        Body::Transaction(calls, _) => run_transaction(calls, context, budget, batch),
+        Body::Watch(keys) => watch::start(keys, context, watcher),
+        Body::Expire => {
+            let swept =
+                keyspace::expire_due(reader, now, EXPIRY_STEP_KEYS, EXPIRY_STEP_BYTES, batch)?;
+            Ok(effects.count_expired(swept))
+        }
+        Body::ExpireEntries(entries) => {
+            let swept = keyspace::expire_entries(reader, now, entries.iter(), batch)?;
+            Ok(effects.count_expired(swept))
+        }
+        Body::Evict => {
+            let eviction = context.local.plan_eviction(reader, now)?;
+            effects.evicted_keys += eviction.apply(reader, batch)?;
+            effects.has_more = eviction.is_full && !eviction.victims.is_empty();
+            Ok(Reply::OK)
+        }
+    }
+}
+
+/// Executes `calls` in order; each one sees the changes of the earlier ones.
+fn run_transaction(
+    calls: &[Call],
+    context: &Context<'_>,
+    budget: &Budget,
+    batch: &mut Batch,
+) -> Result<Reply> {
+    if context.is_full && calls.iter().any(|call| call.command().adds_data()) {
+        return Ok(Reply::error(format!(
+            "EXECABORT Transaction discarded because of: {OUT_OF_MEMORY}"
+        )));
+    }
+    // The permissions may have changed since the commands were queued.
+    if let Some(user) = context.user
+        && let Err(Reply::Error(why)) = calls
+            .iter()
+            .try_for_each(|call| user.check(&call.command()))
+    {
+        return Ok(Reply::error(format!(
+            "EXECABORT Transaction discarded because of: {why}"
+        )));
+    }
+    let (mut overlay, mut database) = (Overlay::new(context.reader), context.database);
+    let (began, mut reply_bytes, mut written_bytes) = ((budget.clock)(), 0, 0);
+    let mut replies = Vec::with_capacity(calls.len());
+    for command in calls.iter().map(Call::command) {
+        budget.check_transaction_time(began)?;
+        let before = batch.len();
+        let context = Context {
+            reader: &overlay,
+            database,
+            ..*context
+        };
+        let reply = match command.flow() {
+            // The client's connection executes these after the commit, and replaces the reply.
+            CommandKind::Connection => Reply::OK,
+            _ => commands::execute(&command, &context, batch)?,
+        };
+        database = command.database_after(&context);
+        reply_bytes += reply.memory_bytes();
+        written_bytes += size(&batch.ops()[before..]);
+        budget.check_size(reply_bytes, written_bytes)?;
+        overlay.apply(&batch.ops()[before..]);
+        replies.push(reply);
+    }
+    Ok(Reply::Array(replies))
+}
+
+#[inline]
+fn size(changes: &[Op]) -> usize {
+    changes.iter().map(keyspace::op_bytes).sum()
+}

@@ -1,0 +1,345 @@
+//! The commands of one connection that have arrived, but have no reply yet.
+//!
+//! Their requests go to the backend together, so that they share a commit. A *barrier* is a command
+//! whose result can change how later commands are handled, such as HELLO, SELECT or WATCH. No
+//! command is added behind it until it has its reply.
+
+use std::collections::{BTreeMap, VecDeque};
+use std::sync::{Arc, LazyLock};
+use std::time::Duration;
+
+use bytes::Bytes;
+use commands::clock::StoreTime;
+use commands::{Admitted, CommandKind, LocalState, Session};
+use resp::{Protocol, Reply};
+use resp_server::{Client, Memory, coarse_time};
+use storage::MemoryEngine;
+
+use crate::request::{Body, Call};
+use crate::{Access, Backend, Budget, Effects, Request, View, Watch, execute, watch};
+
+/// Maximum number of commands without a reply.
+const MAX_STEPS: usize = 1024;
+/// Number of commands for which an idle connection keeps memory.
+const IDLE_STEPS: usize = 16;
+/// Maximum memory for the watched keys of a connection, in bytes.
+const MAX_WATCHED_BYTES: usize = 8 << 20;
+
+/// Turns the commands of one connection into requests, and returns the replies in order.
+pub struct Pipeline<B: Backend> {
+    pub(crate) session: Session,
+    pub(crate) backend: B,
+    client: Option<Arc<Client>>,
+    /// Each step with the protocol for its reply; `None` if the client wants no reply.
+    steps: VecDeque<(Step, Option<Protocol>)>,
+    /// One request for each [`Step::Submit`].
+    requests: Vec<Request>,
+    /// An empty list for the backend, kept to save allocations.
+    replies: Vec<Reply>,
+    /// Memory of the transactions in `requests`. Other requests are parts of the read buffer.
+    transaction_bytes: usize,
+    watched: Watched,
+    has_barrier: bool,
+    is_closed: bool,
+}
+
+/// The source of a command's reply.
+enum Step {
+    Reply(Reply),
+    Submit,
+    Connection(Call),
+}
+
+#[derive(Default)]
+struct Watched {
+    keys: BTreeMap<Bytes, Watch>,
+    bytes: usize,
+    /// True after a WATCH has failed. A client that pipelines its transaction must not run it
+    /// unguarded.
+    has_failed: bool,
+}
+
+impl<B: Backend> Pipeline<B> {
+    /// Creates an empty pipeline. `client` gets the statistics and the use of memory.
+    pub fn new(client: Option<Arc<Client>>, session: Session, backend: B) -> Self {
+        Self {
+            session,
+            backend,
+            client,
+            steps: VecDeque::new(),
+            requests: Vec::new(),
+            replies: Vec::new(),
+            transaction_bytes: 0,
+            watched: Watched::default(),
+            has_barrier: false,
+            is_closed: false,
+        }
+    }
+
+    /// Returns the backend.
+    pub fn backend_mut(&mut self) -> &mut B {
+        &mut self.backend
+    }
+
+    /// Returns true if all commands have their replies.
+    pub fn is_empty(&self) -> bool {
+        self.steps.is_empty()
+    }
+
+    /// Returns true if another command may be added now.
+    pub fn has_room(&self) -> bool {
+        !self.has_barrier && !self.is_closed && self.steps.len() < MAX_STEPS
+    }
+
+    /// Returns true after QUIT.
+    pub fn is_closed(&self) -> bool {
+        self.is_closed
+    }
+
+    /// Adds a command; `args` begin with its name. The pipeline must [have room](Self::has_room).
+    pub fn push(&mut self, args: Vec<Bytes>) {
+        let max_queued_bytes = self.backend.budget().limits.batch_bytes;
+        let admitted = self
+            .session
+            .admit(&args, self.backend.server(), max_queued_bytes);
+        if let Some(client) = &self.client
+            && !matches!(admitted, Admitted::Connection(_))
+        {
+            client.record_command(&self.session, &args);
+        }
+        let step = match admitted {
+            Admitted::Execute(command) => {
+                let (id, needs_data) = (command.id(), command.needs_data());
+                let request =
+                    Request::new(self.session.database(), Body::Command(Call { id, args }));
+                if needs_data || B::SUBMITS_PING {
+                    self.plan(request)
+                } else {
+                    Step::Reply(execute_without_data(&request))
+                }
+            }
+            Admitted::Exec(commands) => self.plan_transaction(commands),
+            Admitted::Watch(keys) => self.plan_watch(keys),
+            Admitted::Connection(command) => {
+                self.has_barrier = true;
+                Step::Connection(Call {
+                    id: command.id(),
+                    args,
+                })
+            }
+            Admitted::Reply(reply) => Step::Reply(reply),
+            Admitted::Unwatch(reply) => {
+                self.unwatch();
+                Step::Reply(reply)
+            }
+            Admitted::Close(reply) => {
+                self.is_closed = true;
+                Step::Reply(reply)
+            }
+        };
+        self.steps.push_back((step, self.session.reply_protocol()));
+    }
+
+    /// Submits the waiting requests once, and passes the replies that are then known to `send`.
+    /// Repeat it until the pipeline is empty.
+    pub async fn advance(&mut self, mut send: impl FnMut(&Reply, Protocol) + Send) {
+        let mut replies = std::mem::take(&mut self.replies);
+        if !self.requests.is_empty() {
+            self.report_memory();
+            let began = coarse_time();
+            self.backend.submit(&self.requests, &mut replies).await;
+            self.record_durations(replies.len(), coarse_time() - began);
+        }
+        let (mut requests, mut done) = (std::mem::take(&mut self.requests), 0);
+        while let Some((mut step, mut protocol)) = self
+            .steps
+            .pop_front_if(|(step, _)| done < replies.len() || !matches!(step, Step::Submit))
+        {
+            let is_barrier = self.has_barrier && self.steps.is_empty();
+            let reply = match &mut step {
+                Step::Reply(reply) => reply,
+                Step::Connection(call) => &mut Box::pin(self.execute_alone(call)).await,
+                Step::Submit => {
+                    let (request, reply) = (&requests[done], &mut replies[done]);
+                    if is_barrier {
+                        Box::pin(self.finish(request, reply)).await;
+                    }
+                    done += 1;
+                    reply
+                }
+            };
+            if is_barrier {
+                // HELLO and CLIENT REPLY apply to their own replies.
+                (self.has_barrier, protocol) = (false, self.session.reply_protocol());
+            }
+            if let Some(protocol) = protocol {
+                send(reply, protocol);
+            }
+        }
+        requests.drain(..done);
+        replies.clear();
+        if self.steps.is_empty() {
+            self.transaction_bytes = 0;
+            self.steps.shrink_to(IDLE_STEPS);
+            requests.shrink_to(IDLE_STEPS);
+            replies.shrink_to(IDLE_STEPS);
+        }
+        (self.requests, self.replies) = (requests, replies);
+        self.report_memory();
+    }
+
+    #[inline]
+    fn plan(&mut self, mut request: Request) -> Step {
+        request.user = self.session.user().cloned();
+        if request.access == Access::Read && self.session.reads_stale() {
+            request.access = Access::StaleRead;
+        }
+        self.requests.push(request);
+        Step::Submit
+    }
+
+    fn plan_transaction(&mut self, commands: Vec<Vec<Bytes>>) -> Step {
+        if self.watched.has_failed {
+            self.unwatch();
+            return Step::Reply(Reply::NullArray);
+        }
+        match Request::transaction(self.session.database(), commands, self.take_watches()) {
+            Ok(request) => {
+                self.has_barrier = request.calls().iter().any(is_about_connection);
+                self.transaction_bytes += request.memory_bytes();
+                self.plan(request)
+            }
+            Err(refusal) => Step::Reply(refusal),
+        }
+    }
+
+    fn plan_watch(&mut self, keys: &[Bytes]) -> Step {
+        let bytes: usize = keys.iter().map(|key| watch::memory_bytes(key)).sum();
+        if self.watched.bytes + bytes > MAX_WATCHED_BYTES {
+            self.watched.has_failed = true;
+            return Step::Reply(Reply::error(format!(
+                "ERR the watched keys take more than {MAX_WATCHED_BYTES} bytes"
+            )));
+        }
+        self.has_barrier = true;
+        self.plan(Request::watch(self.session.database(), keys))
+    }
+
+    /// Applies the result of WATCH or EXEC to the connection, and completes the reply.
+    async fn finish(&mut self, request: &Request, reply: &mut Reply) {
+        if let Some(watches) = request.watches(reply) {
+            self.add_watches(watches);
+            *reply = Reply::OK;
+        } else if let Body::Watch(_) = request.body {
+            self.watched.has_failed = true;
+        } else if let Reply::Array(replies) = reply {
+            self.finish_transaction(request.calls(), replies).await;
+        }
+    }
+
+    /// Executes the commands about the connection or the server in a committed transaction.
+    async fn finish_transaction(&mut self, calls: &[Call], replies: &mut [Reply]) {
+        let budget = *self.backend.budget();
+        let (began, mut bytes) = ((budget.clock)(), 0);
+        for (call, reply) in calls.iter().zip(replies) {
+            if is_about_connection(call) {
+                let fits =
+                    bytes <= budget.reply_bytes && budget.check_transaction_time(began).is_ok();
+                // The following commands have already used the database of a SELECT.
+                *reply = if fits || call.command().selected().is_some() {
+                    self.execute(call).await
+                } else {
+                    Reply::error(
+                        "ERR skipped, because the transaction asks too much about the server",
+                    )
+                };
+            }
+            bytes += reply.memory_bytes();
+        }
+    }
+
+    async fn execute_alone(&mut self, call: &Call) -> Reply {
+        let began = coarse_time();
+        let reply = self.execute(call).await;
+        if let Some(client) = &self.client {
+            client.record_command(&self.session, &call.args);
+            client.record_duration(&self.session, &call.args, 0, coarse_time() - began);
+        }
+        reply
+    }
+
+    async fn execute(&mut self, call: &Call) -> Reply {
+        let command = call.command();
+        let reply = self.backend.prepare(&command, &self.session).await;
+        reply.unwrap_or_else(|| self.session.execute(&command, self.backend.server()))
+    }
+
+    fn add_watches(&mut self, watches: Vec<Watch>) {
+        for watch in watches {
+            if self.watched.keys.contains_key(&watch.key) {
+                self.backend.unwatch(&[watch]);
+            } else {
+                self.watched.bytes += watch::memory_bytes(&watch.key);
+                self.watched.keys.insert(watch.key.clone(), watch);
+            }
+        }
+        self.session.set_watched_keys(self.watched.keys.len());
+    }
+
+    fn take_watches(&mut self) -> Vec<Watch> {
+        self.session.set_watched_keys(0);
+        std::mem::take(&mut self.watched)
+            .keys
+            .into_values()
+            .collect()
+    }
+
+    fn unwatch(&mut self) {
+        let watches = self.take_watches();
+        if !watches.is_empty() {
+            self.backend.unwatch(&watches);
+        }
+    }
+
+    fn report_memory(&self) {
+        if let Some(client) = &self.client {
+            let bytes = self.session.memory_bytes() + self.watched.bytes + self.transaction_bytes;
+            client.set_memory(Memory::Session, bytes);
+        }
+    }
+
+    /// Records the time of the first `count` requests, which took `total` together.
+    fn record_durations(&self, count: usize, total: Duration) {
+        static EXEC: [Bytes; 1] = [Bytes::from_static(b"EXEC")];
+        let Some(client) = &self.client else { return };
+        let (durations, others) = match self.backend.durations() {
+            [] => (&[total][..], count.saturating_sub(1)),
+            each => (each, 0),
+        };
+        for (request, &took) in self.requests.iter().zip(durations) {
+            let args = match &request.body {
+                Body::Command(call) => &call.args[..],
+                Body::Transaction(..) => &EXEC,
+                _ => continue,
+            };
+            client.record_duration(&self.session, args, others, took);
+        }
+    }
+}
+
+impl<B: Backend> Drop for Pipeline<B> {
+    fn drop(&mut self) {
+        self.unwatch();
+    }
+}
+
+fn is_about_connection(call: &Call) -> bool {
+    call.command().flow() == CommandKind::Connection
+}
+
+fn execute_without_data(request: &Request) -> Reply {
+    static NOTHING: LazyLock<(MemoryEngine, LocalState)> = LazyLock::new(Default::default);
+    let view = View::new(&NOTHING.0, StoreTime::default(), &NOTHING.1);
+    execute(request, &view, &Budget::default(), &mut Effects::default())
+        .unwrap_or_else(|error| error.to_reply())
+}

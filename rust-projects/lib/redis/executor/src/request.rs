@@ -1,0 +1,240 @@
+//! The unit of work that takes effect as a whole.
+
+use std::sync::Arc;
+
+use bytes::{Buf, Bytes};
+use commands::acl::User;
+use commands::{Command, CommandId, Database, keyspace};
+use resp::Reply;
+
+use crate::{Version, Watch};
+
+/// One command, script or transaction of a client, or one step of expiry or eviction. It contains
+/// everything that another server needs to execute it: see [`Request::encode`].
+#[derive(Debug, Clone)]
+pub struct Request {
+    pub(crate) body: Body,
+    pub(crate) database: Database,
+    /// `None` allows everything.
+    pub(crate) user: Option<Arc<User>>,
+    pub(crate) access: Access,
+}
+
+#[derive(Debug, Clone)]
+pub(crate) enum Body {
+    Command(Call),
+    Transaction(Vec<Call>, Vec<Watch>),
+    /// WATCH, with the engine keys of the metadata.
+    Watch(Vec<Bytes>),
+    Expire,
+    ExpireEntries(Vec<Bytes>),
+    Evict,
+}
+
+/// A parsed command that owns its arguments.
+#[derive(Debug, Clone)]
+pub(crate) struct Call {
+    pub(crate) id: CommandId,
+    pub(crate) args: Vec<Bytes>,
+}
+
+impl Call {
+    pub(crate) fn parse(args: Vec<Bytes>) -> Result<Self, Reply> {
+        let id = Command::parse(&args)?.id();
+        Ok(Self { id, args })
+    }
+
+    #[inline]
+    pub(crate) fn command(&self) -> Command<'_> {
+        self.id.with_args(&self.args)
+    }
+}
+
+/// What a request needs from its backend.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Access {
+    /// It only reads, and accepts outdated data (READONLY).
+    StaleRead,
+    /// It only reads, and must see all acknowledged writes.
+    Read,
+    /// It only reads, but needs a [`Watcher`](crate::Watcher). In a cluster, the leader executes
+    /// it.
+    Watch,
+    /// It may write.
+    Write,
+}
+
+impl Request {
+    #[inline]
+    pub(crate) fn new(database: Database, body: Body) -> Self {
+        let writes = |call: &Call| call.command().is_write();
+        let access = match &body {
+            Body::Command(call) if writes(call) => Access::Write,
+            Body::Transaction(calls, _) if calls.iter().any(writes) => Access::Write,
+            Body::Transaction(_, watches) if !watches.is_empty() => Access::Watch,
+            Body::Command(_) | Body::Transaction(..) => Access::Read,
+            Body::Watch(_) => Access::Watch,
+            Body::Expire | Body::ExpireEntries(_) | Body::Evict => Access::Write,
+        };
+        Self {
+            body,
+            database,
+            user: None,
+            access,
+        }
+    }
+
+    /// Creates the request for one command or script. `args` begin with the command's name.
+    ///
+    /// # Errors
+    /// The error reply for an unknown command or a wrong number of arguments.
+    pub fn command(database: Database, args: Vec<Bytes>) -> Result<Self, Reply> {
+        Ok(Self::new(database, Body::Command(Call::parse(args)?)))
+    }
+
+    /// Creates the request for EXEC. Its reply is an array with the reply to each command, or
+    /// [`Reply::NullArray`] if a watched key has changed.
+    ///
+    /// # Errors
+    /// As [`Request::command`].
+    pub fn transaction(
+        database: Database,
+        commands: Vec<Vec<Bytes>>,
+        watches: Vec<Watch>,
+    ) -> Result<Self, Reply> {
+        let calls = commands
+            .into_iter()
+            .map(Call::parse)
+            .collect::<Result<_, _>>()?;
+        Ok(Self::new(database, Body::Transaction(calls, watches)))
+    }
+
+    /// Creates the request for WATCH. Pass its reply to [`Request::watches`].
+    pub fn watch(database: Database, keys: &[Bytes]) -> Self {
+        let keys = keys.iter().map(|key| database.value_key(key));
+        Self::new(database, Body::Watch(keys.collect()))
+    }
+
+    /// Returns the watches that `reply` to this [`Request::watch`] has started; `None` for an
+    /// error.
+    pub fn watches(&self, reply: &Reply) -> Option<Vec<Watch>> {
+        let (Body::Watch(keys), Reply::Bulk(bytes)) = (&self.body, reply) else {
+            return None;
+        };
+        let mut bytes = &bytes[..];
+        let since = Version {
+            epoch: bytes.try_get_u64().ok()?,
+            position: bytes.try_get_u64().ok()?,
+        };
+        let watch = |key: &Bytes| {
+            Some(Watch {
+                key: key.clone(),
+                since,
+                existed: bytes.try_get_u8().ok()? == 1,
+            })
+        };
+        keys.iter().map(watch).collect()
+    }
+
+    /// Creates a request that removes some expired keys. Repeat it while it sets
+    /// [`Effects::has_more`](crate::Effects::has_more).
+    pub fn expire() -> Self {
+        Self::new(Database::default(), Body::Expire)
+    }
+
+    /// Like [`Request::expire`], for a backend that has searched the [`keyspace::ExpiryList`]s
+    /// itself. `entries` are the engine keys that it has found.
+    pub fn expire_entries(entries: Vec<Bytes>) -> Self {
+        Self::new(Database::default(), Body::ExpireEntries(entries))
+    }
+
+    /// Returns what the request needs from its backend.
+    pub fn access(&self) -> Access {
+        self.access
+    }
+
+    /// Returns true if the request may write.
+    pub fn writes(&self) -> bool {
+        self.access == Access::Write
+    }
+
+    /// Returns true if the request runs a script, or works on all keys.
+    pub fn can_be_slow(&self) -> bool {
+        self.calls().iter().any(|call| call.command().can_be_slow())
+    }
+
+    /// Returns true for a single command, and false for a script or a transaction.
+    pub fn is_single_command(&self) -> bool {
+        matches!(&self.body, Body::Command(call) if call.command().flow() != commands::CommandKind::Script)
+    }
+
+    /// Returns true if the request only removes, lists or overwrites keys, so that it can work on
+    /// damaged values.
+    pub fn ignores_values(&self) -> bool {
+        match &self.body {
+            Body::Command(call) => call.command().ignores_values(),
+            Body::Transaction(..) | Body::Watch(_) => false,
+            Body::Expire | Body::ExpireEntries(_) | Body::Evict => true,
+        }
+    }
+
+    /// Returns the engine keys of the metadata that the request will probably read. A script can
+    /// also use keys that it has not declared.
+    pub fn keys(&self) -> impl Iterator<Item = Bytes> + Send {
+        let (listed, watches): (&[Bytes], &[Watch]) = match &self.body {
+            Body::Watch(keys) | Body::ExpireEntries(keys) => (keys, &[]),
+            Body::Transaction(_, watches) => (&[], watches),
+            _ => (&[], &[]),
+        };
+        let mut database = self.database;
+        let of_commands = self.calls().iter().flat_map(move |call| {
+            database = call.command().selected().unwrap_or(database);
+            call.command()
+                .keys()
+                .map(move |key| database.value_key(key))
+        });
+        let watched = watches.iter().map(|watch| watch.key.clone());
+        let listed = listed.iter().filter_map(keyspace::metadata_key_of);
+        listed.chain(watched).chain(of_commands)
+    }
+
+    /// Announces the keys of the reads at the start of `requests` with
+    /// [`storage::Reader::prefetch`], up to [`keyspace::PREFETCH_KEYS`].
+    pub fn prefetch(requests: &[Self], reader: &dyn storage::Reader) {
+        if let [first, _, ..] = requests {
+            let keys = requests.iter().map_while(|request| match &request.body {
+                Body::Command(Call { args, .. }) if args.len() == 2 => Some(&args[1][..]),
+                _ => None,
+            });
+            keyspace::prefetch(reader, first.database, keys);
+        }
+    }
+
+    /// Returns the approximate memory of the request, in bytes.
+    pub fn memory_bytes(&self) -> usize {
+        let size = |args: &[Bytes]| size_of_val(args) + args.iter().map(Bytes::len).sum::<usize>();
+        match &self.body {
+            Body::Command(call) => size(&call.args),
+            Body::Transaction(calls, watches) => {
+                let watches = watches
+                    .iter()
+                    .map(|watch| crate::watch::memory_bytes(&watch.key));
+                calls
+                    .iter()
+                    .map(|call| size(&call.args))
+                    .chain(watches)
+                    .sum()
+            }
+            Body::Watch(keys) | Body::ExpireEntries(keys) => size(keys),
+            Body::Expire | Body::Evict => 0,
+        }
+    }
+
+    pub(crate) fn calls(&self) -> &[Call] {
+        match &self.body {
+            Body::Command(call) => std::slice::from_ref(call),
+            Body::Transaction(calls, _) => calls,
+            _ => &[],
+        }
+    }
+}

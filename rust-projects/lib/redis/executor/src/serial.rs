@@ -1,0 +1,123 @@
+//! Execution by the only writer of the data: a single server, or the leader of a cluster.
+
+use std::cell::RefCell;
+use std::sync::Arc;
+use std::time::Duration;
+
+use commands::clock::StoreTime;
+use commands::keyspace::ExpiryList;
+use commands::{Database, LocalState, Result};
+use resp::Reply;
+use scripting::Interpreter;
+use storage::{Op, Reader};
+
+use crate::execute::EXPIRY_STEP_KEYS;
+use crate::request::Body;
+use crate::watch::WatchTable;
+use crate::{Budget, Effects, Request, View, Watch, execute};
+
+/// Interval at which a backend should execute [`Request::expire`].
+pub const EXPIRY_INTERVAL: Duration = Duration::from_millis(100);
+/// Number of evicted keys after which a client's request gets its turn. Commands cannot add data
+/// until the eviction has caught up.
+const MAX_EVICTED_AT_ONCE: u64 = 100_000;
+
+/// Executes requests one after another. Every write to the Redis keys must pass through it.
+pub struct Executor {
+    local: Arc<LocalState>,
+    scripts: Interpreter,
+    watches: RefCell<WatchTable>,
+    /// Number of expired keys to look for: two for each key that got a TTL. The periodic expiry
+    /// alone gets too little time if many clients write.
+    expiry_debt: usize,
+    /// Number of keys that may still be evicted before the next request of a client.
+    eviction_allowance: u64,
+}
+
+impl Executor {
+    /// Creates an executor. `local` must know all earlier changes of the data. `epoch` must differ
+    /// from that of each earlier executor whose clients may still be connected. `clock` measures
+    /// the time of scripts.
+    pub fn new(local: Arc<LocalState>, epoch: u64, clock: fn() -> Duration) -> Self {
+        local.restart_eviction();
+        Self {
+            local,
+            scripts: Interpreter::new(clock),
+            watches: RefCell::new(WatchTable::new(epoch)),
+            expiry_debt: 0,
+            eviction_allowance: MAX_EVICTED_AT_ONCE,
+        }
+    }
+
+    /// Returns a step of eviction or expiry that earlier writes have made necessary. Before each
+    /// request of a client, execute and commit these steps until there is none.
+    #[inline]
+    pub fn next_maintenance(&self) -> Option<Request> {
+        if self.expiry_debt >= 2 * EXPIRY_STEP_KEYS {
+            Some(Request::expire())
+        } else if self.eviction_allowance > 0 && self.local.needs_eviction() {
+            Some(Request::new(Database::default(), Body::Evict))
+        } else {
+            None
+        }
+    }
+
+    /// Works like [`execute`]. `reader` must show the effects of all earlier calls, except those
+    /// that the backend has discarded.
+    ///
+    /// # Errors
+    /// As [`execute`].
+    #[inline]
+    pub fn execute(
+        &mut self,
+        request: &Request,
+        reader: &dyn Reader,
+        now: StoreTime,
+        budget: &Budget,
+        effects: &mut Effects,
+    ) -> Result<Reply> {
+        let view = View {
+            scripts: Some(&self.scripts),
+            watcher: Some(&self.watches),
+            ..View::new(reader, now, &self.local)
+        };
+        let (before, evicted_before) = (effects.batch.len(), effects.evicted_keys);
+        let result = execute(request, &view, budget, effects);
+        self.record(&effects.batch.ops()[before..]);
+        let has_more = result.is_ok() && effects.has_more;
+        match &request.body {
+            Body::Evict if has_more => {
+                let evicted = (effects.evicted_keys - evicted_before).max(1);
+                self.eviction_allowance = self.eviction_allowance.saturating_sub(evicted);
+            }
+            Body::Evict => self.eviction_allowance = 0,
+            Body::Expire if has_more => {
+                self.expiry_debt = self.expiry_debt.saturating_sub(EXPIRY_STEP_KEYS);
+            }
+            // The periodic expiry lets an eviction continue while no client writes.
+            Body::Expire => (self.expiry_debt, self.eviction_allowance) = (0, MAX_EVICTED_AT_ONCE),
+            _ => self.eviction_allowance = MAX_EVICTED_AT_ONCE,
+        }
+        // After an error, the backend may execute the transaction again.
+        if let (Body::Transaction(_, watches), Ok(_)) = (&request.body, &result) {
+            self.unwatch(watches);
+        }
+        result
+    }
+
+    /// Frees the memory for `watches`. A transaction does this for its own watches.
+    pub fn unwatch(&mut self, watches: &[Watch]) {
+        self.watches.get_mut().unwatch(watches);
+    }
+
+    #[inline]
+    fn record(&mut self, changes: &[Op]) {
+        if changes.is_empty() {
+            return;
+        }
+        self.watches.get_mut().record(changes);
+        self.local.record(changes);
+        let sets_ttl = |op: &&Op| matches!(op, Op::Put { key, .. } if ExpiryList::is_entry(key));
+        self.expiry_debt += 2 * changes.iter().filter(sets_ttl).count();
+    }
+}

@@ -1,0 +1,71 @@
+//! A request above any limit gets one error, and changes nothing.
+
+use std::cell::Cell;
+use std::time::Duration;
+
+use commands::eviction::{MemoryLimit, Policy};
+use executor::Budget;
+use resp::Reply;
+
+use crate::support::{Client, Store, assert_error};
+
+/// A clock that advances by two seconds each time it is read.
+fn fast_clock() -> Duration {
+    thread_local!(static READS: Cell<u64> = const { Cell::new(0) });
+    Duration::from_secs(READS.replace(READS.get() + 2))
+}
+
+#[test]
+fn transaction_above_its_budget_changes_nothing() {
+    let check = |limit: fn(&mut Budget), commands: &str, error: &str| {
+        let mut client = Client::new(&Store::new(), 1);
+        client.send(&format!("SET big {}", "x".repeat(100_000)));
+        let unlimited = *client.budget();
+        limit(client.budget());
+        let request = format!("MULTI; INCR a; {commands}; INCR b; SELECT 1; EXEC");
+        assert_error(&client.send(&request), error);
+        *client.budget() = unlimited;
+        assert_eq!(client.send("DBSIZE"), Reply::Integer(1), "{commands}");
+    };
+    check(
+        |it| it.limits.batch_bytes = 50_000,
+        "COPY big c",
+        "write more",
+    );
+    check(|it| it.read_bytes = 50_000, "GET big", "read more");
+    check(
+        |it| it.reply_bytes = 150_000,
+        "GET big; GET big",
+        "return more",
+    );
+    check(
+        |it| it.reply_bytes = 50_000,
+        "GETDEL big",
+        "reply would take",
+    );
+    check(|it| it.clock = fast_clock, "GET a; GET a", "more than 5s");
+    let slow_reads =
+        |it: &mut Budget| (it.clock, it.read_time) = (fast_clock, Some(Duration::ZERO));
+    check(slow_reads, "GET a", "read for more");
+    check(
+        |_| {},
+        "EVAL return(string.rep('x',2^25)) 0",
+        "script was stopped",
+    );
+    let catches = "EVAL pcall(redis.pcall,'GET','big') 0";
+    check(|it| it.read_bytes = 50_000, catches, "read more");
+}
+
+#[test]
+fn transaction_above_the_memory_limit_changes_nothing() {
+    let store = Store::new();
+    let mut client = Client::new(&store, 1);
+    let limit = MemoryLimit {
+        max_bytes: 1,
+        policy: Policy::NoEviction,
+    };
+    store.lock().unwrap().local.limit_memory(Some(limit));
+    assert_error(&client.send("SET a 1; MULTI; DEL a; SET b 1; EXEC"), "OOM");
+    store.lock().unwrap().local.limit_memory(None);
+    assert_eq!(client.send("INCR a"), Reply::Integer(2));
+}

@@ -1,0 +1,10 @@
+//! The tests of this crate as one program, so that dependencies are linked once.
+
+#![allow(clippy::unwrap_used, reason = "every function here is part of a test")]
+
+mod budget;
+mod memory;
+mod scenarios;
+mod script;
+mod session;
+mod support;

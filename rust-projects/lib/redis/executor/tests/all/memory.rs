@@ -1,0 +1,116 @@
+//! Memory use of commands over many keys.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
+
+use bytes::Bytes;
+use commands::keyspace;
+use resp::Reply;
+use storage::{Direction, Entries, KeyRange, Keys, Reader, Result};
+
+use crate::support::{Client, Store, assert_error};
+
+const KEYS: usize = 1000;
+const VALUE_BYTES: usize = 1000;
+
+/// A reader that creates each value when it is read, as an engine on disk does, and counts the
+/// values in memory.
+#[derive(Default)]
+struct CountingReader {
+    living: Arc<Living>,
+}
+
+#[derive(Default)]
+struct Living {
+    now: AtomicUsize,
+    most: AtomicUsize,
+}
+
+/// A value in memory, counted until it is dropped.
+struct Counted {
+    bytes: Vec<u8>,
+    living: Arc<Living>,
+}
+
+impl AsRef<[u8]> for Counted {
+    fn as_ref(&self) -> &[u8] {
+        &self.bytes
+    }
+}
+
+impl Drop for Counted {
+    fn drop(&mut self) {
+        self.living.now.fetch_sub(1, Ordering::Relaxed);
+    }
+}
+
+impl Reader for CountingReader {
+    fn get(&self, key: &[u8]) -> Result<Option<Bytes>> {
+        if !key.starts_with(b"rkey:") {
+            return Ok(None);
+        }
+        let living = Arc::clone(&self.living);
+        let now = living.now.fetch_add(1, Ordering::Relaxed) + 1;
+        living.most.fetch_max(now, Ordering::Relaxed);
+        let bytes = keyspace::encode(&[b'x'; VALUE_BYTES], None).to_vec();
+        Ok(Some(Bytes::from_owner(Counted { bytes, living })))
+    }
+
+    fn multi_get(&self, keys: &[&[u8]]) -> Result<Vec<Option<Bytes>>> {
+        keys.iter().map(|key| self.get(key)).collect()
+    }
+
+    fn scan(&self, _: &KeyRange, _: Direction) -> Entries<'_> {
+        unreachable!("no command here reads values it did not ask for")
+    }
+
+    fn scan_keys(&self, range: &KeyRange, _: Direction) -> Keys<'_> {
+        let range = range.clone();
+        let keys = (0..KEYS)
+            .map(|n| commands::Database::default().value_key(format!("key:{n:04}").as_bytes()));
+        Box::new(keys.filter(move |key| range.contains(key)).map(Ok))
+    }
+
+    fn approximate_size(&self, _: &KeyRange) -> Result<u64> {
+        Ok(0)
+    }
+}
+
+/// Returns the last reply to `commands`, and the largest number of values in memory at one time.
+fn measure(reply_bytes: usize, commands: &str) -> (Reply, usize) {
+    let (store, reader) = (Store::new(), CountingReader::default());
+    let living = Arc::clone(&reader.living);
+    store.lock().unwrap().reader = Some(Box::new(reader));
+    let mut client = Client::new(&store, 1);
+    client.budget().reply_bytes = reply_bytes;
+    (client.send(commands), living.most.load(Ordering::Relaxed))
+}
+
+fn over_all_keys(name: &str) -> String {
+    (0..KEYS).fold(name.to_owned(), |line, n| line + &format!(" key:{n:04}"))
+}
+
+#[test]
+fn commands_on_many_keys_load_one_value_at_a_time() {
+    for name in ["EXISTS", "TOUCH", "DEL", "UNLINK"] {
+        let expected = (Reply::Integer(KEYS as i64), 1);
+        assert_eq!(
+            measure(usize::MAX, &over_all_keys(name)),
+            expected,
+            "{name}"
+        );
+    }
+    let (reply, most) = measure(usize::MAX, "SCAN 0 COUNT 100000");
+    assert!(reply.memory_bytes() > KEYS * size_of::<Reply>());
+    assert_eq!(most, 1);
+}
+
+#[test]
+fn request_stops_reading_at_the_reply_size_limit() {
+    let transaction = format!("MULTI; {}EXEC", "GET key:0001; ".repeat(KEYS));
+    for commands in [over_all_keys("MGET"), transaction] {
+        let (reply, most) = measure(20 * VALUE_BYTES, &commands);
+        assert_error(&reply, "more than 20000 bytes");
+        assert!((10..=21).contains(&most), "{most}");
+    }
+}

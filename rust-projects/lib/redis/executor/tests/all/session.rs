@@ -1,0 +1,128 @@
+//! Tests of pipelines, of the memory of a connection, and of reads that fail.
+
+use bytes::Bytes;
+use executor::Executor;
+use resp::{Protocol, Reply};
+use storage::{Direction, Engine, Entries, KeyRange, Reader};
+
+use crate::support::{Client, Store, assert_error, words};
+
+/// A reader that always fails.
+struct Broken;
+
+impl Reader for Broken {
+    fn get(&self, _: &[u8]) -> storage::Result<Option<Bytes>> {
+        Err(error())
+    }
+
+    fn multi_get(&self, _: &[&[u8]]) -> storage::Result<Vec<Option<Bytes>>> {
+        Err(error())
+    }
+
+    fn scan(&self, _: &KeyRange, _: Direction) -> Entries<'_> {
+        Box::new(std::iter::once(Err(error())))
+    }
+
+    fn approximate_size(&self, _: &KeyRange) -> storage::Result<u64> {
+        Err(error())
+    }
+}
+
+fn error() -> storage::Error {
+    storage::Error::KeyTooLarge { len: 2, max: 1 }
+}
+
+#[test]
+fn commands_of_a_pipeline_affect_only_later_ones() {
+    let commands = "INCR a; SELECT 1; INCR a; MULTI; SELECT 0; HELLO 3; EXEC; CLIENT REPLY SKIP; INCR a; INCR a";
+    let replies = Client::new(&Store::new(), 1).pipeline(commands.split("; ").map(words).collect());
+    assert_eq!(replies[2], (Reply::Integer(1), Protocol::Resp2));
+    assert_eq!(replies[6].1, Protocol::Resp3);
+    assert_eq!(replies[7..], [(Reply::Integer(3), Protocol::Resp3)]);
+}
+
+#[test]
+fn a_session_does_not_keep_the_read_buffer_alive() {
+    let mut client = Client::new(&Store::new(), 1);
+    for line in ["CLIENT SETNAME me", "WATCH key", "MULTI", "SET key value"] {
+        let buffer = Bytes::from(line.to_owned());
+        let parts = buffer.split(|&byte| byte == b' ');
+        client.call(parts.map(|part| buffer.slice_ref(part)).collect());
+        assert!(buffer.is_unique(), "after {line}");
+    }
+}
+
+fn watch_large_key(client: &mut Client, byte: u8) -> Reply {
+    client.call(vec!["WATCH".into(), vec![byte; 7 << 20].into()])
+}
+
+#[test]
+fn the_memory_for_watched_keys_is_limited() {
+    let mut client = Client::new(&Store::new(), 1);
+    assert_eq!(watch_large_key(&mut client, 1), Reply::OK);
+    assert_error(&watch_large_key(&mut client, 2), "the watched keys take");
+    // A failed WATCH aborts one transaction.
+    assert_eq!(client.send("MULTI; EXEC"), Reply::NullArray);
+    assert_eq!(watch_large_key(&mut client, 2), Reply::OK);
+    assert_eq!(client.send("MULTI; EXEC"), Reply::Array(Vec::new()));
+}
+
+#[test]
+fn forgotten_watch_aborts_even_if_another_client_watches_the_key_again() {
+    for has_new_leader in [false, true] {
+        let store = Store::new();
+        let [mut old, mut new, mut others @ ..] = [1; 13].map(|id| Client::new(&store, id));
+        old.send("SET k 1; WATCH k");
+        if has_new_leader {
+            store.lock().unwrap().executor = Executor::new(Default::default(), 1, Default::default);
+        } else {
+            for (other, byte) in others.iter_mut().zip(0..) {
+                watch_large_key(other, byte);
+            }
+        }
+        new.send("WATCH k");
+        assert_eq!(old.send("MULTI; EXEC"), Reply::NullArray);
+    }
+}
+
+#[test]
+fn command_fails_if_the_engine_cannot_be_read() {
+    let store = Store::new();
+    store.lock().unwrap().reader = Some(Box::new(Broken));
+    let mut client = Client::new(&store, 1);
+    for line in [
+        "GET a",
+        "INCR a",
+        "DEL a",
+        "SET a 1 NX",
+        "MSETNX a 1",
+        "DBSIZE",
+        "KEYS *",
+        "SCAN 0",
+        "MULTI; SET a 1; INCR b; EXEC",
+        "WATCH a",
+    ] {
+        assert_error(&client.send(line), &error().to_string());
+    }
+    assert_eq!(client.send("MULTI; EXEC"), Reply::NullArray);
+    assert_eq!(store.lock().unwrap().records(), 0);
+}
+
+#[test]
+fn undecodable_value_is_reported_with_its_key() {
+    let store = Store::new();
+    for (value, error) in [
+        (&b"\x80v"[..], "\"k\" has unknown flags 0x80"),
+        (b"\x01abc", "\"k\" is 4 bytes long"),
+        (b"", "\"k\" is 0 bytes long"),
+    ] {
+        store.lock().unwrap().data.put(b"rk", value).unwrap();
+        assert_error(&Client::new(&store, 1).send("MGET a k"), error);
+    }
+}
+
+#[test]
+fn config_get_refuses_long_patterns() {
+    let request = format!("CONFIG GET{}", " ????".repeat(1000));
+    assert_error(&Client::new(&Store::new(), 1).send(&request), "patterns");
+}
