@@ -1,0 +1,180 @@
+//! Passes the requests of one connection to the scheduler, and runs the transactions.
+
+use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::sync::{Arc, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use bytes::Bytes;
+use commands::{Database, ServerInfo};
+use executor::{Backend, Budget, Refusal, Request};
+use resp::Reply;
+use tokio::time::{Instant, sleep};
+
+use super::Store;
+use super::scheduler::{Group, Job, Scheduler};
+use super::transaction::{self, Outcome, contended_reply};
+
+/// Maximum number of requests in one job.
+const MAX_REQUESTS: usize = 256;
+/// Pause before a request with a contended key is executed again. It waits without a thread.
+const CONTENDED_PAUSE: Duration = Duration::from_millis(20);
+
+/// One connection's access to the cluster.
+pub(in crate::server) struct RemoteBackend(pub(super) Arc<Store>);
+
+impl Backend for RemoteBackend {
+    fn server(&self) -> &dyn ServerInfo {
+        &*self.0
+    }
+
+    fn budget(&self) -> &Budget {
+        &self.0.budget
+    }
+
+    async fn submit(&mut self, requests: &[Request], replies: &mut Vec<Reply>) {
+        match self.run(requests).await {
+            Outcome::Replies(own) => replies.extend(own),
+            Outcome::Contended(_) => replies.push(contended_reply()),
+            Outcome::Flush(databases) => replies.push(match self.flush_in_parts(databases).await {
+                Ok(()) => Reply::OK,
+                Err(Reply::Error(why)) => {
+                    Reply::error(format!("ERR only some keys were deleted, try again: {why}"))
+                }
+                Err(other) => other,
+            }),
+        }
+    }
+}
+
+impl RemoteBackend {
+    /// Executes the first of `requests`, and possibly following ones of the same kind.
+    async fn run(&self, requests: &[Request]) -> Outcome {
+        let (store, first) = (&self.0, &requests[0]);
+        let deadline = Instant::now() + store.timeout;
+        let mut group = Group {
+            writes: first.writes(),
+            can_be_slow: first.can_be_slow(),
+            region: first
+                .keys()
+                .next()
+                .and_then(|key| store.engine.known_region(&key)),
+            contended: None,
+        };
+        let is_alike = |next: &&Request| {
+            (next.writes(), next.can_be_slow()) == (group.writes, group.can_be_slow)
+        };
+        let mut count = requests
+            .iter()
+            .take(MAX_REQUESTS)
+            .take_while(is_alike)
+            .count();
+        loop {
+            let (job, outcome) = Job::new(&requests[..count], group.clone(), deadline);
+            if scheduler(store).push(job) {
+                start_transactions(store);
+            }
+            match outcome.await {
+                // The other requests of the pipeline may not need the key.
+                Ok(Outcome::Contended(key)) if Instant::now() + 2 * CONTENDED_PAUSE < deadline => {
+                    (group.contended, count) = (Some(key), 1);
+                }
+                Ok(outcome) => return outcome,
+                Err(_) => {
+                    let refusal = Refusal::Unknown("the transaction has panicked".into());
+                    return Outcome::Replies(vec![refusal.to_reply(); count]);
+                }
+            }
+            sleep(CONTENDED_PAUSE).await;
+        }
+    }
+
+    /// Executes one command. An error reply is an `Err`.
+    async fn call(&self, database: Database, args: Vec<Bytes>) -> Result<Reply, Reply> {
+        let Outcome::Replies(mut replies) = self.run(&[Request::command(database, args)?]).await
+        else {
+            return Err(contended_reply());
+        };
+        match replies.remove(0) {
+            error @ Reply::Error(_) => Err(error),
+            reply => Ok(reply),
+        }
+    }
+
+    /// Deletes all keys of `databases` as a client would, in many transactions.
+    async fn flush_in_parts(&self, databases: Vec<Database>) -> Result<(), Reply> {
+        for database in databases {
+            let mut cursor = Some(Bytes::from("0"));
+            while let Some(at) = cursor {
+                let scan = vec!["SCAN".into(), at, "COUNT".into(), "100".into()];
+                let mut keys = strings_in(self.call(database, scan).await?);
+                cursor = Some(keys.remove(0)).filter(|next| next != "0");
+                let mut parts = vec![&keys[..]];
+                while let Some(part) = parts.pop().filter(|part| !part.is_empty()) {
+                    match self.call(database, [&["DEL".into()], part].concat()).await {
+                        // Long values have many records, so the transaction may be too large.
+                        Err(Reply::Error(why)) if why.starts_with("ERR") && part.len() > 1 => {
+                            parts.extend(part.chunks(part.len().div_ceil(2)));
+                        }
+                        result => drop(result?),
+                    }
+                }
+            }
+        }
+        Ok(())
+    }
+}
+
+fn strings_in(reply: Reply) -> Vec<Bytes> {
+    match reply {
+        Reply::Array(items) => items.into_iter().flat_map(strings_in).collect(),
+        Reply::Bulk(string) => vec![string],
+        _ => Vec::new(),
+    }
+}
+
+fn scheduler(store: &Store) -> MutexGuard<'_, Scheduler> {
+    store
+        .scheduler
+        .lock()
+        .unwrap_or_else(PoisonError::into_inner)
+}
+
+/// Starts all transactions that can run now, each on a thread that may block.
+fn start_transactions(store: &Arc<Store>) {
+    for (jobs, permit) in std::iter::from_fn(|| scheduler(store).start()) {
+        let store = Arc::clone(store);
+        tokio::task::spawn_blocking(move || {
+            // A panic must not keep the keys for ever.
+            let left_over = catch_unwind(AssertUnwindSafe(|| serve(&store, jobs)));
+            scheduler(&store).finish(permit, left_over.unwrap_or_default());
+            start_transactions(&store);
+        });
+    }
+}
+
+/// Answers some of `jobs`, and returns those that did not fit into the transaction.
+fn serve(store: &Store, mut jobs: Vec<Job>) -> Vec<Job> {
+    let now = Instant::now();
+    for late in jobs.extract_if(.., |job| job.deadline < now) {
+        let replies = vec![Refusal::Busy.to_reply(); late.requests.len()];
+        // Sending fails if the client has gone.
+        drop(late.outcome.send(Outcome::Replies(replies)));
+    }
+    // After a conflict, add no new jobs. One of them could conflict each time, and the old ones
+    // would never finish.
+    let mut has_conflict = true;
+    while has_conflict && !jobs.is_empty() {
+        let requests = Vec::from_iter(jobs.iter().map(|job| &job.requests[..]));
+        let mut outcomes = transaction::run(store, &requests);
+        has_conflict = outcomes
+            .values()
+            .any(|outcome| matches!(outcome, Outcome::Contended(_)));
+        for (index, job) in std::mem::take(&mut jobs).into_iter().enumerate() {
+            match outcomes.remove(&index) {
+                Some(outcome) => drop(job.outcome.send(outcome)),
+                None => jobs.push(job),
+            }
+        }
+    }
+    jobs
+}

@@ -1,0 +1,200 @@
+//! Decides which waiting requests share the next transaction.
+//!
+//! A transaction takes jobs of one [`Group`]. So its keys usually lie in one region, where it
+//! commits in one phase. A job that writes waits while a running transaction has one of its keys,
+//! so the transactions of one server rarely conflict.
+
+use std::collections::{HashSet, VecDeque};
+
+use bytes::Bytes;
+use executor::Request;
+use tokio::sync::oneshot;
+use tokio::time::Instant;
+
+use super::transaction::{FULL_BYTES, FULL_KEYS, Outcome};
+
+/// Number of transactions that run at the same time for one group. Further jobs wait, and then
+/// share a transaction.
+const RUNNING_PER_GROUP: usize = 2;
+
+/// The property that the jobs of one transaction have in common.
+#[derive(Clone, Default, PartialEq, Eq)]
+pub(super) struct Group {
+    pub(super) writes: bool,
+    pub(super) can_be_slow: bool,
+    /// The region of the first key, if it is known.
+    pub(super) region: Option<u64>,
+    /// A key of the job that other transactions keep writing or locking. It would make all jobs of
+    /// a transaction fail.
+    pub(super) contended: Option<Bytes>,
+}
+
+/// Consecutive requests of one client.
+pub(super) struct Job {
+    pub(super) requests: Vec<Request>,
+    pub(super) deadline: Instant,
+    pub(super) outcome: oneshot::Sender<Outcome>,
+    group: Group,
+    /// The hashes of the keys, if the job writes.
+    latches: Vec<u32>,
+}
+
+impl Job {
+    pub(super) fn new(
+        requests: &[Request],
+        group: Group,
+        deadline: Instant,
+    ) -> (Self, oneshot::Receiver<Outcome>) {
+        let keys = requests
+            .iter()
+            .filter(|request| request.writes())
+            .flat_map(Request::keys);
+        let (outcome, receiver) = oneshot::channel();
+        let job = Self {
+            requests: requests.to_vec(),
+            deadline,
+            outcome,
+            group,
+            latches: keys
+                .take(FULL_KEYS)
+                .map(|key| crc32fast::hash(&key))
+                .collect(),
+        };
+        (job, receiver)
+    }
+
+    fn avoids(&self, latches: &HashSet<u32>) -> bool {
+        !self.latches.iter().any(|latch| latches.contains(latch))
+    }
+}
+
+/// What a running transaction holds. Return it with [`Scheduler::finish`].
+pub(super) struct Permit {
+    group: Group,
+    latches: Vec<u32>,
+}
+
+#[derive(Default)]
+pub(super) struct Scheduler {
+    max_running: usize,
+    waiting: VecDeque<Job>,
+    running: Vec<Group>,
+    latches: HashSet<u32>,
+}
+
+impl Scheduler {
+    pub(super) fn new(max_running: usize) -> Self {
+        Self {
+            max_running,
+            ..Self::default()
+        }
+    }
+
+    /// Adds a job. Returns false if it must wait until a transaction finishes.
+    pub(super) fn push(&mut self, job: Job) -> bool {
+        let may_start = self.may_start(&job);
+        self.waiting.push_back(job);
+        may_start
+    }
+
+    fn may_start(&self, job: &Job) -> bool {
+        let of_group = self.running.iter().filter(|group| **group == job.group);
+        self.running.len() < self.max_running
+            && of_group.count() < RUNNING_PER_GROUP
+            && job.avoids(&self.latches)
+    }
+
+    /// Returns the jobs for a further transaction, if one can start.
+    pub(super) fn start(&mut self) -> Option<(Vec<Job>, Permit)> {
+        self.waiting.retain(|job| !job.outcome.is_closed());
+        // Older jobs reserve their keys. Otherwise a job with many keys might never get them all.
+        let mut reserved = HashSet::new();
+        let first = self.waiting.iter().position(|job| {
+            let may_start = self.may_start(job) && job.avoids(&reserved);
+            if !may_start {
+                reserved.extend(&job.latches);
+            }
+            may_start
+        })?;
+        let group = self.waiting[first].group.clone();
+        let (mut jobs, mut latches, mut count, mut bytes) = (Vec::new(), Vec::new(), 0, 0);
+        for job in self.waiting.split_off(first) {
+            let fits = count < FULL_KEYS / 2 && bytes < FULL_BYTES && job.group == group;
+            if fits && job.avoids(&self.latches) && job.avoids(&reserved) {
+                count += job.requests.len();
+                bytes += job
+                    .requests
+                    .iter()
+                    .map(Request::memory_bytes)
+                    .sum::<usize>();
+                latches.extend(&job.latches);
+                jobs.push(job);
+            } else {
+                self.waiting.push_back(job);
+            }
+        }
+        self.latches.extend(&latches);
+        self.running.push(group.clone());
+        Some((jobs, Permit { group, latches }))
+    }
+
+    /// Ends a transaction. The jobs that did not fit into it are the next ones.
+    pub(super) fn finish(&mut self, permit: Permit, left_over: Vec<Job>) {
+        if let Some(at) = self.running.iter().position(|group| *group == permit.group) {
+            self.running.swap_remove(at);
+        }
+        for latch in permit.latches {
+            self.latches.remove(&latch);
+        }
+        for job in left_over.into_iter().rev() {
+            self.waiting.push_front(job);
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn push(
+        scheduler: &mut Scheduler,
+        region: u64,
+        command: &'static str,
+    ) -> oneshot::Receiver<Outcome> {
+        let args = command.split(' ').map(Bytes::from).collect();
+        let request = Request::command(commands::Database::default(), args).unwrap();
+        let group = Group {
+            region: Some(region),
+            ..Group::default()
+        };
+        let (job, receiver) = Job::new(&[request], group, Instant::now());
+        scheduler.push(job);
+        receiver
+    }
+
+    #[test]
+    fn writes_of_several_keys_wait_only_for_their_own_keys() {
+        let scheduler = &mut Scheduler::new(8);
+        let jobs = [
+            (1, "DEL a b"),
+            (2, "DEL c d"),
+            (3, "DEL e b"),
+            (4, "DEL e"),
+            (1, "DEL a"),
+        ];
+        let _clients = jobs.map(|(region, command)| push(scheduler, region, command));
+        let (together, permit) = scheduler.start().unwrap();
+        assert_eq!(together.len(), 2);
+        assert_eq!(scheduler.start().unwrap().1.group.region, Some(2));
+        assert!(scheduler.start().is_none());
+        scheduler.finish(permit, Vec::new());
+        assert_eq!(scheduler.start().unwrap().1.group.region, Some(3));
+    }
+
+    #[test]
+    fn job_of_a_closed_connection_is_dropped() {
+        let scheduler = &mut Scheduler::new(8);
+        drop(push(scheduler, 1, "DEL a"));
+        assert!(scheduler.start().is_none());
+    }
+}
