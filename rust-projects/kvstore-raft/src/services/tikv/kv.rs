@@ -7,6 +7,7 @@ use std::sync::Arc;
 use tonic::{Request, Response, Status, Streaming};
 
 use super::convert::Reply;
+use super::imitation::Faults;
 use super::refusal::tell;
 use super::store::{Failure, Store};
 use super::{MAX_CLIENT_MESSAGE_BYTES, batch};
@@ -88,7 +89,11 @@ macro_rules! methods {
             $(async fn $method(&self, request: Request<$request>) -> Done<$response> {
                 let mut begun = self.store.metrics().tikv()[Method::$method as usize].1.begin();
                 let region_id = request.get_ref().context.as_ref().map_or(0, |context| context.region_id);
-                let done = super::$module::$apply(&self.store, request.into_inner()).await;
+                let faults = Faults::of(&self.store, stringify!($method), region_id);
+                let done = async {
+                    faults.before(request.get_ref().context.as_ref()).await?;
+                    faults.after(super::$module::$apply(&self.store, request.into_inner()).await)
+                }.await;
                 let reply;
                 (begun.outcome, reply) = self.reply(region_id, done);
                 reply

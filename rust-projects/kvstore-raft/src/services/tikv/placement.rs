@@ -24,6 +24,7 @@ use tonic::transport::Channel;
 use tonic::{Request, Response, Status, Streaming};
 
 use super::forward::{self, LeaderLocation};
+use super::imitation::Faults;
 use super::regions::{self, Region, peer};
 use super::store::{Failure, REQUEST_TIMEOUT, Store};
 use crate::node::cluster_state::ClusterState;
@@ -203,7 +204,7 @@ pub(super) fn check_cluster(view: &ClusterState, asked: u64) -> Result<(), Failu
 }
 
 pub(super) fn member(view: &ClusterState, node: NodeId, known: &Member) -> pb::Member {
-    let url = view.authenticator.credentials.url(&known.peer_addr);
+    let url = view.authenticator.credentials.url(&known.tikv_addr);
     pb::Member {
         name: format!("node-{node}"),
         member_id: node,
@@ -217,11 +218,11 @@ pub(super) fn member(view: &ClusterState, node: NodeId, known: &Member) -> pb::M
 fn store_of(node: NodeId, known: &Member) -> metapb::Store {
     metapb::Store {
         id: node,
-        address: known.peer_addr.clone(),
+        address: known.tikv_addr.clone(),
         state: metapb::StoreState::Up.into(),
         version: VERSION.into(),
-        peer_address: known.peer_addr.clone(),
-        status_address: known.peer_addr.clone(),
+        peer_address: known.tikv_addr.clone(),
+        status_address: known.tikv_addr.clone(),
     }
 }
 
@@ -266,8 +267,16 @@ impl Pd for PlacementService {
     ) -> Done<pb::GetRegionResponse> {
         self.check(request.get_ref().header)?;
         let key = request.into_inner().region_key;
-        self.region("with this key".into(), |all| regions::with_key(all, &key))
-            .await
+        let mut found = self
+            .region("with this key".into(), |all| regions::with_key(all, &key))
+            .await?;
+        let id = found
+            .get_ref()
+            .region
+            .as_ref()
+            .map_or(0, |region| region.id);
+        Faults::of(&self.store, "get_region", id).change_region(found.get_mut());
+        Ok(found)
     }
 
     async fn get_prev_region(
@@ -425,12 +434,25 @@ impl Pd for PlacementService {
         if let Some(mut leader) = self.leader_of(&mut request.header).await? {
             return leader.update_gc_safe_point(request).await;
         }
+        if let header @ Some(_) = Faults::of(&self.store, "update_gc_safe_point", 0).header() {
+            return Ok(Response::new(pb::UpdateGcSafePointResponse {
+                header,
+                new_safe_point: 0,
+            }));
+        }
         let wanted = Timestamp(request.safe_point);
         // The safe point never moves back, and reads below it are refused. So check first that the
         // timestamp was issued.
         self.store.check_issued(wanted).await?;
         let now_ms = self.store.leader_now_ms().await?;
-        let change = move |points: &mut SafePoints| points.advance(wanted, now_ms);
+        let imitates_tikv = self.store.imitates_tikv;
+        let change = move |points: &mut SafePoints| {
+            if imitates_tikv {
+                points.force(wanted)
+            } else {
+                points.advance(wanted, now_ms)
+            }
+        };
         let new_safe_point = self.store.change_safe_points(change).await?;
         Ok(Response::new(pb::UpdateGcSafePointResponse {
             header: Some(self.header()),

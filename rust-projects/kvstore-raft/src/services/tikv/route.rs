@@ -125,6 +125,9 @@ impl Admission {
         let context =
             context.ok_or_else(|| Failure::Invalid("the request has no context".into()))?;
         check_cluster(&view, context.cluster_id)?;
+        if store.imitates_tikv {
+            super::imitation::check_api_version(context)?;
+        }
         let refuse = |error| Err(Failure::Region(Box::new(error)));
         let own = view.identity.node;
         let asked = context.peer.as_ref().map_or(0, |peer| peer.store_id);

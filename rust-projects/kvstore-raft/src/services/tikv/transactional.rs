@@ -17,6 +17,7 @@ use tokio::time::Instant;
 
 use super::MAX_REPLY_BYTES;
 use super::convert::{ascending, direction, pair, read_at};
+use super::imitation;
 use super::refusal::key_errors;
 use super::route::{self, Admission};
 use super::store::{Failure, MAX_CHANGE_BYTES, Store};
@@ -73,9 +74,18 @@ pub(super) async fn batch_get(
         keys: request.keys,
     };
     let at = get.at.ts;
-    let pairs = store.read_at(get, at, epoch).await?;
+    let pairs = if store.imitates_tikv {
+        let need_commit_ts = request.need_commit_ts;
+        let get = imitation::TikvBatchGet {
+            get,
+            need_commit_ts,
+        };
+        bounded(store.read_at(get, at, epoch).await?.into_iter())?
+    } else {
+        bounded(store.read_at(get, at, epoch).await?.into_iter().map(pair))?
+    };
     Ok(pb::BatchGetResponse {
-        pairs: bounded(pairs.into_iter().map(pair))?,
+        pairs,
         ..pb::BatchGetResponse::default()
     })
 }
