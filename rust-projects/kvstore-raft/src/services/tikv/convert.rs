@@ -155,12 +155,12 @@ pub(super) fn pair(pair: Pair) -> pb::KvPair {
         Ok(value) => pb::KvPair {
             key,
             value,
-            error: None,
+            ..pb::KvPair::default()
         },
         Err(lock) => pb::KvPair {
             error: Some(Box::new(locked(&lock))),
             key,
-            value: Bytes::new(),
+            ..pb::KvPair::default()
         },
     }
 }

@@ -7,13 +7,15 @@ use std::time::Duration;
 use bytes::Bytes;
 use percolator::{Intent, Mode, Mutation, Prewrite, Timestamp};
 use raft::{LogId, Refused};
-use replica::{Answer, Epoch, Lead};
+use redis_replica::Answer;
+use replica::{Epoch, Lead};
 use storage::{Batch, Engine, MemoryEngine};
 
 use super::store::Store;
 use crate::config::Splits;
 use crate::node::cluster_state::{ClusterState, Leadership, Shared};
-use crate::node::request_queue::{Limit, NodeHandle, NodeRequest, RequestReceiver};
+use crate::node::quota::Limit;
+use crate::node::request_queue::{NodeHandle, NodeRequest, RequestReceiver};
 
 /// Returns the prewrite of a transaction with a single key.
 pub(super) fn prewrite(key: Bytes, intent: Intent, start_ts: Timestamp, mode: Mode) -> Prewrite {

@@ -7,12 +7,8 @@ use tokio::time::{Instant, timeout_at};
 use tonic::transport::Channel;
 
 use super::store::Store;
-use crate::auth::authentication::{PING_INTERVAL, PING_TIMEOUT};
+use crate::auth::authentication::Authenticator;
 use crate::node::cluster_state::{ClusterState, Shared};
-
-/// Maximum number of forwarded requests that wait for the leader's reply. Further requests wait on
-/// this node.
-const MAX_FORWARDED: usize = 16;
 
 /// The connection to the leader, with the leader's term and address. All forwarded requests share
 /// it: with a connection for each request, a client could use up the file descriptors of this node.
@@ -23,21 +19,20 @@ impl LeaderChannel {
     /// Returns the connection to the leader of `view`; `None` if its address is unknown or invalid.
     fn get(&self, view: &ClusterState) -> Option<Channel> {
         let term = view.leadership.term;
-        let address = &view.registry.get(view.leadership.leader?)?.peer_addr;
+        let address = &view.registry.get(view.leadership.leader?)?.tikv_addr;
         let mut last = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         if let Some((last_term, last_address, channel)) = &*last
             && (*last_term, last_address) == (term, address)
         {
             return Some(channel.clone());
         }
-        let endpoint = view.authenticator.credentials.endpoint(address).ok()?;
+        // Connect without the token, as a TiKV client does.
+        let client = Authenticator::new(view.authenticator.credentials.clone());
         // A request in the channel's buffer stays there after its client has cancelled it, and no
         // longer counts towards the memory budget.
-        let endpoint = endpoint.buffer_size(1).concurrency_limit(MAX_FORWARDED);
-        let channel = endpoint
-            .http2_keep_alive_interval(PING_INTERVAL)
-            .keep_alive_timeout(PING_TIMEOUT)
-            .connect_lazy();
+        let channel = client
+            .channel_with(address, |endpoint| endpoint.buffer_size(1))
+            .ok()?;
         *last = Some((term, address.clone(), channel.clone()));
         Some(channel)
     }

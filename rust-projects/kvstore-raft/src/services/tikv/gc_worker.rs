@@ -446,18 +446,6 @@ mod tests {
     }
 
     #[tokio::test(flavor = "multi_thread")]
-    async fn expired_values_are_removed_while_memory_is_short() {
-        let world = World::new();
-        let write = values::Write {
-            changes: vec![("large".into(), Some(vec![0; 2 << 20].into()), Some(1))],
-        };
-        world.store.change(write, world.epoch()).await.unwrap();
-        world.store.used_bytes.store(256 << 20, Relaxed);
-        expire(&world.store, &mut KeyRange::all()).await.unwrap();
-        assert_eq!(count(&world, &values::column(&KeyRange::all())), 0);
-    }
-
-    #[tokio::test(flavor = "multi_thread")]
     async fn expired_raw_values_are_removed_in_the_background() {
         let world = World::new();
         let write = |name: &str, expires_at_ms| values::Write {

@@ -15,7 +15,8 @@ use replica::Epoch;
 use tokio::sync::oneshot;
 use tokio::time::{Instant, timeout_at};
 
-use super::store::{Failure, Reads, Store};
+use super::store::{Failure, Store};
+use super::work::Class;
 
 /// The place of a request in a key's queue. After the request was woken, no other request in the
 /// queue is woken until this value is dropped.
@@ -87,8 +88,7 @@ impl Store {
         mut permit: Option<Permit>,
     ) -> Result<Attempt, Failure> {
         let (held, term, effects) = loop {
-            let (held, term, effects) =
-                self.execute(request.clone(), epoch, Reads::Limited).await?;
+            let (held, term, effects) = self.execute(request.clone(), epoch, Class::Client).await?;
             match effects {
                 Err(Failure::Refused(Refusal::WriteConflict {
                     reason: ConflictReason::Pessimistic,

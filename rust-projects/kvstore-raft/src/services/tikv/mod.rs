@@ -11,6 +11,7 @@
 //! transactions, and [`work`] keeps long reads from blocking other tasks. [`oracle`] issues
 //! timestamps, and [`gc_worker`] removes old data. [`values`] defines how raw values are stored;
 //! [`convert`] and [`refusal`] convert between messages and values of `percolator`.
+//! [`imitation`] is only for tests of clients.
 //!
 //! # What it guarantees
 //!
@@ -40,6 +41,7 @@ mod forward;
 mod gc_worker;
 mod go_client;
 mod http;
+mod imitation;
 mod kv;
 mod locking;
 mod oracle;
@@ -73,7 +75,7 @@ use kv::KvService;
 use placement::PlacementService;
 use store::Store;
 
-pub(crate) use store::LONG_READ_THREADS;
+pub(crate) use work::LONG_READ_THREADS;
 
 /// Maximum size of a request, slightly above TiKV's own limit.
 const MAX_REQUEST_BYTES: usize = 16 << 20;

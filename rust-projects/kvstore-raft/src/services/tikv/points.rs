@@ -47,7 +47,7 @@ impl Store {
             let mut points = safe_points(lead.engine.latest())?;
             let changed = change(&mut points);
             let mut batch = Batch::new();
-            batch.put(replica::SAFE_POINTS_KEY, points.encode());
+            batch.put(safe_points::KEY, points.encode());
             store.apply_anywhere(lead.term, batch).await?;
             Ok(changed)
         })

@@ -11,7 +11,6 @@ use proto::tikv::kvrpcpb as pb;
 use proto::tikv::tikvpb::tikv_client::TikvClient;
 use replica::Epoch;
 use storage::{Batch, Direction, KeyRange, Reader};
-use tokio::sync::Semaphore;
 use tokio::time::{Instant, timeout};
 
 use super::MAX_REPLY_BYTES;
@@ -21,14 +20,12 @@ use super::regions;
 use super::route::{Admission, Mode, check_count, check_value};
 use super::store::{Failure, REQUEST_TIMEOUT, Store};
 use super::values::{Swap, Write, column, living, value_of};
-use super::work::look_in_turn;
+use super::work::Class;
 
 type Result<T> = std::result::Result<T, Failure>;
 
 /// Maximum time for which a node waits for the leader's reply to a forwarded scan.
 const FORWARD_TIMEOUT: Duration = Duration::from_secs(5);
-/// Limits the forwarded scans, so that they leave room for other forwarded requests.
-static FORWARDED_SCANS: Semaphore = Semaphore::const_new(8);
 /// The checksum that TiKV calls `Crc64_Xor`.
 static CRC_64: crc::Crc<u64> = crc::Crc::<u64>::new(&crc::CRC_64_XZ);
 
@@ -110,16 +107,18 @@ pub(super) async fn batch_get(
     let epoch = admit(store, request.context.as_ref(), &request.cf, &request.keys)?;
     let view = store.view(epoch).await?;
     let now_ms = store.now_ms();
-    let (pairs, _) = look_in_turn(store, &store.long_reads, &*view, |view| {
-        let mut pairs = Pairs::default();
-        for key in &request.keys {
-            if let Some(value) = value_of(view, key, now_ms)? {
-                pairs.add(key.clone(), value.payload)?;
+    let pairs = store
+        .readers
+        .run(Class::Client, &*view, |view| {
+            let mut pairs = Pairs::default();
+            for key in &request.keys {
+                if let Some(value) = value_of(view, key, now_ms)? {
+                    pairs.add(key.clone(), value.payload)?;
+                }
             }
-        }
-        Ok(pairs)
-    })
-    .await?;
+            Ok(pairs)
+        })
+        .await?;
     Ok(pb::RawBatchGetResponse {
         pairs: pairs.found,
         ..pb::RawBatchGetResponse::default()
@@ -233,7 +232,7 @@ impl Pairs {
         let pair = pb::KvPair {
             key,
             value,
-            error: None,
+            ..pb::KvPair::default()
         };
         self.bytes += prost::Message::encoded_len(&pair);
         if self.bytes > MAX_REPLY_BYTES {
@@ -293,9 +292,6 @@ pub(super) async fn scan(
     else {
         return scan_here(store, request).await;
     };
-    let Ok(_permit) = FORWARDED_SCANS.try_acquire() else {
-        return result;
-    };
     context.is_retry_request = true;
     context.peer = store.leadership().leader.map(regions::peer);
     match timeout(FORWARD_TIMEOUT, TikvClient::new(channel).raw_scan(request)).await {
@@ -312,12 +308,14 @@ async fn scan_here(store: &Arc<Store>, request: pb::RawScanRequest) -> Result<pb
     let range = admission.scan(range, direction)?;
     let view = store.view(admission.epoch()).await?;
     let (limit, key_only) = (request.limit, request.key_only);
-    let (pairs, _) = look_in_turn(store, &store.long_reads, &*view, |view| {
-        let mut pairs = Pairs::default();
-        pairs.scan(view, &range, direction, limit, key_only, store.now_ms())?;
-        Ok(pairs)
-    })
-    .await?;
+    let pairs = store
+        .readers
+        .run(Class::Client, &*view, |view| {
+            let mut pairs = Pairs::default();
+            pairs.scan(view, &range, direction, limit, key_only, store.now_ms())?;
+            Ok(pairs)
+        })
+        .await?;
     Ok(pb::RawScanResponse {
         kvs: pairs.found,
         ..pb::RawScanResponse::default()
@@ -339,14 +337,16 @@ pub(super) async fn batch_scan(
     let ranges = ranges.collect::<Result<Vec<_>>>()?;
     let view = store.view(admission.epoch()).await?;
     let (limit, key_only) = (request.each_limit, request.key_only);
-    let (pairs, _) = look_in_turn(store, &store.long_reads, &*view, |view| {
-        let mut pairs = Pairs::default();
-        for range in &ranges {
-            pairs.scan(view, range, direction, limit, key_only, store.now_ms())?;
-        }
-        Ok(pairs)
-    })
-    .await?;
+    let pairs = store
+        .readers
+        .run(Class::Client, &*view, |view| {
+            let mut pairs = Pairs::default();
+            for range in &ranges {
+                pairs.scan(view, range, direction, limit, key_only, store.now_ms())?;
+            }
+            Ok(pairs)
+        })
+        .await?;
     Ok(pb::RawBatchScanResponse {
         kvs: pairs.found,
         ..pb::RawBatchScanResponse::default()
@@ -366,25 +366,27 @@ pub(super) async fn checksum(
     let ranges = ranges.collect::<Result<Vec<_>>>()?;
     let view = store.view(admission.epoch()).await?;
     let now_ms = store.now_ms();
-    let (response, _) = look_in_turn(store, &store.long_reads, &*view, |view| {
-        let mut response = pb::RawChecksumResponse::default();
-        for entry in ranges
-            .iter()
-            .flat_map(|range| view.scan(&column(range), Direction::Forward))
-        {
-            let (key, envelope) = entry?;
-            let key = key.slice(1..);
-            if let Some(value) = living(&key, &envelope, now_ms)? {
-                let mut digest = CRC_64.digest();
-                digest.update(&key);
-                digest.update(&value.payload);
-                response.checksum ^= digest.finalize();
-                response.total_kvs += 1;
-                response.total_bytes += (key.len() + value.payload.len()) as u64;
+    let response = store
+        .readers
+        .run(Class::Client, &*view, |view| {
+            let mut response = pb::RawChecksumResponse::default();
+            for entry in ranges
+                .iter()
+                .flat_map(|range| view.scan(&column(range), Direction::Forward))
+            {
+                let (key, envelope) = entry?;
+                let key = key.slice(1..);
+                if let Some(value) = living(&key, &envelope, now_ms)? {
+                    let mut digest = CRC_64.digest();
+                    digest.update(&key);
+                    digest.update(&value.payload);
+                    response.checksum ^= digest.finalize();
+                    response.total_kvs += 1;
+                    response.total_bytes += (key.len() + value.payload.len()) as u64;
+                }
             }
-        }
-        Ok(response)
-    })
-    .await?;
+            Ok(response)
+        })
+        .await?;
     Ok(response)
 }

@@ -17,12 +17,13 @@ use storage::{Batch, Direction, KeyRange};
 
 use super::convert::range;
 use super::forward::{self, LeaderLocation};
+use super::imitation;
 use super::refusal::lock_info;
 use super::route::{Admission, Mode, check_count};
-use super::store::{Failure, REQUEST_TIMEOUT, Reads, Store};
+use super::store::{Failure, REQUEST_TIMEOUT, Store};
 use super::transactional::{admit, bounded, distinct};
 use super::values;
-use super::work::look;
+use super::work::Class;
 
 type Result<T> = std::result::Result<T, Failure>;
 
@@ -55,15 +56,12 @@ pub(super) async fn check_status(
         force_two_phases: false,
     };
     store.check_not_in_future(check.highest_ts()).await?;
-    let _permit = store.resolving.acquire().await;
     let mut response = pb::CheckTxnStatusResponse::default();
-    let mut found = status(store, check.clone(), Caller::Client, epoch).await;
-    if let Err(Failure::Refused(Refusal::PrimaryMismatch(lock))) = &found
-        && lock.is_expired(check.now)
-    {
-        resolve_false_primary(store, lock, check.clone(), epoch).await?;
-        found = status(store, check, Caller::Client, epoch).await;
-    }
+    let found = if store.imitates_tikv {
+        imitation::status(store, check, request.verify_is_primary, epoch).await
+    } else {
+        status_for_client(store, check, epoch).await
+    };
     let action = match found? {
         TxnStatus::Alive { lock, pushed } => {
             response.lock_ttl = lock.ttl_ms;
@@ -86,6 +84,20 @@ pub(super) async fn check_status(
     };
     response.action = action.into();
     Ok(response)
+}
+
+async fn status_for_client(
+    store: &Arc<Store>,
+    check: CheckStatus,
+    epoch: Epoch,
+) -> Result<TxnStatus> {
+    match status(store, check.clone(), Caller::Client, epoch).await {
+        Err(Failure::Refused(Refusal::PrimaryMismatch(lock))) if lock.is_expired(check.now) => {
+            resolve_false_primary(store, &lock, check.clone(), epoch).await?;
+            status(store, check, Caller::Client, epoch).await
+        }
+        found => found,
+    }
 }
 
 /// Rolls back the transaction of an expired primary lock, or returns its commit timestamp. Older
@@ -200,10 +212,12 @@ async fn unknown_at_primary(
 ) -> Result<TxnStatus> {
     let start_ts = BTreeMap::from([(check.start_ts, None)]);
     let view = store.view(epoch).await?;
-    let locks = look(&store.long_lock_reads, &*view, |view| {
-        locks_of(view, &KeyRange::all(), &start_ts, 1)
-    })
-    .await?;
+    let locks = store
+        .readers
+        .run(Class::Internal, &*view, |view| {
+            locks_of(view, &KeyRange::all(), &start_ts, 1)
+        })
+        .await?;
     match locks.into_iter().next() {
         Some(lock) if lock.is_expired(check.now) => {
             check.rollback_if_unknown = true;
@@ -235,15 +249,15 @@ async fn finish(
     let start_ts = primary.start_ts;
     let keys = distinct(primary.secondaries.clone().unwrap_or_default());
     let mut commit_ts = Some(primary.min_commit_ts);
-    let reads = match caller {
-        Caller::Client => Reads::Limited,
-        Caller::GarbageCollection => Reads::Unlimited,
+    let class = match caller {
+        Caller::Client => Class::Client,
+        Caller::GarbageCollection => Class::Internal,
     };
     for keys in keys.chunks(RESOLVED_TOGETHER) {
         let Some(lowest) = commit_ts else { break };
         let keys = keys.to_vec();
         let check = CheckSecondaries { keys, start_ts };
-        let (held, term, mut effects) = store.execute(check, epoch, reads).await?;
+        let (held, term, mut effects) = store.execute(check, epoch, class).await?;
         if let (Caller::GarbageCollection, Ok(effects)) = (caller, &mut effects) {
             effects.changes = Batch::new();
         }
@@ -318,8 +332,10 @@ pub(super) async fn scan_locks(
         },
     };
     let locks = store.read_at(scan, max_ts, admission.epoch()).await?;
+    let mut locks = bounded(locks.iter().map(lock_info))?;
+    imitation::Faults::of(store, "kv_scan_lock", 0).change_locks(&mut locks);
     Ok(pb::ScanLockResponse {
-        locks: bounded(locks.iter().map(lock_info))?,
+        locks,
         ..pb::ScanLockResponse::default()
     })
 }
@@ -383,12 +399,13 @@ async fn resolve_all(
 ) -> Result<()> {
     let mut range = KeyRange::all();
     loop {
-        let _permit = store.resolving.acquire().await;
         let view = store.view(epoch).await?;
-        let locks = look(&store.long_lock_reads, &*view, |view| {
-            locks_of(view, &range, fates, RESOLVED_TOGETHER)
-        })
-        .await?;
+        let locks = store
+            .readers
+            .run(Class::Internal, &*view, |view| {
+                locks_of(view, &range, fates, RESOLVED_TOGETHER)
+            })
+            .await?;
         drop(view);
         let Some(last) = locks.last() else {
             return Ok(());
@@ -448,10 +465,17 @@ pub(super) async fn finish_below(store: &Arc<Store>, safe_point: Timestamp) -> R
     loop {
         let epoch = store.leadership().epoch;
         let view = store.view(epoch).await?;
-        let locks = look(&store.long_lock_reads, &*view, |view| {
-            percolator::scan_locks(MvccReader::new(view), &range, safe_point, RESOLVED_TOGETHER)
-        })
-        .await?;
+        let locks = store
+            .readers
+            .run(Class::Internal, &*view, |view| {
+                Ok(percolator::scan_locks(
+                    MvccReader::new(view),
+                    &range,
+                    safe_point,
+                    RESOLVED_TOGETHER,
+                )?)
+            })
+            .await?;
         drop(view);
         let Some(last) = locks.last() else {
             return Ok(());

@@ -25,7 +25,7 @@
 //! still waits for its latches ends with its client, and frees its memory.
 
 use std::collections::{BTreeSet, HashMap};
-use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 use std::time::Duration;
 
@@ -36,16 +36,18 @@ use percolator::{
 };
 use proto::tikv::errorpb;
 use raft::{Refused, Term};
-use replica::{Answer, Changes, Epoch, Lead, StateEngine};
+use redis_replica::Answer;
+use replica::{Changes, Epoch, Lead, StateEngine};
 use storage::{Batch, Limits, Op, Reader};
-use tokio::sync::{OwnedRwLockReadGuard, OwnedRwLockWriteGuard, RwLock, Semaphore, oneshot};
+use tokio::sync::{OwnedRwLockReadGuard, OwnedRwLockWriteGuard, RwLock, oneshot};
 use tokio::time::{Instant, sleep, timeout, timeout_at};
 
 use super::forward::LeaderChannel;
+use super::imitation;
 use super::oracle::LeaderOracle;
 use super::points::safe_points;
 use super::waiters::Waiters;
-use super::work::{Memory, detached, look, look_in_turn};
+use super::work::{Class, Readers, detached};
 use crate::metrics::Metrics;
 use crate::node::cluster_state::{Leadership, Shared, TikvClock};
 use crate::node::peers::MAX_MESSAGE_BYTES;
@@ -61,8 +63,6 @@ const PAUSE: Duration = Duration::from_millis(10);
 pub(super) const MAX_CHANGE_BYTES: usize = MAX_MESSAGE_BYTES / 4 * 3;
 /// Approximate memory of a change in addition to its bytes.
 const CHANGE_OVERHEAD_BYTES: usize = 64;
-/// Approximate memory of a latch in addition to its key.
-const LATCH_OVERHEAD_BYTES: usize = 192;
 
 /// The reason why a request was not executed.
 #[derive(Debug, thiserror::Error)]
@@ -91,9 +91,7 @@ pub(super) enum Failure {
     /// No node has issued this timestamp yet.
     #[error("timestamp {0} was not issued yet: get one from the placement driver")]
     TimestampNotIssued(Timestamp),
-    /// The node is overloaded. Either other requests use too much memory, or this request has
-    /// waited for [`REQUEST_TIMEOUT`] because the quota for client requests was exhausted or the
-    /// log accepted no changes.
+    /// The node is overloaded: the request has waited too long for a thread or for the log.
     #[error("this node is busy; try again later")]
     Busy,
     /// The disks have too little space for the changes.
@@ -127,21 +125,6 @@ impl From<storage::Error> for Failure {
     }
 }
 
-/// Maximum number of requests that check or resolve locks at the same time.
-const MAX_RESOLVING: usize = 32;
-/// Maximum number of long reads that change nothing. Each needs a thread.
-const MAX_LONG_READS: usize = 32;
-/// Maximum number of long reads that wait or run. Each keeps a snapshot, and the engine has room
-/// for only about twice as many versions of a key.
-const MAX_OPEN_READS: usize = 8192;
-/// Maximum number of changes that read for a long time. Each needs a thread.
-const MAX_LONG_CHANGES: usize = 16;
-/// Maximum number of long reads for resolving locks, garbage collection and expiry. Each needs a
-/// thread.
-const MAX_LONG_LOCK_READS: usize = 8;
-/// Number of threads that long reads of all kinds can occupy.
-pub(crate) const LONG_READ_THREADS: usize = MAX_LONG_READS + MAX_LONG_CHANGES + MAX_LONG_LOCK_READS;
-
 /// The store of a node. It executes all requests of TiKV's clients.
 pub(super) struct Store {
     shared: Shared,
@@ -149,23 +132,14 @@ pub(super) struct Store {
     pub(super) oracle: LeaderOracle,
     state: Mutex<State>,
     tickets: AtomicU64,
-    /// Size of the values that the running requests have read, and of their changes and latches.
-    pub(super) used_bytes: Arc<AtomicUsize>,
-    pub(super) long_reads: Semaphore,
-    pub(super) open_reads: Semaphore,
-    /// Changes have their own places for long reads, because they hold latches while they wait.
-    long_changes: Semaphore,
-    /// The places for long reads without a time limit: see [`MAX_LONG_LOCK_READS`].
-    pub(super) long_lock_reads: Semaphore,
+    pub(super) readers: Readers,
+    /// True with `--imitate-tikv`: see [`imitation`].
+    pub(super) imitates_tikv: bool,
     pub(super) to_leader: LeaderChannel,
     /// The deletion of a range has no latches, so it takes this lock exclusively. Every other
     /// change holds the lock in shared mode, from the time it takes its snapshot until it is
     /// applied.
     deleting: Arc<RwLock<()>>,
-    /// Limits the number of requests that check or resolve the locks of other transactions. Each
-    /// can hold megabytes of keys while it waits. Garbage collection needs no permit, because
-    /// it resolves locks with one request at a time.
-    pub(super) resolving: Semaphore,
     /// Held while the safe points change.
     pub(super) changing_points: Arc<tokio::sync::Mutex<()>>,
 }
@@ -186,21 +160,12 @@ pub(super) struct State {
     pub(super) waiters: Waiters,
 }
 
-/// The amount of data that a request may read.
-#[derive(Clone, Copy)]
-pub(super) enum Reads {
-    Limited,
-    /// For the requests that garbage collection needs, which must succeed even if a key has very
-    /// many versions. Such a request must have few keys, each only once, and must not keep the
-    /// values that it reads.
-    Unlimited,
-}
-
-/// A request's latches and memory, released when dropped.
+/// A request's latches, released when dropped.
 pub(super) struct Held {
     store: Arc<Store>,
     pub(super) ticket: Ticket,
-    memory: Option<Memory>,
+    /// True if the request's changes may pass the disk alarm.
+    frees_space: bool,
     no_deletion: Option<OwnedRwLockReadGuard<()>>,
 }
 
@@ -221,20 +186,17 @@ impl Drop for Held {
 
 impl Store {
     pub(super) fn new(shared: Shared, inbox: NodeHandle) -> Self {
+        let imitates_tikv = shared.look().imitation.is_some();
         Self {
+            imitates_tikv,
             shared,
             inbox,
             oracle: LeaderOracle::default(),
             state: Mutex::default(),
             tickets: AtomicU64::new(1),
-            used_bytes: Arc::default(),
-            long_reads: Semaphore::new(MAX_LONG_READS),
-            open_reads: Semaphore::new(MAX_OPEN_READS),
-            long_changes: Semaphore::new(MAX_LONG_CHANGES),
-            long_lock_reads: Semaphore::new(MAX_LONG_LOCK_READS),
+            readers: Readers::new(),
             to_leader: LeaderChannel::default(),
             deleting: Arc::default(),
-            resolving: Semaphore::new(MAX_RESOLVING),
             changing_points: Arc::default(),
         }
     }
@@ -367,12 +329,20 @@ impl Store {
             }
             None => self.view(epoch).await?,
         };
-        safe_points(&*view)?.check(ts).map_err(Failure::Refused)?;
+        self.check_safe_point(&*view, ts)?;
         let execute = |view: &dyn Reader| Ok(request.execute(MvccReader::new(view))?);
-        Ok(look_in_turn(self, &self.long_reads, &*view, execute)
+        Ok(self
+            .readers
+            .run(Class::Client, &*view, execute)
             .await?
-            .0
             .reply)
+    }
+
+    fn check_safe_point(&self, view: &dyn Reader, ts: Timestamp) -> Result<(), Failure> {
+        if self.imitates_tikv {
+            return Ok(());
+        }
+        safe_points(view)?.check(ts).map_err(Failure::Refused)
     }
 
     /// Registers a read, so that later commits without a second phase get a higher timestamp than
@@ -386,7 +356,9 @@ impl Store {
                 Err(refusal) => refusal,
             };
             let in_flight = match &refusal {
-                Refusal::Locked(locks) => locks.iter().map(|lock| lock.key.clone()).collect(),
+                Refusal::Locked(locks) if !self.imitates_tikv => {
+                    locks.iter().map(|lock| lock.key.clone()).collect()
+                }
                 _ => return Err(Failure::Refused(refusal)),
             };
             // A commit in progress holds the latches of its keys until it is applied, so wait for
@@ -458,11 +430,11 @@ impl Store {
         request: R,
         epoch: Epoch,
     ) -> Result<R::Reply, Failure> {
-        let (held, term, effects) = self.execute(request, epoch, Reads::Limited).await?;
+        let (held, term, effects) = self.execute(request, epoch, Class::Client).await?;
         self.finish(held, term, epoch, effects).await
     }
 
-    /// Executes a request as [`Self::change`] does, but with [`Reads::Unlimited`].
+    /// Executes a request as [`Self::change`] does, but with [`Class::Internal`].
     ///
     /// # Errors
     /// [`Failure`].
@@ -471,7 +443,7 @@ impl Store {
         request: R,
         epoch: Epoch,
     ) -> Result<R::Reply, Failure> {
-        let (held, term, effects) = self.execute(request, epoch, Reads::Unlimited).await?;
+        let (held, term, effects) = self.execute(request, epoch, Class::Internal).await?;
         self.finish(held, term, epoch, effects).await
     }
 
@@ -482,12 +454,9 @@ impl Store {
         self: &Arc<Self>,
         mut request: R,
         epoch: Epoch,
-        reads: Reads,
+        class: Class,
     ) -> Result<(Held, Term, Result<Effects<R::Reply>, Failure>), Failure> {
-        let keys = request.keys_to_latch();
-        let latch_bytes =
-            keys.iter().map(Bytes::len).sum::<usize>() + keys.len() * LATCH_OVERHEAD_BYTES;
-        let mut held = self.latch(keys).await?;
+        let mut held = self.latch(request.keys_to_latch()).await?;
         held.no_deletion = Some(Arc::clone(&self.deleting).read_owned().await);
         let lead = match self.presumed_lead() {
             Some(lead) => lead,
@@ -499,28 +468,17 @@ impl Store {
         announced.map_err(Failure::Refused)?;
         let view = lead.engine.snapshot()?;
         if let Some(start_ts) = request.locks_for() {
-            let points = safe_points(&*view)?;
-            points.check(start_ts).map_err(Failure::Refused)?;
+            self.check_safe_point(&*view, start_ts)?;
         }
-        let execute = |view: &dyn Reader| {
-            request
-                .execute(MvccReader::new(view))
-                .map_err(Failure::from)
-        };
-        let effects = match reads {
-            Reads::Unlimited => look(&self.long_lock_reads, &*view, execute).await,
-            Reads::Limited => {
-                let read = look_in_turn(self, &self.long_changes, &*view, |view| Ok(execute(view)));
-                read.await.and_then(|(effects, memory)| {
-                    // A refusal keeps the memory too, because it may list many locks.
-                    let (memory, effects) = (held.memory.insert(memory), effects?);
-                    // The changes and the latches wait for the log, even after the client has
-                    // disconnected.
-                    memory.add(size(&effects.changes) + latch_bytes)?;
-                    Ok(effects)
-                })
-            }
-        };
+        let execute = |view: &dyn Reader| Ok(request.execute(MvccReader::new(view))?);
+        let effects = self.readers.run(class, &*view, execute).await;
+        // A transaction that has its locks may end on a full disk, because its locks would stop
+        // readers and garbage collection.
+        let changes_locks = effects
+            .as_ref()
+            .is_ok_and(|effects| effects.changes.ops().iter().any(changes_lock));
+        held.frees_space =
+            class == Class::Internal || (changes_locks && request.locks_for().is_none());
         Ok((held, lead.term, effects))
     }
 
@@ -529,7 +487,7 @@ impl Store {
     /// instead.
     pub(super) async fn finish<T>(
         &self,
-        mut held: Held,
+        held: Held,
         term: Term,
         epoch: Epoch,
         effects: Result<Effects<T>, Failure>,
@@ -537,8 +495,6 @@ impl Store {
         let effects = match effects {
             Ok(effects) if !effects.changes.is_empty() => effects,
             other => {
-                // The reply may contain the values that the request has read, so they still count.
-                let _memory = held.memory.take();
                 drop(held);
                 self.confirm(term).await?;
                 return other.map(|effects| effects.reply);
@@ -547,7 +503,7 @@ impl Store {
         let (store, changes) = (Arc::clone(&held.store), effects.changes);
         detached(async move {
             let unlocked = unlocked(&changes);
-            store.apply(term, epoch, changes).await?;
+            store.apply(term, epoch, changes, held.frees_space).await?;
             drop(held);
             let mut state = store.state();
             unlocked.iter().for_each(|key| state.waiters.wake(key));
@@ -571,7 +527,7 @@ impl Store {
         let held = Held {
             store: Arc::clone(self),
             ticket,
-            memory: None,
+            frees_space: false,
             no_deletion: None,
         };
         if !holds && receiver.await.is_err() {
@@ -632,21 +588,21 @@ impl Store {
         detached(async move {
             let _alone = alone;
             match epoch {
-                Some(epoch) => store.apply(term, epoch, changes).await,
+                Some(epoch) => store.apply(term, epoch, changes, true).await,
                 None => store.apply_anywhere(term, changes).await,
             }
         })
         .await
     }
 
-    /// Applies changes that do not depend on the region's epoch.
+    /// Applies changes that do not depend on the region's epoch, and may pass the disk alarm.
     ///
     /// # Errors
     /// [`Failure`].
     pub(super) async fn apply_anywhere(&self, term: Term, batch: Batch) -> Result<(), Failure> {
         loop {
             let epoch = self.leadership().epoch;
-            match self.apply(term, epoch, batch.clone()).await {
+            match self.apply(term, epoch, batch.clone(), true).await {
                 // Nothing was changed, because the epoch is outdated. Try again with the current
                 // epoch.
                 Err(Failure::Stale) => {}
@@ -664,8 +620,12 @@ impl Store {
         term: Term,
         epoch: Epoch,
         batch: Batch,
+        frees_space: bool,
     ) -> Result<(), Failure> {
         let bytes = size(&batch);
+        if self.imitates_tikv {
+            imitation::check_entry_size(bytes)?;
+        }
         if bytes > MAX_CHANGE_BYTES {
             return Err(Failure::TooLarge(bytes));
         }
@@ -673,7 +633,7 @@ impl Store {
         // it.
         Limits::default().check(&batch)?;
         let deadline = Instant::now() + REQUEST_TIMEOUT;
-        let Ok(_place) = timeout_at(deadline, self.inbox.permits(bytes)).await else {
+        let Ok(_permit) = timeout_at(deadline, self.inbox.permit(bytes)).await else {
             return Err(Failure::Busy);
         };
         loop {
@@ -681,6 +641,7 @@ impl Store {
                 term,
                 epoch,
                 batch: batch.clone(),
+                frees_space,
             };
             match self.inbox.commit_changes(changes).await {
                 Answer::Done(_) => return Ok(()),
@@ -710,6 +671,10 @@ fn size(batch: &Batch) -> usize {
     };
     let ops = batch.ops().iter();
     ops.map(|op| bytes(op) + CHANGE_OVERHEAD_BYTES).sum()
+}
+
+fn changes_lock(op: &Op) -> bool {
+    matches!(op, Op::Put { key, .. } | Op::Delete { key } if key.first() == Some(&Column::Lock.byte()))
 }
 
 /// Returns the user keys whose locks are removed.

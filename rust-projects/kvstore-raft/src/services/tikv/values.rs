@@ -13,8 +13,10 @@ use std::ops::Bound;
 use bytes::{BufMut, Bytes, BytesMut};
 use commands::keyspace::{Value, encode};
 use percolator::{Effects, MvccReader};
-use replica::RAW_COLUMN;
 use storage::{Batch, Direction, KeyRange, Reader};
+
+/// The first byte of the engine keys of raw values.
+const RAW_COLUMN: u8 = b'k';
 
 /// Size of unexpired values after which a page of the search for expired values ends, in bytes.
 const PAGE_BYTES: usize = 1 << 20;

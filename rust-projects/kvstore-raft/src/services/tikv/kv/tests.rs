@@ -89,7 +89,7 @@ async fn about_key(service: &KvService, context: Option<Context>, key: &Bytes) -
     let start_version = service.store.timestamps(&[1]).await.unwrap()[0].last().0;
     answers! { service;
         kv_get(pb::GetRequest { context: context.clone(), key: key.clone(), version: start_version });
-        kv_batch_get(pb::BatchGetRequest { context: context.clone(), keys: keys.clone(), version: start_version });
+        kv_batch_get(pb::BatchGetRequest { context: context.clone(), keys: keys.clone(), version: start_version, need_commit_ts: false });
         kv_prewrite(pb::PrewriteRequest { context: context.clone(), mutations: mutation(&key), primary_lock: key.clone(), start_version, ..pb::PrewriteRequest::default() });
         kv_commit(pb::CommitRequest { context: context.clone(), keys: keys.clone(), start_version, commit_version: start_version + 1 });
         kv_batch_rollback(pb::BatchRollbackRequest { context: context.clone(), keys: keys.clone(), start_version });
@@ -307,7 +307,7 @@ async fn busy_errors_and_unknown_outcomes_are_counted() {
     };
     assert_eq!(put().await, None);
     assert_eq!(counts(), [1, 0, 0]);
-    let all = (world.inbox.permits(0).await, world.inbox.permits(0).await);
+    let all = (world.inbox.permit(0).await, world.inbox.permit(0).await);
     assert!(put().await.unwrap().server_is_busy.is_some());
     assert_eq!(counts(), [1, 1, 0]);
     drop(all);

@@ -11,6 +11,7 @@ use tokio::sync::mpsc;
 
 use super::*;
 use crate::services::tikv::fake::{self, World};
+use crate::services::tikv::work::LONG_READ_THREADS;
 
 fn key() -> Bytes {
     Bytes::from_static(b"k")
@@ -111,12 +112,12 @@ async fn write_fails_as_busy_if_the_request_queue_stays_full() {
     let world = World::new();
     let start = world.timestamp().await;
     world.prewrite(start).await.unwrap();
-    let permits = (world.inbox.permits(1).await, world.inbox.permits(1).await);
+    let permits = (world.inbox.permit(1).await, world.inbox.permit(1).await);
     let began = Instant::now();
     let (crowded, waited) = tokio::join!(
         world.commit(start, Timestamp(start.0 + 1)),
         // `permits` uses up the quota, so no other request gets a part of it.
-        async { tokio::time::timeout(REQUEST_TIMEOUT / 2, world.inbox.permits(1)).await }
+        async { tokio::time::timeout(REQUEST_TIMEOUT / 2, world.inbox.permit(1)).await }
     );
     assert!(matches!(crowded, Err(Failure::Busy)), "{crowded:?}");
     assert!(began.elapsed() >= REQUEST_TIMEOUT && waited.is_err());
@@ -239,46 +240,6 @@ async fn memory_for_the_values_that_requests_read_is_limited() {
     };
     assert!(matches!(read(600).await, Err(Failure::ReplyTooLong)));
     assert_eq!(read(500).await.unwrap(), 500);
-    // Other requests use nearly all of the memory.
-    store.used_bytes.store(256 << 20, Ordering::Relaxed);
-    assert!(matches!(read(4).await, Err(Failure::Busy)));
-    assert_eq!(read(1).await.unwrap(), 1);
-}
-
-#[tokio::test]
-async fn unapplied_changes_count_towards_the_memory_limit() {
-    let world = World::new();
-    let (store, epoch) = (&world.store, world.epoch());
-    let (value, start) = (
-        Intent::Put(vec![0; 2 << 20].into()),
-        world.timestamp().await,
-    );
-    let put = fake::prewrite(key(), value, start, Mode::TwoPhases);
-    let effects = store.execute(put.clone(), epoch, Reads::Limited).await;
-    assert!(store.used_bytes.load(Ordering::Relaxed) > 2 << 20);
-    drop(effects);
-    assert_eq!(store.used_bytes.swap(256 << 20, Ordering::Relaxed), 0);
-    assert!(matches!(store.change(put, epoch).await, Err(Failure::Busy)));
-}
-
-#[tokio::test]
-async fn reply_counts_as_memory_until_the_leadership_is_confirmed() {
-    let world = World::new();
-    let (store, epoch, start) = (&world.store, world.epoch(), world.timestamp().await);
-    world.prewrite(start).await.unwrap();
-    let repeated = prewrite(start, Mode::TwoPhases);
-    let (held, term, effects) = store
-        .execute(repeated, epoch, Reads::Limited)
-        .await
-        .unwrap();
-    let pause = world.node.pause.lock().await;
-    let mut reply = std::pin::pin!(store.finish(held, term, epoch, effects));
-    assert!(poll_fn(|context| Poll::Ready(reply.as_mut().poll(context).is_pending())).await);
-    assert!(store.state().latches.is_idle());
-    assert_ne!(store.used_bytes.load(Ordering::Relaxed), 0);
-    drop(pause);
-    reply.await.unwrap();
-    assert_eq!(store.used_bytes.load(Ordering::Relaxed), 0);
 }
 
 #[tokio::test]
@@ -300,7 +261,7 @@ async fn deletion_of_a_range_waits_for_changes_in_progress() {
     let world = World::new();
     let (store, epoch) = (&world.store, world.epoch());
     let request = prewrite(world.timestamp().await, Mode::TwoPhases);
-    let (held, term, effects) = store.execute(request, epoch, Reads::Limited).await.unwrap();
+    let (held, term, effects) = store.execute(request, epoch, Class::Client).await.unwrap();
     let mut delete = Box::pin(store.delete_ranges(None, percolator::destroy(&KeyRange::all())));
     while store.deleting.try_read().is_ok() {
         assert!(poll_fn(|context| Poll::Ready(delete.as_mut().poll(context).is_pending())).await);
@@ -381,35 +342,13 @@ async fn secondary_of_a_committed_primary_is_not_rolled_back() {
 }
 
 #[tokio::test]
-async fn refusal_counts_towards_the_memory_limit() {
-    let world = World::new();
-    let (store, epoch) = (&world.store, world.epoch());
-    world.prewrite(world.timestamp().await).await.unwrap();
-    let second = prewrite(world.timestamp().await, Mode::TwoPhases);
-    let (_held, _, effects) = store.execute(second, epoch, Reads::Limited).await.unwrap();
-    assert!(matches!(effects, Err(Failure::Refused(Refusal::Locked(_)))));
-    assert_ne!(store.used_bytes.load(Ordering::Relaxed), 0);
-}
-
-#[tokio::test]
-async fn many_requests_of_medium_size_have_a_common_memory_limit() {
-    let world = World::new();
-    let (store, epoch, start) = (&world.store, world.epoch(), world.timestamp().await);
-    let value = Intent::Put(vec![0; 512 << 10].into());
-    let put = fake::prewrite(key(), value, start, Mode::TwoPhases);
-    store.used_bytes.store(512 << 20, Ordering::Relaxed);
-    assert!(matches!(store.change(put, epoch).await, Err(Failure::Busy)));
-    world.prewrite(start).await.unwrap();
-}
-
-#[tokio::test]
 async fn read_does_not_miss_a_commit_whose_outcome_is_unknown() {
     let world = World::new();
     let start = world.timestamp().await;
     let max_read_ts = Timestamp::ZERO;
     let request = prewrite(start, Mode::OnePhase { max_read_ts });
     let (store, epoch) = (&world.store, world.epoch());
-    let (held, term, effects) = store.execute(request, epoch, Reads::Limited).await.unwrap();
+    let (held, term, effects) = store.execute(request, epoch, Class::Client).await.unwrap();
     let later = world.timestamp().await;
     world.node.leads.store(false, Ordering::Relaxed);
     let commit = store.finish(held, term, epoch, effects);
@@ -422,7 +361,11 @@ async fn read_does_not_miss_a_commit_whose_outcome_is_unknown() {
 async fn long_read_waits_while_too_many_others_run() {
     let world = World::new();
     let (store, ts) = (&world.store, world.timestamp().await);
-    let all = store.long_reads.acquire_many(MAX_LONG_READS as u32).await;
+    let all = store
+        .readers
+        .threads
+        .acquire_many(LONG_READ_THREADS as u32)
+        .await;
     let (keys, at) = (vec![key(); 1000], ReadAt::new(ts));
     let mut long = std::pin::pin!(store.read_at(BatchGet { keys, at }, ts, world.epoch()));
     assert!(poll_fn(|context| Poll::Ready(long.as_mut().poll(context).is_pending())).await);
@@ -435,7 +378,7 @@ async fn garbage_collection_finds_a_lock_that_is_not_applied_yet() {
     let world = World::new();
     let (store, epoch, start) = (&world.store, world.epoch(), world.timestamp().await);
     let request = prewrite(start, Mode::TwoPhases);
-    let (held, term, effects) = store.execute(request, epoch, Reads::Limited).await.unwrap();
+    let (held, term, effects) = store.execute(request, epoch, Class::Client).await.unwrap();
     let gc = crate::services::tikv::resolving::finish_below(store, start);
     let (finished, applied) = tokio::join!(biased; gc, async {
         // Without the wait, garbage collection would take its snapshot during these round trips.
@@ -449,14 +392,25 @@ async fn garbage_collection_finds_a_lock_that_is_not_applied_yet() {
 }
 
 #[tokio::test]
-async fn latches_count_towards_the_memory_limit() {
+async fn only_the_end_of_a_transaction_passes_the_disk_alarm() {
     let world = World::new();
-    let (store, start_ts) = (&world.store, world.timestamp().await);
-    let release = Release {
-        keys: (0..100).map(|byte| vec![byte; 8000].into()).collect(),
-        start_ts,
-        for_update_ts: start_ts,
+    let (store, epoch, start) = (&world.store, world.epoch(), world.timestamp().await);
+    let rollback_passes = async || {
+        let rollback = percolator::Rollback {
+            keys: vec![key()],
+            start_ts: start,
+        };
+        store
+            .execute(rollback, epoch, Class::Client)
+            .await
+            .unwrap()
+            .0
+            .frees_space
     };
-    let _decided = store.execute(release, world.epoch(), Reads::Limited).await;
-    assert!(store.used_bytes.load(Ordering::Relaxed) > 800_000);
+    assert!(!rollback_passes().await, "there is no lock to remove");
+    let request = prewrite(start, Mode::TwoPhases);
+    let (held, term, effects) = store.execute(request, epoch, Class::Client).await.unwrap();
+    assert!(!held.frees_space);
+    store.finish(held, term, epoch, effects).await.unwrap();
+    assert!(rollback_passes().await);
 }

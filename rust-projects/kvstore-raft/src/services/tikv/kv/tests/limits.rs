@@ -138,6 +138,7 @@ async fn secondary_keys_are_listed_in_status_replies_but_not_in_reads() {
         context: context(1),
         keys: vec![key('x', "d")],
         version: u64::MAX,
+        need_commit_ts: false,
     };
     let mut found = transactional::batch_get(&world.store, get).await.unwrap();
     let lock = found.pairs.remove(0).error.unwrap().locked.unwrap();
@@ -299,51 +300,6 @@ async fn repeated_key_is_checked_only_once() {
         .unwrap();
     let state = resolving::check_secondaries(&world.store, check).await;
     assert_eq!(state.unwrap().locks.len(), 1);
-}
-
-#[tokio::test]
-async fn clients_share_a_limit_on_requests_that_resolve_locks() {
-    let world = world();
-    let (store, request) = (&world.store, prewrite(&world, vec![]).await);
-    let check = pb::CheckTxnStatusRequest {
-        context: context(1),
-        primary_key: key('x', "d"),
-        lock_ts: request.start_version,
-        ..Default::default()
-    };
-    let resolve = pb::ResolveLockRequest {
-        context: context(1),
-        start_version: request.start_version,
-        ..Default::default()
-    };
-    transactional::prewrite(store, request).await.unwrap();
-    let free = store.resolving.available_permits();
-    let pause = world.node.pause.lock().await;
-    let requests = async {
-        tokio::try_join!(
-            resolving::check_status(store, check),
-            resolving::resolve(store, resolve)
-        )
-    };
-    let (done, taken) = tokio::join!(biased; requests, async {
-        let taken = free - store.resolving.available_permits();
-        drop(pause);
-        taken
-    });
-    done.unwrap();
-    assert_eq!(taken, 2);
-}
-
-#[tokio::test]
-async fn garbage_collection_does_not_wait_for_resolving_clients() {
-    let world = world();
-    let (store, request) = (&world.store, prewrite(&world, vec![]).await);
-    transactional::prewrite(store, request).await.unwrap();
-    let free = store.resolving.available_permits();
-    let _all = store.resolving.acquire_many(free as u32).await.unwrap();
-    let finish = resolving::finish_below(store, world.timestamp().await);
-    let finished = tokio::time::timeout(test_support::DEADLINE, finish).await;
-    finished.unwrap().unwrap();
 }
 
 /// Returns the request for the status of the transaction whose primary key is `d`.
