@@ -110,7 +110,7 @@ impl Backend for LocalBackend {
         if replies.len() > 1 && committer.has_acknowledged(position) {
             tokio::task::yield_now().await;
         }
-        if let Err(unknown) = committer.wait(position).await {
+        if let Err(unknown) = committer.wait(position, replies.len()).await {
             // Each of these replies may be based on data that was lost.
             replies.fill(Reply::error(unknown.to_string()));
         }

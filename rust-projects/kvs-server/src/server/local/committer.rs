@@ -9,6 +9,10 @@
 //! single task, [`Committer::relay`], which wakes the connections of this commit from within the
 //! runtime.
 //!
+//! The relay also chooses when a commit starts. If each one started as soon as the last has ended,
+//! the clients would form two groups that take turns, and each write would wait for two syncs. So
+//! it first gives the clients of the last commit a moment to send their next writes.
+//!
 //! A failed commit is final. Connections that wait for it get [`OutcomeUnknown`], and there is no
 //! retry.
 
@@ -17,11 +21,24 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::task::{Poll, Waker};
 use std::thread::{self, JoinHandle, Thread};
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use resp_server::prometheus::Durations;
 use storage::{Durability, Seq, SyncPolicy};
 use tokio::sync::Notify;
+
+/// Number of waiting requests at which a commit starts at once. Executing that many takes about as
+/// long as a sync, so both should happen at the same time.
+const FULL_GROUP: usize = 128;
+/// Maximum time for which a commit waits for more requests.
+const MAX_COMMIT_DELAY: Duration = Duration::from_millis(1);
+
+/// A connection that waits for a commit.
+struct Waiter {
+    position: Seq,
+    requests: usize,
+    waker: Waker,
+}
 
 /// Error: a commit failed, so its replies must not be sent. After a restart, its changes may or may
 /// not exist.
@@ -39,8 +56,7 @@ pub(crate) struct Committer {
     committed: Notify,
     /// Notifies [`Committer::relay`] that a connection has begun to wait.
     wanted: Notify,
-    /// The connections that wait for a commit, each with the position that it needs.
-    waiting: Mutex<Vec<(Seq, Waker)>>,
+    waiting: Mutex<Vec<Waiter>>,
     failed: AtomicBool,
     requested: AtomicBool,
     stopping: AtomicBool,
@@ -110,16 +126,17 @@ impl Committer {
         self.engine.acknowledged() >= position
     }
 
-    fn waiting(&self) -> MutexGuard<'_, Vec<(Seq, Waker)>> {
+    fn waiting(&self) -> MutexGuard<'_, Vec<Waiter>> {
         self.waiting.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Waits until all changes up to `position` are as durable as the sync policy promises. Other
     /// connections execute their pending requests first, so that one commit covers all of them.
+    /// `requests` is the number of replies that the caller holds back.
     ///
     /// # Errors
     /// [`OutcomeUnknown`] if the commit failed.
-    pub(crate) async fn wait(&self, position: Seq) -> Result<(), OutcomeUnknown> {
+    pub(crate) async fn wait(&self, position: Seq, requests: usize) -> Result<(), OutcomeUnknown> {
         if self.has_acknowledged(position) {
             return Ok(());
         }
@@ -141,7 +158,11 @@ impl Committer {
             if self.has_failed() {
                 return Poll::Ready(Err(self.unknown()));
             }
-            waiting.push((position, context.waker().clone()));
+            waiting.push(Waiter {
+                position,
+                requests,
+                waker: context.waker().clone(),
+            });
             Poll::Pending
         })
         .await
@@ -150,24 +171,47 @@ impl Committer {
     /// Requests the commits that connections wait for, and wakes the connections after each commit.
     /// This task must run until the runtime ends: otherwise connections wait forever.
     pub(crate) async fn relay(self: Arc<Self>) {
-        let request = async {
-            loop {
-                self.wanted.notified().await;
-                tokio::task::yield_now().await;
+        let (mut expected, mut took) = (0, Duration::ZERO);
+        loop {
+            self.wanted.notified().await;
+            self.gather(expected, took.min(MAX_COMMIT_DELAY)).await;
+            let (position, began) = (self.engine.applied(), Instant::now());
+            let is_open = || !self.has_acknowledged(position) && !self.has_failed();
+            if is_open() {
                 self.request();
+                while is_open() {
+                    self.committed.notified().await;
+                }
+                (expected, took) = (self.waiting_requests(), began.elapsed());
             }
-        };
-        let wake = async {
-            loop {
-                self.committed.notified().await;
-                let mut waiting = self.waiting();
-                let (acknowledged, has_failed) = (self.engine.acknowledged(), self.has_failed());
-                let ended =
-                    waiting.extract_if(.., |(position, _)| has_failed || *position <= acknowledged);
-                ended.for_each(|(_, waker)| waker.wake());
+            let mut waiting = self.waiting();
+            let (acknowledged, has_failed) = (self.engine.acknowledged(), self.has_failed());
+            let ended =
+                waiting.extract_if(.., |waiter| has_failed || waiter.position <= acknowledged);
+            ended.for_each(|waiter| waiter.waker.wake());
+        }
+    }
+
+    /// Lets the connections run until `expected` requests wait. Gives up after `limit`, or when
+    /// none has arrived for an eighth of it. This polls, because timers count whole
+    /// milliseconds.
+    pub(super) async fn gather(&self, expected: usize, limit: Duration) {
+        let began = Instant::now();
+        let (mut count, mut grew_at) = (self.waiting_requests(), began);
+        while count < FULL_GROUP {
+            tokio::task::yield_now().await;
+            let (new_count, now) = (self.waiting_requests(), Instant::now());
+            if new_count > count {
+                (count, grew_at) = (new_count, now);
             }
-        };
-        tokio::join!(request, wake);
+            if count >= expected || now - began >= limit || now - grew_at >= limit / 8 {
+                break;
+            }
+        }
+    }
+
+    fn waiting_requests(&self) -> usize {
+        self.waiting().iter().map(|waiter| waiter.requests).sum()
     }
 
     /// Starts to make the applied changes durable, without waiting for the result.
@@ -176,7 +220,7 @@ impl Committer {
             return;
         }
         if self.thread.is_some() {
-            self.request();
+            self.wanted.notify_one();
         } else {
             // Ignore the result: `commit` logs an error and stores it for the waiting connections.
             let _ = self.commit();

@@ -66,12 +66,12 @@ fn committer_thread_wakes_waiting_tasks_through_one_relay_task() {
 
     disk.hold_syncs();
     let mut waiting: Vec<_> = (0..WAITING)
-        .map(|_| Task::new(committer.wait(position)))
+        .map(|_| Task::new(committer.wait(position, 1)))
         .collect();
     for task in &mut waiting {
         assert!(task.poll().is_pending());
     }
-    let mut waits_longer = Task::new(committer.wait(position + 1));
+    let mut waits_longer = Task::new(committer.wait(position + 1, 1));
     assert!(waits_longer.poll().is_pending());
     relay.run_until_idle();
     disk.release_syncs();
@@ -86,6 +86,21 @@ fn committer_thread_wakes_waiting_tasks_through_one_relay_task() {
         assert!(matches!(task.poll(), Poll::Ready(Ok(()))));
     }
     assert_eq!(waits_longer.wakeups(), 0);
+}
+
+#[test]
+fn commit_waits_for_the_expected_requests_but_not_forever() {
+    let engine = open_engine(&FaultFs::new(), SyncPolicy::Always);
+    let (committer, thread) = Committer::start(Arc::new(engine)).unwrap();
+    let mut gathering = Task::new(committer.gather(3, Duration::MAX));
+    for _ in 0..3 {
+        assert!(gathering.poll().is_pending());
+        assert!(Task::new(committer.wait(1, 1)).poll().is_pending());
+    }
+    assert!(gathering.poll().is_ready());
+    let mut gathering = Task::new(committer.gather(4, Duration::ZERO));
+    assert!(gathering.poll().is_pending() && gathering.poll().is_ready());
+    committer.stop(thread);
 }
 
 #[test]
