@@ -137,15 +137,32 @@ const LAYERS: &[&str] = &[
     "services",
 ];
 /// The same for `replica`.
-const REPLICA_LAYERS: &[&str] = &["format", "state", "execution", "settings", "message", "event", "server", "protocol", "replica"];
-const LAYERED: [(&str, &[&str]); 2] = [("rust-projects/kvstore-raft/src", LAYERS), ("rust-projects/lib/cluster/replica/src", REPLICA_LAYERS)];
+const REPLICA_LAYERS: &[&str] = &[
+    "format",
+    "state",
+    "execution",
+    "settings",
+    "message",
+    "event",
+    "server",
+    "protocol",
+    "replica",
+];
+const LAYERED: [(&str, &[&str]); 2] = [
+    ("rust-projects/kvstore-raft/src", LAYERS),
+    ("rust-projects/lib/cluster/replica/src", REPLICA_LAYERS),
+];
 
 /// Checks the dependencies between the crates, and the imports between the modules of
 /// `kvstore-raft` and of `replica`.
 pub(crate) fn run() -> Result<(), Error> {
     let mut findings = findings(&Metadata::read()?, TABLE);
     for path in files()? {
-for layered in LAYERED { if let Ok(module) = path.strip_prefix(layered.0) { findings.extend(upward_imports(layered, module, &read(&path)?)); } }
+        for layered in LAYERED {
+            if let Ok(module) = path.strip_prefix(layered.0) {
+                findings.extend(upward_imports(layered, module, &read(&path)?));
+            }
+        }
     }
     report(findings)
 }
@@ -176,12 +193,7 @@ fn upward_imports((root, layers): (&str, &[&str]), module: &Path, source: &str) 
     };
     let upward = imports.filter(is_upward);
     upward
-        .map(|(name, part)| {
-            format!(
-                "{root}/{} must not use `{name}::{part}`",
-                module.display()
-            )
-        })
+        .map(|(name, part)| format!("{root}/{} must not use `{name}::{part}`", module.display()))
         .collect()
 }
 

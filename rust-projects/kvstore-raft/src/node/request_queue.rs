@@ -13,21 +13,23 @@
 //! ```
 
 use std::collections::{BTreeMap, VecDeque};
-use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Condvar, Mutex, MutexGuard, OnceLock, PoisonError};
 use std::time::{Duration, Instant};
 
 use percolator::Timestamp;
 use raft::{Configuration, Envelope, Index, LogId, NodeId, Refused, Role, Term};
+use redis_replica::Answer;
 use replica::{
-    AdminCommand, Answer, Changes, PeerMessage, ReceivedSnapshot, Request, Snapshot, StateEngine,
+    AdminCommand, Changes, PeerMessage, ReceivedSnapshot, Request, Snapshot, StateEngine,
     StateMachineError,
 };
 use resp::Reply;
-use resp_server::{Client, Memory, coarse_time};
+use resp_server::{Client, Clients, Memory};
 use storage::file::{FileSystem, RealFs};
-use tokio::sync::{OwnedSemaphorePermit, Semaphore, oneshot, watch};
+use tokio::sync::{oneshot, watch};
 
 use super::keep_alive::Arrivals;
+use super::quota::{Limit, Permit, Quota};
 use super::slow_disk::DiskSpeeds;
 use super::timed_files::Timed;
 use crate::metrics::{Consistency, Metrics};
@@ -37,126 +39,27 @@ const CLIENTS: Limit = Limit {
     count: 16_384,
     bytes: 256 << 20,
 };
-/// Limits on the large changes of TiKV clients, which are a part of [`CLIENTS`]. They leave room
-/// for other requests, there and in the log.
-const LARGE_CHANGES: Limit = Limit {
-    count: 4096,
-    bytes: 32 << 20,
-};
-/// The same for their small changes, which must not wait behind the large ones.
-const SMALL_CHANGES: Limit = Limit {
-    count: 8192,
-    bytes: 8 << 20,
-};
-/// Size in bytes from which a change is large.
-const LARGE_CHANGE_BYTES: usize = 4 << 10;
-/// Limit on the unanswered questions of one kind. A question stays in its queue when its client
-/// disconnects, so the number of connections does not limit them. Further questions wait outside
-/// the queue.
-const QUESTIONS: Limit = Limit {
-    count: 16_384,
-    bytes: 0,
-};
 /// Limits on peers' messages that the node's thread has not taken from the queue yet.
 const PEERS: Limit = Limit {
     count: 4096,
     bytes: 256 << 20,
 };
-/// Approximate memory of an argument in addition to its bytes.
-pub(crate) const ARGUMENT_OVERHEAD_BYTES: usize = 64;
 /// If both queues contain requests, the node's thread takes one in this many requests from the
 /// clients' queue.
 const CLIENTS_TURN: u32 = 8;
 
-/// A maximum number of requests, and of their total bytes.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct Limit {
-    pub(crate) count: usize,
-    /// Maximum total size, below 4 GiB. A larger request is accepted only if no other request uses
-    /// the quota.
-    pub(crate) bytes: usize,
-}
-
-/// A quota of requests and bytes, which all clones share.
-#[derive(Debug, Clone)]
-pub(crate) struct Quota {
-    limit: Limit,
-    count: Arc<Semaphore>,
-    bytes: Arc<Semaphore>,
-}
-
-/// A part of a [`Quota`]. The part is in use until this value is dropped.
-#[derive(Debug)]
-pub(crate) struct Permit {
-    _count: OwnedSemaphorePermit,
-    _bytes: OwnedSemaphorePermit,
-}
-
-impl Quota {
-    pub(crate) fn new(limit: Limit) -> Self {
-        Self {
-            limit,
-            count: Arc::new(Semaphore::new(limit.count)),
-            bytes: Arc::new(Semaphore::new(limit.bytes)),
-        }
-    }
-
-    fn cost(&self, bytes: usize) -> u32 {
-        u32::try_from(bytes.min(self.limit.bytes)).unwrap_or(u32::MAX)
-    }
-
-    /// Reserves quota for one request of size `bytes`. Returns `None` if too little is left.
-    pub(crate) fn try_enter(&self, bytes: usize) -> Option<Permit> {
-        let count = Arc::clone(&self.count).try_acquire_owned().ok()?;
-        let bytes = Arc::clone(&self.bytes).try_acquire_many_owned(self.cost(bytes));
-        Some(Permit {
-            _count: count,
-            _bytes: bytes.ok()?,
-        })
-    }
-
-    /// Reserves quota for one request of size `bytes`. Waits until enough is left.
-    async fn enter(&self, bytes: usize) -> Permit {
-        const OPEN: &str = "the semaphores of a quota are never closed";
-        let count = Arc::clone(&self.count).acquire_owned().await;
-        let bytes = Arc::clone(&self.bytes).acquire_many_owned(self.cost(bytes));
-        Permit {
-            _count: count.expect(OPEN),
-            _bytes: bytes.await.expect(OPEN),
-        }
-    }
-
-    /// Returns the part of the quota that is in use.
-    pub(crate) fn used(&self) -> Limit {
-        Limit {
-            count: self.limit.count - self.count.available_permits(),
-            bytes: self.limit.bytes - self.bytes.available_permits(),
-        }
-    }
-
-    pub(crate) fn limit(&self) -> Limit {
-        self.limit
-    }
-}
-
-/// Returns the approximate memory of a request in bytes.
-pub(crate) fn size(request: &Request) -> usize {
-    let arguments = request.iter().flatten();
-    arguments
-        .map(|argument| argument.len() + ARGUMENT_OVERHEAD_BYTES)
-        .sum()
-}
-
 /// A request or message for the node's thread.
 pub(crate) enum NodeRequest {
-    /// The request of a Redis client.
-    Execute(Consistency, Request, ResponseSender),
+    /// A request that needs a log entry.
+    Write(Request, ResponseSender),
+    /// The reads of a Redis client.
+    Read(Consistency, Vec<executor::Request>, ResponseSender),
     /// Asks whether this node leads. If it does, the response contains the applied state.
     Lead(ResponseSender),
     /// Changes that were computed from the applied state of this node.
     Changes(Changes, ResponseSender),
-    /// The results of the thread that executes scripts.
-    Executed(replica::JobResult),
+    /// A script or a long read has ended on another thread.
+    Finished,
     /// A peer's message.
     Peer(NodeId, PeerMessage),
     /// The start of a peer's stream of messages. The address of the peer may be new.
@@ -192,10 +95,25 @@ pub(crate) enum NodeRequest {
 }
 
 impl NodeRequest {
+    /// Returns true for a question whose sender no longer waits for the answer.
+    fn is_cancelled(&self) -> bool {
+        match self {
+            Self::Read(.., asker) | Self::Lead(asker) => asker.answer.is_closed(),
+            Self::Status(answer) => answer.is_closed(),
+            Self::Report(answer) => answer.is_closed(),
+            Self::Claim(_, answer) => answer.is_closed(),
+            _ => false,
+        }
+    }
+
     /// Tells the client that the request was not executed. The sender of a question sees its
     /// channel close.
     fn refuse(self) {
-        if let Self::Execute(.., asker) | Self::Lead(asker) | Self::Changes(_, asker) = self {
+        if let Self::Write(_, asker)
+        | Self::Read(.., asker)
+        | Self::Lead(asker)
+        | Self::Changes(_, asker) = self
+        {
             asker.tell(Answer::NoLeader);
         }
     }
@@ -227,8 +145,7 @@ pub(crate) struct Report {
 #[derive(Debug, Clone)]
 pub(crate) struct DataStatus {
     pub(crate) summary: commands::Result<commands::keyspace::Summary>,
-    /// Number of keys that the node has evicted since its start.
-    pub(crate) evicted_keys: u64,
+    pub(crate) removed: redis_replica::Removed,
 }
 
 /// The status of a node.
@@ -262,39 +179,9 @@ pub(crate) struct ResponseSender {
     permit: Option<Permit>,
     /// The connection of the Redis client that waits for the response.
     client: Option<Arc<Client>>,
-    /// The [`coarse_time`] at which the request was queued.
-    queued: Duration,
 }
 
 impl ResponseSender {
-    /// Returns the sender for a request that has waited for `time`, and the receiver of its answer.
-    #[cfg(test)]
-    pub(super) fn queued_ago(time: Duration) -> (Self, oneshot::Receiver<Answer>) {
-        let (answer, answered) = oneshot::channel();
-        let sender = Self {
-            answer,
-            permit: None,
-            client: None,
-            queued: coarse_time() - time,
-        };
-        (sender, answered)
-    }
-
-    /// Refuses the request as busy if it was queued at least `max_wait` ago. Otherwise returns the
-    /// sender.
-    pub(crate) fn refuse_after(self, max_wait: Duration) -> Option<Self> {
-        if coarse_time().saturating_sub(self.queued) < max_wait {
-            return Some(self);
-        }
-        self.tell(Answer::Refused(Refused::Busy));
-        None
-    }
-
-    /// Returns the connection of the Redis client that waits for the response.
-    pub(crate) fn client(&self) -> Option<&Arc<Client>> {
-        self.client.as_ref()
-    }
-
     pub(crate) fn tell(self, answer: Answer) {
         // Return the quota first, so that the client can use it for its next request.
         drop(self.permit);
@@ -309,7 +196,7 @@ impl ResponseSender {
     }
 }
 
-/// A request for the node's thread. A peer's message or a question also holds a part of its quota
+/// A request for the node's thread. A peer's message also holds a part of its quota
 /// until the node's thread takes it.
 type Item = (NodeRequest, Option<Permit>);
 
@@ -349,6 +236,7 @@ struct Waiting {
     keep_alives: Arrivals,
     disk_speeds: Arc<DiskSpeeds>,
     stalls: watch::Sender<()>,
+    redis_clients: OnceLock<Arc<Clients>>,
 }
 
 impl Waiting {
@@ -375,7 +263,10 @@ impl RequestReceiver {
         let must_wait = |(request, _): &Item| {
             matches!(
                 request,
-                NodeRequest::Execute(..) | NodeRequest::Removed | NodeRequest::Stop
+                NodeRequest::Write(..)
+                    | NodeRequest::Read(..)
+                    | NodeRequest::Removed
+                    | NodeRequest::Stop
             )
         };
         let mut queues = self.0.queues();
@@ -420,15 +311,8 @@ impl Drop for RequestReceiver {
 #[derive(Clone)]
 pub(crate) struct NodeHandle {
     waiting: Arc<Waiting>,
-    clients: Quota,
-    large_changes: Quota,
-    small_changes: Quota,
-    peers: Quota,
-    /// The quota for questions about leadership.
-    leads: Quota,
-    /// The quota for other questions. It is separate, so that TiKV clients cannot hold up
-    /// operators.
-    questions: Quota,
+    clients: Arc<Quota>,
+    peers: Arc<Quota>,
     metrics: Arc<Metrics>,
 }
 
@@ -453,15 +337,8 @@ impl NodeHandle {
         let waiting = Arc::<Waiting>::default();
         let inbox = Self {
             waiting: Arc::clone(&waiting),
-            clients: Quota::new(clients),
-            large_changes: Quota::new(Limit {
-                bytes: LARGE_CHANGES.bytes.min(clients.bytes / 2),
-                ..LARGE_CHANGES
-            }),
-            small_changes: Quota::new(SMALL_CHANGES),
-            peers: Quota::new(peers),
-            leads: Quota::new(QUESTIONS),
-            questions: Quota::new(QUESTIONS),
+            clients: Arc::new(Quota::new(clients)),
+            peers: Arc::new(Quota::new(peers)),
             metrics: Arc::default(),
         };
         (inbox, RequestReceiver(waiting))
@@ -481,6 +358,11 @@ impl NodeHandle {
     pub(crate) fn timed_files(&self) -> Arc<dyn FileSystem> {
         let (inner, speeds) = (RealFs, Arc::clone(&self.waiting.disk_speeds));
         Arc::new(Timed { inner, speeds })
+    }
+
+    /// Returns the connections and the settings of the Redis service, once it has started.
+    pub(crate) fn redis_clients(&self) -> &OnceLock<Arc<Clients>> {
+        &self.waiting.redis_clients
     }
 
     /// Returns the node's metrics.
@@ -546,7 +428,8 @@ impl NodeHandle {
     fn enqueue(&self, input: NodeRequest, permit: Option<Permit>) -> bool {
         let is_clients = matches!(
             input,
-            NodeRequest::Execute(..)
+            NodeRequest::Write(..)
+                | NodeRequest::Read(..)
                 | NodeRequest::Status(_)
                 | NodeRequest::Claim(..)
                 | NodeRequest::Lead(_)
@@ -558,11 +441,20 @@ impl NodeHandle {
             input.refuse();
             return false;
         }
-        match is_clients {
-            true if queues.is_stuck => input.refuse(),
-            true => queues.clients.push_back((input, permit)),
-            false => queues.others.push_back((input, permit)),
+        if is_clients && queues.is_stuck {
+            input.refuse();
+            return true;
         }
+        let queue = if is_clients {
+            &mut queues.clients
+        } else {
+            &mut queues.others
+        };
+        // Questions have no quota, so those of closed connections must not make the queue grow.
+        if queue.len() == queue.capacity() {
+            queue.retain(|(request, _)| !request.is_cancelled());
+        }
+        queue.push_back((input, permit));
         true
     }
 
@@ -581,26 +473,36 @@ impl NodeHandle {
         self.put(NodeRequest::Peer(from, message), Some(permit))
     }
 
-    /// Executes a client's request, and returns the response.
-    pub(crate) async fn ask(&self, request: Request, kind: Consistency) -> Answer {
-        self.ask_for(None, request, kind).await
+    /// Lets the leader execute a request. The replies count towards the memory of `client`.
+    pub(crate) async fn write(&self, request: Request, client: Option<Arc<Client>>) -> Answer {
+        let bytes = request.size();
+        let write = |asker| NodeRequest::Write(request, ResponseSender { client, ..asker });
+        self.admit(Consistency::Write, bytes, write).await
     }
 
-    /// Executes a request, and returns the response. The replies count towards the memory of
-    /// `client`.
-    pub(crate) async fn ask_for(
+    /// Executes reads on this node. The replies count towards the memory of `client`.
+    pub(crate) async fn read(
         &self,
-        client: Option<Arc<Client>>,
-        request: Request,
         kind: Consistency,
+        requests: &[executor::Request],
+        client: Option<Arc<Client>>,
+    ) -> Answer {
+        let bytes = requests.iter().map(executor::Request::memory_bytes).sum();
+        let read =
+            |asker| NodeRequest::Read(kind, requests.to_vec(), ResponseSender { client, ..asker });
+        self.admit(kind, bytes, read).await
+    }
+
+    /// Sends a request of `bytes` bytes if the clients' quota allows it, and counts its answer.
+    async fn admit(
+        &self,
+        kind: Consistency,
+        bytes: usize,
+        request: impl FnOnce(ResponseSender) -> NodeRequest,
     ) -> Answer {
         let came = Instant::now();
-        let answer = match self.clients.try_enter(size(&request)) {
-            Some(permit) => {
-                let execute =
-                    |asker| NodeRequest::Execute(kind, request, ResponseSender { client, ..asker });
-                self.answer(Some(permit), execute).await
-            }
+        let answer = match self.clients.try_enter(bytes) {
+            Some(permit) => self.answer(Some(permit), request).await,
             None => {
                 self.metrics.no_headroom.inc();
                 Answer::Refused(Refused::Busy)
@@ -612,28 +514,20 @@ impl NodeHandle {
 
     /// Takes a part of the clients' quota for a change with a size of `bytes`. Waits until enough
     /// is left.
-    pub(crate) async fn permits(&self, bytes: usize) -> [Permit; 2] {
-        // Wait for the smaller quota first. While a change waits for the clients' quota, all Redis
-        // requests are refused.
-        let changes = if bytes >= LARGE_CHANGE_BYTES {
-            &self.large_changes
-        } else {
-            &self.small_changes
-        };
-        [changes.enter(bytes).await, self.clients.enter(bytes).await]
+    pub(crate) async fn permit(&self, bytes: usize) -> Permit {
+        self.clients.enter(bytes).await
     }
 
     /// Asks whether this node leads. If it does, the answer contains the applied state.
     pub(crate) async fn lead(&self) -> Answer {
-        let permit = self.leads.enter(0).await;
-        self.answer(Some(permit), NodeRequest::Lead).await
+        self.answer(None, NodeRequest::Lead).await
     }
 
     /// Sends an empty read, which the metrics do not count. It has replies once this node has
     /// applied all acknowledged writes.
     pub(crate) async fn catch_up(&self) -> Answer {
-        let read = |asker| NodeRequest::Execute(Consistency::Read, Vec::new(), asker);
-        self.answer(Some(self.questions.enter(0).await), read).await
+        let read = |asker| NodeRequest::Read(Consistency::Read, Vec::new(), asker);
+        self.answer(None, read).await
     }
 
     /// Applies changes that were computed from the applied state of this node.
@@ -658,7 +552,6 @@ impl NodeHandle {
     ) -> Answer {
         let (answer, answered) = oneshot::channel();
         let asker = ResponseSender {
-            queued: coarse_time(),
             answer,
             permit,
             client: None,
@@ -682,7 +575,7 @@ impl NodeHandle {
         input: impl FnOnce(oneshot::Sender<T>) -> NodeRequest,
     ) -> Option<T> {
         let (sender, receiver) = oneshot::channel();
-        self.put(input(sender), Some(self.questions.enter(0).await));
+        self.put(input(sender), None);
         receiver.await.ok()
     }
 
@@ -723,8 +616,6 @@ impl Drop for WakeOnDrop<'_> {
 mod tests {
     use std::pin::pin;
 
-    use bytes::Bytes;
-
     use super::*;
 
     const TIMEOUT: Duration = Duration::from_secs(10);
@@ -733,8 +624,8 @@ mod tests {
         Limit { count, bytes }
     }
 
-    fn get(key_bytes: usize) -> Request {
-        vec![vec!["GET".into(), vec![b'k'; key_bytes].into()]]
+    fn request(bytes: usize) -> Request {
+        Request::Execute(vec![0; bytes].into())
     }
 
     /// Returns the answer to a request if it has arrived already, and `None` otherwise.
@@ -744,7 +635,7 @@ mod tests {
 
     fn answer(incoming: &RequestReceiver) {
         match incoming.next(TIMEOUT) {
-            Some(NodeRequest::Execute(.., asker)) => asker.tell(Answer::Replies(Vec::new())),
+            Some(NodeRequest::Write(_, asker)) => asker.tell(Answer::Replies(Vec::new())),
             _ => panic!("expected a client's request"),
         }
     }
@@ -754,7 +645,7 @@ mod tests {
     #[tokio::test]
     async fn only_redis_and_stop_requests_stay_queued_during_a_repair() {
         let (inbox, incoming) = NodeHandle::new();
-        let mut read = pin!(inbox.ask(get(1), Consistency::Read));
+        let mut read = pin!(inbox.write(request(1), None));
         let (mut lead, mut export) = (pin!(inbox.lead()), pin!(inbox.export()));
         assert_eq!(state(&mut read).await, None);
         assert_eq!(state(&mut lead).await, None);
@@ -765,19 +656,6 @@ mod tests {
         assert_eq!(state(&mut lead).await, Some(Answer::Unknown));
         assert!(matches!(state(&mut export).await, Some(None)));
         assert!(matches!(incoming.try_next(), Some(NodeRequest::Stop)));
-    }
-
-    #[tokio::test]
-    async fn request_is_refused_once_it_has_waited_too_long() {
-        let (inbox, incoming) = NodeHandle::new();
-        let mut read = pin!(inbox.ask(get(1), Consistency::StaleRead));
-        assert_eq!(state(&mut read).await, None);
-        let Some(NodeRequest::Execute(.., asker)) = incoming.try_next() else {
-            panic!("expected a client's request");
-        };
-        let asker = asker.refuse_after(Duration::MAX).unwrap();
-        assert!(asker.refuse_after(Duration::ZERO).is_none());
-        assert_eq!(Some(read.await), BUSY);
     }
 
     #[tokio::test]
@@ -796,20 +674,20 @@ mod tests {
     async fn cancelled_questions_do_not_fill_the_queue() {
         let (inbox, incoming) = NodeHandle::new();
         let mut context = std::task::Context::from_waker(std::task::Waker::noop());
-        for _ in 0..QUESTIONS.count + 100 {
+        for _ in 0..1000 {
             assert!(pin!(inbox.lead()).poll(&mut context).is_pending());
             assert!(pin!(inbox.status()).poll(&mut context).is_pending());
             tokio::task::yield_now().await;
         }
         let queued = std::iter::from_fn(|| incoming.try_next()).count();
-        assert_eq!(queued, 2 * QUESTIONS.count);
+        assert!(queued < 100);
     }
 
     #[tokio::test]
     async fn requests_of_closed_connections_stay_within_the_budget() {
         let (inbox, incoming) = NodeHandle::within(1 << 20);
         for _ in 0..20 {
-            state(&mut pin!(inbox.ask(get(100_000), Consistency::Write))).await;
+            state(&mut pin!(inbox.write(request(100_000), None))).await;
         }
         assert_eq!(std::iter::from_fn(|| incoming.try_next()).count(), 5);
     }
@@ -825,24 +703,24 @@ mod tests {
     #[tokio::test]
     async fn requests_over_the_count_limit_are_refused() {
         let (inbox, incoming) = NodeHandle::with_limits(limit(2, 1 << 20), limit(1, 1));
-        let mut first = pin!(inbox.ask(get(1), Consistency::Write));
-        let mut second = pin!(inbox.ask(get(1), Consistency::Read));
+        let mut first = pin!(inbox.write(request(1), None));
+        let mut second = pin!(inbox.write(request(1), None));
         assert_eq!(state(&mut first).await, None);
         assert_eq!(state(&mut second).await, None);
-        let mut third = pin!(inbox.ask(get(1), Consistency::StaleRead));
+        let mut third = pin!(inbox.write(request(1), None));
         assert_eq!(state(&mut third).await, BUSY);
         answer(&incoming);
         // The quota is in use until the answer, not only until the node takes the request.
-        let Some(NodeRequest::Execute(.., taken)) = incoming.next(TIMEOUT) else {
+        let Some(NodeRequest::Write(_, taken)) = incoming.next(TIMEOUT) else {
             panic!("expected the second request");
         };
         assert!(
             incoming.try_next().is_none(),
             "the third request must not be queued"
         );
-        let mut fourth = pin!(inbox.ask(get(1), Consistency::Read));
+        let mut fourth = pin!(inbox.write(request(1), None));
         assert_eq!(state(&mut fourth).await, None);
-        let mut fifth = pin!(inbox.ask(get(1), Consistency::Read));
+        let mut fifth = pin!(inbox.write(request(1), None));
         assert_eq!(state(&mut fifth).await, BUSY);
         taken.tell(Answer::Unknown);
         assert_eq!(inbox.clients.used().count, 1);
@@ -851,17 +729,17 @@ mod tests {
     #[tokio::test]
     async fn oversized_request_is_accepted_only_if_the_queue_is_empty() {
         let (inbox, incoming) = NodeHandle::with_limits(limit(10, 10_000), limit(1, 1));
-        let mut first = pin!(inbox.ask(get(6000), Consistency::Write));
+        let mut first = pin!(inbox.write(request(6000), None));
         assert_eq!(state(&mut first).await, None);
-        let mut second = pin!(inbox.ask(get(6000), Consistency::Write));
+        let mut second = pin!(inbox.write(request(6000), None));
         assert_eq!(state(&mut second).await, BUSY);
-        let mut huge = pin!(inbox.ask(get(20_000), Consistency::Write));
+        let mut huge = pin!(inbox.write(request(20_000), None));
         assert_eq!(state(&mut huge).await, BUSY);
         answer(&incoming);
-        let mut huge = pin!(inbox.ask(get(20_000), Consistency::Write));
+        let mut huge = pin!(inbox.write(request(20_000), None));
         assert_eq!(state(&mut huge).await, None);
         assert_eq!(inbox.clients.used(), limit(1, 10_000));
-        let mut small = pin!(inbox.ask(get(1), Consistency::Write));
+        let mut small = pin!(inbox.write(request(1), None));
         assert_eq!(state(&mut small).await, BUSY);
         answer(&incoming);
         assert_eq!(inbox.clients.used(), limit(0, 0));
@@ -873,7 +751,7 @@ mod tests {
         let asks: Vec<_> = (0..200)
             .map(|_| {
                 let inbox = inbox.clone();
-                tokio::spawn(async move { inbox.ask(get(1), Consistency::Write).await })
+                tokio::spawn(async move { inbox.write(request(1), None).await })
             })
             .collect();
         while inbox.clients.used().count < 100 {
@@ -904,10 +782,11 @@ mod tests {
         for _ in 0..100 {
             assert!(inbox.peer(2, PeerMessage::Removed, 1).await);
         }
-        let mut ask = pin!(inbox.ask(get(1), Consistency::Read));
+        let mut ask = pin!(inbox.write(request(1), None));
         assert_eq!(state(&mut ask).await, None);
         let turns = (0..CLIENTS_TURN).filter_map(|_| incoming.try_next());
-        let clients = turns.filter(|input| matches!(input, NodeRequest::Execute(..)));
+        let clients =
+            turns.filter(|input| matches!(input, NodeRequest::Write(..) | NodeRequest::Read(..)));
         assert_eq!(clients.count(), 1);
     }
 
@@ -925,31 +804,5 @@ mod tests {
         assert!(matches!(incoming.try_next(), Some(NodeRequest::Peer(3, _))));
         drop(incoming);
         assert!(!inbox.peer(2, PeerMessage::Removed, 1).await);
-    }
-
-    #[test]
-    fn request_size_includes_overhead_per_argument() {
-        assert_eq!(size(&get(10)), 13 + 2 * ARGUMENT_OVERHEAD_BYTES);
-        let empty = vec![vec![Bytes::new(); 1000]];
-        assert!(size(&empty) > 10_000);
-    }
-
-    #[tokio::test]
-    async fn waiting_large_changes_leave_room_for_other_requests() {
-        let (inbox, _incoming) = NodeHandle::new();
-        let mut changes: Vec<_> = (0..300).map(|_| Box::pin(inbox.permits(1 << 20))).collect();
-        let (mut permits, mut context) = (
-            Vec::new(),
-            std::task::Context::from_waker(std::task::Waker::noop()),
-        );
-        for change in &mut changes {
-            let mut change = tokio::task::unconstrained(change);
-            permits.push(std::pin::Pin::new(&mut change).poll(&mut context));
-        }
-        assert_eq!(
-            permits.iter().filter(|permit| permit.is_ready()).count(),
-            32
-        );
-        assert!(inbox.clients().try_enter(100).is_some());
     }
 }

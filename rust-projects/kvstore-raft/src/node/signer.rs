@@ -8,14 +8,14 @@ use std::time::Duration;
 
 use attestation::{Address, Hash, Signature, SigningKey};
 use raft::NodeId;
-use replica::{Answer, AttestRequest, Attestation};
+use redis_replica::Answer;
+use replica::{AttestRequest, Attestation};
 use secrets::Secret;
 use tokio::sync::Mutex;
 
 use super::cluster_state::Shared;
 use super::request_queue::NodeHandle;
 use crate::auth::token::{random, write_private};
-use crate::metrics::Consistency;
 use crate::system::on_new_thread;
 
 /// The file in the data directory from which the key is derived.
@@ -151,7 +151,7 @@ pub(crate) async fn serve_committee(shared: Shared, inbox: NodeHandle) {
                 (!must_register(node, &state)).then_some(AttestRequest::KeyLost)
             });
             if let Some(request) = request {
-                inbox.ask(request.encode(), Consistency::Write).await;
+                inbox.write(replica::Request::Attest(request), None).await;
             }
         }
         let pause = if is_current && !is_key_checked {

@@ -2,7 +2,7 @@
 //! that the replica returns.
 //!
 //! ```text
-//!   clients, peers --> inbox --> step, step, step ... --> messages that may be sent at once
+//!   clients, peers --> inbox --> step, step ..., execute --> messages that may be sent at once
 //!                                     |
 //!                                     '--> log: append all, one sync --> step(Persisted) --> messages that waited, answers
 //! ```
@@ -12,14 +12,15 @@
 
 use std::collections::HashMap;
 use std::ops::RangeInclusive;
-use std::sync::{Arc, mpsc};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use raft::{Index, Liveness, Message, NodeId};
 use raft_log::RaftLog;
+use redis_replica::{Answer, RedisReplica, Work};
 use replica::{
-    Actions, AdminCommand, Answer, Client, Event, Job, Now, OpenError, PeerMessage, Replica,
-    Request, StateEngine, StateMachineError, Stop,
+    Actions, AdminCommand, Client, Event, Now, OpenError, PeerMessage, StateEngine,
+    StateMachineError, Stop,
 };
 use tokio::sync::oneshot;
 
@@ -29,6 +30,7 @@ use super::peers::Peers;
 use super::request_queue::{
     DataStatus, NodeHandle, NodeRequest, Report, RequestReceiver, ResponseSender, Status,
 };
+use super::workers::Workers;
 use crate::auth::tls::AddressError;
 use crate::data_dir::DataDirError;
 use crate::data_dir::engines::StateDirs;
@@ -45,15 +47,9 @@ const MAX_BATCH_TIME: Duration = Duration::from_millis(50);
 /// Maximum time that the thread waits for a request, and usual time between two measurements of the
 /// disk space.
 const MAX_WAIT: Duration = Duration::from_millis(100);
-/// Time in the queue after which a stale read is refused. Its client may have gone, and slow reads
-/// must not delay later requests for long.
-const MAX_STALE_READ_WAIT: Duration = Duration::from_secs(5);
 /// Time for which writes to the log wait for disk space, which a purge may free. Then the replica
 /// restarts without them.
 const MAX_UNWRITTEN_TIME: Duration = Duration::from_secs(2);
-/// Time for which expensive reads pause each time that the node finds the clients' memory budget
-/// exceeded.
-const MEMORY_PAUSE: Duration = Duration::from_millis(10);
 /// The node warns if its disk has room for less than this number of bytes.
 const LITTLE_HEADROOM: u64 = 1 << 20;
 
@@ -101,8 +97,7 @@ impl NodeError {
             Self::Engine(error) | Self::FoundDamage(error) => error,
             Self::StateMachine(error)
             | Self::DataDir(DataDirError::Open(OpenError::StateMachine(error))) => match error {
-                StateMachineError::Engine(error)
-                | StateMachineError::Command(commands::Error::Storage(error)) => error,
+                StateMachineError::Engine(error) => error,
                 _ => return false,
             },
             _ => return false,
@@ -120,7 +115,7 @@ struct Waiting {
 
 /// The state of the node's thread.
 pub(crate) struct Node {
-    replica: Replica,
+    replica: RedisReplica,
     log: RaftLog,
     states: StateDirs,
     /// The writes that the log has not accepted yet. While the disk is full, they wait here, and a
@@ -137,8 +132,7 @@ pub(crate) struct Node {
     incoming: Arc<RequestReceiver>,
     clients: HashMap<Client, Waiting>,
     last_client: Client,
-    /// The queue of the thread that executes scripts.
-    jobs: mpsc::Sender<Job>,
+    workers: Workers,
     started: Instant,
     observer: Observer,
     /// The term, the leader and the region that this thread has last published to the services.
@@ -149,34 +143,15 @@ pub(crate) struct Node {
     stop: Option<Stop>,
     /// The last entry that was applied before a repair. The repaired state may be older.
     applied_before_repair: Index,
-    /// A connection of a Redis client, through which the node sees whether the replies exceed the
-    /// memory budget.
-    budget: Option<Arc<resp_server::Client>>,
     /// The last result of [`Node::data_status`], with its time and the last applied entry at that
     /// time.
     data_status: Option<(Instant, Index, DataStatus)>,
 }
 
-/// Starts the thread that executes scripts, so that they do not delay heartbeats and reads. It ends
-/// when the returned sender is dropped.
-fn spawn_script_thread(inbox: NodeHandle) -> Result<mpsc::Sender<Job>, NodeError> {
-    let (sender, jobs) = mpsc::channel::<Job>();
-    std::thread::Builder::new()
-        .name("scripts".into())
-        .spawn(move || {
-            let interpreter = scripting::Interpreter::new(scripting::system_clock);
-            for job in jobs {
-                inbox.send(NodeRequest::Executed(job.run(&interpreter)));
-            }
-        })
-        .map_err(NodeError::ScriptThread)?;
-    Ok(sender)
-}
-
 impl Node {
     /// Creates a node that is not running yet. `started` is the start of the replica's clock.
     pub(crate) fn new(
-        replica: Replica,
+        replica: RedisReplica,
         (log, states): (RaftLog, StateDirs),
         peers: Peers,
         shared: Shared,
@@ -186,7 +161,7 @@ impl Node {
     ) -> Result<Self, NodeError> {
         let metrics = Arc::clone(inbox.metrics());
         let mut node = Self {
-            jobs: spawn_script_thread(inbox.clone())?,
+            workers: Workers::start(&inbox).map_err(NodeError::ScriptThread)?,
             observer: Observer::new(replica.core(), metrics),
             replica,
             log,
@@ -207,7 +182,6 @@ impl Node {
             actions: Vec::new(),
             stop: None,
             applied_before_repair: 0,
-            budget: None,
             data_status: None,
         };
         let registry = Arc::clone(node.replica.machine().registry());
@@ -252,6 +226,7 @@ impl Node {
             if is_due {
                 self.step(Event::Tick)?;
             }
+            self.execute()?;
             self.handle_actions()?;
         }
     }
@@ -298,7 +273,7 @@ impl Node {
                 break;
             };
             match input {
-                NodeRequest::Execute(Consistency::Write, request, answer) => {
+                NodeRequest::Write(request, answer) => {
                     let client = self.client(answer, Some(Instant::now()));
                     writes.push((client, request));
                 }
@@ -306,9 +281,8 @@ impl Node {
                     let client = self.client(answer, None);
                     self.step(Event::AdminCommand(client, admin_command))?;
                 }
-                NodeRequest::Execute(Consistency::Read, request, answer) => {
-                    let client = self.client(answer, None);
-                    reads.push((client, request));
+                NodeRequest::Read(kind, requests, answer) => {
+                    reads.extend(self.read(kind, requests, answer)?);
                 }
                 NodeRequest::Lead(answer) => {
                     let client = self.client(answer, None);
@@ -317,9 +291,6 @@ impl Node {
                 NodeRequest::Changes(changes, answer) => {
                     let client = self.client(answer, Some(Instant::now()));
                     proposals.push((client, changes));
-                }
-                NodeRequest::Execute(Consistency::StaleRead, request, answer) => {
-                    self.read_stale(request, answer)?;
                 }
                 NodeRequest::Peer(from, message) => self.step(Event::Peer(from, message))?,
                 NodeRequest::Connected => self.peers.learn(self.replica.machine().registry()),
@@ -342,7 +313,7 @@ impl Node {
                 NodeRequest::Report(answer) => drop(answer.send(self.report())),
                 NodeRequest::Export(answer) => drop(answer.send(self.replica.machine().export())),
                 NodeRequest::Claim(index, answer) => self.tell_claim(index, answer),
-                NodeRequest::Executed(result) => self.step(Event::Executed(result))?,
+                NodeRequest::Finished => {}
                 NodeRequest::Removed => self.step(Event::Removed)?,
                 NodeRequest::Stop => self.step(Event::Stop)?,
             }
@@ -362,24 +333,60 @@ impl Node {
         Ok(())
     }
 
-    /// Answers a stale read, at once unless it is expensive. If clients may have seen a newer state
-    /// before a repair, asks the leader as for other reads.
-    fn read_stale(&mut self, request: Request, answer: ResponseSender) -> Result<(), NodeError> {
-        let Some(answer) = answer.refuse_after(MAX_STALE_READ_WAIT) else {
-            return Ok(());
-        };
-        if self.replica.machine().applied().index < self.applied_before_repair {
-            let client = self.client(answer, None);
-            return self.step(Event::Read(vec![(client, request)]));
+    /// Begins a read. Returns its client if it must ask the leader. A stale read must do so too if
+    /// clients may have seen a newer state before a repair.
+    fn read(
+        &mut self,
+        kind: Consistency,
+        requests: Vec<executor::Request>,
+        answer: ResponseSender,
+    ) -> Result<Option<Client>, NodeError> {
+        let client = self.client(answer, None);
+        let is_outdated = self.replica.machine().applied().index < self.applied_before_repair;
+        if kind == Consistency::StaleRead && !is_outdated {
+            self.replica.read_stale(client, requests)?;
+            return Ok(None);
         }
-        match self.replica.read_stale_if_cheap(&request)? {
-            Some(replies) => answer.tell(Answer::Replies(replies)),
-            None => {
-                let client = self.client(answer, None);
-                self.replica.queue_stale_read(client, request);
+        self.replica.prepare_read(client, requests);
+        Ok(Some(client))
+    }
+
+    /// Executes the writes that have arrived since the last call, and exchanges tasks and results
+    /// with the other threads.
+    fn execute(&mut self) -> Result<(), NodeError> {
+        if let Some(clients) = self.inbox.redis_clients().get() {
+            let reader = self.replica.machine().engine().latest();
+            let stored = |name: &[u8]| commands::stored_settings::read(reader, name);
+            // The Redis service reads these records too, and so reports their damage.
+            if let Ok(limit) = clients.settings().stored_memory_limit(stored) {
+                self.replica.memory_limit = limit;
+            }
+            self.replica.pauses_long_reads = clients.is_budget_exceeded();
+        }
+        while let Some(finished) = self.workers.finished() {
+            self.replica.finish(finished)?;
+        }
+        for work in self.replica.take_work()? {
+            match work {
+                Work::Step(event) => self.step(event)?,
+                Work::Run(task) => self.workers.run(task),
             }
         }
+        self.send_answers();
         Ok(())
+    }
+
+    fn send_answers(&mut self) {
+        for (client, answer) in self.replica.take_answers() {
+            if let Some(waiting) = self.clients.remove(&client) {
+                if let (Some(proposed), Answer::Replies(_) | Answer::Done(_)) =
+                    (waiting.proposed, &answer)
+                {
+                    self.inbox.metrics().commit.observe(proposed.elapsed());
+                }
+                waiting.asker.tell(answer);
+            }
+        }
     }
 
     /// Stops the replica for a repair if it still needs the snapshot that ends at `index`.
@@ -399,9 +406,6 @@ impl Node {
     }
 
     fn client(&mut self, asker: ResponseSender, proposed: Option<Instant>) -> Client {
-        if self.budget.is_none() {
-            self.budget = asker.client().cloned();
-        }
         self.last_client += 1;
         let waiting = Waiting { asker, proposed };
         self.clients.insert(self.last_client, waiting);
@@ -429,19 +433,7 @@ impl Node {
         for (peer, (arrived, hint)) in self.inbox.keep_alives().take() {
             self.replica.observe(peer, arrived - self.started, hint);
         }
-        if self
-            .budget
-            .as_ref()
-            .is_some_and(|client| client.is_budget_exceeded())
-        {
-            self.replica.pause_expensive_reads(now.time + MEMORY_PAUSE);
-        }
         let mut actions = self.replica.step(now, event)?;
-        if let Some(job) = self.replica.take_job() {
-            self.jobs
-                .send(job)
-                .expect("the script thread runs as long as the node");
-        }
         let mut turned_away = Vec::new();
         for (to, message) in actions.messages.drain(..) {
             turned_away.extend(self.send(to, message).map(|why| (to, why)));
@@ -449,16 +441,7 @@ impl Node {
         // Publish the current leader before the answers are sent. So a client that has received an
         // answer never sees an older leader.
         self.publish_leadership();
-        for (client, answer) in actions.answers.drain(..) {
-            if let Some(waiting) = self.clients.remove(&client) {
-                if let (Some(proposed), Answer::Replies(_) | Answer::Done(_)) =
-                    (waiting.proposed, &answer)
-                {
-                    self.inbox.metrics().commit.observe(proposed.elapsed());
-                }
-                waiting.asker.tell(answer);
-            }
-        }
+        self.send_answers();
         if let Some(registry) = actions.registry.take() {
             self.peers.learn(&registry);
             self.shared.learn(&registry);
@@ -693,7 +676,7 @@ impl Node {
         }
         let status = DataStatus {
             summary: commands::keyspace::Summary::read(machine.engine().latest(), machine.time()),
-            evicted_keys: machine.evicted_keys(),
+            removed: self.replica.removed(),
         };
         self.data_status = Some((Instant::now(), applied, status.clone()));
         status
@@ -741,44 +724,4 @@ fn check_damage(states: &StateDirs) -> Result<(), NodeError> {
     states
         .damage()
         .map_or(Ok(()), |damage| Err(NodeError::FoundDamage(damage)))
-}
-
-#[cfg(test)]
-mod tests {
-    use std::collections::BTreeMap;
-
-    use raft::Refused;
-    use replica::Settings;
-
-    use super::*;
-    use crate::data_dir::open::{open, open_states};
-    use crate::node::keep_alive::tests::member;
-
-    #[tokio::test]
-    async fn stale_read_that_has_waited_too_long_is_refused() {
-        let (dir, shared) = (tempfile::tempdir().unwrap(), member(1));
-        let identity = shared.look().identity.clone();
-        let (inbox, incoming) = NodeHandle::new();
-        let states = open_states(inbox.timed_files(), dir.path(), 1 << 20).unwrap();
-        let (settings, engine) = (Settings::new(1), states.engine().unwrap());
-        let (replica, log) = open(dir.path(), &identity, settings, 1 << 20, engine).unwrap();
-        let (none, timeout) = (BTreeMap::new(), test_support::DEADLINE);
-        let peers = Peers::connect(shared.clone(), inbox.clone(), "", &none, timeout).unwrap();
-        let (disk, incoming) = ((log, states), Arc::new(incoming));
-        let mut node = Node::new(
-            replica,
-            disk,
-            peers,
-            shared,
-            inbox,
-            incoming,
-            Instant::now(),
-        )
-        .unwrap();
-
-        let (answer, mut answered) = ResponseSender::queued_ago(MAX_STALE_READ_WAIT);
-        let request = vec![vec!["GET".into(), "key".into()]];
-        node.read_stale(request, answer).unwrap();
-        assert_eq!(answered.try_recv(), Ok(Answer::Refused(Refused::Busy)));
-    }
 }

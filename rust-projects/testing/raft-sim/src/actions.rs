@@ -2,12 +2,12 @@
 //! server.
 
 use raft::{NodeId, Role};
-use replica::{Actions, Answer, Event};
-use scripting::Interpreter;
+use redis_replica::{Answer, Task, Work};
+use replica::{Actions, Event};
 
 use crate::cluster::{Cluster, LocalEvent, Notification, ScheduledEvent, Stepped, position};
 use crate::counters::Sometimes;
-use crate::invariants::{NodeSummary, Seen, Violation, broken};
+use crate::invariants::{NodeSummary, Seen, broken, must_stop};
 use crate::node::{CrashPoint, Stop, kind};
 use crate::transport::Transfer;
 
@@ -19,7 +19,7 @@ impl Cluster {
     /// Processes the next event of the cluster. Returns false if there is none.
     ///
     /// # Errors
-    /// Returns a [`Violation`] if an invariant does not hold.
+    /// Returns a [`crate::Violation`] if an invariant does not hold.
     pub fn step(&mut self) -> Stepped<bool> {
         let Some((at, planned)) = self.queue.pop() else {
             return Ok(false);
@@ -60,6 +60,7 @@ impl Cluster {
     fn local(&mut self, id: NodeId, event: LocalEvent) -> Stepped {
         match event {
             LocalEvent::Feed(event) => self.feed(id, event),
+            LocalEvent::Run(task) => self.run_task(id, task),
             LocalEvent::Synced(number) => self.synced(id, number),
             LocalEvent::Persisted => self.feed(id, Event::Persisted(self.node(id).synced)),
             LocalEvent::Flushed {
@@ -143,7 +144,7 @@ impl Cluster {
     /// Does nothing if the server is not running.
     ///
     /// # Errors
-    /// Returns a [`Violation`] if an invariant does not hold.
+    /// Returns a [`crate::Violation`] if an invariant does not hold.
     pub(crate) fn feed(&mut self, id: NodeId, event: Event) -> Stepped {
         let now = self.now;
         let node = &mut self.nodes[position(id)];
@@ -152,6 +153,7 @@ impl Cluster {
             return Ok(());
         };
         let (event_kind, before) = (kind(&event), running.glimpse);
+        let ends_job = matches!(event, Event::Executed(_));
         let text = if self.trace.is_recording() {
             format!("{event:?}")
         } else {
@@ -159,10 +161,7 @@ impl Cluster {
         };
         let stepped = running.replica.step(at, event);
         self.steps += 1;
-        let actions = stepped.map_err(|error| Violation {
-            invariant: "machine",
-            what: format!("server {id} must stop: {error}"),
-        })?;
+        let actions = stepped.map_err(must_stop(id))?;
         let after = NodeSummary::of(&running.replica);
         running.glimpse = after;
         self.trace.mix(&[
@@ -184,38 +183,47 @@ impl Cluster {
             replica: &running.replica,
             actions: &actions,
         };
-        count(&seen, &mut self.counters);
+        count(&seen, ends_job, &mut self.counters);
         self.invariants.check(&seen, &mut self.counters)?;
         let first_kept = running.replica.first_kept();
-        if let Some(job) = running.replica.take_job() {
-            self.run_job(id, job);
-        }
+        let work = running.replica.take_work().map_err(must_stop(id))?;
+        let answers = running.replica.take_answers();
         self.node_mut(id).disk.keep_purged(first_kept);
-        self.handle_actions(id, actions);
+        self.handle_actions(id, actions, answers);
+        for work in work {
+            match work {
+                Work::Step(event) => self.feed(id, event)?,
+                Work::Run(task) => self.plan_task(id, task),
+            }
+        }
         self.plan_tick(id);
         Ok(())
     }
 
-    /// Executes scripts. The server gets the result a little later, and sometimes only after more
-    /// than an election timeout.
-    fn run_job(&mut self, id: NodeId, job: replica::Job) {
-        thread_local!(static INTERPRETER: Interpreter = Interpreter::new(|| raft::Time::ZERO));
-        let result = INTERPRETER.with(|interpreter| job.run(interpreter));
-        let max_us = if self.random.chance(10) {
-            500_000
+    /// Lets other events overtake a task. It sometimes takes more than an election timeout.
+    fn plan_task(&mut self, id: NodeId, task: Task) {
+        let max_us = if self.random.chance(30) {
+            800_000
         } else {
             2000
         };
         let done = self.now + self.random.micros(10, max_us);
-        self.plan(
-            done,
-            id,
-            self.node(id).boot,
-            LocalEvent::Feed(Event::Executed(result)),
-        );
+        self.plan(done, id, self.node(id).boot, LocalEvent::Run(task));
     }
 
-    fn handle_actions(&mut self, id: NodeId, actions: Actions) {
+    fn run_task(&mut self, id: NodeId, task: Task) -> Stepped {
+        if let Some(running) = &mut self.node_mut(id).running {
+            running.replica.finish(task.run()).map_err(must_stop(id))?;
+        }
+        self.feed(id, Event::Tick)
+    }
+
+    fn handle_actions(
+        &mut self,
+        id: NodeId,
+        actions: Actions,
+        answers: Vec<(replica::Client, Answer)>,
+    ) {
         let crash = self.crash_point(id, &actions);
         let point = crash.map(|(point, _)| point);
         if point != Some(CrashPoint::BeforeWrite) {
@@ -240,7 +248,7 @@ impl Cluster {
             self.stop(id, how);
             return;
         }
-        for (client, answer) in actions.answers {
+        for (client, answer) in answers {
             self.count_answer(&answer);
             let occurrence = Notification::Answered {
                 node: id,
@@ -351,18 +359,36 @@ impl Cluster {
             Answer::Refused(_) | Answer::MembershipError(_) | Answer::Stale => {
                 Sometimes::AnsweredRefused
             }
-            Answer::Replies(_) | Answer::Done(_) | Answer::Leads(_) => return,
+            Answer::Replies(_)
+            | Answer::Readable(_)
+            | Answer::Claim(_)
+            | Answer::Done(_)
+            | Answer::Leads(_) => return,
         };
         self.counters.add(what);
     }
 }
 
 /// Counts the important events (listed in [`Sometimes`]) that happened in this step of a server.
-fn count(seen: &Seen<'_>, counters: &mut crate::counters::Counters) {
+fn count(seen: &Seen<'_>, ends_job: bool, counters: &mut crate::counters::Counters) {
     let (before, after) = (&seen.before, &seen.after);
     let configuration = seen.replica.core().configuration().1;
     let mut when = |condition, what| counters.add_many(what, u64::from(condition));
     when(seen.newly_leads(), Sometimes::LeaderElected);
+    let executed = ends_job && after.last != before.last;
+    when(
+        executed && before.committed < before.last.index,
+        Sometimes::ExecutedOverPending,
+    );
+    let next_term = seen.replica.core().term_at(before.applied.index + 1);
+    when(
+        executed && next_term < Some(after.term),
+        Sometimes::ExecutedOverInherited,
+    );
+    when(
+        ends_job && before.role != Role::Leader,
+        Sometimes::JobOutlivedLeader,
+    );
     let deposed = before.role == Role::Leader && after.role != Role::Leader;
     when(deposed, Sometimes::LeaderDeposed);
     let left = deposed && before.term == after.term && !configuration.is_voter(seen.node);

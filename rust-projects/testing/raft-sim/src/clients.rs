@@ -3,14 +3,15 @@
 
 use std::collections::BTreeMap;
 
-use bytes::Bytes;
+use executor::{Request, Watch};
 use history::{Call, Operation, Told, Verdict, search};
 use raft::{NodeId, Time};
-use replica::{Answer, Client, Request};
+use redis_replica::Answer;
+use replica::Client;
 use resp::Reply;
 use simulation::Random;
 
-use crate::cluster::{Cluster, Notification, Stepped};
+use crate::cluster::{Cluster, Notification, Stepped, request};
 use crate::counters::Sometimes;
 use crate::invariants::{ExactlyOnce, MonotonicReads, Violation, broken};
 
@@ -26,10 +27,10 @@ const INCREMENT_SCRIPT: &str =
     "local n = (redis.call('get', KEYS[1]) or 0) + 1 redis.call('set', KEYS[1], n) return n";
 
 /// The request that the client has sent last. An increment with WATCH consists of three requests.
-#[derive(Clone, Copy, Debug)]
+#[derive(Debug)]
 enum WatchStage {
-    Watch,
-    Get { watch: u64 },
+    Watch(Request),
+    Get(Vec<Watch>),
     Exec { value: i64 },
 }
 
@@ -172,29 +173,28 @@ impl Clients {
         self.next[client] = None;
         let reads = self.random.chance(400);
         let mut parts = Vec::new();
-        let mut request = Request::new();
+        let mut requests = Vec::new();
         let count = if self.random.chance(150) { 2 } else { 1 };
         for _ in 0..count {
-            let (part, words) = self.operation(reads);
+            let (part, request) = self.operation(reads);
             parts.push(part);
-            request.push(words);
+            requests.extend(request);
         }
         if !reads && self.random.chance(50) {
             // Write a key that expires. No client reads it, but the servers' hashes include it.
-            let words = ["SET", "expiring", "x", "PX", "40"];
-            request.push(
-                words
-                    .map(|word| Bytes::from_static(word.as_bytes()))
-                    .to_vec(),
-            );
+            requests.extend(request(&["SET", "expiring", "x", "PX", "40"]));
         }
         if cluster.network.is_partitioned() {
             cluster.counters.add(Sometimes::AskedInPartition);
         }
         let mut stage = None;
-        if request.len() == 1 && request[0][0] == "INCR" && self.random.chance(300) {
-            request[0][0] = "WATCH".into();
-            stage = Some(WatchStage::Watch);
+        let key = &self.keys[parts[0].key];
+        if requests.len() == 1
+            && key.calls[parts[0].call].operation == Operation::Increment
+            && self.random.chance(250)
+        {
+            requests[0] = Request::watch(Default::default(), &[key.name.clone().into()]);
+            stage = Some(WatchStage::Watch(requests[0].clone()));
         }
         self.send(
             Waiting {
@@ -204,7 +204,7 @@ impl Clients {
                 parts,
                 stage,
             },
-            request,
+            requests,
             cluster,
         )
     }
@@ -216,24 +216,24 @@ impl Clients {
         replies: &[Reply],
         cluster: &mut Cluster,
     ) -> Stepped {
-        let key = Bytes::from(self.keys[waiting.parts[0].key].name.clone());
-        let number = value(replies.last())?;
-        let (stage, request) = match waiting.stage {
-            Some(WatchStage::Watch) => (
-                WatchStage::Get {
-                    watch: number.cast_unsigned(),
-                },
-                vec![vec!["GET".into(), key]],
-            ),
-            Some(WatchStage::Get { watch }) => {
-                let value = number + 1;
-                let set = vec!["SET".into(), key, value.to_string().into()];
+        let key = self.keys[waiting.parts[0].key].name.clone();
+        let (stage, request) = match waiting.stage.take() {
+            Some(WatchStage::Watch(watch)) => {
+                let watches = watch
+                    .watches(&replies[0])
+                    .expect("WATCH has no reason to fail");
+                (WatchStage::Get(watches), request(&["GET", &key]))
+            }
+            Some(WatchStage::Get(watches)) => {
+                let value = value(replies.last())? + 1;
+                let set = vec!["SET".into(), key.into(), value.to_string().into()];
+                let exec = Request::transaction(Default::default(), vec![set], watches);
                 (
                     WatchStage::Exec { value },
-                    vec![set, replica::exec_command(&[watch])],
+                    vec![exec.expect("SET is valid")],
                 )
             }
-            Some(WatchStage::Exec { value }) if replies.last() == Some(&Reply::OK) => {
+            Some(WatchStage::Exec { value }) if replies != [Reply::NullArray] => {
                 cluster.counters.add(Sometimes::WatchHeld);
                 let answer = Answer::Replies(vec![Reply::Integer(value)]);
                 return self.answered(&waiting, &answer, cluster.now());
@@ -243,12 +243,12 @@ impl Clients {
                 return self.answered(&waiting, &Answer::Stale, cluster.now());
             }
         };
-        waiting.reads = matches!(stage, WatchStage::Get { .. });
+        waiting.reads = matches!(stage, WatchStage::Get(_));
         waiting.stage = Some(stage);
         self.send(waiting, request, cluster)
     }
 
-    fn send(&mut self, waiting: Waiting, request: Request, cluster: &mut Cluster) -> Stepped {
+    fn send(&mut self, waiting: Waiting, request: Vec<Request>, cluster: &mut Cluster) -> Stepped {
         let node = waiting.node;
         let asked = if waiting.reads {
             cluster.read(node, request)?
@@ -265,7 +265,7 @@ impl Clients {
 
     /// Chooses a random operation on a random key, and records its start. If `reads` is true, the
     /// operation only reads.
-    fn operation(&mut self, reads: bool) -> (Part, Vec<Bytes>) {
+    fn operation(&mut self, reads: bool) -> (Part, Vec<Request>) {
         let slot = usize::try_from(self.random.below(self.current.len() as u64)).unwrap_or(0);
         if self.keys[self.current[slot]].calls.len() >= MAX_OPERATIONS {
             self.current[slot] = self.new_key(slot);
@@ -277,17 +277,15 @@ impl Clients {
             (false, true) => Operation::Increment,
             (false, false) => Operation::Set(i64::try_from(self.moments).unwrap_or(0)),
         };
-        let name = Bytes::from(self.keys[key].name.clone());
-        let words = match operation {
-            Operation::Get => vec![Bytes::from_static(b"GET"), name],
+        let name = &self.keys[key].name;
+        let request = match operation {
+            Operation::Get => request(&["GET", name]),
             Operation::Increment if self.random.chance(300) => {
-                vec!["EVAL".into(), INCREMENT_SCRIPT.into(), "1".into(), name]
+                request(&["EVAL", INCREMENT_SCRIPT, "1", name])
             }
-            Operation::Increment => vec![Bytes::from_static(b"INCR"), name],
-            Operation::Set(value) => {
-                vec![Bytes::from_static(b"SET"), name, value.to_string().into()]
-            }
-            Operation::Delete => vec![Bytes::from_static(b"DEL"), name],
+            Operation::Increment => request(&["INCR", name]),
+            Operation::Set(value) => request(&["SET", name, &value.to_string()]),
+            Operation::Delete => request(&["DEL", name]),
         };
         let known = &mut self.keys[key];
         known.open += 1;
@@ -303,7 +301,7 @@ impl Clients {
             call,
             at_least,
         };
-        (part, words)
+        (part, request)
     }
 
     /// Processes a notification from the cluster: a server has answered a client, or has stopped.
@@ -358,6 +356,8 @@ impl Clients {
                 | Answer::Stale
                 | Answer::NoLeader
                 | Answer::Leads(_)
+                | Answer::Readable(_)
+                | Answer::Claim(_)
                 | Answer::Done(_) => {
                     self.never_returned(part, false);
                 }

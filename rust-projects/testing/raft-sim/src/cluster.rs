@@ -8,8 +8,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use bytes::Bytes;
+use executor::Request;
 use raft::{Configuration, Envelope, Index, LogId, NodeId, Time, WriteNumber};
-use replica::{Answer, Changes, Client, Event, PeerMessage, ReceivedSnapshot, Request, Settings};
+use redis_replica::Answer;
+use replica::{Changes, Client, Event, PeerMessage, ReceivedSnapshot, Settings};
 use simulation::{Network, Queue, Random, Trace};
 use storage::Seq;
 
@@ -97,6 +99,8 @@ pub(crate) enum ScheduledEvent {
 pub(crate) enum LocalEvent {
     /// The server processes this event.
     Feed(Event),
+    /// Another thread of the server executes scripts or long reads.
+    Run(redis_replica::Task),
     /// All writes up to this number are durable on the disk.
     Synced(WriteNumber),
     /// The server learns, with a delay, which writes are durable.
@@ -207,12 +211,15 @@ pub(crate) fn position(id: NodeId) -> usize {
 }
 
 /// Returns a request with a single command.
+///
+/// # Panics
+/// If the command is invalid.
 #[must_use]
-pub fn request(words: &[&str]) -> Request {
+pub fn request(words: &[&str]) -> Vec<Request> {
     let words = words
         .iter()
         .map(|word| Bytes::copy_from_slice(word.as_bytes()));
-    vec![words.collect()]
+    vec![Request::command(Default::default(), words.collect()).expect("the command is valid")]
 }
 
 /// Requests of clients to the simulated cluster.
@@ -238,16 +245,22 @@ impl Cluster {
     ///
     /// # Errors
     /// Returns a [`Violation`] if an invariant does not hold.
-    pub fn write(&mut self, id: NodeId, request: Request) -> Stepped<Client> {
-        self.ask(id, |client| Event::Write(vec![(client, request)]))
+    pub fn write(&mut self, id: NodeId, request: Vec<Request>) -> Stepped<Client> {
+        self.ask(id, move |client| {
+            Event::Write(vec![(client, redis_replica::encode(&request))])
+        })
     }
 
     /// Sends a linearizable read to a server. The answer arrives as a [`Notification`].
     ///
     /// # Errors
     /// Returns a [`Violation`] if an invariant does not hold.
-    pub fn read(&mut self, id: NodeId, request: Request) -> Stepped<Client> {
-        self.ask(id, |client| Event::Read(vec![(client, request)]))
+    pub fn read(&mut self, id: NodeId, request: Vec<Request>) -> Stepped<Client> {
+        let next = self.clients + 1;
+        if let Some(running) = &mut self.node_mut(id).running {
+            running.replica.prepare_read(next, request);
+        }
+        self.ask(id, |client| Event::Read(vec![client]))
     }
 
     /// Asks a server whether it is the leader.

@@ -1,12 +1,13 @@
 //! Control of the servers and links of a [`Cluster`]: starts, stops and faults.
 
 use raft::{NodeId, Time};
+use redis_replica::RedisReplica;
 use replica::Replica;
 
 use crate::cluster::{Cluster, Notification, Stepped, position};
 use crate::counters::Sometimes;
 use crate::disk::DiskFailed;
-use crate::invariants::{NodeSummary, Violation};
+use crate::invariants::{NodeSummary, Violation, must_stop};
 use crate::node::{CrashPoint, DiskSpeed, Running, Stop};
 
 /// Control of the servers and links.
@@ -45,6 +46,11 @@ impl Cluster {
         }
         self.invariants.check_started(id, &replica)?;
         let glimpse = NodeSummary::of(&replica);
+        let budget = executor::Budget {
+            clock: || Time::ZERO,
+            ..Default::default()
+        };
+        let replica = RedisReplica::new(replica, budget).map_err(must_stop(id))?;
         node.running = Some(Running { replica, glimpse });
         self.note(id, || "start".to_owned());
         self.plan_tick(id);

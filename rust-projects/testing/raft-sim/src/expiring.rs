@@ -5,7 +5,8 @@
 //! reported as expired must be expired on all.
 
 use raft::{NodeId, Time};
-use replica::{Answer, Client};
+use redis_replica::Answer;
+use replica::Client;
 use resp::Reply;
 use simulation::Random;
 

@@ -1,7 +1,8 @@
 //! One simulated server: its replica while it is running, and its state that survives a crash.
 
 use raft::{Configuration, Index, Time, WriteNumber};
-use replica::{Event, Now, Replica, Settings};
+use redis_replica::RedisReplica;
+use replica::{Event, Now, Settings};
 use simulation::Clock;
 
 use crate::disk::LogDisk;
@@ -57,7 +58,7 @@ pub enum Stop {
 
 #[derive(Debug)]
 pub(crate) struct Running {
-    pub(crate) replica: Replica,
+    pub(crate) replica: RedisReplica,
     pub(crate) glimpse: NodeSummary,
 }
 
@@ -129,7 +130,7 @@ pub(crate) fn kind(event: &Event) -> u64 {
         Event::Peer(from, _) => 2 | from << 8,
         Event::Snapshot(envelope, staged) => 3 | envelope.from << 8 | staged.last().index << 16,
         Event::Write(requests) => 4 | (requests.len() as u64) << 8,
-        Event::Read(requests) => 5 | requests.first().map_or(0, |(client, _)| client << 8),
+        Event::Read(requests) => 5 | requests.first().map_or(0, |client| client << 8),
         Event::Persisted(number) => 6 | number << 8,
         Event::Flushed(index) => 7 | index << 8,
         Event::SnapshotSent { to, delivered } => 8 | to << 8 | u64::from(*delivered) << 16,

@@ -9,7 +9,8 @@ use std::collections::BTreeMap;
 use std::sync::Weak;
 
 use raft::{NodeId, Role, Term, Time};
-use replica::{Answer, Changes, Client, Lead, StateEngine};
+use redis_replica::Answer;
+use replica::{Changes, Client, Lead, StateEngine};
 use simulation::Random;
 use storage::{Batch, Reader};
 
@@ -147,6 +148,7 @@ impl TransactionClients {
             term: lead.term,
             epoch,
             batch,
+            frees_space: false,
         };
         let client = cluster.propose_changes(node, changes)?;
         let decision = Decision {

@@ -6,8 +6,10 @@ use std::fmt;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::time::Duration;
 
+use executor::Request;
 use raft::NodeId;
-use replica::{Answer, Request, Settings};
+use redis_replica::Answer;
+use replica::Settings;
 use simulation::{Line, Network, Random, TRUE_RATE};
 
 use crate::clients::Clients;
@@ -291,9 +293,9 @@ impl Run {
         for &id in &members {
             let value = format!("by {id}");
             let set = request(&["SET", "last", &value]);
-            self.expect(id, &Cluster::write, &set, &resp::Reply::OK)?;
+            self.expect(id, Cluster::write, &set, &resp::Reply::OK)?;
             let get = request(&["GET", "last"]);
-            self.expect(id, &Cluster::read, &get, &resp::Reply::Bulk(value.into()))?;
+            self.expect(id, Cluster::read, &get, &resp::Reply::Bulk(value.into()))?;
         }
         let is_equal = |cluster: &Cluster| {
             let state = |&id: &NodeId| {
@@ -334,13 +336,13 @@ impl Run {
     fn expect(
         &mut self,
         id: NodeId,
-        ask: &dyn Fn(&mut Cluster, NodeId, Request) -> Stepped<u64>,
-        request: &Request,
+        ask: impl Fn(&mut Cluster, NodeId, Vec<Request>) -> Stepped<u64>,
+        request: &[Request],
         reply: &resp::Reply,
     ) -> Stepped {
         let limit = self.cluster.now() + RECOVERY;
         loop {
-            let client = ask(&mut self.cluster, id, request.clone())?;
+            let client = ask(&mut self.cluster, id, request.to_vec())?;
             let answer = self.cluster.wait(client, RECOVERY)?;
             match &answer {
                 Some(Answer::Replies(replies)) if replies.first() == Some(reply) => return Ok(()),
@@ -367,7 +369,7 @@ impl Run {
         if let Some(replica) = self.cluster.replica(member) {
             self.proposers.ended(replica.machine().engine().latest())?;
         }
-        let gets = names.iter().map(|name| request(&["GET", name]).concat());
+        let gets = names.iter().flat_map(|name| request(&["GET", name]));
         let client = self.cluster.read(member, gets.collect())?;
         let Some(Answer::Replies(replies)) = self.cluster.wait(client, RECOVERY)? else {
             return broken("liveness", "counters could not be read");

@@ -6,29 +6,37 @@ use std::time::Duration;
 use attestation::{CommitteeStatus, Handover};
 use bytes::Bytes;
 use commands::Database;
-use replica::{ATTESTATION_IS_OFF, Answer, AttestRequest, Attestation};
+use redis_replica::Answer;
+use replica::{ATTESTATION_IS_OFF, AttestRequest, Attestation};
 use resp::Reply;
 
-use super::{ClientHandler, refusal};
-use crate::metrics::Consistency;
+use super::refusal::refusal;
+use crate::node::cluster_state::Shared;
+use crate::node::request_queue::NodeHandle;
 use crate::node::signer;
 
 /// Time for which a request waits for the first committee.
 const COMMITTEE_WAIT: Duration = Duration::from_secs(5);
 
-impl ClientHandler {
+/// The parts of the node that ATTEST needs.
+pub(super) struct Attester<'a> {
+    pub(super) shared: &'a Shared,
+    pub(super) inbox: &'a NodeHandle,
+}
+
+impl Attester<'_> {
     /// Executes ATTEST. The session has checked the subcommand and the number of arguments.
-    pub(super) async fn attest(&self, args: &[Bytes]) -> Result<Reply, Reply> {
-        if self.database != Database::default() {
+    pub(super) async fn attest(&self, args: &[Bytes], database: Database) -> Result<Reply, Reply> {
+        if database != Database::default() {
             return Err(Reply::error("ERR ATTEST works only in database 0"));
         }
         let state = self.attestation().await?;
         match &args[1].to_ascii_uppercase()[..] {
             b"GET" => {
-                state.admit(&args[2])?;
-                let request = AttestRequest::Claim(args[2].clone()).encode();
-                match self.ask(request, Consistency::Write).await {
-                    Answer::Replies(mut replies) => Ok(replies.swap_remove(0)),
+                state.admit(&args[2]).map_err(Reply::error)?;
+                let request = replica::Request::Attest(AttestRequest::Claim(args[2].clone()));
+                match self.inbox.write(request, None).await {
+                    Answer::Claim(claim) => Ok(claim.map_err(Reply::error)?.to_reply()),
                     other => Err(refusal(&other)),
                 }
             }
@@ -51,7 +59,7 @@ impl ClientHandler {
     /// Returns the state of attestation after all acknowledged writes, or an error if there is no
     /// committee.
     async fn attestation(&self) -> Result<Arc<Attestation>, Reply> {
-        match self.ask(Vec::new(), Consistency::Read).await {
+        match self.inbox.catch_up().await {
             Answer::Replies(_) => {}
             other => return Err(refusal(&other)),
         }
@@ -78,7 +86,7 @@ impl ClientHandler {
         let unknown =
             Reply::error("ERR this node knows no claim with this index: send ATTEST GET again");
         let message = self.inbox.claim_message(index).await.ok_or(unknown)?;
-        match signer::sign(&self.shared, message).await {
+        match signer::sign(self.shared, message).await {
             Ok(signature) => Ok(signature.to_reply()),
             Err(_) => Err(Reply::error(
                 "ERR this node cannot use the file SIGNING_KEY in its data directory: restore it, or replace the node",

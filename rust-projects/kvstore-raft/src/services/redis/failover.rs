@@ -1,14 +1,16 @@
 //! Tells clients of Redis Sentinel and Redis Cluster where the leader and the other nodes are.
 
-use std::net::{IpAddr, SocketAddr};
+use std::net::IpAddr;
 
 use commands::{Endpoint, Session, Topology};
 use raft::NodeId;
-use replica::{Answer, Member};
+use redis_replica::Answer;
+use replica::Member;
 use resp::Reply;
 use resp_server::Event;
 
-use crate::metrics::Consistency;
+use super::refusal::refusal;
+use crate::auth::tls::{is_local, split_address};
 use crate::node::cluster_state::{ClusterState, Shared};
 use crate::node::request_queue::NodeHandle;
 
@@ -28,31 +30,20 @@ impl Failover {
         Self {
             shared,
             local_ip,
-            topology: Err(super::refusal(&Answer::NoLeader)),
+            topology: Err(refusal(&Answer::NoLeader)),
             known_leader: None,
         }
-    }
-
-    /// Returns true if the command with this name needs a [`Failover::refresh`] first.
-    pub(super) fn is_needed_for(name: &[u8]) -> bool {
-        let commands = ["CLUSTER", "PSUBSCRIBE", "ROLE", "SENTINEL", "SUBSCRIBE"];
-        commands
-            .iter()
-            .any(|command| name.eq_ignore_ascii_case(command.as_bytes()))
     }
 
     /// Updates the topology.
     pub(super) async fn refresh(&mut self, inbox: &NodeHandle, session: &Session) {
         // A read waits until a majority has confirmed the leader. So a client that asks during an
         // election gets the new leader, not the dead one.
-        let topology = match inbox
-            .ask(vec![vec!["PING".into()]], Consistency::Read)
-            .await
-        {
+        let topology = match inbox.catch_up().await {
             Answer::Replies(_) => self.current(inbox).await.ok_or(Answer::NoLeader),
             refused => Err(refused),
         };
-        self.topology = topology.map_err(|answer| super::refusal(&answer));
+        self.topology = topology.map_err(|answer| refusal(&answer));
         if !session.is_subscribed() {
             self.known_leader = self
                 .topology
@@ -123,13 +114,12 @@ fn endpoint(id: NodeId, member: &Member, local_ip: IpAddr) -> Option<Endpoint> {
     // A client cannot connect to 0.0.0.0. Such a member also listens on the IP address that the
     // other nodes use. If that is a loopback address, the member runs on this machine.
     if host.parse().is_ok_and(|ip: IpAddr| ip.is_unspecified()) {
-        let peer_ip = member.peer_addr.parse::<SocketAddr>().ok()?.ip();
-        let ip = if peer_ip.is_loopback() {
-            local_ip
-        } else {
-            peer_ip
+        host = match split_address(&member.peer_addr).ok()?.0.to_str() {
+            name if name == "localhost" || name.parse().is_ok_and(is_local) => {
+                local_ip.to_canonical().to_string()
+            }
+            name => name.into_owned(),
         };
-        host = ip.to_canonical().to_string();
     }
     Some(Endpoint {
         id,
@@ -149,6 +139,7 @@ mod tests {
             ("10.1.0.2:4000", "10.0.0.2:2379", Some("10.1.0.2")),
             ("kv2.example:4000", "10.0.0.2:2379", Some("kv2.example")),
             ("0.0.0.0:4000", "10.0.0.2:2379", Some("10.0.0.2")),
+            ("0.0.0.0:4000", "kv2.example:2379", Some("kv2.example")),
             ("[::]:4000", "[fd00::2]:2379", Some("fd00::2")),
             ("0.0.0.0:4000", "127.0.0.1:2379", Some("10.0.0.1")),
             ("", "10.0.0.2:2379", None),

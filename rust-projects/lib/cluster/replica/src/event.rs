@@ -1,23 +1,26 @@
-//! The input and output of a replica: events, actions, messages and answers.
+//! The input and output of a replica: events, actions and answers.
 
 use std::collections::BTreeSet;
 use std::ops::RangeInclusive;
 use std::sync::Arc;
-use std::time::Duration;
 
+use attestation::Claim;
+use bytes::Bytes;
 use raft::{
     Configuration, Entry, Envelope, Index, LogId, NodeId, Refused, Term, Time, Write, WriteNumber,
 };
-use resp::Reply;
+use storage::Batch;
+use storage::clock::StoreTime;
 
-use crate::admin::{AdminCommand, MembershipError};
-use crate::changes::{Changes, Lead};
-use crate::clock::ClockMessage;
-use crate::record::{Request, RequestId};
-use crate::registry::{Member, Registry};
-use crate::space::Space;
-use crate::staging::ReceivedSnapshot;
-use crate::stopping::Stop;
+use crate::execution::job::JobResult;
+use crate::format::member::Member;
+use crate::format::region::Epoch;
+use crate::format::request::Request;
+use crate::message::PeerMessage;
+use crate::state::apply_state::StateEngine;
+use crate::state::error::MembershipError;
+use crate::state::registry::Registry;
+use crate::state::staging::ReceivedSnapshot;
 
 /// The current time.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -43,16 +46,16 @@ pub enum Event {
     /// Write requests of clients. The answers are in [`Actions::answers`] of this step or a later
     /// one.
     Write(Vec<(Client, Request)>),
-    /// Read-only requests of clients. Each read is linearizable: its replies show the state at a
-    /// moment between this event and the answer.
-    Read(Vec<(Client, Request)>),
+    /// Clients that want a linearizable read. The answer is [`Answer::Readable`] once this server
+    /// has applied everything that was committed before.
+    Read(Vec<Client>),
     /// Changes that clients computed from the state that this leader had applied. They are applied
     /// only if the leader's term and the region's epoch have not changed. The answer is
     /// [`Answer::Done`], [`Answer::Stale`], [`Answer::Refused`] or, if leadership has ended,
     /// [`Answer::Unknown`].
     Changes(Vec<(Client, Changes)>),
     /// The result of a job from [`crate::Replica::take_job`].
-    Executed(crate::JobResult),
+    Executed(JobResult),
     /// Asks whether this server is the leader. The answer is [`Answer::Leads`] once the server has
     /// applied everything that was committed before, or [`Answer::Refused`].
     Lead(Client),
@@ -102,61 +105,18 @@ pub enum Event {
     Removed,
 }
 
-/// A message between two replicas.
-#[derive(Clone, Debug, PartialEq)]
-pub enum PeerMessage {
-    /// A message of the consensus core. An `InstallSnapshot` is sent together with the data from
-    /// [`crate::Replica::snapshot`].
-    Raft(Envelope),
-    /// A client's request that a server forwards to the leader.
-    Forward {
-        /// The term in which the receiver is the leader, as far as the sender knows. The receiver
-        /// does not propose the request in any other term.
-        term: Term,
-        /// Identity of the client's request.
-        origin: RequestId,
-        /// Number of this attempt to forward a request. The sender counts all its attempts since
-        /// its last start, over all requests.
-        attempt: u64,
-        /// The commands of the request.
-        request: Request,
-    },
-    /// Answer to `Forward`: the server that received `Forward` has not proposed the request. This
-    /// attempt is not in the log, and never will be.
-    NotProposed {
-        /// The forwarded request's [`RequestId::boot`]: the number of times that the server had
-        /// started when it forwarded the request.
-        boot: u64,
-        /// The forwarded request's [`RequestId::sequence`]: the number of the request since the
-        /// server's start.
-        sequence: u64,
-        /// Number of the attempt to forward the request. It has the same value as `attempt` in the
-        /// `Forward` message.
-        attempt: u64,
-        /// The reason why the request was not proposed.
-        why: Refused,
-    },
-    /// The number of bytes that the sender can still accept for its disk. Only servers with little
-    /// space send this message.
-    Headroom(u64),
-    /// A message about the time.
-    Clock(ClockMessage),
-    /// The sender's address and version.
-    Announce(Member),
-    /// The engine keys of the values that clients of a follower have read. The leader needs them
-    /// for the eviction policy `allkeys-lru`.
-    UsedKeys(Vec<bytes::Bytes>),
-    /// The receiver was removed from the cluster.
-    Removed,
-}
-
 /// The answer to a client's request.
 #[derive(Clone, Debug, PartialEq)]
-pub enum Answer {
-    /// The replies to the commands of a request, in order. If the commands read much data or the
-    /// replies are large, only the first commands were executed, at least one. The caller then
-    /// sends the other commands again.
-    Replies(Vec<Reply>),
+pub enum Answer<R = Vec<u8>> {
+    /// The request's effects were applied. Contains the replies that the application has written.
+    Replies(R),
+    /// The caller can now read the state machine's data, before the next step. Contains the time
+    /// for the read. If a key has expired between [`crate::StateMachine::time`] and this time, the
+    /// caller must send a [`Request::Barrier`] and read again: a server whose clock is slightly
+    /// behind, or an entry that is not committed yet, could still see the key.
+    Readable(StoreTime),
+    /// The claim for a light client, or the reason why there is none.
+    Claim(Result<Box<Claim>, String>),
     /// An operator's command was executed, or changes that a client computed were applied. Contains
     /// the id of the log entry.
     Done(LogId),
@@ -174,6 +134,24 @@ pub enum Answer {
     Unknown,
 }
 
+impl<R> Answer<R> {
+    /// Replaces [`Answer::Replies`] by the result of `decode`, and keeps all other answers.
+    pub fn and_then<T>(self, decode: impl FnOnce(R) -> Answer<T>) -> Answer<T> {
+        match self {
+            Self::Replies(replies) => decode(replies),
+            Self::Readable(time) => Answer::Readable(time),
+            Self::Claim(claim) => Answer::Claim(claim),
+            Self::Done(id) => Answer::Done(id),
+            Self::Leads(lead) => Answer::Leads(lead),
+            Self::Stale => Answer::Stale,
+            Self::Refused(why) => Answer::Refused(why),
+            Self::MembershipError(why) => Answer::MembershipError(why),
+            Self::NoLeader => Answer::NoLeader,
+            Self::Unknown => Answer::Unknown,
+        }
+    }
+}
+
 /// The work for the caller after a step. The caller carries out the fields in their order.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Actions {
@@ -181,6 +159,9 @@ pub struct Actions {
     pub write: Option<Write>,
     /// Messages to send, each with its receiver.
     pub messages: Vec<(NodeId, PeerMessage)>,
+    /// Changes that other leaders have computed, for the application's caches: those that a
+    /// follower has applied, or those that a new leader finds in its log. Some may be repeated.
+    pub learned: Batch,
     /// Answers to clients.
     pub answers: Vec<(Client, Answer)>,
     /// The engine must make its data durable. The caller then passes [`Event::Flushed`] with this
@@ -203,71 +184,81 @@ pub struct Actions {
     pub stop: Option<Stop>,
 }
 
-/// The configuration of a replica.
+/// A command of an operator, or of a server that joins the cluster. Only the leader carries it out.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Settings {
-    /// Configuration of the consensus core.
-    pub raft: raft::Config,
-    /// Address and version of this server, which it announces to the other members. `None` if the
-    /// server does not announce itself.
-    pub member: Option<Member>,
-    /// Time without an answer after which a server repeats a forwarded request or a question to
-    /// the leader.
-    pub retry: Duration,
-    /// Time after which a request without an answer fails.
-    pub request_timeout: Duration,
-    /// Maximum size of the reply to a read that is not in the log, in bytes. A fixed limit applies
-    /// too. Servers may use different values.
-    pub read_reply_bytes: usize,
-    /// Maximum number of bytes that one call of [`crate::Replica::step`] reads and writes to apply
-    /// log entries, and that it reads to answer read requests. The next call continues with
-    /// the remaining entries and requests.
-    pub apply_bytes: usize,
-    /// Number of bytes of applied entries after which the engine's data is made durable again.
-    pub flush_bytes: usize,
-    /// The log is compacted when its applied entries have this many bytes.
-    pub compact_bytes: usize,
-    /// Number of bytes at the end of the applied log that are not compacted, so that followers
-    /// that are slightly behind need no snapshot.
-    pub keep_bytes: usize,
-    /// While a follower receives a snapshot, the log entries after the snapshot are kept on the
-    /// disk for it. They may exceed the size of the data by this many bytes.
-    pub pin_bytes: usize,
-    /// Time between two searches for expired keys. Only the leader searches.
-    pub expiry_interval: Duration,
-    /// Limit on the size of the Redis data; `None` for no limit. The limit of the current leader
-    /// applies to the whole cluster.
-    pub memory_limit: Option<commands::eviction::MemoryLimit>,
-    /// Number of log entries between two checks that the data of all replicas has the same hash.
-    pub check_entries: u64,
-    /// The server refuses requests while more than this many committed entries wait to be applied
-    /// on it.
-    pub max_unapplied_entries: u64,
-    /// The server refuses requests while more than this many bytes of committed entries wait to be
-    /// applied on it.
-    pub max_unapplied_bytes: usize,
+pub enum AdminCommand {
+    /// Adds a server as a learner, which receives the log but has no vote. The command can be
+    /// repeated.
+    Add(NodeId, Member),
+    /// Makes a learner a voter. The learner must have caught up with the log.
+    Promote(NodeId),
+    /// Removes a server from the cluster. Its number can never be used again.
+    Remove(NodeId),
+    /// Transfers leadership to this voter, or to the most suitable one if `None`.
+    Transfer(Option<NodeId>),
+    /// Lets the servers sign the values of the keys with this prefix for light clients. With
+    /// `None`, they sign nothing. The number is the id of the cluster, which each signature
+    /// covers.
+    Attest(Option<Bytes>, u128),
 }
 
-impl Settings {
-    /// Returns default settings for server `id`.
-    #[must_use]
-    pub fn new(id: NodeId) -> Self {
-        Self {
-            raft: raft::Config::new(id),
-            member: None,
-            retry: Duration::from_millis(500),
-            request_timeout: Duration::from_secs(5),
-            read_reply_bytes: usize::MAX,
-            apply_bytes: 64 << 20,
-            flush_bytes: 32 << 20,
-            compact_bytes: 64 << 20,
-            keep_bytes: 16 << 20,
-            pin_bytes: 256 << 20,
-            expiry_interval: Duration::from_millis(100),
-            memory_limit: None,
-            check_entries: 10_000,
-            max_unapplied_entries: 16_384,
-            max_unapplied_bytes: 64 << 20,
-        }
+/// Changes to the state, with the term and the region's epoch for which they are valid.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Changes {
+    /// The term of the leader from whose state the changes were computed.
+    pub term: Term,
+    /// The region's epoch when the changes were computed.
+    pub epoch: Epoch,
+    /// The changes. They must not concern keys that the [`crate::Application`] reads or writes.
+    pub batch: Batch,
+    /// See [`crate::Effects::frees_space`].
+    pub frees_space: bool,
+}
+
+/// The state of a leader whose leadership was confirmed by a majority.
+#[derive(Clone)]
+pub struct Lead {
+    /// The term in which the server is the leader.
+    pub term: Term,
+    /// The leader's engine. It contains everything that was committed before the caller passed
+    /// [`crate::Event::Lead`].
+    pub engine: Arc<dyn StateEngine>,
+}
+
+impl std::fmt::Debug for Lead {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("Lead")
+            .field("term", &self.term)
+            .finish_non_exhaustive()
     }
+}
+
+impl PartialEq for Lead {
+    fn eq(&self, other: &Self) -> bool {
+        self.term == other.term && Arc::ptr_eq(&self.engine, &other.engine)
+    }
+}
+
+/// A measurement of a server's disk. All numbers are bytes.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Space {
+    /// Free space for new data.
+    pub available: u64,
+    /// Additional space that is reserved for a full disk.
+    pub reserved: u64,
+    /// The part of `reserved` that deletions of single keys may use.
+    pub reserved_for_deletions: u64,
+    /// Size of the current data in the engine.
+    pub data_bytes: u64,
+    /// Size of the files of the log.
+    pub log_bytes: u64,
+}
+
+/// The reason why a server stops.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Stop {
+    /// The operator requested the stop.
+    Asked,
+    /// The server was removed from the cluster.
+    Removed,
 }

@@ -3,10 +3,13 @@
 //!
 //! # What it is
 //!
-//! [`Replica`] joins the consensus core ([`raft`]), the state machine (`commands` over a storage
-//! engine), sessions and the queue of reads. [`Replica::step`] takes an event and returns the
-//! actions to carry out. It is synchronous and has no thread, clock, socket or log file. The
-//! caller, which is a server or a simulator, never makes a decision that depends on Raft's state.
+//! [`Replica`] joins the consensus core ([`raft`]), a state machine over a storage engine, sessions
+//! and the queue of reads. It knows no commands: the leader lets an [`Application`] execute each
+//! request once, and the log contains the [`Effects`].
+//!
+//! [`Replica::step`] takes an event and returns the actions to carry out. It is synchronous and has
+//! no thread, clock, socket or log file. The caller, which is a server or a simulator, never makes
+//! a decision that depends on Raft's state.
 //!
 //! # The papers
 //!
@@ -29,80 +32,57 @@
 //! # How it works
 //!
 //! ```text
-//!   client -- Write --> follower -- Forward --> leader: adds the time --> log of a majority
+//!   client -- Write --> follower -- Forward --> leader: runs a Job -----> log of a majority
 //!                          |                                                     |
-//!                          '<-- reply, computed by the follower as it applies <--' committed
+//!                          '<-- replies from the entry, once it is applied <-----' committed
 //!
 //!   client -- Read ---> follower -- ReadIndex --> leader: asks a majority whether it still leads
 //!                          |                        |
 //!                          '<- when applied up to --' index
 //! ```
 //!
-//! - `state_machine` applies the log, and `executor` computes the effects of a request's commands.
-//! - `requests` and `reads` are the two paths above; `sessions` recognises requests that were
-//!   already applied.
-//! - `changes` are computed by callers outside of this crate, and applied only if the same leader
-//!   still leads. `region` stores the epoch that they are for.
-//! - `scripts` and `job` execute scripts and watched transactions on the leader; `watches` knows
-//!   which watched keys have changed.
-//! - `clock` keeps the time by which keys expire.
-//! - `maintenance` expires keys, flushes the engine, compacts the log and compares hashes. `space`
-//!   handles full disks.
-//! - `snapshot` is the whole state for another server or a backup, `stream` its encoding, and
-//!   `staging` receives it.
-//! - `registry` holds the members' addresses, and `announce` keeps them current. `upgrade` raises
-//!   the cluster version.
-//! - `attest` decides what the servers sign for light clients.
-//! - `admin` handles the commands of operators, and `stopping` a graceful stop.
+//! Each layer imports only the layers below it:
+//!
+//! | layer | content |
+//! |---|---|
+//! | `replica` | passes events to the tasks |
+//! | `protocol` | the tasks: requests, proposals, reads, clocks, disk space, membership |
+//! | `server` | the consensus core and the state machine together |
+//! | `event`, `message`, `settings` | input and output |
+//! | `execution` | the leader's pending state, jobs and the disk alarm |
+//! | `state` | the state machine, sessions and snapshots |
+//! | `format` | the encoding of requests, log entries and snapshots |
+//!
+//! The crates `redis-replica` and `raft-sim` test whole clusters, with Redis commands.
 
-mod admin;
-mod announce;
-mod attest;
-mod backlog;
-mod changes;
-mod clock;
-mod codec;
 mod event;
-mod eviction;
-mod executor;
-mod job;
-mod maintenance;
-mod reads;
-mod record;
-mod region;
-mod registry;
+mod execution;
+mod format;
+mod message;
+mod protocol;
 mod replica;
-mod requests;
-mod scripts;
-mod sessions;
-mod snapshot;
-mod space;
-mod staging;
-mod state_hash;
-mod state_machine;
-mod stopping;
-mod stream;
-mod upgrade;
-mod version;
-mod watches;
+mod server;
+mod settings;
+mod state;
 
-pub use admin::{AdminCommand, MAX_PROMOTION_LAG, MembershipError};
-pub use attest::{ATTESTATION_IS_OFF, AttestRequest, Attestation, MAX_ATTESTED_BYTES};
-pub use changes::{Changes, Lead};
-pub use clock::{ClockMessage, ClockRequest};
-pub use codec::Malformed;
-pub use event::{Actions, Answer, Client, Event, Now, PeerMessage, Settings};
-pub use job::{Job, JobResult};
-pub use record::{Request, RequestId, origin_of};
-pub use region::Epoch;
-pub use registry::{Member, Registry};
-pub use replica::{MAX_BOOT, OpenError, Recovered, Replica};
-pub use sessions::WINDOW;
-pub use snapshot::{Restore, Snapshot};
-pub use space::{RAW_COLUMN, SAFE_POINTS_KEY, Space};
-pub use staging::{ReceivedSnapshot, SnapshotReceiver, Staging};
-pub use state_machine::{FORMAT, StateEngine, StateMachine, StateMachineError};
-pub use stopping::Stop;
-pub use stream::{CHUNK_BYTES, Encoder, SnapshotCheck, StreamError};
-pub use version::Version;
-pub use watches::exec_command;
+pub use event::{Actions, AdminCommand, Answer, Changes, Client, Event, Lead, Now, Space, Stop};
+pub use execution::job::{Application, Failure, Job, JobResult, Transaction};
+pub use format::attest::{ATTESTATION_IS_OFF, AttestRequest, Attestation, MAX_ATTESTED_BYTES};
+pub use format::codec::Malformed;
+pub use format::member::Member;
+pub use format::record::{Effects, origin_of};
+pub use format::region::Epoch;
+pub use format::request::{MAX_BOOT, Request, RequestId};
+pub use format::stream::{CHUNK_BYTES, Encoder, SnapshotCheck, StreamError};
+pub use format::version::{FORMAT, Version};
+pub use message::{ClockMessage, ClockRequest, PeerMessage};
+pub use protocol::admin::MAX_PROMOTION_LAG;
+pub use replica::{OpenError, Recovered, Replica};
+pub use settings::Settings;
+pub use state::apply_state::StateEngine;
+pub use state::error::{MembershipError, StateMachineError};
+pub use state::machine::{StateMachine, ValueReader};
+pub use state::registry::Registry;
+pub use state::sessions::WINDOW;
+pub use state::snapshot::{Restore, Snapshot};
+pub use state::staging::{ReceivedSnapshot, SnapshotReceiver, Staging};

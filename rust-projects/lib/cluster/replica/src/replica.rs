@@ -3,30 +3,35 @@
 use std::sync::Arc;
 
 use raft::{
-    Configuration, Core, Entry, Envelope, HardState, Index, Input, LogId, Message, NodeId,
-    Outgoing, Outputs, Refused, SnapshotMeta, Term, Time,
+    Configuration, Core, Entry, Envelope, HardState, Index, Input, LogId, Message, NodeId, Payload,
+    SnapshotMeta, Term, Time,
 };
+use storage::clock::{SteadyClock, StoreTime};
 
-use crate::admin::Pending;
-use crate::announce::Announcement;
-use crate::changes::PendingChanges;
-use crate::clock::Clocks;
-use crate::event::{Actions, Answer, Event, Now, PeerMessage, Settings};
-use crate::maintenance::Maintenance;
-use crate::reads::Reads;
-use crate::registry::Registry;
-use crate::requests::Requests;
-use crate::scripts::ScriptQueue;
-use crate::snapshot::Snapshot;
-use crate::space::Disks;
-use crate::staging::ReceivedSnapshot;
-use crate::state_machine::{StateEngine, StateMachine, StateMachineError};
-use crate::stopping::Stopping;
-use crate::stream::StreamError;
-use crate::version::Version;
-
-/// Upper limit (exclusive) for the number of times that a server can start.
-pub const MAX_BOOT: u64 = 1 << 24;
+use crate::event::{Actions, Answer, Event, Now, Stop};
+use crate::execution::job::{Job, Task};
+use crate::execution::pending::replay;
+use crate::format::record::{Body, Record};
+use crate::format::version::Version;
+use crate::message::PeerMessage;
+use crate::protocol::admin::Admin;
+use crate::protocol::announce::{self, Announcement};
+use crate::protocol::changes::ProposedChanges;
+use crate::protocol::clock::Clocks;
+use crate::protocol::maintenance::{self, Maintenance};
+use crate::protocol::proposals::Proposals;
+use crate::protocol::reads::{Question, Reads};
+use crate::protocol::requests::Requests;
+use crate::protocol::space::{self, Disks};
+use crate::protocol::stopping::Stopping;
+use crate::protocol::upgrade;
+use crate::server::Server;
+use crate::settings::Settings;
+use crate::state::apply_state::StateEngine;
+use crate::state::error::StateMachineError;
+use crate::state::machine::{Outcome, StateMachine};
+use crate::state::registry::Registry;
+use crate::state::snapshot::Snapshot;
 
 /// The content of the log on disk when a server starts.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -64,42 +69,21 @@ pub enum OpenError {
 /// work for the caller.
 #[derive(Debug)]
 pub struct Replica {
-    pub(crate) settings: Settings,
-    pub(crate) now: Now,
-    pub(crate) clocks: Clocks,
-    pub(crate) core: Core,
-    pub(crate) machine: StateMachine,
-    /// Number of times that this server has started, including the current start.
-    pub(crate) boot: u64,
-    /// The server's term when it started. After a restart, the server does not know which requests
-    /// it proposed in this term or earlier ones.
-    pub(crate) started_in: Term,
-    /// Messages that are sent only when a write to the log on disk is durable.
-    held: Vec<Outgoing>,
-    /// Committed entries that the state machine has not applied yet.
-    pub(crate) to_apply: Vec<Entry>,
-    pub(crate) requests: Requests,
-    pub(crate) reads: Reads,
-    pub(crate) scripts: ScriptQueue,
-    pub(crate) changes: PendingChanges,
-    pub(crate) disks: Disks,
-    pub(crate) maintenance: Maintenance,
-    pub(crate) admin_commands: Vec<Pending>,
-    pub(crate) announcement: Announcement,
-    /// The term in which this server last proposed a cluster version, and that version.
-    pub(crate) proposed_version: (Term, Version),
-    /// Set when this server has begun to stop.
-    pub(crate) stopping: Option<Stopping>,
+    server: Server,
+    requests: Requests,
+    proposals: Proposals,
+    reads: Reads,
+    changes: ProposedChanges,
+    clocks: Clocks,
+    disks: Disks,
+    maintenance: Maintenance,
+    admin: Admin,
+    announcement: Announcement,
+    stopping: Stopping,
     /// The list of members and their addresses that was last returned to the caller.
     told_registry: Arc<Registry>,
-    /// The latest snapshot that can be sent to another server.
-    pub(crate) snapshot: Option<Snapshot>,
-    snapshots_taken: u64,
-    /// The received snapshot that belongs to the message that is being processed.
-    staged: Option<ReceivedSnapshot>,
     /// Term and leader after the last step, to notice a change.
     followed: Option<(Term, NodeId)>,
-    pub(crate) actions: Actions,
 }
 
 impl Replica {
@@ -122,7 +106,6 @@ impl Replica {
         seed: u64,
     ) -> Result<(Self, Option<SnapshotMeta>), OpenError> {
         let mut machine = StateMachine::open(engine, &log.configuration)?;
-        machine.bounds.read_replies = settings.read_reply_bytes;
         if let Some(member) = &settings.member {
             machine.supported = Version::of_release(&member.version);
         }
@@ -151,31 +134,19 @@ impl Replica {
         let started_in = start.hard_state.term;
         let core = Core::new(settings.raft.clone(), start, now.time, seed);
         let replica = Self {
-            started_in,
             requests: Requests::default(),
+            proposals: Proposals::new(started_in),
             reads: Reads::new(boot),
-            scripts: ScriptQueue::default(),
-            changes: PendingChanges::default(),
-            disks: Disks::default(),
-            maintenance: Maintenance::new(&core, now.time),
-            core,
-            settings,
-            now,
+            changes: ProposedChanges::default(),
             clocks: Clocks::default(),
-            machine,
-            boot,
-            held: Vec::new(),
-            to_apply: Vec::new(),
-            admin_commands: Vec::new(),
+            disks: Disks::default(),
+            maintenance: Maintenance::new(&core),
+            admin: Admin::default(),
             announcement: Announcement::new(now.time),
-            proposed_version: (0, Version::default()),
-            stopping: None,
+            stopping: Stopping::default(),
+            server: Server::new(settings, boot, now, core, machine),
             told_registry,
-            snapshot: None,
-            snapshots_taken: 0,
-            staged: None,
             followed: None,
-            actions: Actions::default(),
         };
         Ok((replica, anew))
     }
@@ -186,60 +157,108 @@ impl Replica {
     /// After a [`StateMachineError`], this server must stop. No action of this step was or will be
     /// carried out.
     pub fn step(&mut self, now: Now, event: Event) -> Result<Actions, StateMachineError> {
-        self.now.time = self.now.time.max(now.time);
-        self.now.wall_ms = now.wall_ms;
-        if !self.to_apply.is_empty() {
-            self.apply_committed()?;
+        let time = self.server.now.time.max(now.time);
+        self.server.now = Now { time, ..now };
+        self.handle(event)?;
+        if self.server.core.deadline().is_some_and(|at| at <= time) {
+            self.server.drive(Input::Tick)?;
         }
+        self.follow_leader()?;
+        self.apply_committed()?;
+        self.keep_deadlines()?;
+        self.tell_registry();
+        Ok(std::mem::take(&mut self.server.actions))
+    }
+
+    /// Returns the requests that this leader must execute next. The caller passes the result of
+    /// [`Job::run`] in [`Event::Executed`], and gets no further job until then, unless the job
+    /// takes too long. It can pass several events before it takes a job, to get a larger one.
+    ///
+    /// # Errors
+    /// After a [`StateMachineError`], this server must stop.
+    pub fn take_job(&mut self) -> Result<Option<Job>, StateMachineError> {
+        self.proposals.take_job(&mut self.server)
+    }
+
+    fn handle(&mut self, event: Event) -> Result<(), StateMachineError> {
+        let (server, is_stopping) = (&mut self.server, self.stopping.deadline().is_some());
+        let turn_away = |client| (client, Answer::NoLeader);
         match event {
-            Event::Tick => self.drive(Input::Tick)?,
+            Event::Tick => server.drive(Input::Tick)?,
             Event::Peer(from, message) => self.peer(from, message)?,
-            Event::Snapshot(envelope, staged) => self.receive_snapshot(envelope, staged)?,
-            Event::Write(requests) | Event::Read(requests) if self.stopping.is_some() => {
-                self.turn_away(requests.into_iter().map(|(client, _)| client));
+            Event::Snapshot(envelope, staged) => {
+                let before = server.machine.applied();
+                server.receive_snapshot(envelope, staged)?;
+                if server.machine.applied() != before {
+                    self.maintenance.installed(server.machine.applied().index);
+                    self.requests.installed(server);
+                }
             }
-            Event::Write(requests) => self.propose_requests(requests)?,
-            Event::Read(requests) => self.queue_reads(requests),
-            Event::Changes(proposals) => self.take_changes(proposals)?,
-            Event::Executed(result) => self.finish_scripts(result)?,
-            Event::Lead(client) => self.confirm_leadership(client),
+            Event::Write(requests) if is_stopping => {
+                let clients = requests.into_iter().map(|(client, _)| client);
+                server.actions.answers.extend(clients.map(turn_away));
+            }
+            Event::Read(clients) if is_stopping => {
+                let answers = clients.into_iter().map(turn_away);
+                server.actions.answers.extend(answers);
+            }
+            Event::Write(requests) => self.requests.propose_requests(server, requests),
+            Event::Read(clients) => {
+                for client in clients {
+                    self.reads.wait(server, client, Question::Read);
+                }
+            }
+            Event::Lead(client) => {
+                let question = Question::Lead(server.core.hard_state().term);
+                self.reads.wait(server, client, question);
+            }
+            Event::Changes(proposals) => self.changes.take_changes(server, proposals)?,
+            Event::Executed(result) => self.proposals.finish(server, result)?,
             Event::Persisted(number) => {
-                self.drive(Input::Persisted(number))?;
-                self.release(number);
+                server.drive(Input::Persisted(number))?;
+                server.release(number);
             }
-            Event::Space(space) => self.measured(space)?,
-            Event::Flushed(index) => self.flushed(index)?,
+            Event::Space(space) => {
+                self.disks.measured(server, space)?;
+                self.maintenance.release_kept_entries(server);
+                let trim_to = self.disks.trim_log(server, space);
+                self.maintenance.trim_to = trim_to.or(self.maintenance.trim_to);
+            }
+            Event::Flushed(index) => self.maintenance.flushed(server, index)?,
             Event::SnapshotSent { to, delivered } => {
                 if !delivered {
-                    self.core.release_entries(to);
+                    server.core.release_entries(to);
                 }
-                self.drive(Input::SnapshotSent { to, delivered })?;
+                server.drive(Input::SnapshotSent { to, delivered })?;
             }
-            Event::Loaded { to, entries } => self.drive(Input::Loaded { to, entries })?,
+            Event::Loaded { to, entries } => server.drive(Input::Loaded { to, entries })?,
             Event::Change {
                 client,
                 voters,
                 learners,
-            } => self.admin_command(client, Input::Change { voters, learners })?,
-            Event::Transfer { client, to } => self.admin_command(client, Input::Transfer(to))?,
-            Event::AdminCommand(client, admin_command) => {
-                self.handle_admin_command(client, admin_command)?;
+            } => self
+                .admin
+                .admin_command(server, client, Input::Change { voters, learners })?,
+            Event::Transfer { client, to } => {
+                self.admin
+                    .admin_command(server, client, Input::Transfer(to))?;
             }
-            Event::Stop => self.begin_stop()?,
-            Event::Removed => self.was_removed(),
+            Event::AdminCommand(client, command) => {
+                self.admin.handle_admin_command(server, client, command)?;
+            }
+            Event::Stop => self.stopping.begin_stop(server)?,
+            Event::Removed => server.actions.stop = Some(Stop::Removed),
         }
-        self.keep_deadlines()?;
-        self.start_scripts()?;
-        self.tell_registry();
-        Ok(std::mem::take(&mut self.actions))
+        Ok(())
     }
 
     /// Passes a hint about `peer` to [`Core::observe`].
     pub fn observe(&mut self, peer: NodeId, at: Time, hint: raft::Liveness) {
-        self.core.observe(peer, at, hint);
+        self.server.core.observe(peer, at, hint);
     }
 
     fn peer(&mut self, from: NodeId, message: PeerMessage) -> Result<(), StateMachineError> {
+        let server = &mut self.server;
         match message {
             // Ignore this message, because the snapshot's data has not arrived. A complete snapshot
             // arrives as `Event::Snapshot`.
@@ -247,149 +266,77 @@ impl Replica {
                 message: Message::InstallSnapshot { .. },
                 ..
             }) => {}
-            PeerMessage::Raft(envelope) if !self.admit_message(&envelope.message) => {}
-            PeerMessage::Raft(envelope) => self.drive(Input::Message(envelope))?,
+            PeerMessage::Raft(envelope) => {
+                if space::admit_message(server, &envelope.message) {
+                    server.drive(Input::Message(envelope))?;
+                }
+            }
             PeerMessage::Forward {
                 term,
                 origin,
                 attempt,
                 request,
-            } => self.forwarded(from, term, origin, attempt, request)?,
+            } => {
+                let task = Task {
+                    origin,
+                    request,
+                    headroom: self.disks.headroom_of(from),
+                };
+                self.proposals.forwarded(server, from, term, attempt, task);
+            }
             PeerMessage::NotProposed {
                 boot,
                 sequence,
                 attempt,
                 why,
-            } => self.not_proposed(boot, sequence, attempt, why),
+            } => self
+                .requests
+                .not_proposed(server, boot, sequence, attempt, why),
             PeerMessage::Headroom(headroom) => {
-                self.disks.reports.insert(from, (headroom, self.now.time));
+                self.disks.reports.insert(from, (headroom, server.now.time));
             }
-            PeerMessage::Clock(message) => self.receive_clock_message(from, message),
-            PeerMessage::Announce(member) => self.announced(from, member)?,
-            PeerMessage::UsedKeys(keys) => self.keys_were_used(&keys)?,
-            PeerMessage::Removed => self.was_removed(),
+            PeerMessage::Clock(message) => self.clocks.receive_clock_message(server, from, message),
+            PeerMessage::Announce(member) => announce::announced(server, from, member)?,
+            PeerMessage::UsedKeys(_) => {}
+            PeerMessage::Removed => server.actions.stop = Some(Stop::Removed),
         }
         Ok(())
     }
 
-    /// Returns the time at which the caller must pass [`Event::Tick`] if no other event happens
-    /// before.
+    /// Returns the time at which the caller must pass [`Event::Tick`] and take a job, if no other
+    /// event happens before.
     #[must_use]
     pub fn deadline(&self) -> Option<Time> {
-        let applied = self.machine.applied().index;
-        let can_apply = !self.to_apply.is_empty() && self.disks.apply_again.is_none();
-        if can_apply || (self.reads.is_ready(applied) && self.time().is_some()) {
-            return Some(self.now.time);
-        }
-        let admin_commands = self.admin_commands.iter().map(Pending::deadline).min();
+        let server = &self.server;
+        let can_apply = !server.to_apply.is_empty();
         let all = [
-            self.core.deadline(),
-            self.disks.apply_again,
-            self.clock_deadline(),
+            server.core.deadline(),
+            server.apply_again.or(can_apply.then_some(server.now.time)),
+            self.clocks.clock_deadline(server),
             self.requests.deadline(),
+            self.proposals.deadline(server),
             self.reads.deadline(),
-            self.maintenance
-                .deadline(self.is_leader() && !self.scripts.holds_log(), applied),
-            admin_commands,
-            self.announce_deadline(),
-            self.stopping.as_ref().map(Stopping::deadline),
+            self.admin.deadline(),
+            self.announcement.announce_deadline(server),
+            self.stopping.deadline(),
         ];
         all.into_iter().flatten().min()
     }
 
-    fn keep_deadlines(&mut self) -> Result<(), StateMachineError> {
-        if self
-            .core
-            .deadline()
-            .is_some_and(|deadline| deadline <= self.now.time)
-        {
-            self.drive(Input::Tick)?;
+    /// Tells the tasks if the leader or its term has changed.
+    fn follow_leader(&mut self) -> Result<(), StateMachineError> {
+        let server = &mut self.server;
+        let term = server.core.hard_state().term;
+        let leader = server.core.leader().map(|leader| (term, leader));
+        if leader == std::mem::replace(&mut self.followed, leader) {
+            return Ok(());
         }
-        let leader = self
-            .core
-            .leader()
-            .map(|leader| (self.core.hard_state().term, leader));
-        if leader != self.followed {
-            self.followed = leader;
-            self.requests.try_again(self.now.time);
-            self.reads.try_again(self.now.time);
-            self.maintenance.leader_changed();
-            self.announcement.try_again(self.now.time);
-        }
-        self.raise_version()?;
-        self.keep_time()?;
-        self.retry_changes();
-        self.retry_requests()?;
-        self.retry_reads()?;
-        self.run_maintenance()?;
-        self.retry_announcement()?;
-        self.finish_admin_commands()?;
-        self.continue_stopping();
-        Ok(())
-    }
-
-    /// Adds the list of members and their addresses to the actions of this step if it has changed.
-    /// The leader also notifies removed servers, because the consensus core no longer sends
-    /// messages to them.
-    fn tell_registry(&mut self) {
-        let registry = self.machine.registry();
-        if Arc::ptr_eq(&self.told_registry, registry) {
-            return;
-        }
-        if self.is_leader() {
-            let known = self.told_registry.members();
-            let gone = known.filter(|(node, _)| registry.is_removed(*node));
-            let messages = gone.map(|(node, _)| (node, PeerMessage::Removed));
-            self.actions.messages.extend(messages);
-        }
-        self.told_registry = Arc::clone(registry);
-        self.actions.registry = Some(Arc::clone(registry));
-    }
-
-    /// Passes an input to the consensus core, and carries out its outputs.
-    pub(crate) fn drive(&mut self, input: Input) -> Result<(), StateMachineError> {
-        let out = self.core.step(self.now.time, input);
-        self.handle_outputs(out)
-    }
-
-    /// Passes a proposal to the consensus core, and carries out its outputs. Returns the id of the
-    /// new entry, or the reason for a refusal.
-    pub(crate) fn propose(
-        &mut self,
-        input: Input,
-    ) -> Result<Result<LogId, Refused>, StateMachineError> {
-        let mut out = self.core.step(self.now.time, input);
-        let proposed = out.proposed.take();
-        self.handle_outputs(out)?;
-        Ok(proposed.expect("the core answers every proposal in the same step"))
-    }
-
-    fn handle_outputs(&mut self, out: Outputs) -> Result<(), StateMachineError> {
-        if let Some(meta) = out.install {
-            self.install(&meta)?;
-        }
-        if let Some(write) = out.write {
-            self.join_write(write);
-        }
-        for outgoing in out.messages {
-            match outgoing.after {
-                Some(_) => self.held.push(outgoing),
-                None => self.send(outgoing.envelope),
-            }
-        }
-        if !out.apply.is_empty() {
-            let is_idle = self.to_apply.is_empty();
-            self.to_apply.extend(out.apply);
-            if is_idle {
-                self.apply_committed()?;
-            }
-        }
-        for read in out.reads {
-            self.question_answered(read);
-        }
-        self.actions.load.extend(out.load);
-        if out.snapshot_wanted {
-            self.take_snapshot()?;
+        self.proposals.leader_changed(server);
+        self.requests.try_again(server.now.time);
+        self.reads.try_again(server.now.time);
+        self.announcement.try_again(server.now.time);
+        if server.is_leader() {
+            server.actions.learned = replay(&server.core, &server.machine)?.1;
         }
         Ok(())
     }
@@ -397,119 +344,75 @@ impl Replica {
     /// Applies one batch of committed entries. The next step applies more of them, so that many
     /// entries do not delay heartbeats and votes.
     fn apply_committed(&mut self) -> Result<(), StateMachineError> {
-        let Some((applied, results)) = self.apply_if_space()? else {
+        let server = &mut self.server;
+        let Some(applied) = server.apply()? else {
             return Ok(());
         };
-        self.maintenance.applied(&self.to_apply[..applied]);
-        self.to_apply.drain(..applied);
-        if results.unfinished_expiries > 0 {
-            self.maintenance.unfinished_expiries += results.unfinished_expiries;
-            // Continue at once. Otherwise keys could expire faster than they are removed.
-            self.maintenance.expire_at(self.now.time);
+        self.maintenance.applied(&server.to_apply[..applied.count]);
+        server.to_apply.drain(..applied.count);
+        if !server.is_leader() {
+            server.actions.learned = applied.batch;
         }
-        for (id, were_applied) in results.changes {
-            self.changes_applied(id, were_applied);
-        }
-        for (sequence, replies) in results.executed {
-            self.answer_script(sequence, &replies);
-        }
-        for sequence in results.refused {
-            let answer = self
-                .requests
-                .answer(sequence, Answer::Refused(Refused::Busy));
-            self.actions.answers.extend(answer);
-        }
-        for done in results.requests {
-            let answer = Answer::Replies(done.replies);
-            self.actions
-                .answers
-                .extend(self.requests.answer(done.origin.sequence, answer));
+        for outcome in applied.outcomes {
+            let (origin, answer) = match outcome {
+                Outcome::Replies(origin, replies) => (origin, Answer::Replies(replies)),
+                Outcome::Claim(origin, claim) => (origin, Answer::Claim(claim)),
+                Outcome::Done(origin, id) => (origin, Answer::Done(id)),
+                Outcome::Changes(id, were_applied) => {
+                    self.changes.changes_applied(server, id, were_applied);
+                    continue;
+                }
+            };
+            self.requests.applied(server, origin, answer);
         }
         Ok(())
     }
 
-    /// Merges a write into the earlier writes of this step. Its entries replace earlier ones with
-    /// the same index.
-    fn join_write(&mut self, write: raft::Write) {
-        let Some(before) = &mut self.actions.write else {
-            self.actions.write = Some(write);
+    fn keep_deadlines(&mut self) -> Result<(), StateMachineError> {
+        let server = &mut self.server;
+        server.alarm.headroom = self.disks.cluster_headroom(server);
+        upgrade::raise_version(server)?;
+        self.clocks.keep_time(server)?;
+        if let Some(offset_ms) = self.clocks.new_offset_ms.take() {
+            self.proposals.set_offset(offset_ms);
+        }
+        self.changes.retry_changes(server);
+        self.requests.retry_requests(server);
+        self.reads.retry_reads(server)?;
+        self.maintenance.run_maintenance(server)?;
+        self.announcement.retry_announcement(server)?;
+        self.admin.finish_admin_commands(server)?;
+        self.deliver_own_messages()?;
+        self.proposals.keep_deadlines(&mut self.server)?;
+        self.deliver_own_messages()?;
+        let is_idle = self.requests.is_empty() && self.reads.is_empty() && self.changes.is_empty();
+        self.stopping.continue_stopping(&mut self.server, is_idle);
+        Ok(())
+    }
+
+    fn deliver_own_messages(&mut self) -> Result<(), StateMachineError> {
+        while let Some(message) = self.server.loopback.pop_front() {
+            self.peer(self.server.core.id(), message)?;
+        }
+        Ok(())
+    }
+
+    /// Adds the list of members and their addresses to the actions of this step if it has changed.
+    /// The leader also notifies removed servers, because the consensus core no longer sends
+    /// messages to them.
+    fn tell_registry(&mut self) {
+        let registry = self.server.machine.registry();
+        if Arc::ptr_eq(&self.told_registry, registry) {
             return;
-        };
-        before.number = write.number;
-        before.hard_state = write.hard_state.or(before.hard_state);
-        if write.snapshot.is_some() {
-            before.snapshot = write.snapshot;
-            before.entries.clear();
         }
-        if let Some(first) = write.entries.first() {
-            let first = first.id.index;
-            before.entries.retain(|entry| entry.id.index < first);
+        if self.is_leader() {
+            let known = self.told_registry.members();
+            let gone = known.filter(|(node, _)| registry.is_removed(*node));
+            let messages = gone.map(|(node, _)| (node, PeerMessage::Removed));
+            self.server.actions.messages.extend(messages);
         }
-        before.entries.extend(write.entries);
-    }
-
-    fn send(&mut self, envelope: Envelope) {
-        if let Message::InstallSnapshot { snapshot, .. } = &envelope.message {
-            self.core.keep_entries(envelope.to, snapshot.last);
-        }
-        self.actions
-            .messages
-            .push((envelope.to, PeerMessage::Raft(envelope)));
-    }
-
-    /// Sends the messages that waited until write `number` was durable.
-    fn release(&mut self, number: raft::WriteNumber) {
-        let held = std::mem::take(&mut self.held);
-        let (free, held): (Vec<_>, Vec<_>) = held
-            .into_iter()
-            .partition(|outgoing| outgoing.after.is_none_or(|after| after <= number));
-        self.held = held;
-        for outgoing in free {
-            self.send(outgoing.envelope);
-        }
-    }
-
-    /// Passes a received snapshot to the consensus core. The snapshot is deleted unless the core
-    /// decides to install it.
-    fn receive_snapshot(
-        &mut self,
-        envelope: Envelope,
-        staged: ReceivedSnapshot,
-    ) -> Result<(), StateMachineError> {
-        self.staged = Some(staged);
-        let driven = self.drive(Input::Message(envelope));
-        self.staged = None;
-        driven
-    }
-
-    /// Replaces the state machine's state by a received snapshot. The new state is durable before
-    /// the log is changed.
-    fn install(&mut self, meta: &SnapshotMeta) -> Result<(), StateMachineError> {
-        let staged = self.staged.take();
-        let staged = staged.filter(|staged| staged.last() == meta.last);
-        self.machine.install(staged.ok_or(StreamError::Other)?)?;
-        // Drop the old snapshot. It is older than the new one, and belongs to the replaced engine.
-        self.snapshot = None;
-        self.to_apply.clear();
-        self.disks.apply_again = None;
-        self.maintenance.installed(meta.last.index);
-        let (node, boot) = (self.core.id(), self.boot);
-        let machine = &self.machine;
-        let lost = self
-            .requests
-            .applied_unseen(|sequence| machine.was_applied(node, boot, sequence));
-        self.actions
-            .answers
-            .extend(lost.map(|client| (client, Answer::Unknown)));
-        Ok(())
-    }
-
-    fn take_snapshot(&mut self) -> Result<(), StateMachineError> {
-        self.snapshots_taken += 1;
-        let snapshot = self.machine.snapshot(self.snapshots_taken)?;
-        let meta = snapshot.meta.clone();
-        self.snapshot = Some(snapshot);
-        self.drive(Input::SnapshotTaken(meta))
+        self.told_registry = Arc::clone(registry);
+        self.server.actions.registry = Some(Arc::clone(registry));
     }
 
     /// Returns the snapshot with this id, whose data must be sent together with the
@@ -517,7 +420,8 @@ impl Replica {
     /// caller must then report that the message was not delivered.
     #[must_use]
     pub fn snapshot(&self, id: u64) -> Option<&Snapshot> {
-        self.snapshot
+        self.server
+            .snapshot
             .as_ref()
             .filter(|snapshot| snapshot.meta.id == id)
     }
@@ -528,18 +432,82 @@ impl Replica {
     /// Returns the consensus core, which knows the term, the role, the leader and the members.
     #[must_use]
     pub fn core(&self) -> &Core {
-        &self.core
+        &self.server.core
     }
 
     /// Returns the state machine, which knows the last applied entry and the data.
     #[must_use]
     pub fn machine(&self) -> &StateMachine {
-        &self.machine
+        &self.server.machine
     }
 
     /// Returns whether this server is the leader.
     #[must_use]
     pub fn is_leader(&self) -> bool {
-        self.core.role() == raft::Role::Leader
+        self.server.is_leader()
+    }
+
+    /// Returns a log entry's payload that turns attestation off, unless it is certainly off. A
+    /// cluster that gets a new id needs this entry, because the state contains the old id.
+    /// `members` are the members at the entry.
+    #[must_use]
+    pub fn end_of_attestation(&self, members: Configuration) -> Option<Payload> {
+        let switches = |entry: &Entry| match &entry.payload {
+            Payload::Command(command) => {
+                Record::decode(command).is_ok_and(|record| matches!(record.body, Body::Attest(..)))
+            }
+            _ => false,
+        };
+        let may_be_on = self.server.machine.attestation().prefix.is_some()
+            || self.server.core.entries().any(switches);
+        let body = Body::Attest(None, 0, members);
+        may_be_on.then(|| Payload::Command(Record { stamp_ms: 0, body }.encode()))
+    }
+
+    /// Returns the current time of the cluster; `None` for a short time after a start.
+    #[must_use]
+    pub fn time(&self) -> Option<StoreTime> {
+        self.server.time()
+    }
+
+    /// Returns the other members that have not reported their clocks for some seconds.
+    pub fn silent_members(&self) -> impl Iterator<Item = NodeId> {
+        self.clocks.silent_members(&self.server)
+    }
+
+    /// Returns the index of the first entry that a follower needs after its snapshot. The caller
+    /// must keep this entry and all later ones on its disk, also after [`Actions::purge`].
+    #[must_use]
+    pub fn first_kept(&self) -> Option<Index> {
+        maintenance::first_kept(&self.server)
+    }
+
+    /// Returns this server's steady clock; `None` for a short time
+    /// after a start.
+    #[must_use]
+    pub fn steady_clock(&self) -> Option<SteadyClock> {
+        self.server.steady
+    }
+
+    /// Returns by how many milliseconds this server's wall clock is ahead of the cluster's Unix
+    /// time; `None` without a steady clock.
+    #[must_use]
+    pub fn clock_skew_ms(&self) -> Option<i64> {
+        let time = self.time()?;
+        Some(time.skew_ms(self.server.now.wall_ms))
+    }
+
+    /// Returns the number of bytes that one write can add to this server's disk, as of the last
+    /// [`crate::Event::Space`].
+    #[must_use]
+    pub fn headroom(&self) -> u64 {
+        space::own_headroom(&self.server)
+    }
+
+    /// Returns true if so much was written that the caller should pass [`crate::Event::Space`]
+    /// earlier than usual.
+    #[must_use]
+    pub fn needs_measurement(&self) -> bool {
+        self.server.alarm.spent > self.server.alarm.headroom / 2
     }
 }

@@ -37,6 +37,13 @@ pub(crate) fn broken(invariant: &'static str, what: impl Into<String>) -> Checke
     })
 }
 
+pub(crate) fn must_stop(id: NodeId) -> impl Fn(replica::StateMachineError) -> Violation {
+    move |error| Violation {
+        invariant: "machine",
+        what: format!("server {id} must stop: {error}"),
+    }
+}
+
 /// A summary of a server's state before or after a step.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct NodeSummary {
@@ -101,7 +108,7 @@ impl Invariants {
         leader_append_only::check(seen)?;
         self.log_matching.check(seen)?;
         self.leader_completeness.check(seen, counters)?;
-        self.state_machine_safety.check(seen, counters)?;
+        self.state_machine_safety.check(seen)?;
         self.equal_replicas.check(seen.node, seen.replica.machine())
     }
 

@@ -8,7 +8,6 @@ use std::collections::BTreeSet;
 use raft::{Index, NodeId, Payload, Term};
 
 use super::{Checked, Seen, broken};
-use crate::counters::{Counters, Sometimes};
 
 const NAME: &str = "state machine safety";
 
@@ -22,7 +21,7 @@ pub(super) struct StateMachineSafety {
 }
 
 impl StateMachineSafety {
-    pub(super) fn check(&mut self, seen: &Seen<'_>, counters: &mut Counters) -> Checked {
+    pub(super) fn check(&mut self, seen: &Seen<'_>) -> Checked {
         let (before, after) = (seen.before.applied, seen.after.applied);
         if after == before {
             return Ok(());
@@ -46,15 +45,15 @@ impl StateMachineSafety {
             );
         }
         let core = seen.replica.core();
+        let known = self.applied.len();
         for index in before.index + 1..after.index {
             if let Some(term) = core.term_at(index) {
                 self.apply(seen, index, term)?;
             }
         }
-        let known = self.applied.len();
         self.apply(seen, after.index, after.term)?;
         if self.applied.len() > known {
-            self.count_retries(seen, before.index, counters);
+            self.check_requests(seen, known as Index)?;
         }
         Ok(())
     }
@@ -91,8 +90,8 @@ impl StateMachineSafety {
         }
     }
 
-    /// Counts the newly applied entries whose request was already in an earlier entry.
-    fn count_retries(&mut self, seen: &Seen<'_>, after: Index, counters: &mut Counters) {
+    /// Checks that the request of no newly applied entry was already in an earlier entry.
+    fn check_requests(&mut self, seen: &Seen<'_>, after: Index) -> Checked {
         let core = seen.replica.core();
         let start = core.compacted().index;
         let skip = usize::try_from(after.saturating_sub(start)).unwrap_or(0);
@@ -105,8 +104,9 @@ impl StateMachineSafety {
                     .requests
                     .insert((origin.node, origin.boot, origin.sequence))
             {
-                counters.add(Sometimes::Retried);
+                return broken("exactly once", format!("the log contains {origin:?} twice"));
             }
         }
+        Ok(())
     }
 }

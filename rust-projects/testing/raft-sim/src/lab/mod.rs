@@ -17,7 +17,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use raft::{Index, LogId, NodeId};
-use replica::{Answer, Client, Settings};
+use redis_replica::Answer;
+use replica::{Client, Settings};
 use resp::Reply;
 use simulation::Random;
 

@@ -4,7 +4,8 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use raft::{NodeId, Time};
-use replica::{Answer, Client, Settings};
+use redis_replica::Answer;
+use replica::{Client, Settings};
 use resp::Reply;
 use simulation::Random;
 

@@ -4,7 +4,7 @@
 use std::time::Duration;
 
 use raft_sim::{Cluster, Setup, request};
-use replica::Answer;
+use redis_replica::Answer;
 use resp::Reply;
 
 const LONG: Duration = Duration::from_secs(5);

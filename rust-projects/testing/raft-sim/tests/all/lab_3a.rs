@@ -7,7 +7,7 @@
 
 use raft_sim::lab::{AGREEMENT, ELECTION, Service, expect, impatient, on_seeds};
 use raft_sim::{Fault, Sometimes, Stepped, request};
-use replica::Answer;
+use redis_replica::Answer;
 use resp::Reply;
 
 /// Runs a service on five servers, with `clients` clients of each kind and these faults. Checks

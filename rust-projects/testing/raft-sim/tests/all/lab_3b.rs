@@ -3,7 +3,7 @@
 
 use raft_sim::lab::{AGREEMENT, Service, compacting, expect, impatient, on_seeds};
 use raft_sim::{Fault, Sometimes, Stepped, request};
-use replica::Answer;
+use redis_replica::Answer;
 use resp::Reply;
 
 /// A log is compacted when it reaches this size in bytes. The course calls this size

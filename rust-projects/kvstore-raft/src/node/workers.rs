@@ -1,0 +1,54 @@
+//! The threads for scripts and long reads, which must not delay heartbeats.
+
+use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
+use std::sync::{Arc, Mutex, mpsc};
+use std::thread;
+
+use redis_replica::{Finished, Task};
+
+use super::request_queue::{NodeHandle, NodeRequest};
+
+/// A replica has at most this many tasks at a time.
+const THREADS: usize = 2;
+
+/// The threads of one replica. They end when this value is dropped, so a replica that starts after
+/// a repair never gets their results.
+pub(super) struct Workers {
+    tasks: mpsc::Sender<Task>,
+    results: mpsc::Receiver<thread::Result<Finished>>,
+}
+
+impl Workers {
+    pub(super) fn start(inbox: &NodeHandle) -> std::io::Result<Self> {
+        let ((tasks, queue), (done, results)) = (mpsc::channel::<Task>(), mpsc::channel());
+        let queue = Arc::new(Mutex::new(queue));
+        for _ in 0..THREADS {
+            let (queue, done, inbox) = (Arc::clone(&queue), done.clone(), inbox.clone());
+            let next = move || queue.lock().ok()?.recv().ok();
+            thread::Builder::new()
+                .name("executor".into())
+                .spawn(move || {
+                    while let Some(task) = next()
+                        && done
+                            .send(catch_unwind(AssertUnwindSafe(|| task.run())))
+                            .is_ok()
+                    {
+                        inbox.send(NodeRequest::Finished);
+                    }
+                })?;
+        }
+        Ok(Self { tasks, results })
+    }
+
+    pub(super) fn run(&self, task: Task) {
+        self.tasks
+            .send(task)
+            .expect("the threads run as long as this value exists");
+    }
+
+    /// Returns the result of a task that has ended. Continues the task's panic, if it had one.
+    pub(super) fn finished(&self) -> Option<Finished> {
+        let result = self.results.try_recv().ok()?;
+        Some(result.unwrap_or_else(|panic| resume_unwind(panic)))
+    }
+}

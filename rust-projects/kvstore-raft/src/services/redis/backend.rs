@@ -1,0 +1,197 @@
+//! The Raft log as the backend of a Redis connection.
+//!
+//! Pipelined requests are submitted in groups: consecutive writes become one entry of the log, and
+//! consecutive reads need one confirmation of the leader. A group waits for the one before it, so a
+//! client sees its own writes, in order.
+
+use std::sync::Arc;
+
+use commands::{Command, Connections, REDIS_VERSION, ServerInfo, Session, Topology};
+use executor::{Access, Backend, Budget, Request};
+use raft::Refused;
+use redis_replica::Answer;
+use resp::Reply;
+use resp_server::{Client, Clients, Event};
+
+use super::attest::Attester;
+use super::failover::Failover;
+use super::refusal::refusal;
+use crate::metrics::Consistency;
+use crate::node::cluster_state::Shared;
+use crate::node::request_queue::{DataStatus, NodeHandle, Status};
+
+/// Maximum size of a command in bytes.
+pub(super) const MAX_REQUEST_BYTES: usize = 16 << 20;
+/// A group takes no further request once it has this many requests, or this many bytes.
+const GROUP_REQUESTS: usize = 256;
+const GROUP_BYTES: usize = 1 << 20;
+
+/// One connection's access to the node.
+pub(super) struct NodeBackend {
+    client: Arc<Client>,
+    clients: Arc<Clients>,
+    shared: Shared,
+    inbox: NodeHandle,
+    budget: Budget,
+    failover: Failover,
+    /// Status of the node at the client's last INFO command.
+    status: Option<(Status, DataStatus)>,
+}
+
+impl NodeBackend {
+    /// Returns the function that creates the backend of each connection.
+    pub(super) fn factory(
+        clients: Arc<Clients>,
+        shared: Shared,
+        inbox: NodeHandle,
+    ) -> impl Fn(Arc<Client>) -> Self + Clone {
+        move |client| Self {
+            failover: Failover::new(shared.clone(), client.local.ip()),
+            client,
+            clients: Arc::clone(&clients),
+            shared: shared.clone(),
+            inbox: inbox.clone(),
+            budget: redis_replica::write_budget(Budget::default()),
+            status: None,
+        }
+    }
+
+    async fn ask(&self, kind: Consistency, group: &[Request]) -> Answer {
+        let client = || Some(Arc::clone(&self.client));
+        if kind == Consistency::Write {
+            return self
+                .inbox
+                .write(redis_replica::encode(group), client())
+                .await;
+        }
+        match self.inbox.read(kind, group, client()).await {
+            // A repair of the state has interrupted the reads. It is safe to repeat them.
+            Answer::Unknown => self.inbox.read(kind, group, client()).await,
+            answer => answer,
+        }
+    }
+}
+
+fn consistency(request: &Request) -> Consistency {
+    match request.access() {
+        Access::StaleRead => Consistency::StaleRead,
+        Access::Read => Consistency::Read,
+        Access::Watch | Access::Write => Consistency::Write,
+    }
+}
+
+impl Backend for NodeBackend {
+    const SUBMITS_PING: bool = true;
+
+    fn server(&self) -> &dyn ServerInfo {
+        self
+    }
+
+    fn budget(&self) -> &Budget {
+        &self.budget
+    }
+
+    async fn submit(&mut self, requests: &[Request], replies: &mut Vec<Reply>) {
+        let (kind, mut bytes) = (consistency(&requests[0]), 0);
+        let belongs = |request: &&Request| {
+            let has_room = bytes < GROUP_BYTES;
+            bytes += request.memory_bytes();
+            has_room && consistency(request) == kind
+        };
+        let count = requests
+            .iter()
+            .take(GROUP_REQUESTS)
+            .take_while(belongs)
+            .count();
+        match self.ask(kind, &requests[..count]).await {
+            Answer::Replies(results) => *replies = results,
+            // The next request may be a deletion.
+            full @ Answer::Refused(Refused::DiskFull) => replies.push(refusal(&full)),
+            other => replies.resize(count, refusal(&other)),
+        }
+    }
+
+    async fn prepare(&mut self, command: &Command<'_>, session: &Session) -> Option<Reply> {
+        let (shared, inbox) = (&self.shared, &self.inbox);
+        match command.name() {
+            "ATTEST" => {
+                let attester = Attester { shared, inbox };
+                let (Ok(reply) | Err(reply)) =
+                    attester.attest(command.args(), session.database()).await;
+                return Some(reply);
+            }
+            // Every acknowledged write is on a majority, of which the leader does not count.
+            "WAIT" => {
+                let voters = inbox.report().await?.configuration.voters.len();
+                return Some(Reply::Integer(voters as i64 / 2));
+            }
+            "INFO" => self.status = inbox.status().await,
+            "CLUSTER" | "PSUBSCRIBE" | "ROLE" | "SENTINEL" | "SUBSCRIBE" => {
+                self.failover.refresh(inbox, session).await;
+            }
+            _ => {}
+        }
+        None
+    }
+
+    fn next_message(&self) -> Event {
+        self.failover.leader_change()
+    }
+
+    fn take_messages(&mut self, session: &Session) -> Option<Reply> {
+        self.failover.take_messages(session)
+    }
+}
+
+impl ServerInfo for NodeBackend {
+    fn connections(&self) -> &dyn Connections {
+        &*self.clients
+    }
+
+    fn info(&self, sections: &[String]) -> String {
+        let mut info = self.clients.info(sections);
+        info.set("Server", "kvs_node_version", env!("CARGO_PKG_VERSION"));
+        if let Some((status, data)) = &self.status {
+            info.set_data(&data.summary);
+            info.set("Stats", "expired_keys", data.removed.expired);
+            info.set("Stats", "evicted_keys", data.removed.evicted);
+            let leader = status
+                .leader
+                .map_or("none".to_owned(), |leader| leader.to_string());
+            let role = format!("{:?}", status.role).to_lowercase();
+            for (name, value) in [
+                ("raft_node", status.id.to_string()),
+                ("raft_role", role),
+                ("raft_term", status.term.to_string()),
+                ("raft_leader", leader),
+                ("raft_last_index", status.last.index.to_string()),
+                ("raft_committed", status.committed.to_string()),
+                ("raft_applied", status.applied.to_string()),
+                ("raft_state_hash", format!("{:016x}", status.hash)),
+            ] {
+                info.set("Raft", name, value);
+            }
+            if let Some(ms) = status.clock_skew_ms {
+                info.set("Server", "clock_skew_ms", ms);
+            }
+        }
+        info.into_text()
+    }
+
+    fn topology(&self, _: &Session) -> Result<Topology, Reply> {
+        self.failover.topology.clone()
+    }
+
+    fn config(&self) -> Vec<(&'static str, String)> {
+        let mut parameters = self.clients.parameters();
+        parameters.extend([
+            ("appendfsync", "always".to_owned()),
+            ("proto-max-bulk-len", MAX_REQUEST_BYTES.to_string()),
+        ]);
+        parameters
+    }
+
+    fn version(&self) -> &'static str {
+        REDIS_VERSION
+    }
+}

@@ -1,0 +1,36 @@
+//! Redis commands on a [`replica::Replica`].
+//!
+//! # What it is
+//!
+//! [`RedisReplica`] joins two crates that do not know each other: `executor` turns a request into
+//! effects, and `replica` commits effects. Like them, it has no thread and no socket, so `kvs-node`
+//! and the simulator run the same code.
+//!
+//! # What it guarantees
+//!
+//! A request takes effect as a whole or not at all, and at most once. Reads are linearizable unless
+//! the client accepts stale data. Scripts and long reads never run on the thread that runs Raft.
+//!
+//! # Limits
+//!
+//! A request can write [`MAX_EFFECT_BYTES`]. A slow script delays all writes. Only the leader knows
+//! the watched keys, so a change of the leader aborts watched transactions.
+//!
+//! # How it works
+//!
+//! ```text
+//!   write --encode--> leader: Job --short--> this thread ----.
+//!                              '----slow---> Task::run ------+--> effects --> log --> replies
+//!
+//!   read --> Readable --short--> this thread --.
+//!               '-------long---> Task::run ----+--> replies, or a barrier if a key has just expired
+//! ```
+
+mod reads;
+mod server;
+mod snapshot;
+mod writes;
+
+pub use reads::attested_value;
+pub use server::{Answer, Finished, RedisReplica, Task, Work};
+pub use writes::{MAX_EFFECT_BYTES, Removed, encode, write_budget};

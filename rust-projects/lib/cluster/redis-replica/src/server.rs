@@ -1,0 +1,401 @@
+//! Passes the jobs and the reads of a replica to the executor.
+
+use std::collections::{BTreeMap, VecDeque};
+use std::sync::Arc;
+use std::time::Duration;
+
+use commands::LocalState;
+use commands::eviction::MemoryLimit;
+use executor::{Budget, Executor, MAX_WAIT, Request, View};
+use raft::{Refused, Time};
+use replica::{
+    Actions, Client, Event, Job, JobResult, Now, PeerMessage, Replica, StateMachineError,
+};
+use resp::Reply;
+
+use crate::reads::{Outcome, Read, SHORT_BYTES};
+use crate::snapshot::{error_reply, with_usage};
+use crate::writes::{Removed, Writer, can_be_slow, decode_replies, write_budget};
+
+/// Number of bytes that the reads between two calls of [`RedisReplica::take_work`], or those of one
+/// [`Task`], may read and return together.
+const ROUND_BYTES: usize = 16 * SHORT_BYTES;
+/// Time between two reports of a follower about the keys that its clients have read.
+const REPORT_INTERVAL: Duration = Duration::from_millis(100);
+
+/// An answer with decoded replies. There can be fewer replies than requests, but at least one: the
+/// other requests were not executed.
+pub type Answer = replica::Answer<Vec<Reply>>;
+
+type Result<T> = std::result::Result<T, StateMachineError>;
+/// Long reads, each with the time at which it is refused.
+type LongReads = VecDeque<(Time, Read)>;
+
+/// Something that the caller must do for a [`RedisReplica`].
+#[derive(Debug)]
+pub enum Work {
+    /// Pass this event to [`RedisReplica::step`].
+    Step(Event),
+    /// Run this task on another thread. At most two tasks exist at a time.
+    Run(Task),
+}
+
+/// Scripts or long reads.
+pub struct Task(Box<dyn FnOnce() -> Done + Send>);
+
+/// The result of a [`Task`], for [`RedisReplica::finish`].
+pub struct Finished(Box<Done>);
+
+enum Done {
+    /// A job's result, with the executor and its epoch.
+    Job(JobResult, Box<Writer>, u64),
+    /// The executed reads, and those that must wait for the next task.
+    Reads(Vec<(Read, storage::Result<Outcome>)>, LongReads),
+}
+
+impl Task {
+    /// Executes the requests on a snapshot.
+    #[must_use]
+    pub fn run(self) -> Finished {
+        Finished(Box::new(self.0()))
+    }
+}
+
+impl std::fmt::Debug for Task {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str("Task")
+    }
+}
+
+/// A replica that executes Redis requests. After each call that changes it, the caller takes the
+/// [answers](Self::take_answers). Before it waits for an event, it takes the
+/// [work](Self::take_work).
+pub struct RedisReplica {
+    replica: Replica,
+    /// The limit on the size of the data. That of the leader applies to the whole cluster.
+    pub memory_limit: Option<MemoryLimit>,
+    /// While this is true, no long read begins, for example because earlier replies fill the
+    /// memory.
+    pub pauses_long_reads: bool,
+    budget: Budget,
+    local: Arc<LocalState>,
+    /// The leader's executor, unless a task has it.
+    executor: Option<Executor>,
+    /// Identifies the latest executor: the term in the upper half, a counter in the lower half.
+    epoch: u64,
+    has_job_task: bool,
+    has_read_task: bool,
+    /// The reads that wait for [`replica::Answer::Readable`].
+    reads: BTreeMap<Client, Read>,
+    long_reads: LongReads,
+    round_bytes: usize,
+    answers: Vec<(Client, Answer)>,
+    work: Vec<Work>,
+    removed: Removed,
+    now: Time,
+    next_report: Time,
+}
+
+impl std::fmt::Debug for RedisReplica {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        self.replica.fmt(f)
+    }
+}
+
+impl std::ops::Deref for RedisReplica {
+    type Target = Replica;
+
+    fn deref(&self) -> &Replica {
+        &self.replica
+    }
+}
+
+impl RedisReplica {
+    /// Wraps a replica that was just opened. `budget` limits each request.
+    ///
+    /// # Errors
+    /// The engine cannot be read.
+    pub fn new(replica: Replica, budget: Budget) -> Result<Self> {
+        Ok(Self {
+            local: load_local_state(&replica)?,
+            replica,
+            memory_limit: None,
+            pauses_long_reads: false,
+            budget,
+            executor: None,
+            epoch: 0,
+            has_job_task: false,
+            has_read_task: false,
+            reads: BTreeMap::new(),
+            long_reads: VecDeque::new(),
+            round_bytes: 0,
+            answers: Vec::new(),
+            work: Vec::new(),
+            removed: Removed::default(),
+            now: Time::ZERO,
+            next_report: Time::ZERO,
+        })
+    }
+
+    /// Works like [`Replica::step`], but keeps the answers for [`Self::take_answers`].
+    ///
+    /// # Errors
+    /// After a [`StateMachineError`], this server must stop.
+    pub fn step(&mut self, now: Now, event: Event) -> Result<Actions> {
+        self.now = now.time;
+        if let Event::Peer(_, PeerMessage::UsedKeys(keys)) = &event
+            && let Err(error) = self.local.record_reads(self.view().reader, keys)
+        {
+            error_reply(error)?;
+        }
+        let mut actions = self.replica.step(now, event)?;
+        if actions
+            .write
+            .as_ref()
+            .is_some_and(|it| it.snapshot.is_some())
+        {
+            self.local = load_local_state(&self.replica)?;
+        }
+        self.local.limit_memory(self.memory_limit);
+        self.local
+            .record(std::mem::take(&mut actions.learned).ops());
+        if !self.is_leader() {
+            self.executor = None;
+            actions.messages.extend(self.report_used_keys());
+        }
+        for (client, answer) in actions.answers.drain(..) {
+            match (self.reads.remove(&client), answer) {
+                (Some(read), replica::Answer::Readable(time)) => self.read(Read {
+                    steady_ms: time.steady_ms,
+                    ..read
+                })?,
+                // The fate of a read's barrier does not matter to the client.
+                (Some(_), replica::Answer::Unknown) => {
+                    self.answers.push((client, Answer::NoLeader));
+                }
+                (_, answer) => self.answers.push((client, answer.and_then(decode))),
+            }
+        }
+        Ok(actions)
+    }
+
+    /// See [`Replica::observe`].
+    pub fn observe(&mut self, peer: raft::NodeId, at: Time, hint: raft::Liveness) {
+        self.replica.observe(peer, at, hint);
+    }
+
+    /// Returns the time at which the caller must pass [`Event::Tick`], and take the work.
+    #[must_use]
+    pub fn deadline(&self) -> Option<Time> {
+        let has_work = !self.work.is_empty() || self.can_start_reads();
+        has_work
+            .then_some(self.now)
+            .or_else(|| self.replica.deadline())
+    }
+
+    /// Returns the new answers to clients.
+    pub fn take_answers(&mut self) -> Vec<(Client, Answer)> {
+        std::mem::take(&mut self.answers)
+    }
+
+    /// Returns the numbers of keys that this server has removed since its start.
+    #[must_use]
+    pub fn removed(&self) -> Removed {
+        self.removed
+    }
+
+    /// Keeps the requests for a linearizable read. The caller then passes `client` in an
+    /// [`Event::Read`].
+    pub fn prepare_read(&mut self, client: Client, requests: Vec<Request>) {
+        self.reads.insert(
+            client,
+            Read {
+                client,
+                requests,
+                checks_expiry: true,
+                steady_ms: 0,
+            },
+        );
+    }
+
+    /// Reads without asking the leader. The replies show the state that this server has applied,
+    /// which may be outdated by any amount of time, but includes the writes that it has answered.
+    /// Keys expire by this server's clock, even if the leader has extended their TTL.
+    ///
+    /// # Errors
+    /// As [`Self::step`].
+    pub fn read_stale(&mut self, client: Client, requests: Vec<Request>) -> Result<()> {
+        let steady_ms = self.time().map_or(0, |time| time.steady_ms);
+        self.read(Read {
+            client,
+            requests,
+            checks_expiry: false,
+            steady_ms,
+        })
+    }
+
+    /// Executes the leader's next job unless it can be slow, and returns what the caller must do.
+    ///
+    /// # Errors
+    /// As [`Self::step`].
+    pub fn take_work(&mut self) -> Result<Vec<Work>> {
+        self.round_bytes = 0;
+        while let Some((_, read)) = self.long_reads.pop_front_if(|(at, _)| *at <= self.now) {
+            self.answers
+                .push((read.client, Answer::Refused(Refused::Busy)));
+        }
+        if self.can_start_reads() {
+            self.start_reads()?;
+        }
+        if let Some(job) = self.replica.take_job()? {
+            self.start_job(job)?;
+        }
+        Ok(std::mem::take(&mut self.work))
+    }
+
+    /// Takes the result of one of this replica's tasks.
+    ///
+    /// # Errors
+    /// As [`Self::step`].
+    pub fn finish(&mut self, finished: Finished) -> Result<()> {
+        match *finished.0 {
+            Done::Job(result, writer, epoch) => {
+                self.has_job_task = false;
+                self.finish_job(result, *writer, epoch);
+            }
+            Done::Reads(executed, mut rest) => {
+                rest.append(&mut self.long_reads);
+                (self.has_read_task, self.long_reads) = (false, rest);
+                for (read, outcome) in executed {
+                    self.finish_read(read, outcome?);
+                }
+            }
+        }
+        Ok(())
+    }
+
+    fn view(&self) -> View<'_> {
+        let machine = self.machine();
+        View::new(machine.engine().latest(), machine.time(), &self.local)
+    }
+
+    fn start_job(&mut self, job: Job) -> Result<()> {
+        // An executor is useless once it has missed writes: its watched keys may have changed.
+        let current = self
+            .executor
+            .take()
+            .filter(|_| self.epoch >> 32 == job.term());
+        let executor = current.unwrap_or_else(|| {
+            self.epoch = (self.epoch + 1).max(job.term() << 32);
+            Executor::new(Arc::clone(&self.local), self.epoch, self.budget.clock)
+        });
+        self.local.limit_memory(self.memory_limit);
+        let mut writer = Writer {
+            executor,
+            local: Arc::clone(&self.local),
+            budget: write_budget(self.budget),
+            // While an abandoned job still runs, slow requests are refused.
+            may_be_slow: !self.has_job_task && job.requests().any(can_be_slow),
+            began: (self.budget.clock)(),
+            work_bytes: 0,
+            removed: Removed::default(),
+        };
+        let (engine, epoch) = (self.machine().engine(), self.epoch);
+        if !writer.may_be_slow {
+            let result = job.run(engine.latest(), &mut writer);
+            self.finish_job(result, writer, epoch);
+            return Ok(());
+        }
+        let snapshot = match self.memory_limit {
+            Some(_) => with_usage(&**engine)?,
+            None => engine.snapshot()?,
+        };
+        let run = move || Done::Job(job.run(&*snapshot, &mut writer), Box::new(writer), epoch);
+        self.has_job_task = true;
+        self.work.push(Work::Run(Task(Box::new(run))));
+        Ok(())
+    }
+
+    fn finish_job(&mut self, result: JobResult, writer: Writer, epoch: u64) {
+        if epoch == self.epoch {
+            self.executor = Some(writer.executor);
+            self.removed.expired += writer.removed.expired;
+            self.removed.evicted += writer.removed.evicted;
+        }
+        self.work.push(Work::Step(Event::Executed(result)));
+    }
+
+    fn read(&mut self, read: Read) -> Result<()> {
+        let mut bytes = self.round_bytes;
+        let outcome = if bytes < ROUND_BYTES || read.requests.is_empty() {
+            read.run(self.view(), self.budget, true, &mut bytes)?
+        } else {
+            Outcome::TooLong
+        };
+        self.round_bytes = bytes;
+        self.finish_read(read, outcome);
+        Ok(())
+    }
+
+    fn can_start_reads(&self) -> bool {
+        !self.long_reads.is_empty() && !self.has_read_task && !self.pauses_long_reads
+    }
+
+    fn start_reads(&mut self) -> Result<()> {
+        let (snapshot, time) = (self.machine().engine().snapshot()?, self.machine().time());
+        let (local, budget) = (Arc::clone(&self.local), self.budget);
+        let mut reads = std::mem::take(&mut self.long_reads);
+        let run = move || {
+            let (mut executed, mut bytes) = (Vec::new(), 0);
+            while let Some((_, read)) = reads.pop_front_if(|_| bytes < ROUND_BYTES) {
+                let view = View::new(&*snapshot, time, &local);
+                let outcome = read.run(view, budget, false, &mut bytes);
+                executed.push((read, outcome));
+            }
+            Done::Reads(executed, reads)
+        };
+        self.has_read_task = true;
+        self.work.push(Work::Run(Task(Box::new(run))));
+        Ok(())
+    }
+
+    fn finish_read(&mut self, mut read: Read, outcome: Outcome) {
+        match outcome {
+            Outcome::Replies(replies) => self.answers.push((read.client, Answer::Replies(replies))),
+            Outcome::TooLong => self.long_reads.push_back((self.now + MAX_WAIT, read)),
+            Outcome::NeedsBarrier => {
+                let barrier = vec![(read.client, replica::Request::Barrier)];
+                self.work.push(Work::Step(Event::Write(barrier)));
+                read.checks_expiry = false;
+                self.reads.insert(read.client, read);
+            }
+        }
+    }
+
+    /// Returns the message that tells the leader which keys it should not evict.
+    fn report_used_keys(&mut self) -> Option<(raft::NodeId, PeerMessage)> {
+        let leader = self
+            .core()
+            .leader()
+            .filter(|_| self.next_report <= self.now)?;
+        let keys = Some(self.local.take_reads()).filter(|keys| !keys.is_empty())?;
+        self.next_report = self.now + REPORT_INTERVAL;
+        Some((leader, PeerMessage::UsedKeys(keys)))
+    }
+}
+
+fn load_local_state(replica: &Replica) -> Result<Arc<LocalState>> {
+    let loaded = LocalState::load(replica.machine().engine().latest());
+    // The default state is slower, but right for any data.
+    let state = loaded.or_else(|error| error_reply(error).map(|_| LocalState::default()));
+    Ok(Arc::new(state?))
+}
+
+fn decode(replies: Vec<u8>) -> Answer {
+    match decode_replies(replies) {
+        // The entry only removes keys, because the disk alarm has refused the request after that.
+        Some(replies) if replies.is_empty() => Answer::Refused(Refused::DiskFull),
+        Some(replies) => Answer::Replies(replies),
+        None => Answer::Unknown,
+    }
+}

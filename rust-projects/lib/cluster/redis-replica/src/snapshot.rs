@@ -1,0 +1,55 @@
+//! The applied data, as an execution sees it.
+
+use bytes::Bytes;
+use replica::StateEngine;
+use resp::Reply;
+use storage::{Direction, Entries, KeyRange, Keys, Reader, Result, Usage};
+
+/// The applied data for another thread.
+pub(crate) type Snapshot = Box<dyn Reader + Send + Sync>;
+
+/// Turns the error of a request into its reply, unless the server must stop or repair its engine.
+pub(crate) fn error_reply(error: commands::Error) -> Result<Reply> {
+    match error {
+        commands::Error::Storage(error)
+            if error.is_damage() || matches!(error, storage::Error::Io { .. }) =>
+        {
+            Err(error)
+        }
+        error => Ok(error.to_reply()),
+    }
+}
+
+/// Returns a snapshot that knows the size of each column. A plain snapshot must count all keys once
+/// the engine has changed, which is too slow for eviction.
+pub(crate) fn with_usage(engine: &dyn StateEngine) -> Result<Snapshot> {
+    let usage = (0..=u8::MAX).map(|column| engine.latest().usage(column));
+    Ok(Box::new(Measured(
+        engine.snapshot()?,
+        usage.collect::<Result<_>>()?,
+    )))
+}
+
+struct Measured(Snapshot, Vec<Usage>);
+
+impl Reader for Measured {
+    fn get(&self, key: &[u8]) -> Result<Option<Bytes>> {
+        self.0.get(key)
+    }
+
+    fn multi_get(&self, keys: &[&[u8]]) -> Result<Vec<Option<Bytes>>> {
+        self.0.multi_get(keys)
+    }
+
+    fn scan(&self, range: &KeyRange, direction: Direction) -> Entries<'_> {
+        self.0.scan(range, direction)
+    }
+
+    fn scan_keys(&self, range: &KeyRange, direction: Direction) -> Keys<'_> {
+        self.0.scan_keys(range, direction)
+    }
+
+    fn usage(&self, column: u8) -> Result<Usage> {
+        Ok(self.1[usize::from(column)])
+    }
+}

@@ -1,0 +1,456 @@
+//! Tests with full disks.
+
+use std::path::Path;
+use std::sync::Arc;
+
+use commands::eviction::{MemoryLimit, Policy};
+use raft::{Configuration, NodeId, Refused};
+use redis_replica::Answer;
+use replica::{AdminCommand, Changes, Event, Recovered, Replica, Settings, Space};
+use resp::Reply;
+use storage::file::fault::FaultFs;
+use storage::kvs::{LogEngine, Options};
+use storage::{Batch, Direction, KeyRange};
+
+use super::set;
+use crate::support::{Cluster, one, transaction, with_redis};
+
+const FULL: Option<Answer> = Some(Answer::Refused(Refused::DiskFull));
+const AMPLE: u64 = 1 << 40;
+
+/// Tells `nodes` that their disks have `available` bytes.
+fn measure(cluster: &mut Cluster, nodes: &[NodeId], available: u64) {
+    let space = Space {
+        available,
+        reserved: 4000,
+        reserved_for_deletions: 2000,
+        data_bytes: 0,
+        log_bytes: 2 << 20,
+    };
+    for &node in nodes {
+        cluster.step(node, Event::Space(space));
+    }
+    cluster.pass(100);
+}
+
+fn write(cluster: &mut Cluster, node: NodeId, words: &str) -> Option<Answer> {
+    let client = cluster.write(node, words);
+    cluster.pass(100);
+    cluster.answer(client)
+}
+
+#[test]
+fn full_disks_refuse_values_but_accept_deletions() {
+    let mut cluster = Cluster::new(|_| {});
+    let (leader, follower) = (cluster.leader(), cluster.follower());
+    write(&mut cluster, leader, &set(5000));
+    measure(&mut cluster, &[1, 2, 3], 8000);
+    assert_eq!(write(&mut cluster, leader, &set(5000)), FULL);
+    assert_eq!(write(&mut cluster, follower, "SETRANGE key 3000 x"), FULL);
+    measure(&mut cluster, &[1, 2, 3], 0);
+    assert_eq!(
+        write(&mut cluster, follower, "DEL large"),
+        Some(one(Reply::Integer(1)))
+    );
+    assert_eq!(
+        write(&mut cluster, leader, "FLUSHALL"),
+        Some(one(Reply::OK))
+    );
+    assert_eq!(cluster.leader(), leader);
+    measure(&mut cluster, &[1, 2, 3], 1 << 20);
+    assert_eq!(
+        write(&mut cluster, follower, &set(5000)),
+        Some(one(Reply::OK))
+    );
+}
+
+#[test]
+fn full_disks_accept_changes_that_are_marked_as_freeing_space() {
+    for frees_space in [false, true] {
+        let mut cluster = Cluster::new(|_| {});
+        let Answer::Leads(lead) = cluster.ask(Event::Lead) else {
+            panic!("there is no leader");
+        };
+        let (term, server) = (lead.term, &cluster.servers[&cluster.leader()]);
+        let epoch = server.machine().epoch();
+        measure(&mut cluster, &[1, 2, 3], 0);
+        let mut batch = Batch::new();
+        batch.put("write", "rollback");
+        let changes = Changes {
+            term,
+            epoch,
+            batch,
+            frees_space,
+        };
+        match cluster.ask(|client| Event::Changes(vec![(client, changes)])) {
+            Answer::Done(_) => assert!(frees_space),
+            answer => assert_eq!((Some(answer), frees_space), (FULL, false)),
+        }
+    }
+}
+
+#[test]
+fn writes_need_disk_space_on_a_majority() {
+    let mut cluster = Cluster::new(|_| {});
+    let (leader, full) = (cluster.leader(), cluster.follower());
+    measure(&mut cluster, &[leader], AMPLE);
+    measure(&mut cluster, &[full], 0);
+    assert_eq!(
+        write(&mut cluster, leader, &set(5000)),
+        Some(one(Reply::OK))
+    );
+    assert_eq!(cluster.read_stale(full, "STRLEN large"), Reply::Integer(0));
+    measure(&mut cluster, &[full % 3 + 1], 0);
+    assert_eq!(write(&mut cluster, leader, &set(1)), FULL);
+    measure(&mut cluster, &[full], AMPLE);
+    cluster.pass(2000);
+    assert_eq!(
+        cluster.read_stale(full, "STRLEN large"),
+        Reply::Integer(5000)
+    );
+}
+
+#[test]
+fn leader_with_a_full_disk_transfers_its_leadership() {
+    let mut cluster = Cluster::new(|_| {});
+    let (leader, follower) = (cluster.leader(), cluster.follower());
+    measure(&mut cluster, &[leader], 0);
+    assert_eq!(write(&mut cluster, follower, &set(1)), FULL);
+    measure(&mut cluster, &[leader], 0);
+    assert_eq!(write(&mut cluster, follower, &set(1)), Some(one(Reply::OK)));
+}
+
+#[test]
+fn leader_with_a_full_disk_does_not_choose_a_dead_successor() {
+    for position in 0..4 {
+        let mut cluster = Cluster::of(5, 1..=5, |_| {});
+        let leader = cluster.leader();
+        let dead = (1..=5).filter(|&node| node != leader).nth(position);
+        cluster.cut_off.extend(dead);
+        cluster.pass(2000);
+        measure(&mut cluster, &[leader], 0);
+        assert_eq!(write(&mut cluster, leader, &set(1)), FULL);
+        measure(&mut cluster, &[leader], 0);
+        assert_ne!(cluster.leader(), leader);
+    }
+}
+
+#[test]
+fn entries_for_a_lagging_follower_stay_until_the_disk_is_full() {
+    let mut cluster = Cluster::new(|_| {});
+    let (leader, follower) = (cluster.leader(), cluster.follower());
+    let common = cluster.servers[&follower].core().last();
+    cluster.cut_off.insert(follower);
+    write(&mut cluster, leader, &set(1));
+    for _ in 0..30 {
+        measure(&mut cluster, &[1, 2, 3], AMPLE);
+    }
+    assert_eq!(cluster.servers[&leader].core().compacted(), common);
+    for _ in 0..10 {
+        measure(&mut cluster, &[leader], 0);
+    }
+    assert!(cluster.servers[&leader].core().compacted().index > common.index);
+}
+
+/// Returns a cluster of one server, which does not know that its disk has only 50 kB.
+fn with_small_disk(change: fn(&mut Settings)) -> (Cluster, FaultFs) {
+    with_small_first_disk(1, change)
+}
+
+/// Like [`with_small_disk`], but with `size` servers. Only server 1 has the small disk.
+fn with_small_first_disk(size: NodeId, change: fn(&mut Settings)) -> (Cluster, FaultFs) {
+    let disk = FaultFs::new();
+    disk.set_capacity(Some(50_000));
+    let options = Options {
+        files: Arc::new(disk.clone()),
+        background: false,
+        ..Options::small()
+    };
+    let engine = Arc::new(LogEngine::open(Path::new("/state"), options).unwrap());
+    let log = Recovered {
+        configuration: Configuration::of_voters(1..=size),
+        ..Recovered::default()
+    };
+    let mut settings = Settings::new(1);
+    settings.apply_bytes = 1000;
+    change(&mut settings);
+    let mut cluster = Cluster::of(size, 2..=size, |_| {});
+    let (replica, _) = Replica::open(settings, engine, log, 1, cluster.now, 1).unwrap();
+    cluster.servers.insert(1, with_redis(replica));
+    cluster.pass(2000);
+    measure(&mut cluster, &[1], AMPLE);
+    (cluster, disk)
+}
+
+#[test]
+fn entry_that_does_not_fit_waits_for_space_or_a_deletion() {
+    for deletion in [None, Some("DEL large"), Some("FLUSHALL")] {
+        let (mut cluster, disk) = with_small_disk(|_| {});
+        let client = cluster.write(1, &set(100_000));
+        measure(&mut cluster, &[1], AMPLE);
+        assert_eq!(write(&mut cluster, 1, &set(1)), FULL);
+        assert_eq!(cluster.answer(client), None);
+        match deletion {
+            Some(words) => assert_eq!(write(&mut cluster, 1, words), None),
+            None => disk.set_capacity(None),
+        }
+        cluster.pass(2000);
+        assert_eq!(cluster.answer(client), Some(one(Reply::OK)));
+        let exists = Reply::Integer(deletion.is_none().into());
+        assert_eq!(cluster.read_stale(1, "EXISTS large"), exists);
+    }
+}
+
+#[test]
+fn leader_that_cannot_apply_transfers_its_leadership_without_a_refused_write() {
+    let (mut cluster, _disk) = with_small_first_disk(3, |_| {});
+    cluster.ask(|client| Event::AdminCommand(client, AdminCommand::Transfer(Some(1))));
+    cluster.pass(1000);
+    assert_eq!(cluster.leader(), 1);
+    write(&mut cluster, 1, &set(100_000));
+    measure(&mut cluster, &[1, 2, 3], AMPLE);
+    assert_ne!(cluster.leader(), 1);
+}
+
+#[test]
+fn copying_an_unapplied_value_needs_free_disk_space() {
+    let mut cluster = Cluster::new(|_| {});
+    measure(&mut cluster, &[1, 2, 3], 64_000);
+    let clients = cluster.writes(cluster.leader(), &[&set(5000), "COPY large other"]);
+    assert_eq!(cluster.answer(clients[0]), Some(one(Reply::OK)));
+    assert_eq!(cluster.answer(clients[1]), super::BUSY);
+}
+
+#[test]
+fn deletion_after_a_restart_makes_room_for_an_entry() {
+    for deletion in ["DEL large", "FLUSHALL"] {
+        let (mut cluster, _) = with_small_disk(|_| {});
+        cluster.write(1, &set(100_000));
+        cluster.restart(1, |_| {});
+        measure(&mut cluster, &[1], AMPLE);
+        cluster.pass(2000);
+        let client = cluster.write(1, deletion);
+        cluster.pass(2000);
+        assert!(super::applied(&mut cluster, client), "{deletion}");
+        assert_eq!(cluster.read_stale(1, "EXISTS large"), Reply::Integer(0));
+    }
+}
+
+#[test]
+fn flushall_frees_space_while_many_entries_wait_for_disk_space() {
+    let (mut cluster, _) = with_small_disk(|settings| settings.max_unapplied_entries = 2);
+    cluster.writes(1, &[&set(100_000), "DEL a", "DEL b"]);
+    let client = cluster.write(1, "FLUSHALL");
+    cluster.pass(2000);
+    assert_eq!(cluster.answer(client), Some(one(Reply::OK)));
+}
+
+#[test]
+fn changing_an_expiry_needs_disk_space_for_the_whole_value() {
+    let mut cluster = Cluster::new(|_| {});
+    let follower = cluster.follower();
+    write(&mut cluster, follower, &set(60_000));
+    write(&mut cluster, follower, "SET small 1");
+    measure(&mut cluster, &[1, 2, 3], 80_000);
+    for words in ["EXPIRE large 99", "PEXPIRE large 9999", "GETEX large EX 9"] {
+        assert_eq!(write(&mut cluster, follower, words), FULL, "{words}");
+    }
+    let answer = write(&mut cluster, follower, "EXPIRE small 99");
+    assert_eq!(answer, Some(one(Reply::Integer(1))));
+}
+
+#[test]
+fn disk_space_stays_reserved_until_the_request_is_applied() {
+    let mut cluster = Cluster::new(|_| {});
+    let leader = cluster.leader();
+    measure(&mut cluster, &[1, 2, 3], 80_000);
+    (1..=3).for_each(|node| cluster.hold_disk(node));
+    assert_eq!(write(&mut cluster, leader, "SETRANGE a 6000 x"), None);
+    measure(&mut cluster, &[1, 2, 3], 80_000);
+    assert_eq!(
+        write(&mut cluster, leader, "SETRANGE b 6000 x"),
+        super::BUSY
+    );
+    (1..=3).for_each(|node| cluster.release_disk(node));
+    measure(&mut cluster, &[1, 2, 3], 80_000);
+    let answer = write(&mut cluster, leader, "SETRANGE b 6000 x");
+    assert_eq!(answer, Some(one(Reply::Integer(6001))));
+}
+
+/// Returns a cluster of one server with 200 keys of 4 kB, which expire after `ttl_ms`. Its disk has
+/// room to delete about 50 of them.
+fn with_long_keys(ttl_ms: u64) -> (Cluster, FaultFs) {
+    let (mut cluster, disk) = with_small_disk(|_| {});
+    disk.set_capacity(None);
+    for number in 0..200 {
+        cluster.write(1, &format!("SET {number:04000} v PX {ttl_ms}"));
+    }
+    cluster.pass(100);
+    disk.set_capacity(Some(disk.used_bytes() + 400_000));
+    (cluster, disk)
+}
+
+/// Checks that the server removes only as many long keys as its disk allows, and the others once it
+/// has space.
+fn assert_long_keys_are_removed_in_steps(cluster: &mut Cluster, disk: &FaultFs) {
+    let stored = |cluster: &Cluster| {
+        let engine = cluster.servers[&1].machine().engine().latest();
+        let heads = engine.scan_keys(&KeyRange::prefix(b"r0"), Direction::Forward);
+        heads.count()
+    };
+    let space = Space {
+        reserved: 1_600_000,
+        reserved_for_deletions: 800_000,
+        ..Space::default()
+    };
+    cluster.step(1, Event::Space(space));
+    cluster.pass(5000);
+    let read = cluster.read(1, "EXISTS other");
+    cluster.pass(100);
+    assert_eq!(cluster.answer(read), Some(one(Reply::Integer(0))));
+    assert!((1..200).contains(&stored(cluster)), "{}", stored(cluster));
+    disk.set_capacity(None);
+    measure(cluster, &[1], AMPLE);
+    cluster.pass(2000);
+    assert_eq!(stored(cluster), 0);
+}
+
+#[test]
+fn long_keys_expire_in_steps_that_fit_on_the_disk() {
+    let (mut cluster, disk) = with_long_keys(2000);
+    assert_long_keys_are_removed_in_steps(&mut cluster, &disk);
+}
+
+#[test]
+fn long_keys_are_evicted_in_steps_that_fit_on_the_disk() {
+    let (mut cluster, disk) = with_long_keys(1_000_000);
+    cluster.server(1).memory_limit = Some(MemoryLimit {
+        max_bytes: 1000,
+        policy: Policy::VolatileTtl,
+    });
+    assert_long_keys_are_removed_in_steps(&mut cluster, &disk);
+}
+
+#[test]
+fn flushall_makes_room_for_waiting_deletions_of_long_keys() {
+    let (mut cluster, _) = with_long_keys(2000);
+    cluster.pass(5000);
+    let client = cluster.write(1, "FLUSHALL");
+    cluster.pass(2000);
+    assert_eq!(cluster.answer(client), Some(one(Reply::OK)));
+}
+
+#[test]
+fn value_with_many_chunks_expires_on_a_full_disk() {
+    let mut cluster = Cluster::of(1, 1..=1, |_| {});
+    // The deletions of this value take more than half of the reserve for deletions.
+    for page in 8..50 {
+        cluster.write(1, &format!("SETRANGE large {} x", page * 8192));
+    }
+    cluster.write(1, "PEXPIRE large 1000");
+    cluster.write(1, "SET small v PX 1001");
+    for _ in 0..20 {
+        measure(&mut cluster, &[1], 0);
+    }
+    let read = cluster.read(1, "GET small");
+    cluster.pass(100);
+    assert_eq!(cluster.answer(read), Some(one(Reply::Null)));
+}
+
+#[test]
+fn large_request_with_flushall_cannot_use_the_whole_reserve() {
+    let mut cluster = Cluster::of(1, 1..=1, |_| {});
+    measure(&mut cluster, &[1], 0);
+    let large = transaction(&["FLUSHALL", &format!("ECHO {:050000}", 0)], Vec::new());
+    let answer = cluster.ask(|client| Event::Write(vec![(client, large)]));
+    assert_eq!(Some(answer), FULL);
+}
+
+#[test]
+fn flood_of_flushdb_cannot_use_the_whole_reserve() {
+    let mut cluster = Cluster::of(1, 1..=1, |_| {});
+    measure(&mut cluster, &[1], 0);
+    let clients = cluster.writes(1, &["FLUSHDB"; 100]);
+    assert_eq!(cluster.answer(clients[0]), Some(one(Reply::OK)));
+    assert_eq!(cluster.answer(clients[99]), super::BUSY);
+    assert_eq!(write(&mut cluster, 1, "FLUSHDB"), super::BUSY);
+    measure(&mut cluster, &[1], 0);
+    assert_eq!(write(&mut cluster, 1, "FLUSHDB"), Some(one(Reply::OK)));
+}
+
+#[test]
+fn deletions_behind_a_waiting_entry_share_the_reserve() {
+    let (mut cluster, _) = with_small_disk(|_| {});
+    cluster.write(1, &format!("MSET {:0600} v {:0600} v", 0, 1));
+    cluster.write(1, &set(100_000));
+    let [first, del] = [0, 1].map(|key| format!("DEL {key:0600}"));
+    let clients = cluster.writes(1, &[&first, &del]);
+    assert_eq!(cluster.answer(clients[0]), None);
+    assert_eq!(cluster.answer(clients[1]), super::BUSY);
+    measure(&mut cluster, &[1], AMPLE);
+    assert_eq!(write(&mut cluster, 1, &del), None);
+}
+
+/// Lets `node` send a write that the leader accepts just after the disks of its followers have
+/// become full.
+fn write_while_followers_fill_up(cluster: &mut Cluster, node: NodeId) {
+    let leader = cluster.leader();
+    let cut_off = std::mem::replace(&mut cluster.cut_off, [leader].into());
+    for follower in (1..=3).filter(|&node| node != leader) {
+        cluster.step(follower, Event::Space(Space::default()));
+    }
+    cluster.pass(0);
+    cluster.cut_off = cut_off;
+    cluster.write(node, &set(50_000));
+}
+
+/// Lets `ms` milliseconds pass while all disks are full.
+fn stay_full(cluster: &mut Cluster, ms: u64) {
+    for _ in 0..ms / 100 {
+        measure(cluster, &[1, 2, 3], 0);
+    }
+}
+
+#[test]
+fn entry_that_no_follower_can_store_blocks_no_deletions() {
+    for case in ["leader", "forwarded", "one is down", "earlier term"] {
+        let mut cluster = Cluster::new(|_| {});
+        let (leader, follower) = (cluster.leader(), cluster.follower());
+        write(&mut cluster, leader, "SET small 1");
+        if case == "one is down" {
+            cluster.cut_off.insert(follower % 3 + 1);
+        }
+        let origin = if case == "forwarded" {
+            follower
+        } else {
+            leader
+        };
+        write_while_followers_fill_up(&mut cluster, origin);
+        if case == "earlier term" {
+            cluster.restart(leader, |settings| {
+                settings.raft.election_timeout /= 2;
+                settings.raft.election_spread /= 100;
+            });
+        }
+        stay_full(&mut cluster, 3000);
+        let answer = write(&mut cluster, follower, "DEL small");
+        assert_eq!(answer, Some(one(Reply::Integer(1))), "{case}");
+        let read = cluster.read(leader, "DBSIZE");
+        cluster.pass(100);
+        assert_eq!(cluster.answer(read), Some(one(Reply::Integer(0))), "{case}");
+    }
+}
+
+#[test]
+fn leader_stays_if_a_full_follower_lacks_committed_entries() {
+    let mut cluster = Cluster::new(|_| {});
+    let (leader, full) = (cluster.leader(), cluster.follower());
+    measure(&mut cluster, &[full], 0);
+    write(&mut cluster, leader, &set(50_000));
+    cluster.cut_off.insert(full % 3 + 1);
+    cluster.write(leader, "FLUSHALL");
+    stay_full(&mut cluster, 3000);
+    let read = cluster.read(leader, "DBSIZE");
+    cluster.pass(100);
+    assert_eq!(cluster.answer(read), Some(one(Reply::Integer(1))));
+}

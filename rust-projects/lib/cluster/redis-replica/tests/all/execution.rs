@@ -1,0 +1,210 @@
+//! The execution on the leader, over its pending state. `raft-sim` tests it with random faults.
+
+use executor::Watch;
+use raft::{NodeId, Refused};
+use redis_replica::{Answer, encode};
+use replica::{AdminCommand, Client, Event, Space};
+use resp::Reply;
+
+use crate::support::{Cluster, transaction};
+
+const INCREMENT: &str = "EVAL return(redis.call('incr','n')) 0";
+
+#[track_caller]
+fn number(cluster: &mut Cluster, client: Client) -> i64 {
+    match cluster.reply(client) {
+        Reply::Integer(number) => number,
+        other => panic!("expected a number, got {other:?}"),
+    }
+}
+
+fn watch(cluster: &mut Cluster) -> Vec<Watch> {
+    let request = [executor::Request::watch(Default::default(), &["n".into()])];
+    let client = cluster.request(cluster.follower(), encode(&request));
+    request[0].watches(&cluster.reply(client)).unwrap()
+}
+
+fn holds(cluster: &mut Cluster, watches: Vec<Watch>) -> bool {
+    let client = cluster.request(1, transaction(&["SET n 100"], watches));
+    cluster.reply(client) != Reply::NullArray
+}
+
+fn transfer(cluster: &mut Cluster, to: NodeId) {
+    cluster.ask(|client| Event::Transfer { client, to });
+    assert_eq!(cluster.leader(), to);
+}
+
+/// Returns a cluster whose scripts run until [`Cluster::release_tasks`], its leader and a follower.
+fn with_slow_scripts() -> (Cluster, NodeId, NodeId) {
+    let mut cluster = Cluster::new(|_| {});
+    cluster.tasks = Some(Vec::new());
+    let (leader, follower) = (cluster.leader(), cluster.follower());
+    (cluster, leader, follower)
+}
+
+#[test]
+fn requests_see_uncommitted_effects_but_clients_do_not() {
+    let mut cluster = Cluster::new(|_| {});
+    let leader = cluster.leader();
+    let last = cluster.servers[&leader].core().last().index;
+    (1..=3).for_each(|node| cluster.hold_disk(node));
+    let clients = [
+        (1, "INCR n"),
+        (2, INCREMENT),
+        (3, "SETNX n 9"),
+        (1, "INCR n"),
+    ]
+    .map(|(node, words)| cluster.write(node, words));
+    assert_eq!(cluster.servers[&leader].core().last().index, last + 4);
+    assert_eq!(cluster.read_stale(leader, "GET n"), Reply::Null);
+    assert!(clients.iter().all(|&id| cluster.answer(id).is_none()));
+    (1..=3).for_each(|node| cluster.release_disk(node));
+    assert_eq!(clients.map(|id| number(&mut cluster, id)), [1, 2, 0, 3]);
+}
+
+#[test]
+fn slow_script_runs_once_and_does_not_delay_reads() {
+    let (mut cluster, leader, follower) = with_slow_scripts();
+    let script = cluster.write(follower, INCREMENT);
+    let read = cluster.read(follower, "GET n");
+    // The follower forwards the script several times.
+    cluster.pass(2000);
+    assert_eq!(cluster.reply(read), Reply::Null);
+    let next = cluster.write(leader, INCREMENT);
+    cluster.release_tasks();
+    assert_eq!([script, next].map(|id| number(&mut cluster, id)), [1, 2]);
+}
+
+#[test]
+fn script_that_does_not_end_blocks_only_other_scripts() {
+    let (mut cluster, leader, follower) = with_slow_scripts();
+    let watches = watch(&mut cluster);
+    let endless = cluster.write(follower, "EVAL return(redis.call('incr','m')) 0");
+    let write = cluster.write(follower, "INCRBY n 10");
+    cluster.pass(4000);
+    assert_eq!(number(&mut cluster, write), 10);
+    cluster.write(leader, "DEL n");
+    let next = cluster.write(leader, INCREMENT);
+    for script in [endless, next] {
+        assert_eq!(cluster.answer(script), Some(Answer::Refused(Refused::Busy)));
+    }
+    cluster.release_tasks();
+    assert!(!holds(&mut cluster, watches));
+    let clients = cluster.writes(leader, &[INCREMENT, "INCR m"]);
+    assert!(clients.into_iter().all(|id| number(&mut cluster, id) == 1));
+}
+
+#[test]
+fn result_from_an_earlier_term_is_dropped() {
+    let (mut cluster, first, second) = with_slow_scripts();
+    let script = cluster.write(first, INCREMENT);
+    let outdated = cluster.tasks.take();
+    transfer(&mut cluster, second);
+    assert_eq!(number(&mut cluster, script), 1);
+    cluster.write(second, INCREMENT);
+    transfer(&mut cluster, first);
+    cluster.tasks = outdated;
+    cluster.release_tasks();
+    let script = cluster.write(first, INCREMENT);
+    assert_eq!(number(&mut cluster, script), 3);
+}
+
+#[test]
+fn entry_that_overtakes_a_script_does_not_expire_its_key() {
+    let (mut cluster, leader, follower) = with_slow_scripts();
+    cluster.write(leader, "SET n 1 PX 100");
+    cluster.write(leader, "EVAL return(redis.call('persist','n')) 0");
+    cluster.pass(500);
+    cluster.step(
+        leader,
+        Event::AdminCommand(1000, AdminCommand::Attest(None, 0)),
+    );
+    cluster.pass(100);
+    let read = cluster.read(follower, "GET n");
+    cluster.release_tasks();
+    assert_eq!(cluster.reply(read), Reply::bulk("1"));
+}
+
+#[test]
+fn new_leader_knows_which_keys_have_an_expiry_record() {
+    let mut cluster = Cluster::new(|_| {});
+    let to = cluster.follower();
+    cluster.write(to, "SET n 1 EX 100");
+    transfer(&mut cluster, to);
+    cluster.write(to, "SET n 2");
+    let stored = cluster.servers[&to].machine().engine().latest();
+    assert_eq!(
+        commands::keyspace::next_expiry(stored, Default::default()).unwrap(),
+        None
+    );
+}
+
+#[test]
+fn watch_notices_exactly_the_changes_of_its_key() {
+    for (before, between, expected) in [
+        ("SET n 1", &["SET other 1", "SETNX n 2"][..], true),
+        ("SET n 1", &["INCR n", "DECR n"], false),
+        ("DEL n", &["SET n 1", "DEL n"], false),
+        ("SET n 1", &["FLUSHALL"], false),
+        ("SET n 1", &[INCREMENT], false),
+        ("SET n 1 PX 1000", &[], false),
+    ] {
+        let mut cluster = Cluster::new(|_| {});
+        cluster.write(1, before);
+        let watches = watch(&mut cluster);
+        cluster.writes(2, between);
+        cluster.pass(2000);
+        assert_eq!(holds(&mut cluster, watches), expected, "{between:?}");
+    }
+}
+
+#[test]
+fn watch_notices_a_change_under_another_leader() {
+    let mut cluster = Cluster::new(|_| {});
+    let (first, second) = (cluster.leader(), cluster.follower());
+    cluster.write(first, "SET n 1");
+    let watches = watch(&mut cluster);
+    transfer(&mut cluster, second);
+    cluster.write(second, "SET n 2");
+    transfer(&mut cluster, first);
+    watch(&mut cluster);
+    assert!(!holds(&mut cluster, watches));
+}
+
+#[test]
+fn transaction_too_large_for_one_log_entry_changes_nothing() {
+    let mut cluster = Cluster::new(|_| {});
+    cluster.write(1, &format!("SET big {}", "x".repeat(4 << 20)));
+    for (copies, reads) in [(9, 0), (0, 9), (7, 7)] {
+        let commands = [
+            vec!["INCR n"],
+            vec!["COPY big c REPLACE"; copies],
+            vec!["GET big"; reads],
+        ];
+        let client = cluster.request(1, transaction(&commands.concat(), Vec::new()));
+        assert!(
+            matches!(cluster.reply(client), Reply::Error(text) if text.contains("nothing was done"))
+        );
+        assert_eq!(cluster.read_stale(1, "DBSIZE"), Reply::Integer(1));
+    }
+}
+
+#[test]
+fn full_disk_refuses_only_the_scripts_that_add_data() {
+    let mut cluster = Cluster::of(1, 1..=1, |_| {});
+    let delete = "EVAL return(redis.call('del','n','lock')) 0";
+    cluster.write(1, delete);
+    cluster.write(1, "SET lock 1");
+    let full = Space {
+        reserved: 8000,
+        reserved_for_deletions: 4000,
+        ..Space::default()
+    };
+    cluster.step(1, Event::Space(full));
+    let clients = cluster.writes(1, &[INCREMENT, delete]);
+    assert_eq!(
+        cluster.answer(clients[0]),
+        Some(Answer::Refused(Refused::DiskFull))
+    );
+    assert_eq!(number(&mut cluster, clients[1]), 1);
+}

@@ -1,0 +1,258 @@
+//! Executes requests over the pending state, and turns their effects into log entries.
+
+use bytes::Bytes;
+use raft::{Refused, Term};
+use storage::clock::StoreTime;
+use storage::{Overlay, Reader};
+
+use super::alarm::DiskAlarm;
+use super::pending::PendingState;
+use crate::format::record::{Body, Effects, Record, Source};
+use crate::format::request::{Request, RequestId};
+
+/// The code that gives requests their meaning. Only the leader runs it, so it need not be
+/// deterministic. Its effects may be dropped, and the request may then be executed again.
+pub trait Application {
+    /// Executes a [`Request::Execute`].
+    ///
+    /// # Errors
+    /// See [`Failure`].
+    fn execute(
+        &mut self,
+        request: &Bytes,
+        transaction: &mut Transaction<'_>,
+    ) -> Result<(), Failure>;
+
+    /// Does a bounded part of the regular work, such as the removal of expired keys. Returns true
+    /// if more is due.
+    ///
+    /// # Errors
+    /// See [`Failure`].
+    fn maintain(&mut self, transaction: &mut Transaction<'_>) -> Result<bool, Failure>;
+
+    /// Returns true if the job should leave its remaining requests to the next job, so that the
+    /// effects so far are committed first.
+    fn should_yield(&self) -> bool;
+}
+
+/// The reason why an [`Application`] did not complete its work.
+#[derive(Debug, thiserror::Error)]
+pub enum Failure {
+    /// The client gets this refusal, unless the application has already written effects.
+    #[error(transparent)]
+    Refused(#[from] Refused),
+    /// The engine cannot be read. The whole job has no effect, and the server stops.
+    #[error(transparent)]
+    Engine(#[from] storage::Error),
+}
+
+/// An application's access to the pending state. All that it writes for one request becomes one
+/// log entry.
+pub struct Transaction<'a> {
+    /// The time of the execution.
+    pub now: StoreTime,
+    /// The steady time of the last entry that an application has written, or of a later entry.
+    pub logged_ms: u64,
+    overlay: Overlay<'a>,
+    alarm: DiskAlarm,
+    written: Option<Effects>,
+}
+
+impl Transaction<'_> {
+    /// Returns the data after all earlier writes, committed or not.
+    #[must_use]
+    pub fn reader(&self) -> &dyn Reader {
+        &self.overlay
+    }
+
+    /// Appends changes and replies to the log entry.
+    ///
+    /// # Errors
+    /// The disk alarm refuses the effects. Earlier effects remain.
+    pub fn write(&mut self, effects: Effects) -> Result<(), Refused> {
+        self.alarm.admit(&effects)?;
+        self.overlay.apply(effects.batch.ops());
+        match &mut self.written {
+            None => self.written = Some(effects),
+            Some(all) => {
+                all.frees_space &= effects.frees_space;
+                all.batch.extend(effects.batch);
+                all.replies.extend(effects.replies);
+            }
+        }
+        Ok(())
+    }
+}
+
+/// A request in a [`Job`].
+#[derive(Clone, Debug)]
+pub(crate) struct Task {
+    pub(crate) origin: RequestId,
+    pub(crate) request: Request,
+    /// The headroom of the server that answers the client. It must store the effects first.
+    pub(crate) headroom: u64,
+}
+
+/// Requests that the leader must execute, with the pending state before them.
+#[derive(Debug)]
+pub struct Job {
+    /// The leader's term, and the number of the job in it.
+    pub(crate) id: (Term, u64),
+    pub(crate) pending: PendingState,
+    pub(crate) steady_ms: u64,
+    pub(crate) alarm: DiskAlarm,
+    pub(crate) maintains: bool,
+    /// A new offset of the Unix time, which takes effect after the maintenance.
+    pub(crate) offset_ms: Option<i64>,
+    pub(crate) tasks: Vec<Task>,
+}
+
+/// The result of a [`Job`], for [`crate::Event::Executed`].
+#[derive(Debug)]
+pub struct JobResult {
+    pub(crate) id: (Term, u64),
+    pub(crate) executed: storage::Result<Box<Executed>>,
+}
+
+#[derive(Debug)]
+pub(crate) struct Executed {
+    pub(crate) records: Vec<Record>,
+    /// The pending state after `records`.
+    pub(crate) pending: PendingState,
+    /// For each of the job's first tasks: the reason if it was refused.
+    pub(crate) refusals: Vec<Option<Refused>>,
+    pub(crate) needs_maintenance: bool,
+}
+
+impl Job {
+    /// Returns the leader's term. Within a term, the application sees every write.
+    #[must_use]
+    pub fn term(&self) -> Term {
+        self.id.0
+    }
+
+    /// Returns the requests for the application, so that the caller can choose a thread.
+    pub fn requests(&self) -> impl Iterator<Item = &Bytes> {
+        self.tasks.iter().filter_map(|task| match &task.request {
+            Request::Execute(bytes) => Some(bytes),
+            Request::Barrier | Request::Attest(_) => None,
+        })
+    }
+
+    /// Executes the requests in order. `applied` is the state machine's data at the time of
+    /// [`crate::Replica::take_job`]: the engine itself before the next step, or else a snapshot.
+    pub fn run(self, applied: &dyn Reader, application: &mut dyn Application) -> JobResult {
+        JobResult {
+            id: self.id,
+            executed: self.execute(applied, application).map(Box::new),
+        }
+    }
+
+    fn execute(
+        mut self,
+        applied: &dyn Reader,
+        application: &mut dyn Application,
+    ) -> storage::Result<Executed> {
+        let logged = self.pending.state.time;
+        let mut transaction = Transaction {
+            now: StoreTime {
+                steady_ms: self.steady_ms,
+                ..logged
+            },
+            logged_ms: logged.steady_ms,
+            overlay: Overlay::with_changes(applied, std::mem::take(&mut self.pending.changes)),
+            alarm: self.alarm,
+            written: None,
+        };
+        let mut executed = Executed {
+            records: Vec::new(),
+            pending: self.pending,
+            refusals: Vec::new(),
+            needs_maintenance: false,
+        };
+        if self.maintains {
+            executed.maintain(self.offset_ms, &mut transaction, application)?;
+        }
+        for task in self.tasks {
+            transaction.alarm.headroom = self.alarm.headroom.min(task.headroom);
+            let outcome = executed.request(task, &mut transaction, application);
+            executed.refusals.push(split(outcome)?.err());
+            if application.should_yield() {
+                break;
+            }
+        }
+        executed.pending.changes = transaction.overlay.into_changes();
+        Ok(executed)
+    }
+}
+
+impl Executed {
+    fn maintain(
+        &mut self,
+        offset_ms: Option<i64>,
+        transaction: &mut Transaction<'_>,
+        application: &mut dyn Application,
+    ) -> storage::Result<()> {
+        let has_more = split(application.maintain(transaction))?;
+        self.needs_maintenance = has_more == Ok(true);
+        if let Some(effects) = transaction.written.take() {
+            self.push(Body::Write(Source::Maintenance, effects), transaction.now);
+        }
+        // If the time goes back, expired keys that are still stored would exist again.
+        if let Some(ms) = offset_ms
+            && (ms > transaction.now.offset_ms || has_more == Ok(false))
+        {
+            transaction.now.offset_ms = ms;
+            self.push(Body::ClockOffset(ms), transaction.now);
+        }
+        Ok(())
+    }
+
+    fn request(
+        &mut self,
+        task: Task,
+        transaction: &mut Transaction<'_>,
+        application: &mut dyn Application,
+    ) -> Result<(), Failure> {
+        // The entry of an earlier attempt answers a retry.
+        if self.pending.state.sessions.contains(&task.origin) {
+            return Ok(());
+        }
+        let source = Source::Request(task.origin);
+        let body = match task.request {
+            Request::Execute(request) => {
+                let outcome = split(application.execute(&request, transaction))?;
+                match (transaction.written.take(), outcome) {
+                    (None, Err(why)) => return Err(why.into()),
+                    (written, _) => Body::Write(source, written.unwrap_or_default()),
+                }
+            }
+            // Reads wait for this entry, so it passes the disk alarm.
+            Request::Barrier => Body::Write(source, Effects::default()),
+            Request::Attest(request) => {
+                transaction.alarm.admit(&Effects::default())?;
+                Body::AttestRequest(task.origin, request)
+            }
+        };
+        self.push(body, transaction.now);
+        Ok(())
+    }
+
+    fn push(&mut self, body: Body, now: StoreTime) {
+        let record = Record {
+            stamp_ms: now.steady_ms,
+            body,
+        };
+        self.pending.state.advance(&record);
+        self.records.push(record);
+    }
+}
+
+/// Separates the failures that end the job from refusals.
+fn split<T>(result: Result<T, Failure>) -> storage::Result<Result<T, Refused>> {
+    match result {
+        Ok(value) => Ok(Ok(value)),
+        Err(Failure::Refused(why)) => Ok(Err(why)),
+        Err(Failure::Engine(error)) => Err(error),
+    }
+}

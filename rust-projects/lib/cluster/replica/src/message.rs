@@ -1,0 +1,80 @@
+//! The messages between replicas.
+
+use raft::{Envelope, Refused, Term, Time};
+
+use crate::format::member::Member;
+use crate::format::request::{Request, RequestId};
+
+/// A message between two replicas.
+#[derive(Clone, Debug, PartialEq)]
+pub enum PeerMessage {
+    /// A message of the consensus core. An `InstallSnapshot` is sent together with the data from
+    /// [`crate::Replica::snapshot`].
+    Raft(Envelope),
+    /// A client's request that a server forwards to the leader.
+    Forward {
+        /// The term in which the receiver is the leader, as far as the sender knows. The receiver
+        /// does not propose the request in any other term.
+        term: Term,
+        /// Identity of the client's request.
+        origin: RequestId,
+        /// Number of this attempt to forward a request. The sender counts all its attempts since
+        /// its last start, over all requests.
+        attempt: u64,
+        /// The request.
+        request: Request,
+    },
+    /// Answer to `Forward`: the server that received `Forward` has not proposed the request. This
+    /// attempt is not in the log, and never will be.
+    NotProposed {
+        /// The forwarded request's [`RequestId::boot`]: the number of times that the server had
+        /// started when it forwarded the request.
+        boot: u64,
+        /// The forwarded request's [`RequestId::sequence`]: the number of the request since the
+        /// server's start.
+        sequence: u64,
+        /// Number of the attempt to forward the request. It has the same value as `attempt` in the
+        /// `Forward` message.
+        attempt: u64,
+        /// The reason why the request was not proposed.
+        why: Refused,
+    },
+    /// The number of bytes that the sender can still accept for its disk. Only servers with little
+    /// space send this message.
+    Headroom(u64),
+    /// A message about the time.
+    Clock(ClockMessage),
+    /// The sender's address and version.
+    Announce(Member),
+    /// The keys that clients of a follower have read, for the eviction on the leader. The caller
+    /// sends and handles this message.
+    UsedKeys(Vec<bytes::Bytes>),
+    /// The receiver was removed from the cluster.
+    Removed,
+}
+
+/// A message between two servers about the time.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum ClockMessage {
+    /// Asks for the receiver's clocks.
+    Request(ClockRequest),
+    /// Reports the sender's clocks.
+    Reply {
+        /// The request that this message answers.
+        request: ClockRequest,
+        /// The wall clock in milliseconds since 1970.
+        wall_ms: u64,
+        /// The steady time in milliseconds; `None` if the sender does not know it.
+        steady_ms: Option<u64>,
+    },
+}
+
+/// A request for another server's clocks. The reply contains a copy of it, so that the requesting
+/// server can recognise replies that are too old.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct ClockRequest {
+    /// Number of times that the requesting server has started.
+    pub boot: u64,
+    /// The requesting server's monotonic time when it sent the request.
+    pub sent: Time,
+}

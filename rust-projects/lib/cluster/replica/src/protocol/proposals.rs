@@ -1,0 +1,259 @@
+//! The leader's side of requests: queues them, hands them to the caller as jobs, and proposes the
+//! effects.
+//!
+//! ```text
+//!   Forward --> queue --> Job --(the caller runs it)--> Event::Executed --> log
+//!                          ^                                  |
+//!                          '---------- pending state <--------'
+//! ```
+//!
+//! One job runs at a time, and the next one does not wait for a commit. A job takes the pending
+//! state with it, and returns it only if all its entries get into the log. So no request ever sees
+//! effects that were dropped.
+
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+
+use raft::{Index, Input, NodeId, Refused, Term, Time};
+
+use crate::execution::job::{Job, JobResult, Task};
+use crate::execution::pending::PendingState;
+use crate::format::record::{Body, Record};
+use crate::format::request::MAX_BOOT;
+use crate::message::PeerMessage;
+use crate::server::Server;
+use crate::state::error::StateMachineError;
+use crate::state::sessions::WINDOW;
+
+/// Maximum number of requests in one job.
+const MAX_JOB_REQUESTS: usize = 1024;
+
+/// One attempt of a server to get a request executed.
+#[derive(Debug)]
+struct Attempt {
+    task: Task,
+    number: u64,
+    arrived: Time,
+}
+
+#[derive(Debug)]
+struct Running {
+    attempts: Vec<Attempt>,
+    maintains: bool,
+    /// The time at which the leader abandons the job, so that other requests can continue.
+    deadline: Time,
+}
+
+/// The requests that this server has accepted as the leader of its current term.
+#[derive(Debug, Default)]
+pub(crate) struct Proposals {
+    /// The server's term when it started. It does not know which requests it proposed in this term
+    /// or earlier ones.
+    started_in: Term,
+    /// The latest attempt from each server: its boot, and the number of the attempt.
+    seen: BTreeMap<NodeId, (u64, u64)>,
+    /// Each server limits its own unanswered requests, and so the size of this queue.
+    queue: VecDeque<Attempt>,
+    running: Option<Running>,
+    /// Number of the latest job.
+    jobs: u64,
+    pending: Option<PendingState>,
+    /// False until the core has confirmed that it accepts further entries.
+    is_log_open: bool,
+    /// The time of the next maintenance, and the entry that must be applied before it.
+    next_maintenance: (Time, Index),
+    /// See [`Job::offset_ms`].
+    offset_ms: Option<i64>,
+}
+
+impl Proposals {
+    pub(crate) fn new(started_in: Term) -> Self {
+        Self {
+            started_in,
+            ..Self::default()
+        }
+    }
+
+    /// Handles a forwarded request. If the request is refused, the sender gets `NotProposed`, which
+    /// promises that this attempt will never be in the log. So each attempt is handled only once,
+    /// even if the network duplicates it, and only in the term in which the sender knew this server
+    /// as the leader. Attempts from before this server's restart get no answer.
+    pub(crate) fn forwarded(
+        &mut self,
+        server: &mut Server,
+        from: NodeId,
+        term: Term,
+        number: u64,
+        task: Task,
+    ) {
+        let origin = task.origin;
+        // Ignore invalid ids. Sessions would store them forever, and might then ignore valid
+        // requests of the same server.
+        if origin.node != from || origin.boot >= MAX_BOOT || origin.oldest > origin.sequence {
+            return;
+        }
+        let seen = self.seen.entry(from).or_default();
+        if (origin.boot, number) <= *seen || term <= self.started_in {
+            return;
+        }
+        *seen = (origin.boot, number);
+        let attempt = Attempt {
+            task,
+            number,
+            arrived: server.now.time,
+        };
+        let outside_window = origin.sequence >= origin.oldest.saturating_add(WINDOW);
+        if !server.leads_in(term) {
+            refuse(server, [attempt], Refused::NotLeader(server.core.leader()));
+        } else if outside_window || (from != server.core.id() && server.is_behind()) {
+            refuse(server, [attempt], Refused::Busy);
+        } else {
+            self.queue.push_back(attempt);
+        }
+    }
+
+    /// Drops the pending state and refuses all requests. Their servers send them to the new leader.
+    pub(crate) fn leader_changed(&mut self, server: &mut Server) {
+        let running = self.running.take().into_iter().flat_map(|job| job.attempts);
+        let why = Refused::NotLeader(server.core.leader());
+        refuse(server, running.chain(self.queue.drain(..)), why);
+        self.pending = None;
+        (self.is_log_open, self.offset_ms, self.next_maintenance.1) = (false, None, 0);
+        (server.is_executing, server.stamp_ms) = (false, 0);
+    }
+
+    /// Lets the next job propose a new offset of the Unix time.
+    pub(crate) fn set_offset(&mut self, offset_ms: i64) {
+        (self.offset_ms, self.next_maintenance) = (Some(offset_ms), (Time::ZERO, 0));
+    }
+
+    /// Returns the time at which a job must begin, or must have ended.
+    pub(crate) fn deadline(&self, server: &Server) -> Option<Time> {
+        match &self.running {
+            Some(running) => Some(running.deadline),
+            None if !self.is_log_open || server.steady.is_none() => None,
+            None if self.queue.is_empty() => self.maintenance_time(server),
+            None => Some(server.now.time),
+        }
+    }
+
+    fn maintenance_time(&self, server: &Server) -> Option<Time> {
+        let (time, index) = self.next_maintenance;
+        (index <= server.machine.applied().index).then_some(time)
+    }
+
+    pub(crate) fn take_job(
+        &mut self,
+        server: &mut Server,
+    ) -> Result<Option<Job>, StateMachineError> {
+        let now = server.now.time;
+        let is_due = self.running.is_none() && self.deadline(server).is_some_and(|at| at <= now);
+        let Some(time) = server.time().filter(|_| is_due) else {
+            return Ok(None);
+        };
+        let pending = match self.pending.take() {
+            Some(pending) if server.machine.applied().index < pending.read_up_to => pending,
+            _ => PendingState::read(&server.core, &server.machine)?,
+        };
+        let logged_ms = server.stamp_ms.max(pending.state.time.steady_ms);
+        (server.is_executing, server.stamp_ms) = (true, time.steady_ms.max(logged_ms));
+        let maintains = self.maintenance_time(server).is_some_and(|at| at <= now);
+        let count = self.queue.len().min(MAX_JOB_REQUESTS);
+        let running = self.running.insert(Running {
+            attempts: self.queue.drain(..count).collect(),
+            maintains,
+            deadline: now + server.settings.request_timeout / 2,
+        });
+        self.jobs += 1;
+        Ok(Some(Job {
+            id: (server.core.hard_state().term, self.jobs),
+            pending,
+            steady_ms: server.stamp_ms,
+            alarm: server.alarm,
+            maintains,
+            offset_ms: self.offset_ms.take_if(|_| maintains),
+            tasks: running.attempts.iter().map(|it| it.task.clone()).collect(),
+        }))
+    }
+
+    /// Proposes the entries of a job, unless the leader has abandoned it.
+    pub(crate) fn finish(
+        &mut self,
+        server: &mut Server,
+        result: JobResult,
+    ) -> Result<(), StateMachineError> {
+        let is_current = result.id == (server.core.hard_state().term, self.jobs);
+        let Some(mut running) = self.running.take_if(|_| is_current) else {
+            return Ok(());
+        };
+        let executed = *result.executed?;
+        (server.is_executing, self.is_log_open) = (false, false);
+        for attempt in running.attempts.drain(executed.refusals.len()..).rev() {
+            self.queue.push_front(attempt);
+        }
+        let entries = executed.records.iter().map(Record::encode).collect();
+        if let Err(why) = server.propose(Input::Propose(entries))? {
+            refuse(server, running.attempts, why);
+            return Ok(());
+        }
+        self.pending = Some(executed.pending);
+        for record in &executed.records {
+            if let Body::Write(_, effects) = &record.body {
+                // The job's copy of the alarm has admitted the effects. This only counts them.
+                let _ = server.alarm.admit(effects);
+            }
+        }
+        for (attempt, refusal) in running.attempts.into_iter().zip(executed.refusals) {
+            if let Some(why) = refusal {
+                server.alarm.has_refused |= why == Refused::DiskFull;
+                refuse(server, [attempt], why);
+            }
+        }
+        if running.maintains {
+            let pause = server.settings.expiry_interval * u32::from(!executed.needs_maintenance);
+            self.next_maintenance = (server.now.time + pause, server.core.last().index);
+        }
+        Ok(())
+    }
+
+    /// Refuses the requests that cannot be committed in time.
+    pub(crate) fn keep_deadlines(&mut self, server: &mut Server) -> Result<(), StateMachineError> {
+        let now = server.now.time;
+        if let Some(job) = self.running.take_if(|job| job.deadline <= now) {
+            server.is_executing = false;
+            // Retries of the job's requests would get stuck too.
+            let id = |it: &Attempt| (it.task.origin.node, it.task.origin.sequence);
+            let stuck: BTreeSet<_> = job.attempts.iter().map(id).collect();
+            let retries;
+            (retries, self.queue) = self.queue.drain(..).partition(|it| stuck.contains(&id(it)));
+            refuse(
+                server,
+                job.attempts.into_iter().chain(retries),
+                Refused::Busy,
+            );
+        }
+        let max_wait = server.settings.request_timeout * 3 / 5;
+        let old = self.queue.partition_point(|it| it.arrived + max_wait < now);
+        refuse(server, self.queue.drain(..old), Refused::Busy);
+        if !self.is_log_open && server.is_leader() {
+            // Ask with an empty proposal, so that an overloaded leader executes nothing in vain.
+            match server.propose(Input::Propose(Vec::new()))? {
+                Ok(_) => self.is_log_open = true,
+                Err(why) => refuse(server, self.queue.drain(..), why),
+            }
+        }
+        Ok(())
+    }
+}
+
+/// Tells the servers that made these attempts that the attempts will never be in the log.
+fn refuse(server: &mut Server, attempts: impl IntoIterator<Item = Attempt>, why: Refused) {
+    for Attempt { task, number, .. } in attempts {
+        let message = PeerMessage::NotProposed {
+            boot: task.origin.boot,
+            sequence: task.origin.sequence,
+            attempt: number,
+            why,
+        };
+        server.tell(task.origin.node, message);
+    }
+}

@@ -1,0 +1,193 @@
+//! Linearizable reads. A server asks the leader for the commit index, and answers a read once it
+//! has applied the entry at this index. One question serves all reads that wait.
+//!
+//! ```text
+//!   waiting --ask, index--> ready --applied--> answered
+//! ```
+//!
+//! A read that arrives while a question is open waits for the next question, because the answer may
+//! be older than the read. If an answer is late, the server asks again, but still uses the late
+//! answer.
+
+use std::sync::Arc;
+
+use raft::{Index, Input, ReadState, Refused, Term, Time};
+
+use crate::event::{Answer, Client, Lead};
+use crate::server::Server;
+use crate::state::error::StateMachineError;
+
+/// A client's question that needs a majority to confirm the leader.
+#[derive(Debug)]
+pub(crate) enum Question {
+    /// Asks for the moment of a linearizable read.
+    Read,
+    /// Asks whether this server is still the leader in this term.
+    Lead(Term),
+}
+
+#[derive(Debug)]
+struct Waiting {
+    client: Client,
+    question: Question,
+    /// Id of the first question to the leader after the read arrived. The answer to this or any
+    /// later question serves the read.
+    first_id: u64,
+    deadline: Time,
+}
+
+#[derive(Debug)]
+struct Asked {
+    id: u64,
+    again: Time,
+}
+
+/// All reads that are not answered yet.
+#[derive(Debug)]
+pub(crate) struct Reads {
+    last_id: u64,
+    waiting: Vec<Waiting>,
+    asked: Option<Asked>,
+    /// Reads for which the leader has returned a commit index. Each read waits until the entry at
+    /// this index is applied.
+    ready: Vec<(Index, Waiting)>,
+    /// The earliest time at which this server can ask the leader for the commit index again.
+    not_before: Time,
+}
+
+impl Reads {
+    pub(crate) fn new(boot: u64) -> Self {
+        Self {
+            // Ids of questions to the leader must differ from those before the restart, because
+            // answers to old questions may still arrive.
+            last_id: boot << 40,
+            waiting: Vec::new(),
+            asked: None,
+            ready: Vec::new(),
+            not_before: Time::ZERO,
+        }
+    }
+
+    fn all(&self) -> impl Iterator<Item = &Waiting> {
+        let ready = self.ready.iter().map(|(_, waiting)| waiting);
+        self.waiting.iter().chain(ready)
+    }
+
+    pub(crate) fn is_empty(&self) -> bool {
+        self.all().next().is_none()
+    }
+
+    pub(crate) fn deadline(&self) -> Option<Time> {
+        let deadline = self.all().map(|waiting| waiting.deadline).min();
+        let again = match &self.asked {
+            Some(asked) => Some(asked.again),
+            None if self.waiting.is_empty() => None,
+            None => Some(self.not_before),
+        };
+        [deadline, again].into_iter().flatten().min()
+    }
+
+    pub(crate) fn try_again(&mut self, now: Time) {
+        self.not_before = now;
+        if let Some(asked) = &mut self.asked {
+            asked.again = now;
+        }
+    }
+
+    pub(crate) fn wait(&mut self, server: &Server, client: Client, question: Question) {
+        self.waiting.push(Waiting {
+            client,
+            question,
+            first_id: self.last_id + 1,
+            deadline: server.now.time + server.settings.request_timeout,
+        });
+    }
+
+    fn question_answered(&mut self, server: &Server, read: ReadState) {
+        let is_latest = self.asked.take_if(|asked| asked.id == read.id).is_some();
+        match read.index {
+            Some(index) => {
+                let is_served = |waiting: &mut Waiting| waiting.first_id <= read.id;
+                let served = self.waiting.extract_if(.., is_served);
+                self.ready.extend(served.map(|waiting| (index, waiting)));
+            }
+            None if is_latest => self.not_before = server.now.time + server.settings.retry,
+            None => {}
+        }
+    }
+
+    /// Asks the leader for the commit index if new reads need it, answers the reads that are ready,
+    /// and fails those that have waited too long.
+    pub(crate) fn retry_reads(&mut self, server: &mut Server) -> Result<(), StateMachineError> {
+        let now = server.now.time;
+        self.refuse_to_lead(server);
+        self.take_answers(server);
+        self.asked.take_if(|asked| asked.again <= now);
+        let may_ask = self.asked.is_none() && self.not_before <= now;
+        if may_ask && !self.waiting.is_empty() {
+            self.last_id += 1;
+            let id = self.last_id;
+            let again = now + server.settings.retry;
+            self.asked = Some(Asked { id, again });
+            server.drive(Input::Read { id })?;
+            self.take_answers(server);
+        }
+        self.answer_ready(server);
+        self.time_out_reads(server, now);
+        Ok(())
+    }
+
+    /// Refuses all questions about leadership in a term in which this server is no longer the
+    /// leader.
+    fn refuse_to_lead(&mut self, server: &mut Server) {
+        let term = server.core.hard_state().term;
+        let leads = server.is_leader().then_some(term);
+        let refusal = Answer::Refused(Refused::NotLeader(server.core.leader()));
+        let answers = &mut server.actions.answers;
+        let mut is_kept = |waiting: &Waiting| match waiting.question {
+            Question::Lead(term) if leads != Some(term) => {
+                answers.push((waiting.client, refusal.clone()));
+                false
+            }
+            Question::Lead(_) | Question::Read => true,
+        };
+        self.waiting.retain(&mut is_kept);
+        self.ready.retain(|(_, waiting)| is_kept(waiting));
+    }
+
+    fn take_answers(&mut self, server: &mut Server) {
+        for read in std::mem::take(&mut server.read_states) {
+            self.question_answered(server, read);
+        }
+    }
+
+    fn answer_ready(&mut self, server: &mut Server) {
+        let Some(now) = server.time() else { return };
+        let applied = server.machine.applied().index;
+        for (_, waiting) in self.ready.extract_if(.., |(index, _)| *index <= applied) {
+            let answer = match waiting.question {
+                Question::Read => Answer::Readable(now),
+                // The server is the leader in this `term`: `refuse_to_lead` has removed the
+                // questions about other terms.
+                Question::Lead(term) => Answer::Leads(Lead {
+                    term,
+                    engine: Arc::clone(server.machine.engine()),
+                }),
+            };
+            server.actions.answers.push((waiting.client, answer));
+        }
+    }
+
+    fn time_out_reads(&mut self, server: &mut Server, now: Time) {
+        let answers = &mut server.actions.answers;
+        let mut request_timeout = |waiting: &Waiting| {
+            let is_old = waiting.deadline <= now;
+            if is_old {
+                answers.push((waiting.client, Answer::NoLeader));
+            }
+            !is_old
+        };
+        self.waiting.retain(&mut request_timeout);
+        self.ready.retain(|(_, waiting)| request_timeout(waiting));
+    }
+}

@@ -1,0 +1,354 @@
+//! The consensus core together with the state machine: what all tasks of a replica work on.
+
+use std::collections::{BTreeSet, VecDeque};
+
+use raft::{
+    Configuration, Core, Entry, Envelope, Index, Input, LogId, Message, NodeId, Outgoing, Outputs,
+    PeerProgress, ReadState, Refused, SnapshotMeta, Term, Time,
+};
+use storage::clock::{SteadyClock, StoreTime};
+use storage::{Error, Limits};
+
+use crate::event::{Actions, Answer, Client, Now, Space};
+use crate::execution::alarm::DiskAlarm;
+use crate::format::record::{Body, Record};
+use crate::format::stream::StreamError;
+use crate::format::version::Version;
+use crate::message::PeerMessage;
+use crate::settings::Settings;
+use crate::state::error::StateMachineError;
+use crate::state::machine::{Applied, StateMachine};
+use crate::state::snapshot::Snapshot;
+use crate::state::staging::ReceivedSnapshot;
+
+/// The state that the tasks of a replica share.
+#[derive(Debug)]
+pub(crate) struct Server {
+    pub(crate) settings: Settings,
+    /// Number of times that this server has started, including the current start.
+    pub(crate) boot: u64,
+    pub(crate) now: Now,
+    pub(crate) core: Core,
+    pub(crate) machine: StateMachine,
+    pub(crate) actions: Actions,
+    /// Messages that this server has sent to itself in this step.
+    pub(crate) loopback: VecDeque<PeerMessage>,
+    /// The core's answers to questions about the commit index.
+    pub(crate) read_states: Vec<ReadState>,
+    /// `None` for a short time after a start.
+    pub(crate) steady: Option<SteadyClock>,
+    /// The latest steady time that this leader has given to an entry or a job.
+    pub(crate) stamp_ms: u64,
+    /// True while a job runs. Entries that overtake it must not have a later time: readers would
+    /// see keys expire that the job can still renew.
+    pub(crate) is_executing: bool,
+    /// The term in which this server last proposed a cluster version, and that version.
+    pub(crate) proposed_version: (Term, Version),
+    /// The last measurement. Without one, no write is refused, and a full disk stops the server.
+    pub(crate) space: Option<Space>,
+    pub(crate) alarm: DiskAlarm,
+    /// Committed entries that the state machine has not applied yet.
+    pub(crate) to_apply: Vec<Entry>,
+    /// Time of the next attempt to apply entries, if the engine had no space for them.
+    pub(crate) apply_again: Option<Time>,
+    /// The latest snapshot that can be sent to another server.
+    pub(crate) snapshot: Option<Snapshot>,
+    snapshots_taken: u64,
+    /// The received snapshot that belongs to the message that is being processed.
+    staged: Option<ReceivedSnapshot>,
+    /// Messages that are sent only when a write to the log on disk is durable.
+    held: Vec<Outgoing>,
+}
+
+impl Server {
+    pub(crate) fn new(
+        settings: Settings,
+        boot: u64,
+        now: Now,
+        core: Core,
+        machine: StateMachine,
+    ) -> Self {
+        Self {
+            settings,
+            boot,
+            now,
+            core,
+            machine,
+            actions: Actions::default(),
+            loopback: VecDeque::new(),
+            read_states: Vec::new(),
+            steady: None,
+            stamp_ms: 0,
+            is_executing: false,
+            proposed_version: (0, Version::default()),
+            space: None,
+            alarm: DiskAlarm::OFF,
+            to_apply: Vec::new(),
+            apply_again: None,
+            snapshot: None,
+            snapshots_taken: 0,
+            staged: None,
+            held: Vec::new(),
+        }
+    }
+
+    pub(crate) fn is_leader(&self) -> bool {
+        self.core.role() == raft::Role::Leader
+    }
+
+    /// Sends a message to a server, which may be this one.
+    pub(crate) fn tell(&mut self, to: NodeId, message: PeerMessage) {
+        if to == self.core.id() {
+            self.loopback.push_back(message);
+        } else {
+            self.actions.messages.push((to, message));
+        }
+    }
+
+    /// Returns whether this server is the leader of `term`.
+    pub(crate) fn leads_in(&self, term: Term) -> bool {
+        self.is_leader() && self.core.hard_state().term == term
+    }
+
+    /// Returns the current time of the cluster. Returns `None` for a short time after a start;
+    /// requests of clients then wait.
+    pub(crate) fn time(&self) -> Option<StoreTime> {
+        let applied = self.machine.time();
+        let clock = self.steady?;
+        let steady_ms = clock.read(self.now.time).max(applied.steady_ms);
+        Some(StoreTime {
+            steady_ms,
+            ..applied
+        })
+    }
+
+    pub(crate) fn refuse(&mut self, client: Client, why: Refused) {
+        self.actions.answers.push((client, Answer::Refused(why)));
+    }
+
+    /// Returns the current voters and learners. While a membership change is in progress, returns
+    /// the new ones.
+    pub(crate) fn members(&self) -> (BTreeSet<NodeId>, BTreeSet<NodeId>) {
+        let Configuration {
+            voters, learners, ..
+        } = self.core.configuration().1.leave_joint();
+        (voters, learners)
+    }
+
+    /// Returns whether this leader got an answer from `peer` within the last election timeout.
+    pub(crate) fn responds(&self, peer: &PeerProgress) -> bool {
+        // For a new leader, `heard` is the time of its election. Only `matched` shows that the peer
+        // has answered.
+        let silence = self.now.time.saturating_sub(peer.heard);
+        peer.matched > 0 && silence < self.settings.raft.election_timeout
+    }
+
+    /// Returns the most suitable next leader: the voter with the longest log among those that
+    /// responded recently.
+    pub(crate) fn successor(&self) -> Option<NodeId> {
+        self.successor_among(|_| true)
+    }
+
+    /// Returns the most suitable next leader among the servers for which `is_candidate` returns
+    /// true.
+    pub(crate) fn successor_among(&self, is_candidate: impl Fn(NodeId) -> bool) -> Option<NodeId> {
+        let (voters, _) = self.members();
+        let others = self.core.progress().filter(|peer| {
+            peer.node != self.core.id() && voters.contains(&peer.node) && self.responds(peer)
+        });
+        others
+            .filter(|peer| is_candidate(peer.node))
+            .max_by_key(|peer| (peer.matched, peer.heard))
+            .map(|peer| peer.node)
+    }
+
+    /// Returns the version that a new member must support.
+    pub(crate) fn required_version(&self) -> Version {
+        self.machine.version().max(self.proposed_version.1)
+    }
+
+    /// Returns the total size of the applied log entries after `index`, in bytes.
+    pub(crate) fn bytes_behind(&self, index: Index) -> usize {
+        let applied = self.core.applied();
+        let entries = self.core.entries().rev();
+        entries
+            .skip_while(|entry| entry.id.index > applied)
+            .take_while(|entry| entry.id.index > index)
+            .map(Entry::size)
+            .sum()
+    }
+
+    /// Returns whether too many committed entries wait to be applied on this server. It then
+    /// refuses new requests. On a full disk, the disk alarm decides instead.
+    pub(crate) fn is_behind(&self) -> bool {
+        if self.apply_again.is_some() {
+            return false;
+        }
+        let waiting = || self.core.unapplied().chain(&self.to_apply);
+        let entries = waiting().count() as u64;
+        let bytes = || waiting().map(Entry::size).sum::<usize>();
+        entries > self.settings.max_unapplied_entries || bytes() > self.settings.max_unapplied_bytes
+    }
+
+    /// Passes an input to the consensus core, and carries out its outputs.
+    pub(crate) fn drive(&mut self, input: Input) -> Result<(), StateMachineError> {
+        let out = self.core.step(self.now.time, input);
+        self.handle_outputs(out)
+    }
+
+    /// Passes a proposal to the consensus core, and carries out its outputs. Returns the id of the
+    /// new entry, or the reason for a refusal.
+    pub(crate) fn propose(
+        &mut self,
+        input: Input,
+    ) -> Result<Result<LogId, Refused>, StateMachineError> {
+        let mut out = self.core.step(self.now.time, input);
+        let proposed = out.proposed.take();
+        self.handle_outputs(out)?;
+        Ok(proposed.expect("the core answers every proposal in the same step"))
+    }
+
+    /// Sends the messages that waited until write `number` was durable.
+    pub(crate) fn release(&mut self, number: raft::WriteNumber) {
+        let held = std::mem::take(&mut self.held);
+        let (free, held): (Vec<_>, Vec<_>) = held
+            .into_iter()
+            .partition(|outgoing| outgoing.after.is_none_or(|after| after <= number));
+        self.held = held;
+        for outgoing in free {
+            self.send(outgoing.envelope);
+        }
+    }
+
+    /// Passes a received snapshot to the consensus core. The snapshot is deleted unless the core
+    /// decides to install it.
+    pub(crate) fn receive_snapshot(
+        &mut self,
+        envelope: Envelope,
+        staged: ReceivedSnapshot,
+    ) -> Result<(), StateMachineError> {
+        self.staged = Some(staged);
+        let driven = self.drive(Input::Message(envelope));
+        self.staged = None;
+        driven
+    }
+
+    /// Proposes a log entry for each element of `bodies`. The entries contain the current time.
+    /// While this server does not know the time, it refuses entries whose effect can depend on it.
+    pub(crate) fn propose_records(
+        &mut self,
+        bodies: Vec<Body>,
+    ) -> Result<Result<LogId, Refused>, StateMachineError> {
+        let needs_time = |body: &Body| !matches!(body, Body::Upgrade(_) | Body::Announce(..));
+        match self.time() {
+            Some(time) if !self.is_executing => self.stamp_ms = self.stamp_ms.max(time.steady_ms),
+            None if bodies.iter().any(needs_time) => return Ok(Err(Refused::NotLeader(None))),
+            _ => {}
+        }
+        let stamp_ms = self.stamp_ms;
+        let commands = bodies
+            .into_iter()
+            .map(|body| Record { stamp_ms, body }.encode());
+        self.propose(Input::Propose(commands.collect()))
+    }
+
+    /// Applies the first entries of `to_apply`. Returns `None` if there are none, or if the engine
+    /// has no space for them.
+    pub(crate) fn apply(&mut self) -> Result<Option<Applied>, StateMachineError> {
+        if self.to_apply.is_empty() || self.apply_again.is_some_and(|at| self.now.time < at) {
+            return Ok(None);
+        }
+        let was_blocked = self.apply_again.take().is_some();
+        // The second attempt includes more entries, because they may delete the values that do not
+        // fit.
+        for max_bytes in [self.settings.apply_bytes, Limits::default().batch_bytes] {
+            match self
+                .machine
+                .apply(&self.to_apply, max_bytes, self.settings.read_value)
+            {
+                Err(StateMachineError::Engine(
+                    Error::DiskFull { .. } | Error::BatchTooLarge { .. },
+                )) if self.space.is_some() => self.machine.reload()?,
+                applied => return applied.map(Some),
+            }
+        }
+        self.apply_again = Some(self.now.time + 2 * self.settings.retry);
+        if !was_blocked {
+            // Deletions must not wait for these entries: they may make room for them.
+            self.alarm.spent = 0;
+        }
+        Ok(None)
+    }
+
+    fn handle_outputs(&mut self, out: Outputs) -> Result<(), StateMachineError> {
+        if let Some(meta) = out.install {
+            self.install(&meta)?;
+        }
+        if let Some(write) = out.write {
+            self.join_write(write);
+        }
+        for outgoing in out.messages {
+            match outgoing.after {
+                Some(_) => self.held.push(outgoing),
+                None => self.send(outgoing.envelope),
+            }
+        }
+        self.to_apply.extend(out.apply);
+        self.read_states.extend(out.reads);
+        self.actions.load.extend(out.load);
+        if out.snapshot_wanted {
+            self.take_snapshot()?;
+        }
+        Ok(())
+    }
+
+    /// Merges a write into the earlier writes of this step. Its entries replace earlier ones with
+    /// the same index.
+    fn join_write(&mut self, write: raft::Write) {
+        let Some(before) = &mut self.actions.write else {
+            self.actions.write = Some(write);
+            return;
+        };
+        before.number = write.number;
+        before.hard_state = write.hard_state.or(before.hard_state);
+        if write.snapshot.is_some() {
+            before.snapshot = write.snapshot;
+            before.entries.clear();
+        }
+        if let Some(first) = write.entries.first() {
+            let first = first.id.index;
+            before.entries.retain(|entry| entry.id.index < first);
+        }
+        before.entries.extend(write.entries);
+    }
+
+    fn send(&mut self, envelope: Envelope) {
+        if let Message::InstallSnapshot { snapshot, .. } = &envelope.message {
+            self.core.keep_entries(envelope.to, snapshot.last);
+        }
+        self.actions
+            .messages
+            .push((envelope.to, PeerMessage::Raft(envelope)));
+    }
+
+    /// Replaces the state machine's state by a received snapshot. The new state is durable before
+    /// the log is changed.
+    fn install(&mut self, meta: &SnapshotMeta) -> Result<(), StateMachineError> {
+        let staged = self.staged.take();
+        let staged = staged.filter(|staged| staged.last() == meta.last);
+        self.machine.install(staged.ok_or(StreamError::Other)?)?;
+        // Drop the old snapshot. It is older than the new one, and belongs to the replaced engine.
+        self.snapshot = None;
+        self.to_apply.clear();
+        self.apply_again = None;
+        Ok(())
+    }
+
+    fn take_snapshot(&mut self) -> Result<(), StateMachineError> {
+        self.snapshots_taken += 1;
+        let snapshot = self.machine.snapshot(self.snapshots_taken)?;
+        let meta = snapshot.meta.clone();
+        self.snapshot = Some(snapshot);
+        self.drive(Input::SnapshotTaken(meta))
+    }
+}

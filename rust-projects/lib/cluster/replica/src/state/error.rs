@@ -1,0 +1,115 @@
+//! The failures of the state machine, and the refusals of membership changes.
+
+use raft::{Index, NodeId};
+
+use crate::format::codec::Malformed;
+use crate::format::stream::StreamError;
+use crate::format::version::{FORMAT, Version};
+
+/// The state machine has failed, so this server must stop.
+#[derive(Debug, thiserror::Error)]
+pub enum StateMachineError {
+    /// The storage engine failed.
+    #[error("the state machine's engine failed: {0}")]
+    Engine(#[from] storage::Error),
+    /// The engine or the log contains bytes that this version cannot decode.
+    #[error("cannot decode the {what}: {source}")]
+    Malformed {
+        /// Description of the data that could not be decoded.
+        what: &'static str,
+        /// The decoder's error.
+        source: Malformed,
+    },
+    /// A received snapshot is incomplete or damaged.
+    #[error(transparent)]
+    Snapshot(#[from] StreamError),
+    /// The cluster version is newer than the release of this server.
+    #[error("the cluster version is {0}, but this node runs an older release; upgrade the node")]
+    TooOld(Version),
+    /// This server's state differs from the leader's state.
+    #[error(
+        "the state of this node after log entry {index} differs from the state of the leader; remove this node from the cluster and add a new one with an empty data directory"
+    )]
+    Diverged {
+        /// Index of the entry at which the difference was noticed.
+        index: u64,
+    },
+}
+
+pub(crate) fn malformed(what: &'static str) -> impl Fn(Malformed) -> StateMachineError {
+    move |source| StateMachineError::Malformed { what, source }
+}
+
+/// The reason why an operator's command was refused. A refused command has no effect.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum MembershipError {
+    /// The server was removed from the cluster, and its number cannot be used again.
+    #[error("node {0} was removed from the cluster; choose a node number that was never used")]
+    WasRemoved(NodeId),
+    /// The number belongs to a server with another data directory.
+    #[error(
+        "node {0} joined the cluster with another data directory; if that directory was lost, remove node {0} and start a node with a node number that was never used"
+    )]
+    OtherData(NodeId),
+    /// The server uses another data format than the cluster.
+    #[error(
+        "node {node} uses data format {its}, but the cluster uses format {FORMAT}; run the same version of kvs-node on all nodes"
+    )]
+    Format {
+        /// Number of the server.
+        node: NodeId,
+        /// The data format that the server uses.
+        its: u8,
+    },
+    /// The server's release is older than the cluster version.
+    #[error("node {0} runs a release that is older than the cluster version {1}; upgrade the node")]
+    TooOld(NodeId, Version),
+    /// The server is not a member of the cluster.
+    #[error("node {0} is not a member of the cluster; see `kvs-admin cluster status`")]
+    NotAMember(NodeId),
+    /// The server is already a voter.
+    #[error("node {0} is already a voting member")]
+    Votes(NodeId),
+    /// The learner lacks too many log entries to become a voter.
+    #[error("node {node} is {behind} entries behind the leader; promote it when it has caught up")]
+    Behind {
+        /// Number of the learner.
+        node: NodeId,
+        /// Number of log entries that the learner lacks, as far as the leader knows.
+        behind: Index,
+    },
+    /// After the change, the cluster would have no majority of responding voters. It would stop
+    /// working, and no command could undo the change.
+    #[error(
+        "this change would leave the cluster without a majority: only {responding} of {voters} voting nodes would respond and be up to date; first start the nodes that are down and wait until they have caught up, or remove a node that is down instead"
+    )]
+    NoMajority {
+        /// Number of voters after the change.
+        voters: usize,
+        /// Number of these voters from which the leader has heard within the last election
+        /// timeout, and which lack at most [`crate::MAX_PROMOTION_LAG`] entries.
+        responding: usize,
+    },
+    /// After the removal of this voter, too few members of the signing committee would be left to
+    /// hand over to the next committee.
+    #[error(
+        "without node {0}, too few nodes could sign the handover for light clients: more than two thirds of the old voters must remain and be running. Start the nodes that are down, or add a voter first. If nodes are lost for good, run `kvs-admin cluster attest --off`; you then need a new contract"
+    )]
+    NeededToSign(NodeId),
+    /// The learner would join the signing committee, but does not respond or has no key.
+    #[error("node {0} cannot sign for light clients yet; start it, check its log, and try again")]
+    CannotSign(NodeId),
+    /// A cluster needs at least one voter.
+    #[error(
+        "node {0} is the only voting member and cannot be removed; promote another node first, or stop node {0} to end the cluster"
+    )]
+    OnlyVoter(NodeId),
+    /// Leadership stays where it is, because no other voter is ready to take over.
+    #[error("no other voting node can be reached")]
+    NobodyElse,
+    /// The chosen voter did not become the leader in time.
+    #[error(
+        "node {0} did not become the leader in time; `kvs-admin cluster status` shows the leader"
+    )]
+    NotTaken(NodeId),
+}

@@ -1,0 +1,180 @@
+//! Records which requests were applied, so that a retry is not executed again (Raft paper, section
+//! 8; thesis, 6.3).
+//!
+//! A session begins with each start of a server. For each server, only the latest session is kept.
+//! It contains the numbers of the applied requests: all up to `low`, and those in `above`, because
+//! requests of one server may overtake each other.
+//!
+//! ```text
+//!    1 2 3 4 5 6 7 8 9      low = 4, above = {6, 9}
+//!    x x x x . x . . x      request 5 may still arrive; if request 4 arrives again, it is not applied
+//! ```
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use bytes::BufMut;
+use raft::NodeId;
+
+use crate::format::codec::{Decoder, Malformed, put_len};
+use crate::format::request::RequestId;
+
+/// Maximum number of unanswered requests of one server. It limits the size of a session.
+pub const WINDOW: u64 = 4096;
+
+/// The applied requests since the latest start of one server.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+struct Session {
+    boot: u64,
+    low: u64,
+    above: BTreeSet<u64>,
+}
+
+/// The applied requests of each server since its latest start.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(crate) struct Sessions(BTreeMap<NodeId, Session>);
+
+impl Sessions {
+    /// Returns true if a request must not be executed: it is recorded, or its server no longer
+    /// waits for it.
+    pub(crate) fn contains(&self, origin: &RequestId) -> bool {
+        self.0.get(&origin.node).is_some_and(|session| {
+            origin.boot < session.boot
+                || (origin.boot == session.boot && session.holds(origin.sequence))
+        })
+    }
+
+    /// Records a request. Returns false if the sessions already contain it.
+    pub(crate) fn insert(&mut self, origin: &RequestId) -> bool {
+        if self.contains(origin) {
+            return false;
+        }
+        let session = self.0.entry(origin.node).or_default();
+        if origin.boot > session.boot {
+            *session = Session {
+                boot: origin.boot,
+                ..Session::default()
+            };
+        }
+        session.above.insert(origin.sequence);
+        session.low = session.low.max(origin.oldest.saturating_sub(1));
+        while session.above.remove(&(session.low + 1)) {
+            session.low += 1;
+        }
+        session
+            .above
+            .extract_if(..=session.low, |_| true)
+            .for_each(drop);
+        true
+    }
+
+    /// Returns whether a request was applied. `node` is the server that received the request,
+    /// `boot` is the number of times that it had started, and `sequence` is the number of the
+    /// request since that start. Returns false if the server has restarted since then and a newer
+    /// request was applied.
+    pub(crate) fn was_applied(&self, node: NodeId, boot: u64, sequence: u64) -> bool {
+        let session = self.0.get(&node).filter(|session| session.boot == boot);
+        session.is_some_and(|session| session.holds(sequence))
+    }
+
+    pub(crate) fn encode(&self, out: &mut Vec<u8>) {
+        put_len(out, self.0.len());
+        for (&node, session) in &self.0 {
+            for number in [node, session.boot, session.low] {
+                out.put_u64_le(number);
+            }
+            put_len(out, session.above.len());
+            for &sequence in &session.above {
+                out.put_u64_le(sequence);
+            }
+        }
+    }
+
+    pub(crate) fn decode(decoder: &mut Decoder) -> Result<Self, Malformed> {
+        let sessions = decoder.many(|decoder| {
+            let node = decoder.u64()?;
+            let session = Session {
+                boot: decoder.u64()?,
+                low: decoder.u64()?,
+                above: decoder.many(Decoder::u64)?.into_iter().collect(),
+            };
+            Ok((node, session))
+        })?;
+        Ok(Self(sessions.into_iter().collect()))
+    }
+}
+
+impl Session {
+    fn holds(&self, sequence: u64) -> bool {
+        sequence <= self.low || self.above.contains(&sequence)
+    }
+}
+
+/// Decodes the output of [`Sessions::encode`]. Returns an error if further bytes follow the
+/// sessions.
+#[cfg(test)]
+fn decode_all(bytes: Vec<u8>) -> Result<Sessions, Malformed> {
+    let mut decoder = Decoder(bytes.into());
+    let sessions = Sessions::decode(&mut decoder)?;
+    decoder.end()?;
+    Ok(sessions)
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeSet;
+
+    use proptest::prelude::*;
+
+    use super::*;
+
+    fn origin(boot: u64, sequence: u64, oldest: u64) -> RequestId {
+        RequestId {
+            node: 1,
+            boot,
+            sequence,
+            oldest,
+        }
+    }
+
+    #[test]
+    fn request_from_before_a_server_restart_is_not_applied() {
+        let mut sessions = Sessions::default();
+        assert!(sessions.insert(&origin(2, 1, 1)));
+        assert!(!sessions.insert(&origin(1, 7, 1)));
+        assert!(
+            sessions.insert(&origin(3, 1, 1)),
+            "after a new start, requests must be counted from 1 again"
+        );
+    }
+
+    proptest! {
+        #[test]
+        fn requests_that_arrive_in_any_order_are_applied_once(order in prop::collection::vec(1..40_u64, 0..120)) {
+            let mut sessions = Sessions::default();
+            let mut seen = BTreeSet::new();
+            for sequence in order {
+                prop_assert_eq!(sessions.insert(&origin(1, sequence, 1)), seen.insert(sequence));
+                prop_assert!(sessions.was_applied(1, 1, sequence));
+                prop_assert!(!sessions.was_applied(1, 2, sequence));
+            }
+            let mut bytes = Vec::new();
+            sessions.encode(&mut bytes);
+            prop_assert_eq!(decode_all(bytes), Ok(sessions));
+        }
+    }
+
+    #[test]
+    fn late_retry_of_an_answered_request_is_not_applied() {
+        let mut sessions = Sessions::default();
+        for sequence in (2..100).step_by(2) {
+            assert!(sessions.insert(&origin(1, sequence, 1)));
+        }
+        assert!(sessions.insert(&origin(1, 100, 90)));
+        assert_eq!(sessions.0[&1].low, 90, "89 was answered, 90 applied");
+        assert!(sessions.0[&1].above.len() <= 6);
+        assert!(
+            !sessions.insert(&origin(1, 3, 1)),
+            "request 3 was already answered, so a late retry must not be applied"
+        );
+    }
+}
