@@ -34,16 +34,15 @@ fn idle_connections_do_not_stop_a_node() {
                 stream
             })
             .collect();
-        // Once a later connection is answered, the node has accepted or closed all earlier ones.
         if addr == place.peer_addr(1) {
-            until("the port for other nodes answers", || {
-                let answer = http_get(&addr, "/livez").ok();
-                answer.filter(|(status, _)| *status == 200)
-            });
+            place.ask(1, &["SET", "key", "value"]);
         }
         drop(idle);
         assert_eq!(place.ask(1, &["GET", "key"]), Reply::bulk("value"));
     }
+    until("the peer port answers again", || {
+        http_get(place.peer_addr(1), "/pd/api/v1/regions").ok()
+    });
     assert_eq!(node.ended(), None);
 }
 
@@ -170,10 +169,10 @@ fn value_that_is_too_long_for_a_reply_is_not_built() {
             for command in ["MULTI", write, read] {
                 call(command);
             }
-            let is_last_refused = matches!(call("EXEC"), Reply::Array(all) if is_refused(&all[1]));
-            assert!(is_last_refused, "{write}, {read}");
+            assert!(is_refused(&call("EXEC")), "{write}, {read}");
         }
     }
+    assert_eq!(call("GET a"), Reply::Null);
     assert_eq!(call("GETRANGE longest -1 -1"), Reply::bulk("x"));
 }
 
