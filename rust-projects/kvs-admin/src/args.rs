@@ -75,8 +75,9 @@ pub(crate) enum Action {
         dir: PathBuf,
         /// Target directory; must be empty or not exist
         to: PathBuf,
-        /// Address of the kvs-server that is running with this data directory
-        #[arg(long, value_name = "HOST:PORT")]
+        /// Address of the kvs-server that is running with this data directory: HOST:PORT, or the
+        /// path of its Unix socket
+        #[arg(long, value_name = "ADDRESS")]
         addr: Option<String>,
         /// File with the password of that server
         #[arg(long, value_name = "FILE")]

@@ -26,12 +26,13 @@ pub(crate) fn open(
     engine: Option<EngineKind>,
     dir: &Path,
     policy: SyncPolicy,
+    cache_bytes: usize,
 ) -> Result<OpenEngine, ServerError> {
     if !matches!(engine, Some(EngineKind::Memory | EngineKind::Tikv)) {
         RealFs.create_own_dir(dir)?;
     }
     let engine = Identity::choose(&RealFs, dir, engine)?;
-    let opened = open_engine(engine, dir, policy)?;
+    let opened = open_engine(engine, dir, policy, cache_bytes)?;
     if engine != EngineKind::Memory {
         Identity::upgrade(&RealFs, dir)?;
         if let Some(warning) = RealFs.access_warning(dir) {
@@ -45,10 +46,17 @@ fn open_engine(
     engine: EngineKind,
     dir: &Path,
     policy: SyncPolicy,
+    cache_bytes: usize,
 ) -> Result<OpenEngine, ServerError> {
     match engine {
         EngineKind::Kvs => {
-            let engine = LogEngine::open(dir, kvs::Options::default().with_sync(policy))?;
+            let engine = LogEngine::open(
+                dir,
+                kvs::Options {
+                    cache_bytes,
+                    ..kvs::Options::default().with_sync(policy)
+                },
+            )?;
             report(engine.recovery());
             engine.list_segments()?;
             let stats = engine.clone();
@@ -145,15 +153,15 @@ mod tests {
     #[test]
     fn server_notices_a_missing_list_of_segments() {
         let dir = tempfile::tempdir().unwrap();
-        drop(open(None, dir.path(), SyncPolicy::Always).unwrap());
+        drop(open(None, dir.path(), SyncPolicy::Always, 0).unwrap());
         std::fs::remove_file(dir.path().join("segments.hint")).unwrap();
-        assert!(open(None, dir.path(), SyncPolicy::Always).is_err());
+        assert!(open(None, dir.path(), SyncPolicy::Always, 0).is_err());
     }
 
     #[test]
     fn saved_time_does_not_count_as_a_stored_key() {
         let dir = tempfile::tempdir().unwrap();
-        let opened = open(None, dir.path(), SyncPolicy::Never).unwrap();
+        let opened = open(None, dir.path(), SyncPolicy::Never, 0).unwrap();
         for key in [CLOCK_KEY, b"key"] {
             opened.engine.put(key, b"value").unwrap();
         }

@@ -11,6 +11,7 @@ mod data_set;
 mod durability;
 mod harness;
 mod monitoring;
+mod operation;
 mod programs;
 mod session;
 mod tour;

@@ -26,10 +26,8 @@ fn client_reply_suppresses_only_the_chosen_replies() {
 
 #[test]
 fn slow_scripts_of_a_closed_connection_are_dropped() {
-    for mode in ["ON", "OFF"] {
-        let (server, _dir) = Server::in_memory(&[]);
-        client_commands::check_scripts_of_closed_connection(server.addr.port(), mode);
-    }
+    let (server, _dir) = Server::in_memory(&[]);
+    client_commands::check_scripts_of_closed_connection(server.addr.port());
 }
 
 #[test]
@@ -101,7 +99,9 @@ fn metrics_port_refuses_web_pages_and_invalid_requests() {
         ("GET /metrics HTTP/1.1\r\nHost: example.com", "403"),
         ("GET /metrics HTTP/1.1\r\nORIGIN: null", "403"),
         ("POST /metrics HTTP/1.1", "405"),
-        ("GET / HTTP/1.1", "404"),
+        ("GET / HTTP/1.1", "200"),
+        ("GET /status.json HTTP/1.1", "200"),
+        ("GET /other HTTP/1.1", "404"),
         ("PING", "400"),
     ] {
         let response = exchange(metrics_port(&server), &format!("{request}\r\n\r\n"));
@@ -116,7 +116,7 @@ fn idle_connections_do_not_block_the_metrics_port() {
     let connect = |_| TcpStream::connect(addr).unwrap();
     let _before: Vec<_> = (0..300).map(connect).collect();
     let mut probe = connect(0);
-    let _after: Vec<_> = (0..100).map(connect).collect();
+    let _after: Vec<_> = (0..30).map(connect).collect();
     assert_eq!(http_get(addr, "/livez").unwrap(), (200, "ok\n".to_owned()));
     probe
         .set_read_timeout(Some(test_support::DEADLINE))

@@ -110,5 +110,13 @@ fn redis_cli_shows_the_help_from_the_server() {
 
 #[test]
 fn passes_the_stages_of_lesson_5() {
-    lesson::run::assert_passes("5", &[env!("CARGO_BIN_EXE_kvs-server")]);
+    lesson::run::assert_passes(
+        "5",
+        &[
+            "env",
+            "LESSON_READY=listening",
+            "RUST_LOG=info",
+            env!("CARGO_BIN_EXE_kvs-server"),
+        ],
+    );
 }

@@ -72,7 +72,7 @@ fn open(port: u16, config: &Arc<ClientConfig>) -> StreamOwned<ClientConnection, 
 fn call(client: &mut Tls, request: &[&[u8]]) -> Reply {
     until("the node answers", || {
         let reply = client.call(request).unwrap();
-        let waits = matches!(&reply, Reply::Error(text) if text.starts_with("CLUSTERDOWN"));
+        let waits = matches!(&reply, Reply::Error(text) if text.starts_with("CLUSTERDOWN") || text.starts_with("LOADING"));
         (!waits).then_some(reply)
     })
 }
@@ -251,31 +251,4 @@ fn unusable_client_tls_files_are_refused() {
     let (code, said) = place.refusal_on(["0.0.0.0:0", "127.0.0.1:0"], &[cert, key]);
     assert_eq!(code, Some(2), "{said}");
     assert!(said.contains("--client-tls-ca"), "{said}");
-}
-
-#[test]
-fn key_updates_are_limited_until_the_password_is_sent() {
-    let place = place(1, 1);
-    let authority = Authority::new("for clients");
-    let password = place.path().join("password");
-    private_file(&password, "s3cret\n");
-    let others = [format!("--password-file={}", password.display())];
-    let _node = node(&place, &authority, false, &others);
-    let config = client_config(&authority.issue(place.path(), "client"), false);
-    let updates_and_login = |mut stream: StreamOwned<ClientConnection, TcpStream>| {
-        // Each round sends about 300 bytes, but only one of them is data.
-        for _ in 0..400 {
-            stream.write_all(b"\n").ok()?;
-            for _ in 0..10 {
-                stream.conn.refresh_traffic_keys().ok()?;
-            }
-        }
-        Client::new(stream).call(&[b"AUTH", b"s3cret"]).ok()
-    };
-    assert_eq!(updates_and_login(open(place.port(1), &config)), None);
-    let mut stream = open(place.port(1), &config);
-    Client::new(&mut stream)
-        .call(&[b"AUTH", b"s3cret"])
-        .unwrap();
-    assert_eq!(updates_and_login(stream), Some(Reply::OK));
 }

@@ -1,6 +1,7 @@
 //! Helpers for tests and benchmarks: builds programs of the workspace, starts them as processes,
 //! sends them requests, and checks scenarios.
 
+pub mod administration;
 mod anvil;
 mod client;
 pub mod client_commands;

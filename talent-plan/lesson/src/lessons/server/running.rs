@@ -33,6 +33,9 @@ pub struct Server {
     pub port: u16,
     _reservation: UnixListener,
     output: PathBuf,
+    /// The text that the server prints when it is ready, if it was started as
+    /// `env LESSON_READY=TEXT PROGRAM`. This is for servers that answer `LOADING` at first.
+    ready_text: Option<String>,
 }
 
 impl Server {
@@ -51,6 +54,9 @@ impl Server {
             port,
             _reservation,
             output,
+            ready_text: command
+                .get_args()
+                .find_map(|word| Some(word.to_str()?.strip_prefix("LESSON_READY=")?.to_owned())),
         })
     }
 
@@ -113,11 +119,10 @@ impl Server {
         }
     }
 
-    /// Returns true while `kvs-server` answers `LOADING`. Asking with a request would disturb an
-    /// unfinished server of a learner.
     fn is_loading(&self) -> bool {
-        end_of_file(&self.output)
-            .is_ok_and(|log| log.contains("kvs-server is starting") && !log.contains("listening"))
+        let is_missing =
+            |text: &String| !fs::read_to_string(&self.output).is_ok_and(|log| log.contains(text));
+        self.ready_text.as_ref().is_some_and(is_missing)
     }
 
     fn status(&mut self) -> Option<Status> {
