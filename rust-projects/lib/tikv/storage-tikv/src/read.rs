@@ -155,8 +155,10 @@ impl Session {
         since: Timestamp,
         now: Timestamp,
     ) -> Result<Option<Timestamp>> {
-        if self.record_after(keys, current, since).await?.is_none() {
-            return Ok(None);
+        if let found @ (None | Some(Timestamp::ZERO)) =
+            self.record_after(keys, current, since).await?
+        {
+            return Ok(found);
         }
         // TiKV also reports the records of transactions that have only locked a key, or were rolled
         // back. So look at the age of the values. This leaves a doubt about absent keys.

@@ -39,6 +39,18 @@ impl Route {
         self.start <= key && (self.end.is_empty() || key < self.end)
     }
 
+    /// Returns the route to a newer `region` on the same store, after a split or a merge.
+    fn successor(&self, region: &metapb::Region) -> Option<Self> {
+        let (old, new) = (self.context.region_epoch?, region.region_epoch?);
+        let store_id = self.context.peer?.store_id;
+        let mut route = (new.version > old.version).then(|| self.clone())?;
+        route.start = decode_bound(&region.start_key).ok()?;
+        route.end = decode_bound(&region.end_key).ok()?;
+        route.context.peer = Some(*region.peers.iter().find(|peer| peer.store_id == store_id)?);
+        (route.context.region_id, route.context.region_epoch) = (region.id, Some(new));
+        Some(route)
+    }
+
     pub(crate) fn store(&self) -> TikvClient<Channel> {
         TikvClient::new(self.channel.clone()).max_decoding_message_size(MAX_REPLY_BYTES)
     }
@@ -197,14 +209,18 @@ impl Routes {
             })
         };
         let route = self.cluster.ask_driver(until, find).await?;
+        self.remember(route.clone());
+        Ok(route)
+    }
+
+    fn remember(&self, route: Route) {
         let routes = &mut self.cache().routes;
         while let Some((start, _)) = routes.range(route.start.clone()..).next()
             && route.contains(start)
         {
             routes.remove(&start.clone());
         }
-        routes.insert(route.start.clone(), route.clone());
-        Ok(route)
+        routes.insert(route.start.clone(), route);
     }
 
     async fn address_of(
@@ -240,8 +256,7 @@ impl Routes {
         if let Some(leader) = error.not_leader.and_then(|hint| hint.leader)
             && let Some(route) = self.redirect(route, leader, until).await
         {
-            self.cache().routes.insert(route.start.clone(), route);
-            return;
+            return self.remember(route);
         }
         let is_right = error.server_is_busy.is_some()
             || error.max_timestamp_not_synced.is_some()
@@ -257,6 +272,13 @@ impl Routes {
             cache
                 .stores
                 .retain(|_, address| is_right_store || *address != route.address);
+        }
+        let current = error
+            .epoch_not_match
+            .iter()
+            .flat_map(|error| &error.current_regions);
+        for route in current.filter_map(|region| route.successor(region)) {
+            self.remember(route);
         }
     }
 

@@ -1,6 +1,8 @@
 //! Tests of the storage engine `tikv`, which stores its data in a cluster: the general tests for
 //! all storage engines, and tests of network errors.
 
+mod any_tikv;
+
 use std::cell::RefCell;
 use std::path::Path;
 use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
@@ -43,7 +45,7 @@ fn shared_cluster() -> Arc<Cluster> {
     }
     let mut shared = SHARED.lock().unwrap_or_else(PoisonError::into_inner);
     let cluster = shared.upgrade().unwrap_or_else(|| {
-        let cluster = Arc::new(Cluster::start(1));
+        let cluster = Arc::new(Cluster::any_tikv(Vec::new()));
         *shared = Arc::downgrade(&cluster);
         cluster
     });
@@ -72,151 +74,10 @@ fn wait_until(what: &str, mut holds: impl FnMut() -> bool) {
 }
 
 #[test]
-fn other_value_counts_as_a_change_even_if_the_cluster_reports_no_write() {
-    let engine = shared_cluster().engine("other-value");
-    put(&engine, b"key", b"earlier");
-    let view = engine.view().unwrap();
-    let is_changed = |value: Option<&'static str>| {
-        let seen = [(&b"key"[..], ValueHash::of(value.map(Into::into).as_ref()))];
-        let change = view.change_after(&seen, view.timestamp());
-        change.unwrap().is_some()
-    };
-    assert!(!is_changed(Some("earlier")));
-    assert!(is_changed(Some("later")));
-    assert!(is_changed(None));
-}
-
-#[test]
-fn tikv_namespaces_are_isolated() {
-    let cluster = shared_cluster();
-    let names = ["apart", "apart/within", "apart-"];
-    let engines = names.map(|name| cluster.engine(name));
-    for (engine, name) in engines.iter().zip(names) {
-        put(engine, b"", name.as_bytes());
-        put(engine, b"\xff\xff", name.as_bytes());
-    }
-    for (engine, name) in engines.iter().zip(names) {
-        assert_eq!(all(engine).len(), 2);
-        assert_eq!(get(engine, b"").unwrap(), name.as_bytes());
-        let reverse = pairs(engine, &KeyRange::all(), Direction::Reverse);
-        assert_eq!(reverse.len(), 2);
-    }
-    let deletion = Batch::from_iter([Op::DeleteRange {
-        range: KeyRange::all(),
-    }]);
-    engines[0].write(&deletion).unwrap();
-    let left = engines.each_ref().map(|engine| all(engine).len());
-    assert_eq!(left, [0, 2, 2]);
-}
-
-#[test]
-fn scan_with_large_values_respects_the_reply_size_limit() {
-    let engine = shared_cluster().engine("pages");
-    // Write small values first. After reading them, the engine would request thousands of pairs at
-    // once.
-    let mut expected: Vec<_> = (0..200_u32)
-        .map(|number| (number.to_be_bytes().to_vec(), vec![1]))
-        .collect();
-    let large = (200..212_u32).map(|number| {
-        let value = vec![number as u8; 1_000_000];
-        (number.to_be_bytes().to_vec(), value)
-    });
-    expected.extend(large);
-    for part in expected.chunks(206) {
-        let mut batch = Batch::new();
-        for (key, value) in part {
-            batch.put(key.clone(), value.clone());
-        }
-        engine.write(&batch).unwrap();
-    }
-    assert!(all(&engine) == expected);
-    let asked: Vec<_> = expected.iter().map(|(key, _)| &key[..]).collect();
-    let found = engine.multi_get(&asked).unwrap();
-    for (found, (_, value)) in found.iter().zip(&expected) {
-        assert!(found.as_ref().unwrap() == value);
-    }
-    let size = engine.approximate_size(&KeyRange::all()).unwrap();
-    assert_eq!(size, 212 * 4 + 200 + 12_000_000);
-    expected.reverse();
-    assert!(pairs(&engine, &KeyRange::all(), Direction::Reverse) == expected);
-}
-
-#[test]
-fn batch_with_too_many_keys_is_refused() {
-    let engine = shared_cluster().engine("many");
-    let too_many = |batch: &Batch| {
-        let error = engine.write(batch).unwrap_err();
-        assert!(
-            matches!(error, Error::TooManyKeys { max: 16_384 }),
-            "{error}"
-        );
-    };
-    too_many(&numbered(16_385));
-    assert!(all(&engine).is_empty());
-    let (low, high) = (KeyRange::half_open("", "a"), KeyRange::half_open("a", "b"));
-    for prefix in ["", "a"] {
-        let mut batch = Batch::new();
-        for number in 0..9000_u32 {
-            let key = [prefix.as_bytes(), &number.to_be_bytes()].concat();
-            batch.put(key, "");
-        }
-        engine.write(&batch).unwrap();
-    }
-    let count = || keys(&engine, &KeyRange::all(), Direction::Forward).len();
-    too_many(Batch::new().delete_range(KeyRange::all()).put("c", ""));
-    assert_eq!(count(), 18_000);
-    engine.write(Batch::new().delete_range(low)).unwrap();
-    engine.write(Batch::new().delete_range(high)).unwrap();
-    assert_eq!(count(), 0);
-}
-
-#[test]
-fn only_one_concurrent_put_if_absent_succeeds() {
-    let cluster = shared_cluster();
-    let engines: Vec<_> = (0..4).map(|_| cluster.engine("absent")).collect();
-    let first = Mutex::new(Vec::new());
-    std::thread::scope(|scope| {
-        for (number, engine) in (0_u8..).zip(&engines) {
-            let first = &first;
-            scope.spawn(
-                move || match engine.put_if_absent(b"owner", &[number]).unwrap() {
-                    None => first.lock().unwrap().push(number),
-                    Some(found) => assert_eq!(&found, &engine.get(b"owner").unwrap().unwrap()),
-                },
-            );
-        }
-    });
-    let first = first.into_inner().unwrap();
-    assert_eq!(first.len(), 1);
-    assert_eq!(get(&engines[0], b"owner").unwrap(), first);
-}
-
-#[test]
-fn concurrent_writers_of_one_key_all_succeed() {
-    let cluster = shared_cluster();
-    let engines: Vec<_> = (0..3).map(|_| cluster.engine("contended")).collect();
-    std::thread::scope(|scope| {
-        for (writer, engine) in (0_u8..).zip(&engines) {
-            scope.spawn(move || {
-                for number in 0..20_u8 {
-                    engine.write(&pair_of(b"key", &[writer, number])).unwrap();
-                }
-            });
-        }
-    });
-    let value = get(&engines[0], b"left/key").unwrap();
-    assert_eq!(get(&engines[1], b"right/key").unwrap(), value);
-    assert_eq!(
-        value[1], 19,
-        "the value must be the last one that a writer has written"
-    );
-}
-
-#[test]
 fn write_to_a_key_that_stays_locked_fails_with_contended() {
-    let cluster = shared_cluster();
+    let cluster = Cluster::start(1);
     let options = Options {
-        timeout: Duration::from_secs(6),
+        timeout: Duration::from_secs(3),
         ..Options::default()
     };
     let engine = cluster.patient_engine("held", &options);
@@ -236,16 +97,6 @@ fn write_to_a_key_that_stays_locked_fails_with_contended() {
     );
     runtime.block_on(holder.rollback()).unwrap();
     engine.put(b"k", b"v").unwrap();
-}
-
-#[tokio::test(flavor = "current_thread")]
-async fn tikv_engine_can_be_used_within_an_async_runtime() {
-    let engine = shared_cluster().engine("async");
-    engine.put(b"k", b"v").unwrap();
-    assert_eq!(get(&engine, b"k").unwrap(), b"v");
-    let shared = engine.clone();
-    let spawned = tokio::spawn(async move { all(&shared).len() });
-    assert_eq!(spawned.await.unwrap(), 1);
 }
 
 #[test]
@@ -375,7 +226,7 @@ fn other_cluster_at_a_known_address_is_not_used() {
 #[tokio::test(flavor = "multi_thread")]
 async fn engine_learns_members_that_join_later() {
     let mut cluster = Cluster::place(3);
-    cluster.place = Place::new(env!("CARGO_BIN_EXE_test-node"), 3, 1);
+    cluster.place = Place::new(env!("CARGO_BIN_EXE_test-node"), 6, 1);
     cluster.run(1);
     let place = &cluster.place;
     let first: Address = format!("tikv://{}/shop", place.peer_addr(1))
@@ -412,25 +263,6 @@ fn locks_count_towards_the_size_of_a_transaction() {
         ..Default::default()
     };
     assert!(matches!(changes.check(), Err(Error::BatchTooLarge { .. })));
-}
-
-#[test]
-fn shared_timestamps_are_unique_and_never_old() {
-    let cluster = shared_cluster();
-    let engines = [cluster.engine("one"), cluster.engine("other")];
-    let issued = Mutex::new(std::collections::BTreeSet::new());
-    std::thread::scope(|scope| {
-        for engine in engines.iter().cycle().take(16) {
-            scope.spawn(|| {
-                for _ in 0..20 {
-                    let newest = issued.lock().unwrap().last().copied();
-                    let own = engine.view().unwrap().timestamp();
-                    assert!(Some(own) > newest, "{own} after {newest:?}");
-                    assert!(issued.lock().unwrap().insert(own), "{own} twice");
-                }
-            });
-        }
-    });
 }
 
 #[test]

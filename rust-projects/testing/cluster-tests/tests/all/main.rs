@@ -31,4 +31,4 @@ use engine::Tikv;
 use subject::Subject;
 use suite::{all, cases, contract, fresh, get, keys, pairs, put};
 
-contract!(engine_contract: Tikv => core, snapshots);
+contract!(any_tikv_contract: Tikv => core, snapshots);

@@ -1,6 +1,8 @@
 //! Tests of `kvs-server --store`: servers that keep their data in a cluster, while its regions
 //! split and merge.
 
+mod any_tikv;
+mod imitation;
 mod scenarios;
 
 use std::net::TcpStream;
@@ -18,16 +20,15 @@ use test_support::{
 use crate::lost::Lost;
 use crate::support::Cluster;
 
-/// Starts a cluster whose regions in the namespace `shop` change every 100 ms.
-fn cluster(nodes: usize) -> Cluster {
+/// Returns the options for regions in the namespace `shop` that change every 100 ms.
+fn changing_regions() -> Vec<String> {
     let keys = ["account2", "account5", "b", "counter1", "k"];
     let splits = keys.map(|key| format!("--split-at=keyproof/shop%00r{key}"));
-    let cluster = Cluster::start_with(
-        nodes,
-        [&splits[..], &["--split-interval-ms=100".into()]].concat(),
-    );
-    cluster.engine("shop");
-    cluster
+    [&splits[..], &["--split-interval-ms=100".into()]].concat()
+}
+
+fn cluster(nodes: usize) -> Cluster {
+    Cluster::imitation(nodes, changing_regions())
 }
 
 fn server_command(cluster: &Cluster, port: u16) -> Command {
@@ -40,8 +41,14 @@ fn server_command(cluster: &Cluster, port: u16) -> Command {
 }
 
 fn server(cluster: &Cluster) -> (Process, u16) {
+    server_with(cluster, &[])
+}
+
+fn server_with(cluster: &Cluster, options: &[&str]) -> (Process, u16) {
     let port = free_ports(1).start;
-    let process = Process::start(server_command(cluster, port)).unwrap();
+    let mut command = server_command(cluster, port);
+    command.args(options);
+    let process = Process::start(command).unwrap();
     connect(port);
     (process, port)
 }
@@ -117,7 +124,13 @@ fn work(number: usize, port: u16, counts: &Counts) {
 
 #[test]
 fn changes_count_once_while_a_server_and_a_node_are_killed() {
-    let mut cluster = cluster(3);
+    assert_changes_count_once(cluster(3), |cluster| {
+        cluster.kill(leader(cluster.place.port(1)));
+    });
+}
+
+/// Lets clients work on three servers. Meanwhile calls `fault`, and kills one server.
+fn assert_changes_count_once(mut cluster: Cluster, fault: impl FnOnce(&mut Cluster)) {
     let mut servers: Vec<_> = (0..3).map(|_| server(&cluster)).collect();
     let counts = &Counts::default();
     let progress = || {
@@ -133,7 +146,7 @@ fn changes_count_once_while_a_server_and_a_node_are_killed() {
         }
         let faults = std::panic::catch_unwind(std::panic::AssertUnwindSafe(|| {
             progress();
-            cluster.kill(leader(cluster.place.port(1)));
+            fault(&mut cluster);
             progress();
             servers.pop();
             progress();
@@ -156,33 +169,9 @@ fn changes_count_once_while_a_server_and_a_node_are_killed() {
 }
 
 #[test]
-fn watch_sees_changes_through_another_server() {
-    let cluster = cluster(1);
-    let servers = [server(&cluster), server(&cluster)];
-    let [mut watcher, mut other] = servers.each_ref().map(|(_, port)| connect(*port));
-    for (changes, is_aborted) in [
-        (&["GET k"][..], false),
-        (&["SET k 1", "PING", "DEL k"], true),
-        (&["SET a 1"], false),
-    ] {
-        call(&mut watcher, &["WATCH", "k"]);
-        pipeline(&mut other, changes).unwrap();
-        let reply = pipeline(&mut watcher, &["MULTI", "INCR a", "EXEC"]).unwrap();
-        assert_eq!(
-            !matches!(reply, Reply::Array(_)),
-            is_aborted,
-            "{changes:?}: {reply:?}"
-        );
-    }
-}
-
-#[test]
 fn replies_about_the_server_in_a_transaction_are_limited() {
     let cluster = cluster(1);
-    let port = free_ports(1).start;
-    let mut command = server_command(&cluster, port);
-    command.arg("--max-client-memory-mib=16");
-    let _server = Process::start(command).unwrap();
+    let (_server, port) = server_with(&cluster, &["--max-client-memory-mib=16"]);
     let requests = [
         &["MULTI", "INCR k"][..],
         &["COMMAND"; 400],
@@ -193,7 +182,7 @@ fn replies_about_the_server_in_a_transaction_are_limited() {
         panic!("EXEC has failed");
     };
     assert!(matches!(replies[1], Reply::Array(_)));
-    assert!(matches!(&replies[400], Reply::Error(text) if text.contains("ask for less")));
+    assert!(matches!(&replies[400], Reply::Error(text) if text.contains("asks too much")));
     assert_eq!(replies[401], Reply::Integer(2));
 }
 
@@ -206,10 +195,7 @@ fn peak_mib(prepare: &[String], command: &str, further_keys: &[&str]) -> u64 {
     let splits = regions().map(|key| format!("--split-at=keyproof/shop%00r{key}"));
     let cluster = Cluster::start_with(1, splits.collect());
     cluster.engine("shop");
-    let port = free_ports(1).start;
-    let mut server = server_command(&cluster, port);
-    server.arg("--max-client-memory-mib=64");
-    let server = Process::start(server).unwrap();
+    let (server, port) = server_with(&cluster, &["--max-client-memory-mib=64"]);
     let prepare = Vec::from_iter(prepare.iter().map(String::as_str));
     pipeline(&mut connect(port), &prepare).unwrap();
     let keys = regions().chain(regions());
@@ -233,13 +219,6 @@ fn peak_mib(prepare: &[String], command: &str, further_keys: &[&str]) -> u64 {
 
 #[test]
 #[cfg(target_os = "linux")]
-fn large_replies_to_many_connections_count_towards_the_budget() {
-    let peak = peak_mib(&["SETRANGE large 7000000 x".into()], "MGET", &["large"; 4]);
-    assert!(peak < 400, "{peak}");
-}
-
-#[test]
-#[cfg(target_os = "linux")]
 fn memory_for_fetched_values_does_not_grow_with_the_number_of_regions() {
     let keys = Vec::from_iter((0..250).map(|number| format!("z{number}")));
     let sets = keys
@@ -248,149 +227,6 @@ fn memory_for_fetched_values_does_not_grow_with_the_number_of_regions() {
     let keys = Vec::from_iter(keys.iter().map(String::as_str));
     let peak = peak_mib(&Vec::from_iter(sets), "EXISTS", &keys);
     assert!(peak < 400, "{peak}");
-}
-
-#[test]
-fn pipeline_of_slow_scripts_lets_other_clients_write() {
-    let cluster = cluster(1);
-    let (_server, port) = server(&cluster);
-    let (mut slow, mut other) = (connect(port), connect(port));
-    let script = ["EVAL", "while true do end", "2", "x", "y"].map(str::as_bytes);
-    (0..200).for_each(|_| slow.send(&script).unwrap());
-    slow.send(&["MSET", "last", "1", "y", "1"].map(str::as_bytes))
-        .unwrap();
-    assert!(matches!(slow.receive().unwrap(), Reply::Error(_)));
-    assert_eq!(pipeline(&mut other, &["MSET a 1 b 2"]), Some(Reply::OK));
-    assert_eq!(call(&mut other, &["GET", "last"]), Reply::Null);
-}
-
-#[test]
-fn script_that_keeps_conflicting_lets_other_clients_write() {
-    let cluster = cluster(1);
-    let [(_server, port), (_second, second_port)] = [(); 2].map(|()| server(&cluster));
-    let (mut slow, mut other, stop) = (connect(port), connect(port), AtomicBool::new(false));
-    let script = "redis.call('get', 'hot') for i = 1, 1e6 do end return redis.call('incr', 'x')";
-    let replies = std::thread::scope(|scope| {
-        scope.spawn(|| {
-            let mut hot = connect(second_port);
-            while !stop.load(SeqCst) {
-                call(&mut hot, &["INCR", "hot"]);
-            }
-        });
-        until("the key is being written", || {
-            (call(&mut other, &["GET", "hot"]) != Reply::Null).then_some(())
-        });
-        slow.send(&["EVAL", script, "2", "x", "y"].map(str::as_bytes))
-            .unwrap();
-        slow.flush().unwrap();
-        let replies = [(); 5].map(|()| pipeline(&mut other, &["MSET a 1 b 2"]));
-        stop.store(true, SeqCst);
-        replies
-    });
-    assert_eq!(replies, [const { Some(Reply::OK) }; 5]);
-    // The others have not waited until the script failed.
-    assert_eq!(slow.receive().unwrap(), Reply::Integer(1));
-}
-
-#[test]
-fn transaction_does_not_keep_keys_that_are_too_long() {
-    let cluster = cluster(1);
-    let (_server, port) = server(&cluster);
-    // Locks for these keys would exceed the size of a transaction.
-    let keys = ["a", "b", "c"].map(|letter| letter.repeat(3 << 20));
-    let request = ["DEL", &keys[0], &keys[1], &keys[2]];
-    assert_eq!(call(&mut connect(port), &request), Reply::Integer(0));
-}
-
-#[test]
-fn flushall_deletes_more_keys_than_one_transaction_holds() {
-    let cluster = cluster(1);
-    let (_server, port) = server(&cluster);
-    let mut client = connect(port);
-    for part in 0..17 {
-        let pairs = (0..1000).map(|number| format!(" {}{part}.{number} 1", ["a", "z"][part % 2]));
-        let reply = pipeline(
-            &mut client,
-            &[&format!("MSET{}", pairs.collect::<String>())],
-        );
-        assert_eq!(reply, Some(Reply::OK));
-    }
-    assert_eq!(call(&mut client, &["DBSIZE"]), Reply::Integer(17_000));
-    assert_eq!(
-        pipeline(&mut client, &["FLUSHALL", "SET z 1", "DBSIZE"]),
-        Some(Reply::Integer(1))
-    );
-}
-
-#[test]
-fn expired_keys_are_removed_from_the_cluster() {
-    let cluster = cluster(1);
-    let (_server, port) = server(&cluster);
-    assert_eq!(
-        call(&mut connect(port), &["SET", "k", "1", "PX", "1"]),
-        Reply::OK
-    );
-    let engine = cluster.engine("shop");
-    until("the key is removed", || {
-        engine
-            .scan(&KeyRange::all(), Direction::Forward)
-            .next()
-            .is_none()
-            .then_some(())
-    });
-}
-
-/// Calls `check` while another client repeats a pipeline.
-fn while_repeating(port: u16, requests: &[&str], check: impl FnOnce()) {
-    let (running, stopped) = std::sync::mpsc::channel::<()>();
-    std::thread::scope(|scope| {
-        scope.spawn(move || {
-            let mut client = connect(port);
-            while stopped.try_recv() == Err(std::sync::mpsc::TryRecvError::Empty) {
-                pipeline(&mut client, requests).unwrap();
-            }
-        });
-        check();
-        drop(running);
-    });
-}
-
-#[test]
-fn expired_key_is_removed_while_another_one_is_rewritten() {
-    let cluster = cluster(1);
-    let (_server, port) = server(&cluster);
-    let (engine, head) = (cluster.engine("shop"), b"rcold");
-    while_repeating(port, &["SET hot 1 PX 1"], || {
-        pipeline(&mut connect(port), &["SET cold 1"]).unwrap();
-        assert!(engine.contains(head).unwrap());
-        pipeline(&mut connect(port), &["PEXPIRE cold 100"]).unwrap();
-        until("the key is removed", || {
-            (!engine.contains(head).unwrap()).then_some(())
-        });
-    });
-}
-
-#[test]
-fn others_are_served_between_the_slow_commands_of_an_exec() {
-    let cluster = cluster(1);
-    let port = free_ports(1).start;
-    let mut command = server_command(&cluster, port);
-    command.arg("--threads=1");
-    let _server = Process::start(command).unwrap();
-    let requests = [&["MULTI"][..], &["INFO commandstats"; 200], &["EXEC"]].concat();
-    let pings = |info: &Reply| {
-        format!("{info:?}")
-            .split_once("cmdstat_ping")
-            .map(|(_, rest)| rest[..20].to_owned())
-    };
-    while_repeating(port, &["PING"], || {
-        until("a PING is answered during EXEC", || {
-            let Some(Reply::Array(infos)) = pipeline(&mut connect(port), &requests) else {
-                panic!("EXEC has failed");
-            };
-            (pings(&infos[0]) != pings(&infos[199])).then_some(())
-        });
-    });
 }
 
 #[test]
@@ -423,7 +259,7 @@ fn absolute_expiry_uses_the_corrected_clock_of_the_cluster() {
 fn garbage_collection_keeps_what_a_view_needs() {
     let cluster = cluster(1);
     let engine = cluster.engine("shop");
-    let view = engine.view().unwrap();
+    let view = engine.view_at(engine.view().unwrap().timestamp());
     let collect = || {
         until("the cluster's time advances", || {
             (engine.view().unwrap().timestamp().physical_ms() > view.timestamp().physical_ms())
@@ -457,7 +293,7 @@ async fn garbage_collection_passes_many_locks_with_long_keys() {
 async fn locked_key_fails_no_command_for_other_keys() {
     let cluster = Cluster::start(1);
     cluster.engine("shop");
-    let (_server, port) = server(&cluster);
+    let (_server, port) = server_with(&cluster, &["--store-timeout=4"]);
     let mut lost = Lost::begin(&cluster, &cluster.transactions().await).await;
     let key = "keyproof/shop\0rlocked";
     lost.prewrite(key, &[key], 600_000, false).await;
@@ -484,7 +320,7 @@ async fn locked_key_fails_no_command_for_other_keys() {
 async fn scan_that_times_out_fails_no_other_command() {
     let cluster = Cluster::start(1);
     cluster.engine("shop");
-    let (_server, port) = server(&cluster);
+    let (_server, port) = server_with(&cluster, &["--store-timeout=4"]);
     let mut lost = Lost::begin(&cluster, &cluster.transactions().await).await;
     let key = "keyproof/shop\0rlocked";
     lost.prewrite(key, &[key], 60_000, false).await;

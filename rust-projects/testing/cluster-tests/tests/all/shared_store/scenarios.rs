@@ -1,134 +1,191 @@
-//! Plays all scenarios of the crate `commands` through `kvs-server --store`, and compares the
-//! replies byte by byte.
+//! Plays the scenarios of the crate `commands` on every backend, and compares the replies byte by
+//! byte.
 
 use std::collections::BTreeMap;
 use std::io::{BufRead, BufReader, Write};
 use std::net::TcpStream;
 use std::os::unix::fs::PermissionsExt;
+use std::process::{Command, Stdio};
 
 use commands::clock::StoreTime;
 use commands::{REDIS_VERSION, keyspace};
+use resp::Reply;
 use storage::{Batch, Direction, Engine, KeyRange, Reader};
 use storage_tikv::TikvEngine;
-use test_support::{DEADLINE, Process, free_ports, show_next_reply, until};
+use test_support::{DEADLINE, Process, call, connect, free_ports, leader, show_next_reply, until};
 
-use super::{cluster, server_command};
+use super::{changing_regions, pipeline};
 use crate::support::Cluster;
 
-/// Requests for which a scenario contains the placeholder of its fake server, each with a part of
-/// the real reply.
-const ABOUT_THE_SERVER: [(&str, &str); 5] = [
-    ("BGSAVE", "-ERR this server has no data of its own"),
-    ("BGSAVE SCHEDULE", "-ERR this server has no data of its own"),
-    ("CLIENT INFO", "\"id=1 "),
+const START_MS: u64 = 1_700_000_000_000;
+
+/// Requests whose replies describe the server, each with a part of every real reply.
+const ABOUT_THE_SERVER: [(&str, &str); 9] = [
+    ("BGSAVE", ""),
+    ("BGSAVE SCHEDULE", ""),
+    ("CLIENT INFO", "id="),
     ("INFO server", "# Server\\r\\n"),
     ("INFO server CLIENTS", "# Clients\\r\\n"),
+    ("LASTSAVE", "  :"),
+    ("SLOWLOG len", "  :"),
+    ("WAIT 0 0", "  :"),
+    ("ATTEST GET key", "-ERR"),
 ];
+
+enum Backend {
+    Local,
+    /// A follower among three nodes, so that all writes are forwarded.
+    Raft,
+    Tikv(TikvEngine),
+}
+
+impl Backend {
+    /// Only `--store` lets a test set small limits and decide when expired keys are removed. A
+    /// cluster has more servers to list, and would need a restart for a password.
+    fn skips(&self) -> &[&str] {
+        match self {
+            Self::Local => &["limits.txt", "sweep.txt"],
+            Self::Raft => &["limits.txt", "sweep.txt", "failover.txt", "password.txt"],
+            Self::Tikv(_) => &[],
+        }
+    }
+}
 
 /// The server and the connections of one scenario.
 struct Player<'a> {
     cluster: &'a Cluster,
-    engine: &'a TikvEngine,
-    /// The server and its port. A change of the settings stops it, and the next request starts it
-    /// again.
+    backend: &'a Backend,
+    /// `kvs-server` and its port. A change of the settings stops it, and the next request starts
+    /// it again.
     server: Option<(Process, u16)>,
     settings: BTreeMap<&'a str, &'a str>,
-    /// The connection with the number `n` is at the index `n - 1`.
-    connections: Vec<Option<BufReader<TcpStream>>>,
+    connections: BTreeMap<usize, BufReader<TcpStream>>,
     now_ms: u64,
     cursor: String,
 }
 
+fn append_line(cluster: &Cluster, file: &str, line: impl std::fmt::Display) {
+    let path = cluster.place.path().join(file);
+    let file = std::fs::File::options()
+        .create(true)
+        .append(true)
+        .open(path);
+    writeln!(file.unwrap(), "{line}").unwrap();
+}
+
 impl<'a> Player<'a> {
-    fn new(cluster: &'a Cluster, engine: &'a TikvEngine) -> Self {
-        let mut batch = Batch::new();
-        batch.delete_range(KeyRange::all());
-        engine.write(&batch).unwrap();
+    fn new(cluster: &'a Cluster, backend: &'a Backend) -> Self {
+        match backend {
+            // The directory does not exist before the first scenario.
+            Backend::Local => drop(std::fs::remove_dir_all(cluster.place.data_dir(1))),
+            Backend::Raft => assert_eq!(cluster.place.ask(1, &["FLUSHALL"]), Reply::OK),
+            Backend::Tikv(engine) => engine
+                .write(Batch::new().delete_range(KeyRange::all()))
+                .unwrap(),
+        }
         let mut player = Self {
             cluster,
-            engine,
+            backend,
             server: None,
             settings: BTreeMap::new(),
-            connections: Vec::new(),
+            connections: BTreeMap::new(),
             now_ms: 0,
             cursor: String::new(),
         };
-        player.advance(1_700_000_000_000);
+        player.advance(START_MS);
         player
     }
 
     fn advance(&mut self, ms: u64) {
         self.now_ms += ms;
-        let mut options = std::fs::File::options();
-        let path = self.cluster.place.path().join("clock");
-        let mut clock = options.create(true).append(true).open(path).unwrap();
-        let from = self.engine.view().unwrap().timestamp();
-        writeln!(clock, "{from} {}", self.now_ms).unwrap();
+        if let Backend::Tikv(engine) = self.backend {
+            let from = engine.view().unwrap().timestamp();
+            append_line(self.cluster, "clock", format!("{from} {}", self.now_ms));
+        } else {
+            append_line(self.cluster, "fixed-clock", self.now_ms);
+        }
     }
 
-    /// Returns the port of the server. Starts the server if it does not run.
+    /// Returns the port of the server. Starts `kvs-server` if it does not run.
     fn port(&mut self) -> u16 {
+        let place = &self.cluster.place;
+        if let Backend::Raft = self.backend {
+            return place.port(leader(place.port(1)) % 3 + 1);
+        }
         let start = || {
-            let (port, dir) = (free_ports(1).start, self.cluster.place.path());
+            let (port, dir) = (free_ports(1).start, place.path());
             let limit = |name| self.settings.get(name).copied().unwrap_or("8000000");
-            let mut command = server_command(self.cluster, port);
+            let mut command = Command::new(env!("CARGO_BIN_EXE_test-server"));
             command
-                .arg(format!("--max-value-bytes={}", limit("limit")))
-                .env("TEST_CLOCK", dir.join("clock"))
-                .env("TEST_BATCH_BYTES", limit("batch-limit"))
-                .env("TEST_REPLY_BYTES", limit("reply-limit"));
+                .arg(format!("--addr=127.0.0.1:{port}"))
+                .stdin(Stdio::piped());
+            if let Backend::Local = self.backend {
+                command
+                    .arg("--max-client-memory-mib=64")
+                    .arg(format!("--data-dir={}", place.data_dir(1).display()));
+            } else {
+                command
+                    .arg(format!("--store={}", self.cluster.address("shop")))
+                    .arg(format!("--max-value-bytes={}", limit("limit")))
+                    .env("TEST_CLOCK", dir.join("clock"))
+                    .env("TEST_BATCH_BYTES", limit("batch-limit"))
+                    .env("TEST_REPLY_BYTES", limit("reply-limit"));
+            }
             if let Some(password) = self.settings.get("password") {
                 let path = dir.join("password");
                 std::fs::write(&path, password).unwrap();
                 std::fs::set_permissions(&path, PermissionsExt::from_mode(0o600)).unwrap();
                 command.arg("--password-file").arg(path);
             }
-            (Process::start(command).unwrap(), port)
+            let process = Process::start(command).unwrap();
+            let mut client = connect(port);
+            if let Some(password) = self.settings.get("password") {
+                call(&mut client, &["AUTH", password]);
+            }
+            until("the server has loaded its data", || {
+                matches!(client.call(&[b"DBSIZE"]), Ok(Reply::Integer(_))).then_some(())
+            });
+            (process, port)
         };
         self.server.get_or_insert_with(start).1
     }
 
-    /// Returns a connection. Opens the connections in the order of their numbers, so that these
-    /// numbers are also their ids.
     fn connection(&mut self, number: usize) -> &mut BufReader<TcpStream> {
-        let port = self.port();
-        let open = || {
-            let mut stream = until("the server listens", || {
-                TcpStream::connect(("127.0.0.1", port)).ok()
-            });
+        if !self.connections.contains_key(&number) {
+            let stream = TcpStream::connect(("127.0.0.1", self.port())).unwrap();
             stream.set_read_timeout(Some(DEADLINE)).unwrap();
-            stream.write_all(b"PING\r\n").unwrap();
-            let mut connection = BufReader::new(stream);
-            show_next_reply(&mut connection);
-            connection
-        };
-        while self.connections.len() < number {
-            self.connections.push(Some(open()));
+            self.connections.insert(number, BufReader::new(stream));
         }
-        self.connections[number - 1].get_or_insert_with(open)
+        self.connections.get_mut(&number).unwrap()
     }
 
-    fn direct(&mut self, directive: &'a str) -> String {
-        match directive.split_once(' ').unwrap_or((directive, "")) {
-            ("sweep", "") => {
+    /// Executes a directive. Returns its output, if it has any on this backend.
+    fn direct(&mut self, directive: &'a str) -> Option<String> {
+        let (name, value) = directive.split_once(' ').unwrap_or((directive, ""));
+        match (name, self.backend) {
+            ("sweep", Backend::Tikv(engine)) => {
                 let (now, mut batch) = (StoreTime::at(self.now_ms), Batch::new());
                 let swept =
-                    keyspace::expire_due(self.engine, now, 1000, usize::MAX, &mut batch).unwrap();
-                self.engine.write(&batch).unwrap();
-                return format!("  {} entries, {} keys\n", swept.entries, swept.keys);
+                    keyspace::expire_due(engine, now, 1000, usize::MAX, &mut batch).unwrap();
+                engine.write(&batch).unwrap();
+                return Some(format!(
+                    "  {} entries, {} keys\n",
+                    swept.entries, swept.keys
+                ));
             }
-            ("stored", "") => {
-                let keys = self.engine.scan_keys(&KeyRange::all(), Direction::Forward);
-                return format!("  {} entries\n", keys.map(Result::unwrap).count());
+            ("stored", Backend::Tikv(engine)) => {
+                let keys = engine.scan_keys(&KeyRange::all(), Direction::Forward);
+                return Some(format!("  {} entries\n", keys.map(Result::unwrap).count()));
             }
-            ("close", number) => self.connections[number.parse::<usize>().unwrap() - 1] = None,
-            (name @ ("password" | "limit" | "batch-limit" | "reply-limit"), value) => {
+            ("sweep" | "stored", _) => {}
+            ("close", _) => drop(self.connections.remove(&value.parse().unwrap())),
+            ("password" | "limit" | "batch-limit" | "reply-limit", _) => {
                 self.settings.insert(name, value);
-                (self.server, self.connections) = (None, Vec::new());
+                (self.server, self.connections) = (None, BTreeMap::new());
             }
             (ms, _) => self.advance(ms.strip_prefix('+').unwrap().parse().unwrap()),
         }
-        String::new()
+        None
     }
 
     /// Sends a request, and returns as many replies as `expected` contains.
@@ -143,7 +200,7 @@ impl<'a> Player<'a> {
             };
         }
         if text.ends_with("(closed)\n") {
-            self.connections[number - 1] = None;
+            self.connections.remove(&number);
         }
         if request.starts_with("SCAN")
             && let Some(next) = text.split('"').nth(1).filter(|next| *next != "0")
@@ -156,17 +213,15 @@ impl<'a> Player<'a> {
     /// Plays one line of a scenario. Returns the output if it differs from `expected`.
     fn play(&mut self, line: &'a str, expected: &str) -> Option<String> {
         if let Some(directive) = line.strip_prefix("@ ") {
-            return Some(self.direct(directive)).filter(|output| output != expected);
+            return self.direct(directive).filter(|output| output != expected);
         }
         let (number, request) = line.split_once("> ").filter(|_| !line.starts_with('#'))?;
         let reply = self.request(number.parse().unwrap_or(1), request, expected);
         let about = ABOUT_THE_SERVER.iter().find(|(known, _)| *known == request);
         let is_right = match about {
-            // The first characters show the type of the reply.
-            Some((_, part)) => reply.contains(part) && reply[..3] == expected[..3],
-            // The slow log of a real server depends on the speed of the machine.
-            None if request == "SLOWLOG len" => reply.starts_with("  :"),
-            None => reply == self.with_own_settings(request, expected),
+            Some((_, part)) => reply.contains(part),
+            None if request.eq_ignore_ascii_case("CLIENT ID") => reply.starts_with("  :"),
+            None => without_id(&reply) == without_id(&self.with_own_settings(request, expected)),
         };
         (!is_right).then_some(reply)
     }
@@ -187,13 +242,20 @@ impl<'a> Player<'a> {
     }
 }
 
-#[test]
-fn scenarios_of_commands_get_the_same_replies() {
-    let cluster = cluster(1);
-    let (engine, mut wrong) = (cluster.engine("shop"), String::new());
+/// Removes the id of the connection from a reply to HELLO.
+fn without_id(reply: &str) -> [&str; 2] {
+    let (before, after) = reply.split_once("\"id\"\n").unwrap_or((reply, ""));
+    [before, after.trim_start_matches(|letter| letter != '\n')]
+}
+
+fn play_all(cluster: &Cluster, backend: &Backend) {
+    let mut wrong = String::new();
     let package = test_support::root().join("rust-projects/lib/redis/commands");
     for (path, text) in test_support::scenarios(package.to_str().unwrap()) {
-        let (mut player, mut lines) = (Player::new(&cluster, &engine), text.lines().peekable());
+        if backend.skips().iter().any(|name| path.ends_with(name)) {
+            continue;
+        }
+        let (mut player, mut lines) = (Player::new(cluster, backend), text.lines().peekable());
         while let Some(line) = lines.next() {
             let indented = std::iter::from_fn(|| lines.next_if(|line| line.starts_with("  ")));
             let expected: String = indented.flat_map(|line| [line, "\n"]).collect();
@@ -206,4 +268,60 @@ fn scenarios_of_commands_get_the_same_replies() {
         }
     }
     assert!(wrong.is_empty(), "{wrong}");
+    transfer_above_the_budget_changes_nothing(Player::new(cluster, backend).port());
+}
+
+fn transfer_above_the_budget_changes_nothing(port: u16) {
+    let mut client = connect(port);
+    assert_eq!(
+        call(&mut client, &["SET", "big", &"x".repeat(1 << 20)]),
+        Reply::OK
+    );
+    for (work, error) in [
+        (&["COPY big c REPLACE"; 100][..], "nothing was done"),
+        (
+            &["EVAL return(string.rep(string.rep('x',2^12),2^13)) 0"],
+            "changed nothing",
+        ),
+    ] {
+        let commands = [&["MULTI", "DECR from"], work, &["INCR to", "EXEC"]].concat();
+        let reply = pipeline(&mut client, &commands).unwrap();
+        assert!(
+            matches!(&reply, Reply::Error(text) if text.contains(error)),
+            "{reply:?}"
+        );
+        assert_eq!(
+            call(&mut client, &["EXISTS", "from", "to", "c"]),
+            Reply::Integer(0)
+        );
+    }
+}
+
+#[test]
+fn local_backend_gives_the_expected_replies() {
+    play_all(&Cluster::place(1), &Backend::Local);
+}
+
+#[test]
+fn raft_backend_gives_the_expected_replies() {
+    let mut cluster = Cluster::place(3);
+    append_line(&cluster, "fixed-clock", START_MS);
+    (1..=3).for_each(|id| cluster.run(id));
+    for id in 1..=3 {
+        leader(cluster.place.port(id));
+    }
+    play_all(&cluster, &Backend::Raft);
+}
+
+#[test]
+fn tikv_backend_gives_the_expected_replies() {
+    let cluster = Cluster::start_with(1, changing_regions());
+    play_all(&cluster, &Backend::Tikv(cluster.engine("shop")));
+}
+
+/// Uses a node with `--imitate-tikv`, or a real cluster.
+#[test]
+fn any_tikv_gives_the_expected_replies() {
+    let cluster = Cluster::any_tikv(vec!["--split-at=keyproof/shop%00rb".into()]);
+    play_all(&cluster, &Backend::Tikv(cluster.engine("shop")));
 }

@@ -12,7 +12,7 @@ pub(crate) struct Figures(BTreeMap<String, f64>);
 impl Figures {
     /// Requests the current metrics of a node.
     pub(crate) fn of(cluster: &Cluster, id: usize) -> Self {
-        let (status, page) = http_get(cluster.place.peer_addr(id), "/metrics").unwrap();
+        let (status, page) = http_get(cluster.metrics_addr(id), "/metrics").unwrap();
         assert_eq!(status, 200, "{page}");
         let series = page.lines().filter(|line| !line.starts_with('#'));
         let series = series.map(|line| {

@@ -18,6 +18,8 @@ pub(crate) struct Cluster {
     nodes: Vec<Option<Process>>,
     /// Additional arguments for each node.
     arguments: Vec<String>,
+    /// For a cluster that the tests have not started: a namespace that only this value uses.
+    external: Option<storage_tikv::Address>,
 }
 
 impl Cluster {
@@ -36,20 +38,64 @@ impl Cluster {
         cluster
     }
 
+    /// Starts a cluster with `--imitate-tikv`, and waits until it has a leader.
+    pub(crate) fn imitation(nodes: usize, arguments: Vec<String>) -> Self {
+        let mut cluster = Self {
+            arguments,
+            ..Self::place(nodes)
+        };
+        let faults = cluster.place.path().join("faults");
+        cluster
+            .arguments
+            .push(format!("--imitate-tikv={}", faults.display()));
+        (1..=nodes).for_each(|id| cluster.run(id));
+        cluster.engine("shop");
+        cluster
+    }
+
+    /// Replaces the faults of an imitation.
+    pub(crate) fn inject(&self, faults: &str) {
+        let [new, path] = ["new-faults", "faults"].map(|name| self.place.path().join(name));
+        std::fs::write(&new, faults).unwrap();
+        std::fs::rename(new, path).unwrap();
+    }
+
+    /// Returns the cluster at the address in the variable `TEST_STORE`, or else an imitation with
+    /// these arguments. Only for tests that have `any_tikv` in their path, and affect nothing
+    /// outside of their namespaces.
+    pub(crate) fn any_tikv(arguments: Vec<String>) -> Self {
+        let Ok(address) = std::env::var("TEST_STORE") else {
+            return Self::imitation(1, arguments);
+        };
+        let address = address.parse::<storage_tikv::Address>();
+        let address = address.unwrap_or_else(|error| panic!("TEST_STORE: {error}"));
+        let own = address.join(&format!("test-{:x}", rand::random::<u64>()));
+        Self {
+            external: Some(own.unwrap()),
+            ..Self::place(1)
+        }
+    }
+
     /// Reserves ports and directories for this number of nodes, without starting them.
     pub(crate) fn place(nodes: usize) -> Self {
         Self {
-            place: Place::new(env!("CARGO_BIN_EXE_test-node"), nodes, nodes),
+            place: Place::new(env!("CARGO_BIN_EXE_test-node"), 2 * nodes, nodes),
             nodes: (0..nodes).map(|_| None).collect(),
             arguments: Vec::new(),
+            external: None,
         }
     }
 
     /// Starts or restarts a node.
     pub(crate) fn run(&mut self, id: usize) {
-        let arguments = [&self.arguments[..], &["--segment-mib=16".into()]].concat();
+        let metrics = format!("--metrics-addr={}", self.metrics_addr(id));
+        let arguments = [&self.arguments[..], &["--segment-mib=16".into(), metrics]].concat();
         let node = self.place.found_with(id, &arguments);
         self.nodes[id - 1] = Some(node);
+    }
+
+    pub(crate) fn metrics_addr(&self, id: usize) -> String {
+        self.place.peer_addr(self.nodes.len() + id)
     }
 
     /// Returns the process id of a running node.
@@ -78,6 +124,9 @@ impl Cluster {
 
     /// Returns the address with which the storage engine `tikv` opens a namespace in this cluster.
     pub(crate) fn address(&self, namespace: &str) -> storage_tikv::Address {
+        if let Some(external) = &self.external {
+            return external.join(namespace).unwrap();
+        }
         let nodes = self.endpoints().join(",");
         let address = format!("tikv://{nodes}/{namespace}").parse();
         address.expect("the address is valid")

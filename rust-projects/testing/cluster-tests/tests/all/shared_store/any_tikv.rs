@@ -1,0 +1,180 @@
+//! Tests of the server that also run on the cluster in `TEST_STORE`.
+
+use super::*;
+
+#[test]
+fn changes_count_once_while_a_server_is_killed() {
+    assert_changes_count_once(Cluster::any_tikv(changing_regions()), |_| ());
+}
+
+#[test]
+fn watchers_of_an_unchanged_key_do_not_abort_each_other() {
+    let cluster = Cluster::any_tikv(Vec::new());
+    let (_server, port) = server(&cluster);
+    let [mut first, mut second] = [port; 2].map(connect);
+    let commits = |client: &mut Client<_>| {
+        matches!(
+            pipeline(client, &["MULTI", "INCR a", "EXEC"]),
+            Some(Reply::Array(_))
+        )
+    };
+    call(&mut first, &["SET", "k", "1"]);
+    for (between, is_unchanged) in [("GET k", true), ("SET k 1", false)] {
+        call(&mut first, &["WATCH", "k"]);
+        pipeline(&mut second, &[between, "WATCH k"]).unwrap();
+        assert!(commits(&mut second));
+        assert_eq!(
+            commits(&mut first),
+            is_unchanged,
+            "does the cluster know need_commit_ts?"
+        );
+    }
+}
+
+#[test]
+fn watch_sees_changes_through_another_server() {
+    let cluster = Cluster::any_tikv(Vec::new());
+    let servers = [server(&cluster), server(&cluster)];
+    let [mut watcher, mut other] = servers.each_ref().map(|(_, port)| connect(*port));
+    for (changes, is_aborted) in [
+        (&["GET k"][..], false),
+        (&["SET k 1", "PING", "DEL k"], true),
+        (&["SET a 1"], false),
+    ] {
+        call(&mut watcher, &["WATCH", "k"]);
+        pipeline(&mut other, changes).unwrap();
+        let reply = pipeline(&mut watcher, &["MULTI", "INCR a", "EXEC"]).unwrap();
+        assert_eq!(
+            !matches!(reply, Reply::Array(_)),
+            is_aborted,
+            "{changes:?}: {reply:?}"
+        );
+    }
+}
+
+#[test]
+fn pipeline_of_slow_scripts_lets_other_clients_write() {
+    let cluster = Cluster::any_tikv(changing_regions());
+    let (_server, port) = server(&cluster);
+    let (mut slow, mut other) = (connect(port), connect(port));
+    let script = ["EVAL", "while true do end", "2", "x", "y"].map(str::as_bytes);
+    (0..200).for_each(|_| slow.send(&script).unwrap());
+    slow.send(&["MSET", "last", "1", "y", "1"].map(str::as_bytes))
+        .unwrap();
+    assert!(matches!(slow.receive().unwrap(), Reply::Error(_)));
+    assert_eq!(pipeline(&mut other, &["MSET a 1 b 2"]), Some(Reply::OK));
+    assert_eq!(call(&mut other, &["GET", "last"]), Reply::Null);
+}
+
+#[test]
+fn script_that_keeps_conflicting_lets_other_clients_write() {
+    let cluster = Cluster::any_tikv(changing_regions());
+    let [(_server, port), (_second, second_port)] = [(); 2].map(|()| server(&cluster));
+    let (mut slow, mut other, stop) = (connect(port), connect(port), AtomicBool::new(false));
+    let script = "redis.call('get', 'hot') for i = 1, 1e6 do end return redis.call('incr', 'x')";
+    let replies = std::thread::scope(|scope| {
+        scope.spawn(|| {
+            let mut hot = connect(second_port);
+            while !stop.load(SeqCst) {
+                call(&mut hot, &["INCR", "hot"]);
+            }
+        });
+        until("the key is being written", || {
+            (call(&mut other, &["GET", "hot"]) != Reply::Null).then_some(())
+        });
+        slow.send(&["EVAL", script, "2", "x", "y"].map(str::as_bytes))
+            .unwrap();
+        slow.flush().unwrap();
+        let replies = [(); 5].map(|()| pipeline(&mut other, &["MSET a 1 b 2"]));
+        stop.store(true, SeqCst);
+        replies
+    });
+    assert_eq!(replies, [const { Some(Reply::OK) }; 5]);
+    // The others have not waited until the script failed.
+    assert_eq!(slow.receive().unwrap(), Reply::Integer(1));
+}
+
+#[test]
+fn transaction_does_not_keep_keys_that_are_too_long() {
+    let cluster = Cluster::any_tikv(changing_regions());
+    let (_server, port) = server(&cluster);
+    // Locks for these keys would exceed the size of a transaction.
+    let keys = ["a", "b", "c"].map(|letter| letter.repeat(3 << 20));
+    let request = ["DEL", &keys[0], &keys[1], &keys[2]];
+    assert_eq!(call(&mut connect(port), &request), Reply::Integer(0));
+}
+
+#[test]
+fn flushall_deletes_more_keys_than_one_transaction_holds() {
+    let cluster = Cluster::any_tikv(changing_regions());
+    let (_server, port) = server(&cluster);
+    let mut client = connect(port);
+    for part in 0..17 {
+        let pairs = (0..1000).map(|number| format!(" {}{part}.{number} 1", ["a", "z"][part % 2]));
+        let reply = pipeline(
+            &mut client,
+            &[&format!("MSET{}", pairs.collect::<String>())],
+        );
+        assert_eq!(reply, Some(Reply::OK));
+    }
+    assert_eq!(call(&mut client, &["DBSIZE"]), Reply::Integer(17_000));
+    assert_eq!(
+        pipeline(&mut client, &["FLUSHALL", "SET z 1", "DBSIZE"]),
+        Some(Reply::Integer(1))
+    );
+}
+
+#[test]
+fn expired_keys_are_removed_from_the_cluster() {
+    let cluster = Cluster::any_tikv(changing_regions());
+    let (_server, port) = server(&cluster);
+    assert_eq!(
+        call(&mut connect(port), &["SET", "k", "1", "PX", "1"]),
+        Reply::OK
+    );
+    let engine = cluster.engine("shop");
+    until("the key is removed", || {
+        engine
+            .scan(&KeyRange::all(), Direction::Forward)
+            .next()
+            .is_none()
+            .then_some(())
+    });
+}
+
+/// Calls `check` while another client repeats a pipeline.
+fn while_repeating(port: u16, requests: &[&str], check: impl FnOnce()) {
+    let (running, stopped) = std::sync::mpsc::channel::<()>();
+    std::thread::scope(|scope| {
+        scope.spawn(move || {
+            let mut client = connect(port);
+            while stopped.try_recv() == Err(std::sync::mpsc::TryRecvError::Empty) {
+                pipeline(&mut client, requests).unwrap();
+            }
+        });
+        check();
+        drop(running);
+    });
+}
+
+#[test]
+fn expired_key_is_removed_while_another_one_is_rewritten() {
+    let cluster = Cluster::any_tikv(changing_regions());
+    let (_server, port) = server(&cluster);
+    let (engine, head) = (cluster.engine("shop"), b"rcold");
+    while_repeating(port, &["SET hot 1 PX 1"], || {
+        pipeline(&mut connect(port), &["SET cold 1"]).unwrap();
+        assert!(engine.contains(head).unwrap());
+        pipeline(&mut connect(port), &["PEXPIRE cold 100"]).unwrap();
+        until("the key is removed", || {
+            (!engine.contains(head).unwrap()).then_some(())
+        });
+    });
+}
+
+#[test]
+fn users_apply_on_all_servers() {
+    let cluster = Cluster::any_tikv(Vec::new());
+    let servers = [server(&cluster), server(&cluster)];
+    test_support::administration::check_users(servers.each_ref().map(|(_, port)| *port));
+}

@@ -1,0 +1,395 @@
+//! Tests of the ways in which TiKV differs from `kvs-node`, with `kvs-node --imitate-tikv`.
+
+#[path = "../../../../../kvstore-raft/tests/all/support/certificates.rs"]
+#[allow(dead_code, reason = "shared with the tests of kvs-node")]
+mod certificates;
+
+use std::time::Duration;
+
+use proto::tikv::kvrpcpb::{self as kv, ApiVersion, Op};
+use proto::tikv::pdpb::UpdateGcSafePointRequest;
+use proto::tikv::tikvpb::tikv_client::TikvClient;
+use storage::{Batch, Engine, Error};
+use storage_tikv::{Options, TikvEngine};
+
+use super::*;
+use crate::support::figures::Figures;
+use crate::support::requests::{channel, context, driver};
+
+/// Starts a node with a region for each of `starts`, and opens the namespace `shop`. The first of
+/// these regions has the id 2.
+fn start(starts: &[String]) -> (Cluster, TikvEngine) {
+    let splits = starts
+        .iter()
+        .map(|key| format!("--split-at=keyproof/shop%00{key}"));
+    let cluster = Cluster::imitation(1, splits.collect());
+    let engine = cluster.engine("shop");
+    (cluster, engine)
+}
+
+/// Returns an engine for operations that must fail.
+fn impatient(cluster: &Cluster, ms: u64) -> TikvEngine {
+    let timeout = Duration::from_millis(ms);
+    cluster.patient_engine(
+        "shop",
+        &Options {
+            timeout,
+            ..Options::default()
+        },
+    )
+}
+
+fn now(engine: &TikvEngine) -> u64 {
+    engine.view().unwrap().timestamp().0
+}
+
+/// Returns a timestamp of one minute ago.
+fn earlier(engine: &TikvEngine) -> u64 {
+    now(engine) - (60_000 << 18)
+}
+
+fn batch_of(keys: &[String]) -> Batch {
+    let put = |key: &String| storage::Op::Put {
+        key: key.clone().into(),
+        value: "v".into(),
+    };
+    keys.iter().map(put).collect()
+}
+
+fn requests(cluster: &Cluster, kind: &str, outcome: &str) -> u64 {
+    Figures::of(cluster, 1).requests(kind, outcome) as u64
+}
+
+/// Sends a request of another application to the first region.
+macro_rules! send {
+    ($cluster:expr, $method:ident, $request:ident { $($fields:tt)* }) => {{
+        let mut context = context(&$cluster, 1).await;
+        context.set_api_version(ApiVersion::V1);
+        #[allow(clippy::needless_update, reason = "some requests have further fields")]
+        let request = kv::$request { context: Some(context), $($fields)*, ..Default::default() };
+        let mut store = TikvClient::new(channel(&$cluster, 1).await);
+        let reply = store.$method(request).await.unwrap().into_inner();
+        assert_eq!(reply.region_error, None);
+        reply
+    }};
+}
+
+fn key(name: &str) -> bytes::Bytes {
+    format!("keyproof/shop\0{name}").into()
+}
+
+fn mutation(op: Op, key: bytes::Bytes) -> kv::Mutation {
+    kv::Mutation {
+        op: op.into(),
+        key,
+        value: "v".into(),
+        ..Default::default()
+    }
+}
+
+/// Locks `names`, of which the first is the primary key.
+async fn prewrite(cluster: &Cluster, names: &[&str], start_version: u64, lock_ttl: u64) {
+    let mutations = names
+        .iter()
+        .map(|name| mutation(Op::Put, key(name)))
+        .collect();
+    let reply = send!(
+        cluster,
+        kv_prewrite,
+        PrewriteRequest {
+            mutations,
+            primary_lock: key(names[0]),
+            start_version,
+            lock_ttl
+        }
+    );
+    assert_eq!(reply.errors, []);
+}
+
+async fn locks(cluster: &Cluster) -> usize {
+    send!(
+        cluster,
+        kv_scan_lock,
+        ScanLockRequest {
+            max_version: u64::MAX,
+            limit: 10
+        }
+    )
+    .locks
+    .len()
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn reads_fail_after_a_collector_has_ignored_their_hold() {
+    let (cluster, engine) = start(&[]);
+    engine
+        .write(&batch_of(&Vec::from_iter((0..100).map(|n| n.to_string()))))
+        .unwrap();
+    // This is how `kvs-admin copy` reads.
+    let view = engine.view_at(engine.view().unwrap().timestamp());
+    assert!(view.keep("copy", 3600).unwrap());
+    let mut scan = view.walk(&KeyRange::all(), Direction::Forward, false);
+    scan.next().unwrap().unwrap();
+    let update = UpdateGcSafePointRequest {
+        header: None,
+        safe_point: now(&engine),
+    };
+    driver(&cluster, 1)
+        .await
+        .update_gc_safe_point(update)
+        .await
+        .unwrap();
+
+    // The store still answers, and the key has no prefix of API version 2.
+    let old = send!(
+        cluster,
+        kv_get,
+        GetRequest {
+            key: key("7"),
+            version: view.timestamp().0
+        }
+    );
+    assert_eq!(old.value, "v");
+    for error in [scan.find_map(Result::err), view.get(b"7").err()] {
+        assert!(error.unwrap().to_string().contains("safe point"));
+    }
+    assert!(!view.keep("copy", 3600).unwrap());
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn collection_keeps_a_transaction_that_has_changed_its_primary_key() {
+    let (cluster, engine) = start(&[]);
+    let start_version = earlier(&engine);
+    send!(
+        cluster,
+        kv_pessimistic_lock,
+        PessimisticLockRequest {
+            mutations: vec![mutation(Op::PessimisticLock, key("a"))],
+            primary_lock: key("b"),
+            start_version,
+            for_update_ts: start_version
+        }
+    );
+    prewrite(&cluster, &["c", "b"], start_version, 1).await;
+    send!(
+        cluster,
+        kv_commit,
+        CommitRequest {
+            keys: vec![key("c")],
+            start_version,
+            commit_version: now(&engine)
+        }
+    );
+    assert_eq!(locks(&cluster).await, 2);
+    engine.collect_garbage(Duration::ZERO).unwrap();
+    assert_eq!(locks(&cluster).await, 0);
+    assert_eq!(
+        engine.multi_get(&[b"a", b"b", b"c"]).unwrap(),
+        [None, Some("v".into()), Some("v".into())]
+    );
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn collection_stops_at_a_lock_of_an_unknown_type() {
+    let (cluster, engine) = start(&[]);
+    let view = engine.view_at(storage_tikv::Timestamp(earlier(&engine)));
+    prewrite(&cluster, &["a"], view.timestamp().0, 1).await;
+    cluster.inject("kv_scan_lock shared_locks");
+    let error = engine.collect_garbage(Duration::ZERO).unwrap_err();
+    assert!(error.to_string().contains("unknown type"), "{error}");
+    assert_eq!(locks(&cluster).await, 1);
+    view.get(b"b").expect("the safe point has not moved");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn collection_is_refused_beside_tidb() {
+    let (cluster, engine) = start(&[]);
+    let key = bytes::Bytes::from_static(b"mNextGlob\xffalID\0\0\0\0\xfb\0\0\0\0\0\0\0s");
+    send!(
+        cluster,
+        kv_prewrite,
+        PrewriteRequest {
+            mutations: vec![mutation(Op::Put, key.clone())],
+            primary_lock: key,
+            start_version: now(&engine),
+            try_one_pc: true
+        }
+    );
+    let error = engine.collect_garbage(Duration::ZERO).unwrap_err();
+    assert!(error.to_string().contains("without --store-gc"), "{error}");
+}
+
+#[test]
+fn commit_with_a_region_error_is_never_reported_as_undone() {
+    let (cluster, _) = start(&[]);
+    let (_server, port) = server(&cluster);
+    let errors = [
+        "region_not_found",
+        "not_leader",
+        "stale_command",
+        "undetermined_result",
+    ];
+    for (count, error) in (1..).zip(errors) {
+        cluster.inject(&format!("kv_prewrite execute_and_refuse {error}"));
+        assert_eq!(
+            call(&mut connect(port), &["INCR", "k"]),
+            Reply::Integer(count)
+        );
+    }
+    let (_hasty, hasty_port) = server_with(&cluster, &["--store-timeout=2"]);
+    cluster.inject("kv_prewrite execute_and_refuse region_not_found\nkv_check refuse not_leader");
+    let reply = call(&mut connect(hasty_port), &["INCR", "k"]);
+    assert!(
+        matches!(&reply, Reply::Error(text) if text.starts_with("UNKNOWN")),
+        "{reply:?}"
+    );
+    assert_eq!(sum(&call(&mut connect(port), &["GET", "k"])), 5);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn young_lock_is_read_again_before_its_status_is_checked() {
+    let (cluster, engine) = start(&[]);
+    let view = engine.view().unwrap().with_max_lock_age(Duration::ZERO);
+    prewrite(&cluster, &["hot"], view.timestamp().0 - (1 << 18), 100_000).await;
+    assert!(matches!(view.get(b"hot"), Err(Error::KeyLocked { .. })));
+    assert!(requests(&cluster, "batch_get", "key_error") > 6);
+    assert_eq!(requests(&cluster, "check_txn_status", "answered"), 1);
+}
+
+#[test]
+fn commit_outlasts_an_election_and_the_first_lifetime_of_its_locks() {
+    let (cluster, engine) = start(&["rm".into(), "rz".into()]);
+    let (_server, port) = server(&cluster);
+    cluster.inject("kv_prewrite@2 refuse not_leader");
+    let wait_for_heartbeats = |count| {
+        until("the transaction sends heartbeats", || {
+            (requests(&cluster, "txn_heart_beat", "answered") >= count).then_some(())
+        });
+    };
+    std::thread::scope(|scope| {
+        let writer = scope.spawn(|| pipeline(&mut connect(port), &["MSET a 1 n 1"]));
+        wait_for_heartbeats(1);
+        // This reader would roll back a transaction whose lock has expired.
+        scope.spawn(|| engine.get(b"ra").unwrap());
+        assert_eq!(
+            pipeline(&mut connect(port), &["MSET b 1 z 1"]),
+            Some(Reply::OK)
+        );
+        wait_for_heartbeats(6);
+        cluster.inject("");
+        assert_eq!(writer.join().unwrap(), Some(Reply::OK));
+    });
+}
+
+#[test]
+fn slow_regions_are_visited_in_parallel() {
+    let keys = Vec::from_iter((1904..2000).map(|number| number.to_string()));
+    let (cluster, engine) = start(&keys);
+    // One region after the other, each phase would exceed the time limit of 40 s.
+    cluster.inject("kv_ delay 450");
+    engine.write(&batch_of(&keys)).unwrap();
+    let values = engine.multi_get(&Vec::from_iter(keys.iter().map(String::as_bytes)));
+    assert!(values.unwrap().iter().all(Option::is_some));
+
+    let engine = cluster.engine("shop");
+    let last = engine
+        .scan_keys(&KeyRange::all(), Direction::Reverse)
+        .take(3);
+    assert_eq!(
+        Vec::from_iter(last.map(Result::unwrap)),
+        ["1999", "1998", "1997"]
+    );
+    assert_eq!(engine.known_region(b"1950"), None);
+}
+
+#[test]
+fn stores_lead_to_a_leader_that_the_placement_driver_does_not_know() {
+    let cluster = Cluster::imitation(3, Vec::new());
+    cluster.inject("get_region old_leader");
+    cluster.engine("shop").put(b"k", b"v").unwrap();
+}
+
+#[test]
+fn region_errors_are_named_and_keep_routes_that_are_right() {
+    let (cluster, _) = start(&[]);
+    for (fault, name, keeps_route) in [
+        ("refuse server_is_busy", "server_is_busy", true),
+        // The store knows the deadline, and drops the request.
+        ("delay 60000", "server_is_busy", true),
+        (
+            "refuse max_timestamp_not_synced",
+            "max_timestamp_not_synced",
+            true,
+        ),
+        (
+            "refuse proposal_in_merging_mode",
+            "proposal_in_merging_mode",
+            true,
+        ),
+        ("refuse key_not_in_region", "key_not_in_region", false),
+        ("refuse disk_full", "disk_full", false),
+    ] {
+        cluster.inject(&format!("kv_scan {fault}"));
+        let engine = impatient(&cluster, 100);
+        // If the time limit ends an attempt, the error says only that.
+        until(name, || {
+            let error = engine.approximate_size(&KeyRange::all()).unwrap_err();
+            error.to_string().contains(name).then_some(())
+        });
+        assert_eq!(engine.known_region(b"").is_some(), keeps_route, "{name}");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn commit_of_long_keys_leaves_no_locks() {
+    let (cluster, engine) = start(&[]);
+    let keys = Vec::from_iter((0..1300).map(|number| format!("{number:04096}")));
+    engine.write(&batch_of(&keys)).unwrap();
+    assert_eq!(locks(&cluster).await, 0);
+}
+
+#[test]
+fn errors_in_the_headers_of_the_placement_driver_are_reported() {
+    let (cluster, _) = start(&["m".into()]);
+    let engine = impatient(&cluster, 300);
+    for method in ["get_region", "update_gc_safe_point"] {
+        cluster.inject(&format!("{method} not_bootstrapped"));
+        until("the error is named", || {
+            let error = engine.collect_garbage(Duration::ZERO).unwrap_err();
+            error.to_string().contains("NOT_BOOTSTRAPPED").then_some(())
+        });
+    }
+}
+
+#[test]
+fn server_waits_for_a_cluster_that_is_starting() {
+    let (mut cluster, port) = (Cluster::place(1), free_ports(1).start);
+    let _server = Process::start(server_command(&cluster, port)).unwrap();
+    until("the server listens", || {
+        TcpStream::connect(("127.0.0.1", port)).ok()
+    });
+    assert!(exchange(port, "GET k\r\nQUIT\r\n").starts_with("-LOADING"));
+    cluster.run(1);
+    assert_eq!(call(&mut connect(port), &["GET", "k"]), Reply::Null);
+}
+
+#[test]
+fn cluster_with_tls_needs_certificates_in_the_address() {
+    let dir = tempfile::tempdir().unwrap();
+    let [trusted, other] = ["trusted", "other"].map(certificates::Authority::new);
+    let cluster = Cluster::start_with(1, trusted.issue(dir.path(), "node").options());
+    let open = |files: &certificates::Files| {
+        let [ca, cert, key] = [&files.ca, &files.cert, &files.key].map(|path| path.display());
+        let address = format!("{}?ca={ca}&cert={cert}&key={key}", cluster.address("shop"));
+        TikvEngine::connect(&address.parse().unwrap())
+    };
+    let files = trusted.issue(dir.path(), "client");
+    until("the engine connects", || open(&files).ok())
+        .put(b"k", b"v")
+        .unwrap();
+    files.trust(&[&other]);
+    let error = open(&files).unwrap_err();
+    assert!(error.to_string().contains("certificate"), "{error}");
+    let error = TikvEngine::connect(&cluster.address("shop")).unwrap_err();
+    assert!(error.to_string().contains("?ca=FILE"), "{error}");
+}
