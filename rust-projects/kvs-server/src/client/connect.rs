@@ -44,7 +44,7 @@ pub(super) fn connect(args: &Args) -> Result<Server, Failure> {
     let mut server = Server::new(stream);
     match (&args.user, password.as_ref().map(Secret::as_bytes)) {
         (Some(user), password) => {
-            _ = checked(server.call(&[b"AUTH", user.as_bytes(), password.unwrap_or_default()])?)?
+            _ = checked(server.call(&[b"AUTH", user.as_bytes(), password.unwrap_or_default()])?)?;
         }
         (None, Some(password)) => _ = checked(server.call(&[b"AUTH", password])?)?,
         (None, None) => {}
