@@ -4,6 +4,7 @@
 
 use std::sync::{Arc, LazyLock};
 
+use resp_server::tls::acceptor;
 use ring::rand::SystemRandom;
 use ring::signature::Ed25519KeyPair;
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
@@ -12,7 +13,7 @@ use rustls::sign::{CertifiedKey, SingleCertAndKey};
 use rustls::{DigitallySignedStruct, Error, SignatureScheme};
 use tokio_rustls::{TlsAcceptor, TlsConnector};
 
-use super::tls::{MEMBER_PROTOCOL, acceptor, client_builder, member_connector, server_builder};
+use super::tls::{MEMBER_PROTOCOL, client_builder, member_connector, server_builder};
 
 /// The server side. TLS requires a key and a certificate, so it uses a random key and one byte in
 /// place of the certificate.

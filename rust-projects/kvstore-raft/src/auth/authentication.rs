@@ -13,8 +13,7 @@
 //! ```
 //!
 //! The session secret is the channel binding of RFC 9266. Nodes without certificates use TLS too,
-//! but do not check certificates. The client also offers a hash of the token as an application
-//! protocol. The server then performs the handshake before those of unauthenticated clients.
+//! but do not check certificates.
 //!
 //! # What it guarantees
 //!
@@ -24,7 +23,7 @@
 //!
 //! # Limits
 //!
-//! A program on a node's port or in the network can test guesses of the token against that hash, so
+//! A program on a node's port can test guesses of the token against the proof of a client, so
 //! the token must be long and random. A delay after a wrong token would not help.
 
 use std::error::Error;
@@ -45,17 +44,18 @@ use tonic::Status;
 use tonic::transport::{Channel, Endpoint};
 
 use super::handshake::HANDSHAKE_TIMEOUT;
-use super::tls::{AddressError, CONNECT_TIMEOUT, Credentials, MEMBER_PROTOCOL, split_address};
+use super::tls::{AddressError, Credentials, HTTP2, MEMBER_PROTOCOL, is_local};
 use super::token::Token;
 
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
 const PROOF_BYTES: usize = 32;
 const CLIENT: &[u8] = b"client";
 const SERVER: &[u8] = b"server";
 /// Time without received data after which a client sends an HTTP/2 ping.
-pub(crate) const PING_INTERVAL: Duration = Duration::from_secs(2);
+const PING_INTERVAL: Duration = Duration::from_secs(2);
 /// Time after which a client closes a connection whose ping has no answer. After a network failure,
 /// TCP alone can pause for two more minutes.
-pub(crate) const PING_TIMEOUT: Duration = Duration::from_secs(10);
+const PING_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// A byte stream with or without TLS.
 pub(crate) trait Stream: AsyncRead + AsyncWrite + Send + Unpin {}
@@ -133,63 +133,76 @@ impl Authenticator {
     /// # Errors
     /// [`AddressError`].
     pub(crate) fn channel(&self, address: &str) -> Result<Channel, AddressError> {
-        let without_proofs = self.credentials.endpoint(address)?;
-        let Some(tokens) = self.tokens.get().cloned() else {
-            return Ok(without_proofs.connect_lazy());
-        };
-        let (host, port) = split_address(address)?;
-        let target = Arc::new((self.clone(), host, tokens));
+        self.channel_with(address, |endpoint| endpoint)
+    }
+
+    /// Returns a [`channel`](Self::channel) whose settings `configure` has changed.
+    pub(crate) fn channel_with(
+        &self,
+        address: &str,
+        configure: impl FnOnce(Endpoint) -> Endpoint,
+    ) -> Result<Channel, AddressError> {
+        let (host, port) = self.credentials.check_address(address)?;
+        let origin = self.credentials.url(address).parse();
+        let origin = origin.map_err(|_| AddressError::NotAnAddress(address.to_owned()))?;
+        let this = self.clone();
         let connector = tower::service_fn(move |_| {
-            let target = Arc::clone(&target);
+            let (this, host) = (this.clone(), host.clone());
             async move {
-                let (this, host, tokens) = &*target;
                 // The resolver has its own timeouts. If the first name server is down, each lookup
                 // takes several seconds.
-                let name = host.to_str().into_owned();
-                let addrs = crate::system::on_new_thread(move || (name, port).to_socket_addrs());
-                let addrs: Vec<_> = addrs.await??.collect();
-                let stream = timeout(HANDSHAKE_TIMEOUT, this.connect(host, &addrs, tokens)).await?;
+                let addrs = this.resolve(&host, port).await?;
+                let stream = timeout(HANDSHAKE_TIMEOUT, this.connect(host, &addrs)).await?;
                 stream.map(TokioIo::new)
             }
         });
         // The connector ignores this URL. With `https`, tonic would add a second layer of TLS.
         let endpoint = Endpoint::from_static("http://localhost")
-            .origin(without_proofs.uri().clone())
+            .origin(origin)
             .http2_keep_alive_interval(PING_INTERVAL)
             .keep_alive_timeout(PING_TIMEOUT);
-        Ok(endpoint.connect_with_connector_lazy(connector))
+        Ok(configure(endpoint).connect_with_connector_lazy(connector))
+    }
+
+    /// Returns the current addresses of `host`. Without certificates, only loopback addresses
+    /// count.
+    async fn resolve(&self, host: &ServerName<'_>, port: u16) -> io::Result<Vec<SocketAddr>> {
+        let name = host.to_str().into_owned();
+        let found = crate::system::on_new_thread(move || (name, port).to_socket_addrs()).await??;
+        let is_allowed = |addr: &SocketAddr| self.credentials.are_there() || is_local(addr.ip());
+        let addrs: Vec<_> = found.filter(is_allowed).collect();
+        if addrs.is_empty() {
+            return Err(io::Error::other(AddressError::Unguarded(
+                host.to_str().into(),
+            )));
+        }
+        Ok(addrs)
     }
 
     async fn connect(
         &self,
-        host: &ServerName<'static>,
+        host: ServerName<'static>,
         addrs: &[SocketAddr],
-        tokens: &[Token; 2],
     ) -> io::Result<Box<dyn Stream>> {
-        let socket = resp_server::Throttled::new(connect_tcp(addrs).await?);
+        let socket = connect_tcp(addrs).await?;
         let has_certificates = self.credentials.are_there();
-        let mut protocols = vec![MEMBER_PROTOCOL.to_vec()];
-        protocols.extend(tokens.iter().map(priority_tag));
         let connector = self.credentials.connector();
-        match connector
-            .with_alpn(protocols)
-            .connect(host.clone(), socket)
-            .await
-        {
+        let offering = |protocol: &[u8]| connector.with_alpn(vec![protocol.to_vec()]);
+        let tokens = match self.tokens.get() {
+            Some(tokens) => tokens,
+            None if has_certificates => {
+                return Ok(Box::new(offering(HTTP2).connect(host, socket).await?));
+            }
+            None => return Ok(Box::new(socket)),
+        };
+        match offering(MEMBER_PROTOCOL).connect(host, socket).await {
             Ok(mut stream) if stream.get_ref().1.alpn_protocol() == Some(MEMBER_PROTOCOL) => {
                 prove(&mut stream, tokens).await?;
-                stream.get_mut().0.lift();
                 Ok(Box::new(stream))
             }
             Err(error) if has_certificates || !is_not_tls(&error) => Err(error),
             _ => Err(ProofError::Unsupported.into()),
         }
-    }
-
-    /// Returns true if the first bytes of a TLS handshake contain the [`priority_tag`] of a token.
-    pub(crate) fn has_priority(&self, hello: &[u8]) -> bool {
-        let mut tags = self.tokens.get().into_iter().flatten().map(priority_tag);
-        tags.any(|tag| hello.windows(tag.len()).any(|bytes| bytes == tag))
     }
 
     /// Exchanges the proofs as the server. Returns false if the client's token is wrong.
@@ -282,12 +295,6 @@ impl Session {
     }
 }
 
-/// Returns the bytes with which a client asks to be served before unauthenticated clients. They are
-/// sent unencrypted, so they grant no access.
-fn priority_tag(token: &Token) -> Vec<u8> {
-    hmac::sign(&key(token), b"priority").as_ref()[..8].to_vec()
-}
-
 fn key(token: &Token) -> hmac::Key {
     hmac::Key::new(hmac::HMAC_SHA256, token.as_str().as_bytes())
 }
@@ -314,6 +321,14 @@ mod tests {
         let node = Authenticator::default();
         node.set_token(Token::of(current), Some(Token::of(previous)));
         node
+    }
+
+    #[tokio::test]
+    async fn without_certificates_hosts_must_resolve_to_loopback() {
+        for (host, is_allowed) in [("localhost", true), ("192.0.2.1", false)] {
+            let found = node([1, 1]).resolve(&host.try_into().unwrap(), 1).await;
+            assert_eq!(found.is_ok(), is_allowed, "{host}");
+        }
     }
 
     #[tokio::test]

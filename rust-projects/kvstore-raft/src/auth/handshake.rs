@@ -1,72 +1,20 @@
-//! The TLS handshake of a server, and the reasons why one fails.
+//! The reasons why a TLS handshake fails.
 
 use std::collections::BTreeMap;
 use std::error::Error;
 use std::io;
 use std::net::SocketAddr;
-use std::sync::{Arc, Mutex, PoisonError};
-use std::task::Poll;
+use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
-use resp_server::{Throttled, Turns};
-use tokio::io::{AsyncRead, AsyncWrite};
-use tokio::runtime::Handle;
-use tokio::task::JoinSet;
-use tokio_rustls::TlsAcceptor;
-use tokio_rustls::server::TlsStream;
 use tonic::{Code, Status};
 
-pub(super) const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(5);
+/// Time for the TLS handshake and the proofs of the token.
+pub(crate) const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(5);
 /// Minimum time between two identical log lines.
 const LINE_PAUSE: Duration = Duration::from_secs(10);
 /// Maximum number of different log lines per [`LINE_PAUSE`].
 const MAX_LINES: usize = 16;
-
-/// Performs the TLS handshake as the server, on `runtime`. A signature can take milliseconds, so
-/// handshakes wait in the queue `turns`. Those of unauthenticated clients must not use the runtime
-/// of the node, where they would slow down the task that accepts the connections of members.
-///
-/// # Errors
-/// The client has no valid certificate, does not speak TLS, or takes longer than
-/// [`HANDSHAKE_TIMEOUT`].
-pub(crate) async fn handshake<S: AsyncRead + AsyncWrite + Unpin + Send + 'static>(
-    acceptor: TlsAcceptor,
-    stream: S,
-    turns: Turns,
-    runtime: Handle,
-) -> io::Result<TlsStream<Throttled<S>>> {
-    let steps = async move { turns.run(acceptor.accept(Throttled::new(stream))).await };
-    let shaken = tokio::time::timeout(HANDSHAKE_TIMEOUT, run_on(&runtime, steps)).await;
-    let mut stream = shaken.unwrap_or_else(|_| {
-        Err(io::Error::new(
-            io::ErrorKind::TimedOut,
-            "the handshake took longer than five seconds",
-        ))
-    })?;
-    stream.get_mut().0.lift();
-    Ok(stream)
-}
-
-/// Runs `work` on `runtime`. Dropping the returned future drops `work` at once, even if `runtime`
-/// is busy. Otherwise the sockets of closed connections could use up the file descriptors.
-async fn run_on<T: Send + 'static>(
-    runtime: &Handle,
-    work: impl Future<Output = io::Result<T>> + Send + 'static,
-) -> io::Result<T> {
-    let work = Arc::new(Mutex::new(Box::pin(work)));
-    let weak = Arc::downgrade(&work);
-    let steps = std::future::poll_fn(move |context| {
-        let Some(work) = weak.upgrade() else {
-            return Poll::Pending;
-        };
-        let mut work = work.lock().unwrap_or_else(PoisonError::into_inner);
-        work.as_mut().poll(context)
-    });
-    // Dropping the set aborts the task.
-    let mut task = JoinSet::new();
-    task.spawn_on(steps, runtime);
-    task.join_next().await.expect("the set has a task")?
-}
 
 /// Logs why the TLS handshake with the node or client at `from` failed, unless `lines` shows that
 /// the same line was logged recently.
@@ -156,48 +104,6 @@ impl LogRateLimiter {
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[tokio::test]
-    async fn other_tasks_run_between_simultaneous_handshakes() {
-        let (turns, mut clients) = (Turns::default(), Vec::new());
-        let mut handshakes = Vec::new();
-        for _ in 0..50 {
-            let (client, server) = tokio::io::duplex(1024);
-            let acceptor = super::super::anonymous_tls::ACCEPTOR.clone();
-            handshakes.push(tokio::spawn(handshake(
-                acceptor,
-                server,
-                turns.clone(),
-                Handle::current(),
-            )));
-            clients.push(client);
-        }
-        for _ in 0..100 {
-            tokio::task::yield_now().await;
-        }
-        // This wakes all handshakes at once, and each one ends at its next step.
-        drop(clients);
-        while !handshakes.is_empty() {
-            tokio::task::yield_now().await;
-            let ended = handshakes.extract_if(.., |task| task.is_finished()).count();
-            assert!(ended <= 16, "{ended}");
-        }
-    }
-
-    #[test]
-    fn cancelled_work_is_dropped_although_its_runtime_is_busy() {
-        // No thread runs this runtime.
-        let busy = tokio::runtime::Builder::new_current_thread()
-            .build()
-            .unwrap();
-        let socket = Arc::new(());
-        let owned = Arc::clone(&socket);
-        let mut work = Box::pin(run_on(busy.handle(), async move { Ok(owned) }));
-        let mut context = std::task::Context::from_waker(std::task::Waker::noop());
-        assert!(work.as_mut().poll(&mut context).is_pending());
-        drop(work);
-        assert_eq!(Arc::strong_count(&socket), 1);
-    }
 
     #[test]
     fn log_rate_limiter_drops_repeated_and_excess_lines() {

@@ -79,7 +79,7 @@ pub(super) mod tests {
     use crate::node::cluster_state::ClusterState;
     use crate::node::peers::{Peers, Service};
     use crate::node::request_queue::NodeRequest;
-    use crate::transport::http_listener::Gate;
+    use crate::transport::listener::Port;
 
     /// Returns the state of a member of a cluster that node 1 leads in term 7.
     pub(crate) fn member(node: NodeId) -> Shared {
@@ -94,22 +94,17 @@ pub(super) mod tests {
     /// Serves `service` on a free port, and returns its address.
     pub(crate) async fn listen(service: Service) -> String {
         let authenticator = service.shared.look().authenticator.clone();
-        let gate = Gate {
-            routes: Routes::new(service.server()).into_axum_router(),
+        let port = Port {
+            members: Routes::new(service.server()).into_axum_router(),
             authenticator,
-            blocks_tikv: false,
-            has_only_pages: false,
+            tikv: Err("only for members"),
             max_connections: 100,
-            max_memory_bytes: 1 << 20,
-            max_buffer_bytes: usize::MAX,
             metrics: Arc::default(),
-            client_runtime: tokio::runtime::Handle::current(),
             lines: Default::default(),
-            stalls: NodeHandle::new().0.stalls(),
         };
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let address = listener.local_addr().unwrap().to_string();
-        tokio::spawn(gate.serve(listener));
+        tokio::spawn(port.serve(listener));
         address
     }
 

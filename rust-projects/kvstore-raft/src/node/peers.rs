@@ -15,9 +15,10 @@ use proto::peer as pb;
 use proto::peer::peer_client::PeerClient;
 use proto::peer::peer_server::{Peer, PeerServer};
 use raft::{Message, NodeId, Refused};
-use replica::{Answer, PeerMessage, Registry, Snapshot};
+use redis_replica::Answer;
+use replica::{PeerMessage, Registry, Snapshot};
 use tokio::runtime::Handle;
-use tokio::sync::mpsc;
+use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
 use tokio::task::JoinSet;
 use tokio_stream::StreamExt;
 use tokio_stream::wrappers::ReceiverStream;
@@ -32,25 +33,16 @@ use crate::auth::handshake::{LogRateLimiter, distrust};
 use crate::auth::tls::AddressError;
 use crate::bootstrap::initial_members as founding;
 use crate::data_dir::engines::StateDirs;
-use crate::metrics::Consistency;
 use crate::node::cluster_state::Shared;
-use crate::node::request_queue::{Limit, NodeHandle, NodeRequest, Permit, Quota};
+use crate::node::request_queue::{NodeHandle, NodeRequest};
 use crate::transport::peer_protocol as convert;
 
 /// Maximum number of messages that wait for a peer, including forwarded requests.
-const QUEUE: usize = 4096 + FORWARDS.count;
-/// Maximum number and size of client requests that wait to be forwarded to a peer. The rest of the
-/// queue is reserved for Raft.
-const FORWARDS: Limit = Limit {
-    count: replica::WINDOW as usize,
-    bytes: 64 << 20,
-};
-/// Maximum number and size of the reports of used keys that wait for a peer. On a slow network,
-/// more of them would delay Raft's messages.
-const REPORTS: Limit = Limit {
-    count: 1,
-    bytes: 1 << 20,
-};
+const QUEUE: usize = RAFT_QUEUE + replica::WINDOW as usize;
+/// The part of [`QUEUE`] that forwarded requests cannot use.
+const RAFT_QUEUE: usize = 4096;
+/// Maximum size of the forwarded requests and reports of used keys that wait for a peer.
+const FORWARD_BYTES: usize = 64 << 20;
 /// Maximum number of messages that wait to be sent in one stream.
 const STREAM_QUEUE: usize = 64;
 /// Maximum size of a message. An entry of the log must fit into a message, so requests are limited
@@ -64,7 +56,7 @@ const REMOVED: &str = "removed";
 /// gRPC metadata key of the [`crate::config::CommonSettings`] of a node that opens a stream
 /// of messages.
 const SETTINGS: &str = "settings";
-/// gRPC metadata key of the `--peer-addr` of a node that opens a stream of messages.
+/// gRPC metadata key of the advertised address of a node that opens a stream of messages.
 const ADDRESS: &str = "peer-addr";
 
 /// The connections to all peers.
@@ -85,18 +77,30 @@ pub(crate) struct Peers {
     election_timeout: Duration,
 }
 
-/// A message for a peer. A forwarded request or a report of used keys also holds a part of its
-/// quota until the connection takes it.
-type Queued = (pb::Message, Option<Permit>);
+/// A message for a peer. A forwarded request or a report of used keys also holds a part of
+/// [`FORWARD_BYTES`] until the connection takes it.
+type Queued = (pb::Message, Option<OwnedSemaphorePermit>);
 
 struct Link {
     address: String,
     queue: mpsc::Sender<Queued>,
-    forwards: Quota,
-    reports: Quota,
+    /// The unused part of [`FORWARD_BYTES`].
+    forward_bytes: Arc<Semaphore>,
     /// A separate connection: while the peer writes a snapshot to its disk, the unread chunks
     /// block the connection.
     snapshots: Channel,
+}
+
+impl Link {
+    /// Reserves room for a message of `bytes` that Raft does not need.
+    fn reserve(&self, bytes: usize) -> Option<OwnedSemaphorePermit> {
+        let permit = Arc::clone(&self.forward_bytes).try_acquire_many_owned(bytes.try_into().ok()?);
+        permit.ok().filter(|_| self.queue.capacity() > RAFT_QUEUE)
+    }
+
+    fn is_congested(&self) -> bool {
+        FORWARD_BYTES - self.forward_bytes.available_permits() > 256 << 10
+    }
 }
 
 impl Peers {
@@ -162,8 +166,7 @@ impl Peers {
         let link = Link {
             address: address.to_owned(),
             queue,
-            forwards: Quota::new(FORWARDS),
-            reports: Quota::new(REPORTS),
+            forward_bytes: Arc::new(Semaphore::new(FORWARD_BYTES)),
             snapshots: view.authenticator.channel(address)?,
         };
         self.links.insert(peer, link);
@@ -196,18 +199,16 @@ impl Peers {
     pub(crate) fn send(&self, to: NodeId, message: PeerMessage) -> Option<PeerMessage> {
         let link = self.links.get(&to)?;
         let busy = busy(&message);
-        let quota = match message {
-            PeerMessage::Forward { .. } => Some(&link.forwards),
-            PeerMessage::UsedKeys(_) => Some(&link.reports),
-            _ => None,
+        let is_limited = match message {
+            // On a slow network, reports would pile up and delay Raft's messages.
+            PeerMessage::UsedKeys(_) if link.is_congested() => return None,
+            PeerMessage::Forward { .. } | PeerMessage::UsedKeys(_) => true,
+            _ => false,
         };
         let message = convert::encode(&self.cluster, self.id, to, message);
-        let permit = match quota {
-            None => None,
-            Some(quota) => match quota.try_enter(message.encoded_len()) {
-                Some(permit) => Some(permit),
-                None => return busy,
-            },
+        let permit = match is_limited.then(|| link.reserve(message.encoded_len())) {
+            Some(None) => return busy,
+            reserved => reserved.flatten(),
         };
         if link.queue.try_send((message, permit)).is_err() {
             tracing::debug!(to, "dropped a message: the queue of the peer is full");
@@ -438,7 +439,7 @@ impl Service {
 /// stream has ended.
 struct StreamSender<'a> {
     node: Option<NodeId>,
-    /// The sender's `--peer-addr`.
+    /// The sender's advertised peer address.
     address: Option<Arc<str>>,
     inbox: &'a NodeHandle,
 }
@@ -501,8 +502,8 @@ impl Peer for Service {
     ) -> Result<Response<pb::End>, Status> {
         let request = request.get_ref();
         self.check_member(&request.cluster, request.from)?;
-        match self.inbox.ask(Vec::new(), Consistency::Write).await {
-            Answer::Replies(_) => Ok(Response::new(pb::End {})),
+        match self.inbox.write(replica::Request::Barrier, None).await {
+            Answer::Readable(_) => Ok(Response::new(pb::End {})),
             _ => Err(Status::unavailable("the cluster accepts no writes")),
         }
     }
@@ -656,7 +657,7 @@ mod tests {
                 oldest: 1,
             },
             attempt,
-            request: vec![vec![vec![b'x'; bytes].into()]],
+            request: replica::Request::Execute(vec![b'x'; bytes].into()),
         }
     }
 
@@ -668,7 +669,6 @@ mod tests {
         let mut peers = connect(inbox, none, &given);
         // No message leaves the queue during this test, because the test never yields to the
         // runtime.
-        let quota = |count, bytes| Quota::new(Limit { count, bytes });
         let refusal = |attempt| {
             Some(PeerMessage::NotProposed {
                 boot: 1,
@@ -677,13 +677,12 @@ mod tests {
                 why: Refused::Busy,
             })
         };
-        peers.links.get_mut(&2).unwrap().forwards = quota(1, 1 << 20);
-        assert_eq!(peers.send(2, forward(1, 10)), None);
-        assert_eq!(peers.send(2, forward(2, 10)), refusal(2));
-        assert_eq!(peers.send(2, PeerMessage::Removed), None);
-        peers.links.get_mut(&2).unwrap().forwards = quota(10, 1000);
+        peers.links.get_mut(&2).unwrap().forward_bytes = Arc::new(Semaphore::new(1000));
         assert_eq!(peers.send(2, forward(3, 600)), None);
         assert_eq!(peers.send(2, forward(4, 600)), refusal(4));
+        peers.links[&2].forward_bytes.add_permits(FORWARD_BYTES / 2);
+        while peers.send(2, forward(5, 1)).is_none() {}
+        assert_eq!(peers.links[&2].queue.capacity(), RAFT_QUEUE);
         assert_eq!(peers.send(2, PeerMessage::Removed), None);
         assert_eq!(
             peers.send(3, forward(5, 1)),
@@ -699,8 +698,7 @@ mod tests {
         // With a token, the connection waits for the peer's proof, and takes no messages.
         let mut peers =
             Peers::connect(member(1), NodeHandle::new().0, "", &given, DEADLINE).unwrap();
-        let (count, bytes) = (10, 3500);
-        peers.links.get_mut(&2).unwrap().forwards = Quota::new(Limit { count, bytes });
+        peers.links.get_mut(&2).unwrap().forward_bytes = Arc::new(Semaphore::new(3500));
         let mut accepted = 0;
         for number in 1..=8 {
             let refusal = peers.send(2, forward(number, 1000));
@@ -711,11 +709,11 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn only_one_report_of_used_keys_waits_for_a_peer() {
+    async fn only_one_large_report_of_used_keys_waits_for_a_peer() {
         let given = [(2, "127.0.0.1:2".to_owned())].into();
         let peers = connect(NodeHandle::new().0, BTreeMap::new(), &given);
         for _ in 0..3 {
-            peers.send(2, PeerMessage::UsedKeys(Vec::new()));
+            peers.send(2, PeerMessage::UsedKeys(vec![vec![0; 1 << 20].into()]));
         }
         assert_eq!(peers.links[&2].queue.capacity(), QUEUE - 1);
     }
@@ -765,6 +763,7 @@ mod tests {
             Arc::new(storage::file::RealFs),
             dir.path(),
             1 << 20,
+            0,
         )
         .unwrap();
         let (states, (inbox, incoming)) = (Arc::new(OnceLock::from(states)), NodeHandle::new());

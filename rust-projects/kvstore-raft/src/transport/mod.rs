@@ -1,7 +1,7 @@
-//! Connections and messages on the peer port, and the limits on them.
+//! The connections and messages of nodes, operators and TiKV clients.
 
+pub(crate) mod addresses;
 pub(crate) mod admin_client;
-pub(crate) mod connections;
-pub(crate) mod http_listener;
+pub(crate) mod listener;
 pub(crate) mod peer_protocol;
 pub(crate) mod request_memory;

@@ -3,6 +3,7 @@
 
 use std::pin::Pin;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 use std::task::{Context, Poll, ready};
 
 use axum::body::Body;
@@ -15,8 +16,6 @@ use proto::tikv::kvrpcpb::KeyError;
 use tonic::Status;
 use tower::ServiceExt;
 
-use super::connections::{Connection, Reservation};
-
 /// Memory of a request without its messages: the task, the headers and tonic's buffers.
 const REQUEST_BYTES: usize = 24 << 10;
 /// Upper bound on the memory of a decoded protobuf field, without its content.
@@ -26,8 +25,72 @@ const PREFIX_BYTES: usize = 5;
 
 type NextFrame = Option<Result<Frame<Bytes>, axum::Error>>;
 
-/// Passes a request to `routes`. All connections together may use `max_bytes`. Requests get only
-/// three quarters of it, so that there is room for their replies.
+/// The memory that the requests and replies of all TiKV clients share.
+pub(crate) struct Budget {
+    max_bytes: usize,
+    used_bytes: AtomicUsize,
+}
+
+impl Budget {
+    pub(crate) fn new(max_bytes: usize) -> Arc<Self> {
+        Arc::new(Self {
+            max_bytes,
+            used_bytes: AtomicUsize::new(0),
+        })
+    }
+
+    /// Requests get only three quarters of the memory, so that there is room for their replies.
+    fn for_request(self: &Arc<Self>, bytes: usize) -> Result<Reservation, Status> {
+        self.reserve(bytes, self.max_bytes / 4 * 3)
+    }
+
+    fn for_reply(self: &Arc<Self>, bytes: usize) -> Result<Reservation, Status> {
+        self.reserve(bytes, self.max_bytes)
+    }
+
+    fn reserve(self: &Arc<Self>, bytes: usize, limit: usize) -> Result<Reservation, Status> {
+        let reservation = Reservation {
+            budget: Arc::clone(self),
+            limit,
+            bytes: AtomicUsize::new(0),
+        };
+        reservation.raise(bytes).map(|()| reservation)
+    }
+}
+
+/// A part of the [`Budget`]. Dropping it returns the memory.
+struct Reservation {
+    budget: Arc<Budget>,
+    /// This reservation cannot raise the used bytes of the budget above this number.
+    limit: usize,
+    bytes: AtomicUsize,
+}
+
+impl Reservation {
+    /// Raises the reservation to at least `bytes`.
+    fn raise(&self, bytes: usize) -> Result<(), Status> {
+        let more = bytes.saturating_sub(self.bytes.load(Relaxed));
+        let used = &self.budget.used_bytes;
+        if more > 0 && used.fetch_add(more, Relaxed) + more > self.limit {
+            used.fetch_sub(more, Relaxed);
+            return Err(Status::resource_exhausted(
+                "TiKV clients use too much memory: send fewer or smaller requests at once, or raise --max-client-memory-mib",
+            ));
+        }
+        self.bytes.fetch_add(more, Relaxed);
+        Ok(())
+    }
+}
+
+impl Drop for Reservation {
+    fn drop(&mut self) {
+        self.budget
+            .used_bytes
+            .fetch_sub(*self.bytes.get_mut(), Relaxed);
+    }
+}
+
+/// Passes a request to `routes`.
 ///
 /// The request is counted at once, not when the returned future is first polled.
 ///
@@ -36,12 +99,9 @@ type NextFrame = Option<Result<Frame<Bytes>, axum::Error>>;
 pub(super) fn answer(
     routes: axum::Router,
     mut request: Request,
-    connection: &Arc<Connection>,
-    max_bytes: usize,
+    budget: &Arc<Budget>,
 ) -> Result<impl Future<Output = Response> + use<>, Status> {
-    let max_request_bytes = max_bytes / 4 * 3;
-    let reservation = Arc::new(Reservation::new(connection));
-    reservation.raise(REQUEST_BYTES, max_request_bytes)?;
+    let reservation = Arc::new(budget.for_request(REQUEST_BYTES)?);
     let method = match request.uri().path() {
         "/pdpb.PD/Tso" => Method::Timestamps,
         "/pdpb.PD/QueryRegion" => Method::Regions,
@@ -53,8 +113,7 @@ pub(super) fn answer(
     if method == Method::Batch {
         request.extensions_mut().insert(Dispatcher {
             routes: routes.clone(),
-            connection: Arc::clone(connection),
-            max_bytes,
+            budget: Arc::clone(budget),
         });
     }
     let uri = request.uri().clone();
@@ -63,9 +122,8 @@ pub(super) fn answer(
         method,
         buffer: BytesMut::new(),
         reservation: Arc::clone(&reservation),
-        max_bytes: max_request_bytes,
     });
-    let connection = Arc::clone(connection);
+    let budget = Arc::clone(budget);
     Ok(async move {
         let Ok(mut response) = routes.oneshot(request).await;
         // tonic gives no message for a method that does not exist.
@@ -79,8 +137,7 @@ pub(super) fn answer(
         let mut response = response.map(|body| ReplyBody {
             body,
             first: None,
-            connection,
-            max_bytes,
+            budget,
             _request: reservation,
         });
         let reply = response.body_mut();
@@ -105,17 +162,14 @@ pub(crate) fn unimplemented(method: &str) -> Status {
 #[derive(Clone)]
 pub(crate) struct Dispatcher {
     routes: axum::Router,
-    connection: Arc<Connection>,
-    max_bytes: usize,
+    budget: Arc<Budget>,
 }
 
 impl Dispatcher {
     /// Counts `bytes` as memory of requests until the result is dropped. Returns `None` if there is
     /// no room for them.
     pub(crate) fn reserve(&self, bytes: usize) -> Option<impl Send + use<>> {
-        let reservation = Reservation::new(&self.connection);
-        reservation.raise(bytes, self.max_bytes / 4 * 3).ok()?;
-        Some(reservation)
+        self.budget.for_request(bytes).ok()
     }
 
     /// Calls the gRPC method `path` with an encoded message, and returns the encoded reply. The
@@ -125,25 +179,16 @@ impl Dispatcher {
         path: &'static str,
         message: &[u8],
     ) -> impl Future<Output = Result<Bytes, Status>> + use<> {
-        let waiting = Reservation::new(&self.connection);
-        let response = waiting
-            .raise(message.len(), self.max_bytes / 4 * 3)
-            .and_then(|()| {
-                let body = [&[0][..], &(message.len() as u32).to_be_bytes(), message].concat();
-                let mut request = Request::new(Body::from(body));
-                *request.uri_mut() = Uri::from_static(path);
-                answer(
-                    self.routes.clone(),
-                    request,
-                    &self.connection,
-                    self.max_bytes,
-                )
-            });
-        let connection = Arc::clone(&self.connection);
+        let started = self.budget.for_request(message.len()).and_then(|waiting| {
+            let body = [&[0][..], &(message.len() as u32).to_be_bytes(), message].concat();
+            let mut request = Request::new(Body::from(body));
+            *request.uri_mut() = Uri::from_static(path);
+            Ok((waiting, answer(self.routes.clone(), request, &self.budget)?))
+        });
         async move {
-            let response = connection.while_open(response?).await;
+            let (waiting, response) = started?;
+            let response = response.await;
             drop(waiting);
-            let response = response.ok_or_else(|| Status::cancelled("the connection is closed"))?;
             if let Some(status) = Status::from_header_map(response.headers()) {
                 return Err(status);
             }
@@ -183,7 +228,6 @@ struct RequestBody {
     method: Method,
     buffer: BytesMut,
     reservation: Arc<Reservation>,
-    max_bytes: usize,
 }
 
 impl RequestBody {
@@ -196,7 +240,7 @@ impl RequestBody {
         let message = self.buffer.get(PREFIX_BYTES..end);
         let decoded = message.map_or(0, |message| decoded_bytes(message, self.method));
         self.reservation
-            .raise(REQUEST_BYTES + self.buffer.len() + decoded, self.max_bytes)?;
+            .raise(REQUEST_BYTES + self.buffer.len() + decoded)?;
         Ok(match self.buffer.len().checked_sub(end) {
             None => None,
             Some(0) => Some(std::mem::take(&mut self.buffer).freeze()),
@@ -270,14 +314,13 @@ pub(crate) fn fields(mut message: &[u8]) -> impl Iterator<Item = (usize, &[u8])>
 struct ReplyBody {
     body: Body,
     first: NextFrame,
-    connection: Arc<Connection>,
-    max_bytes: usize,
+    budget: Arc<Budget>,
     _request: Arc<Reservation>,
 }
 
 struct ReplyPart {
     data: Bytes,
-    reservation: Reservation,
+    _reservation: Reservation,
 }
 
 impl AsRef<[u8]> for ReplyPart {
@@ -296,15 +339,12 @@ impl HttpBody for ReplyBody {
         }
         let mut frame = ready!(Pin::new(&mut self.body).poll_frame(context)?);
         if let Some(data) = frame.as_mut().and_then(Frame::data_mut) {
+            // Even a small part can keep a whole buffer of tonic in memory.
+            let reservation = self.budget.for_reply(data.len() + REQUEST_BYTES / 2);
             let part = ReplyPart {
                 data: std::mem::take(data),
-                reservation: Reservation::new(&self.connection),
+                _reservation: reservation.map_err(axum::Error::new)?,
             };
-            // Even a small part can keep a whole buffer of tonic in memory.
-            let bytes = part.data.len() + REQUEST_BYTES / 2;
-            part.reservation
-                .raise(bytes, self.max_bytes)
-                .map_err(axum::Error::new)?;
             *data = Bytes::from_owner(part);
         }
         Poll::Ready(frame.map(Ok))
@@ -320,47 +360,38 @@ mod tests {
     use axum::body::to_bytes;
 
     use super::*;
-    use crate::transport::connections::Table;
-    use crate::transport::connections::tests::connect;
 
     const MAX_BYTES: usize = 1 << 20;
 
     /// Sends `content` as a message of `length` bytes to a service that returns it. Returns the
     /// reply; `None` if it is refused.
-    async fn echo(connection: &Arc<Connection>, length: u32, content: &[u8]) -> Option<Body> {
+    async fn echo(budget: &Arc<Budget>, length: u32, content: &[u8]) -> Option<Body> {
         let routes = axum::Router::new().fallback(async |body: Bytes| body);
         let body = [&[0], &length.to_be_bytes()[..], content].concat();
         let request = Request::post("/tikvpb.Tikv/RawBatchPut").body(body.into());
-        let reply = answer(routes, request.unwrap(), connection, MAX_BYTES)
-            .ok()?
-            .await;
+        let reply = answer(routes, request.unwrap(), budget).ok()?.await;
         reply.status().is_success().then(|| reply.into_body())
     }
 
     #[tokio::test]
     async fn incomplete_messages_and_decoded_lists_are_counted() {
-        let sockets = connect(&Table::new(8, usize::MAX), 1, 1).await;
-        let connection = &sockets[0].connection;
-        assert!(
-            echo(connection, u32::MAX, &vec![0; MAX_BYTES])
-                .await
-                .is_none()
-        );
+        let budget = &Budget::new(MAX_BYTES);
+        assert!(echo(budget, u32::MAX, &vec![0; MAX_BYTES]).await.is_none());
         let empty_pairs = [0x12, 0].repeat(6000);
-        assert!(echo(connection, 12_000, &empty_pairs).await.is_none());
+        assert!(echo(budget, 12_000, &empty_pairs).await.is_none());
         let empty_errors = [0x12, 2, 0x0a, 0].repeat(1500);
-        assert!(echo(connection, 6000, &empty_errors).await.is_none());
+        assert!(echo(budget, 6000, &empty_errors).await.is_none());
         // A list of 2^17 TTLs, each encoded in one byte.
         let ttls = [&[0x32, 0x80, 0x80, 8][..], &vec![0; 1 << 17]].concat();
-        assert!(echo(connection, 4 + (1 << 17), &ttls).await.is_none());
-        assert!(echo(connection, 60, &empty_pairs[..60]).await.is_some());
+        assert!(echo(budget, 4 + (1 << 17), &ttls).await.is_none());
+        assert!(echo(budget, 60, &empty_pairs[..60]).await.is_some());
     }
 
     #[tokio::test]
     async fn reply_is_counted_until_it_is_sent() {
-        let sockets = connect(&Table::new(8, usize::MAX), 1, 1).await;
+        let budget = &Budget::new(MAX_BYTES);
         let content = vec![0xff; 400_000];
-        let ask = || echo(&sockets[0].connection, 400_000, &content);
+        let ask = || echo(budget, 400_000, &content);
         let unsent = to_bytes(ask().await.unwrap(), MAX_BYTES).await.unwrap();
         assert!(ask().await.is_none());
         drop(unsent);

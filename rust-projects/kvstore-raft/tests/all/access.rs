@@ -160,10 +160,8 @@ fn public_address_without_password_or_tls_is_refused() {
 
 /// Returns a connection to the peer port of node 1 that has no proof of the token.
 fn unauthenticated(place: &Place) -> Channel {
-    until("the node belongs to a cluster", || {
-        http_get(place.peer_addr(1), "/healthz")
-            .ok()
-            .filter(|(status, _)| *status == 200)
+    until("the node listens", || {
+        TcpStream::connect(place.peer_addr(1)).ok()
     });
     Endpoint::from_shared(format!("http://{}", place.peer_addr(1)))
         .unwrap()
@@ -172,8 +170,8 @@ fn unauthenticated(place: &Place) -> Channel {
 
 #[tokio::test]
 async fn peer_messages_need_a_proof_of_the_token() {
-    let place = place(1, 1);
-    let _node = place.start(1);
+    let place = place(2, 1);
+    let _node = place.found_with(1, &[format!("--metrics-addr={}", place.peer_addr(2))]);
     let mut peer = PeerClient::new(unauthenticated(&place));
     let refused = peer.messages(tokio_stream::empty()).await.unwrap_err();
     assert_eq!(refused.code(), Code::Unauthenticated);
@@ -188,7 +186,7 @@ async fn peer_messages_need_a_proof_of_the_token() {
         .await
         .unwrap_err();
     assert_eq!(refused.code(), Code::Unauthenticated);
-    let (_, page) = http_get(place.peer_addr(1), "/metrics").unwrap();
+    let (_, page) = http_get(place.peer_addr(2), "/metrics").unwrap();
     assert!(page.contains("\nkvs_token_failures_total 4\n"), "{page}");
 }
 
@@ -321,7 +319,7 @@ fn unauthenticated_peer_has_low_http2_stream_and_header_limits() {
     stream.read_exact(&mut header).unwrap();
     let mut settings = vec![0; header[2].into()];
     stream.read_exact(&mut settings).unwrap();
-    let (max_streams, max_header_bytes) = ([0, 3, 0, 0, 0, 4], [0, 6, 0, 0, 16, 0]);
+    let (max_streams, max_header_bytes) = ([0, 3, 0, 0, 0, 4], [0, 6, 0, 0, 32, 0]);
     for expected in [max_streams, max_header_bytes] {
         assert!(
             settings.chunks(6).any(|setting| setting == expected),
@@ -345,43 +343,53 @@ async fn http2_refusal_has_an_empty_body() {
 }
 
 #[test]
-fn http_client_that_reads_nothing_fills_only_small_buffers() {
-    let (place, _nodes) = guarded(1);
-    drop(connect(place.port(1)));
-    let mut stream = TcpStream::connect(place.peer_addr(1)).unwrap();
-    rustix::net::sockopt::set_socket_send_buffer_size(&stream, 32 << 10).unwrap();
-    let timeout = std::time::Duration::from_secs(1);
-    stream.set_write_timeout(Some(timeout)).unwrap();
-    let requests = b"GET /livez HTTP/1.1\r\n\r\n".repeat(1000);
-    let sent = (0..25).try_for_each(|_| stream.write_all(&requests));
-    let error = sent.expect_err("the node takes all requests");
-    assert_eq!(error.kind(), std::io::ErrorKind::WouldBlock, "{error}");
-}
-
-#[test]
 fn web_pages_are_refused_on_the_peer_and_metrics_ports() {
     let place = place(2, 1);
     let _node = place.start_with(1, &[format!("--metrics-addr={}", place.peer_addr(2))]);
     place.ask(1, &["PING"]);
-    for (request, header, status) in [
-        ("GET /livez", "Sec-Fetch-Site: none", "200"),
-        ("GET /livez", "Host: [::1]:80", "200"),
-        ("GET /livez", "Sec-Fetch-Site: same-site", "403"),
-        ("GET /livez", "Origin: null", "403"),
-        ("GET /livez", "Referer: http://example.com/", "403"),
-        ("GET /livez", "Host: localhost.example:80", "403"),
-        (
-            "POST /tikvpb.Tikv/RawPut",
-            "Content-Type: application/grpc",
-            "404",
-        ),
+    let check = |port, request, header, status: &str| {
+        let mut stream = TcpStream::connect(place.peer_addr(port)).unwrap();
+        write!(stream, "{request} HTTP/1.1\r\n{header}\r\n\r\n").unwrap();
+        let mut reply = [0; "HTTP/1.1 200".len()];
+        stream.read_exact(&mut reply).unwrap();
+        assert!(reply.ends_with(status.as_bytes()), "{request}, {header}");
+    };
+    for (header, status) in [
+        ("Sec-Fetch-Site: none", "200"),
+        ("Sec-Fetch-Site: same-origin", "200"),
+        ("Host: [::1]:80", "200"),
+        ("Sec-Fetch-Site: same-site", "403"),
+        ("Origin: null", "403"),
+        ("Referer: http://example.com/", "403"),
+        ("Host: localhost.example:80", "403"),
     ] {
-        for addr in [place.peer_addr(1), place.peer_addr(2)] {
-            let mut stream = TcpStream::connect(addr).unwrap();
-            write!(stream, "{request} HTTP/1.1\r\n{header}\r\n\r\n").unwrap();
-            let mut reply = [0; "HTTP/1.1 200".len()];
-            stream.read_exact(&mut reply).unwrap();
-            assert!(reply.ends_with(status.as_bytes()), "{request}, {header}");
-        }
+        check(1, "GET /pd/api/v1/regions", header, status);
+        check(2, "GET /status.json", header, status);
     }
+    check(
+        1,
+        "POST /tikvpb.Tikv/RawPut",
+        "Content-Type: application/grpc",
+        "404",
+    );
+}
+
+#[test]
+fn users_and_the_memory_limit_apply_to_all_nodes_and_survive_a_crash() {
+    use test_support::administration::{check_memory_limit, check_users, play};
+    let place = place(3, 3);
+    let config = place.path().join("config");
+    std::fs::write(&config, "cache-mib 1").unwrap();
+    let start =
+        || [1, 2, 3].map(|id| place.found_with(id, &[format!("--config={}", config.display())]));
+    let (nodes, ports) = (start(), [place.port(1), place.port(2)]);
+    check_users(ports);
+    check_memory_limit(ports);
+    drop(nodes);
+    let _nodes = start();
+    place.ask(3, &["GET", "a"]);
+    play(
+        [place.port(3); 2],
+        "0 AUTH gone password => WRONGPASS\n0 AUTH app new\n0 SET app:1 1 => OOM",
+    );
 }

@@ -1,0 +1,173 @@
+//! Decides which services each port of a node has, and starts them.
+
+use std::sync::Arc;
+
+use axum::Router;
+use axum::body::Body;
+use resp_server::Server;
+use rustix::process::{Resource, getrlimit};
+use tokio::net::TcpListener;
+use tokio::runtime::Handle;
+use tokio::task::JoinSet;
+use tonic::Status;
+use tonic::service::Routes;
+
+use super::RunError;
+use crate::auth::handshake::LogRateLimiter;
+use crate::auth::tls::is_local;
+use crate::config::Config;
+use crate::node::cluster_state::Shared;
+use crate::node::peers::Service;
+use crate::node::request_queue::NodeHandle;
+use crate::services::admin::AdminService;
+use crate::services::{http, redis, tikv};
+use crate::transport::addresses::{ListenError, Listeners, bind};
+use crate::transport::listener::{Port, TikvServices};
+use crate::transport::request_memory::Budget;
+
+/// Maximum number of connections of nodes, operators and TiKV clients, if `ulimit -n` allows it.
+const MAX_CONNECTIONS: usize = 2048;
+
+/// The tasks that serve the ports of a node. They are aborted when `tasks` is dropped.
+pub(super) struct Services {
+    pub(super) tasks: JoinSet<()>,
+    pub(super) shared: Shared,
+    pub(super) inbox: NodeHandle,
+}
+
+impl Services {
+    /// Reloads the certificates for other nodes, and reports when they expire.
+    pub(super) fn watch_certificates(&mut self, config: &Config) {
+        if let Some(path) = config.access.tls.tls_cert.clone() {
+            let credentials = self.shared.look().authenticator.credentials.clone();
+            let stats = Arc::clone(&self.inbox.metrics().clients);
+            self.tasks.spawn(credentials.watch());
+            self.tasks
+                .spawn(stats.watch_certificate("--tls-cert", path));
+        }
+    }
+
+    /// Serves `--addr`, and stores the default of `--advertise-addr` in `config`. Returns the
+    /// addresses for the log.
+    pub(super) fn serve_redis(&mut self, config: &mut Config) -> Result<String, RunError> {
+        let mut options = config.clients.clone();
+        options.max_client_memory_mib -= (tikv_memory_bytes(config) >> 20) as u32;
+        let stats = Arc::clone(&self.inbox.metrics().clients);
+        let server = Server::bind(&options, redis::limits(), stats, max_connections())?;
+        if config.advertise_addr.is_none() {
+            config.advertise_addr = server.tcp_addr().map(|addr| addr.to_string());
+        }
+        let addresses = server.addresses();
+        self.tasks.spawn(redis::serve(
+            server,
+            self.shared.clone(),
+            self.inbox.clone(),
+        ));
+        Ok(addresses)
+    }
+
+    /// Serves `--metrics-addr`, if it is set.
+    pub(super) fn serve_metrics(&mut self, config: &Config) -> Result<(), RunError> {
+        let Some(addr) = config.metrics_addr else {
+            return Ok(());
+        };
+        if !is_local(addr.ip()) && !config.metrics_public {
+            return Err(RunError::MetricsNotLoopback(addr));
+        }
+        let (listener, addr) = bind(addr).map_err(|error| ListenError::Io(addr, error))?;
+        tracing::info!("status page and metrics: http://{addr}/");
+        let (shared, inbox) = (self.shared.clone(), self.inbox.clone());
+        let monitor = http::Monitor::new(shared, inbox, config.peers(), config.election_timeout);
+        self.tasks
+            .spawn(resp_server::http::serve(listener, Arc::new(monitor)));
+        Ok(())
+    }
+
+    /// Serves `--peer-addr` and `--tikv-addr`. Requests of TiKV clients run on `runtime`.
+    pub(super) fn serve_grpc(
+        &mut self,
+        config: &Config,
+        listeners: Listeners,
+        peer: Service,
+        runtime: &Handle,
+    ) {
+        let admin = AdminService {
+            shared: self.shared.clone(),
+            inbox: self.inbox.clone(),
+            data_dir: config.data_dir.clone(),
+        };
+        let members = Routes::new(peer.server()).add_service(admin.server());
+        let tikv = self.tikv_services(config, runtime);
+        let only_members = Err("this port is for nodes: TiKV clients need the node's --tikv-addr");
+        let is_loopback = listeners
+            .peer
+            .local_addr()
+            .is_ok_and(|addr| is_local(addr.ip()));
+        let max = max_connections();
+        let (tikv, max) = match listeners.tikv {
+            Some(listener) => {
+                let why = "this port is for TiKV clients: pass the node's --peer-addr";
+                let refuse = async move || Status::permission_denied(why).into_http::<Body>();
+                self.serve_port(listener, Router::new().fallback(refuse), tikv, max / 2);
+                (only_members, max / 2)
+            }
+            // Only programs of this machine can take connections from the members here.
+            None if is_loopback => (tikv, max),
+            None => (only_members, max),
+        };
+        self.serve_port(listeners.peer, members.into_axum_router(), tikv, max);
+    }
+
+    /// Starts the services for TiKV clients. Returns the message for these clients instead if they
+    /// would bypass the authentication of Redis clients.
+    fn tikv_services(
+        &self,
+        config: &Config,
+        runtime: &Handle,
+    ) -> Result<TikvServices, &'static str> {
+        // The background tasks must run in any case, because other nodes may serve TiKV clients.
+        let routes = tikv::add_services(Routes::default(), &self.shared, &self.inbox, runtime);
+        let is_allowed =
+            config.access.tls.tls_cert.is_some() || config.access.tikv_without_password;
+        if config.clients.authenticates_clients() && !is_allowed {
+            let why = "this node has a password, and TiKV clients cannot send one: to serve them, start the nodes with certificates (--tls-cert), or with --tikv-without-password";
+            tracing::info!("{why}");
+            return Err(why);
+        }
+        Ok(TikvServices {
+            routes: routes.into_axum_router(),
+            budget: Budget::new(tikv_memory_bytes(config)),
+            runtime: runtime.clone(),
+            stalls: self.inbox.stalls(),
+        })
+    }
+
+    fn serve_port(
+        &mut self,
+        listener: TcpListener,
+        members: Router,
+        tikv: Result<TikvServices, &'static str>,
+        max_connections: usize,
+    ) {
+        let port = Port {
+            authenticator: self.shared.look().authenticator.clone(),
+            members,
+            tikv,
+            max_connections,
+            metrics: Arc::clone(self.inbox.metrics()),
+            lines: LogRateLimiter::default(),
+        };
+        self.tasks.spawn(port.serve(listener));
+    }
+}
+
+/// Returns the part of `--max-client-memory-mib` that only TiKV clients use.
+fn tikv_memory_bytes(config: &Config) -> usize {
+    config.clients.client_memory_bytes() / 8 * 3
+}
+
+/// Returns the maximum number of connections to `--peer-addr` and `--tikv-addr` together.
+fn max_connections() -> usize {
+    let open_files = getrlimit(Resource::Nofile).maximum.unwrap_or(u64::MAX);
+    (open_files / 10).min(MAX_CONNECTIONS as u64) as usize
+}
