@@ -26,20 +26,28 @@ pub struct Config {
     /// Data directory, created if missing
     #[arg(long, value_name = "DIR")]
     pub data_dir: PathBuf,
-    /// Address for Redis clients. An address that other machines can reach needs --password-file
-    /// or --client-tls-ca
-    #[arg(long, value_name = "HOST:PORT", default_value = "127.0.0.1:4000", value_parser = address)]
-    pub addr: SocketAddr,
     /// Address of this node that Sentinel and Cluster clients get, for example behind NAT
-    /// [default: --addr, with the host of --peer-addr in place of 0.0.0.0]
-    #[arg(long, value_name = "HOST:PORT", value_parser = advertised)]
+    /// [default: --addr, with the advertised peer host in place of 0.0.0.0]
+    #[arg(long, value_name = "HOST:PORT", value_parser = connectable)]
     pub advertise_addr: Option<String>,
-    /// Address for other nodes and TiKV clients. An address that other machines can reach needs
-    /// --tls-cert, --tls-key and --tls-ca
-    #[arg(long, value_name = "HOST:PORT", default_value = "127.0.0.1:2379", value_parser = address)]
-    pub peer_addr: SocketAddr,
-    /// Another initial member; repeat for each one. This address takes precedence over the one
-    /// that the member announces
+    /// Address to listen on for other nodes and kvs-admin. An address that other machines can
+    /// reach needs --tls-cert, --tls-key and --tls-ca. The node waits until DNS knows a host name
+    #[arg(long, value_name = "HOST:PORT", default_value = "127.0.0.1:2379", value_parser = listening)]
+    pub peer_addr: String,
+    /// Address to which other nodes and kvs-admin connect [default: this node's entry in --peer,
+    /// else --peer-addr]
+    #[arg(long, value_name = "HOST:PORT", value_parser = connectable)]
+    pub advertise_peer_addr: Option<String>,
+    /// Address to listen on for TiKV clients, with the certificates of --peer-addr [default:
+    /// --peer-addr if it is a loopback address, else none]
+    #[arg(long, value_name = "HOST:PORT", value_parser = listening)]
+    pub tikv_addr: Option<String>,
+    /// Address to which TiKV clients and other nodes send TiKV requests [default: --tikv-addr,
+    /// with the advertised peer host in place of 0.0.0.0]
+    #[arg(long, value_name = "HOST:PORT", value_parser = connectable)]
+    pub advertise_tikv_addr: Option<String>,
+    /// Initial members, repeated or separated by commas; all nodes can get the same list. These
+    /// addresses take precedence over those that the members advertise
     #[arg(long = "peer", value_name = "ID=HOST:PORT", value_delimiter = ',', value_parser = peer)]
     pub peers: Vec<(NodeId, String)>,
     /// Election timeout in milliseconds, randomised up to twice this value. Must be the same on
@@ -54,7 +62,10 @@ pub struct Config {
     #[arg(long = "segment-mib", value_name = "MIB", default_value = "64",
         value_parser = clap::value_parser!(u64).range(1..=1024).map(|mib| mib << 20))]
     pub segment_bytes: u64,
-    /// Limits for Redis clients.
+    /// Memory in which the storage engine caches values, in MiB
+    #[arg(long, value_name = "MIB", default_value_t = 64)]
+    pub cache_mib: u32,
+    /// Options for Redis clients.
     #[command(flatten)]
     pub clients: resp_server::ClientOptions,
     /// Peer address of any node of the cluster to join
@@ -65,7 +76,7 @@ pub struct Config {
         requires = "token_file"
     )]
     pub join: Option<String>,
-    /// Address for metrics and health checks over HTTP: /metrics for Prometheus, /healthz, /livez
+    /// Address for HTTP: a status page at /, /metrics for Prometheus, /healthz and /livez
     /// [default: no metrics]
     #[arg(long, value_name = "HOST:PORT", value_parser = address)]
     pub metrics_addr: Option<SocketAddr>,
@@ -80,7 +91,7 @@ pub struct Config {
     /// Options for TiKV clients.
     #[command(flatten)]
     pub tikv: TikvOptions,
-    /// Password and certificate files.
+    /// Certificates, and other rules for access.
     #[command(flatten)]
     pub access: Access,
 }
@@ -88,21 +99,24 @@ pub struct Config {
 impl Config {
     /// Returns the other initial members and their peer addresses.
     pub(crate) fn peers(&self) -> BTreeMap<NodeId, String> {
-        self.peers.iter().cloned().collect()
+        let others = self.peers.iter().filter(|(id, _)| *id != self.id);
+        others.cloned().collect()
     }
 }
 
-/// Checks an address without resolving its host, because only clients may know the name.
-fn advertised(text: &str) -> Result<String, String> {
-    let is_allowed = |c: char| c.is_ascii_alphanumeric() || "-._:[]".contains(c);
-    let is_valid = text.rsplit_once(':').is_some_and(|(host, port)| {
-        (1..=253).contains(&host.len())
-            && host.chars().all(is_allowed)
-            && port.parse().is_ok_and(|port: u16| port > 0)
-    });
-    is_valid
-        .then(|| text.to_owned())
-        .ok_or("expected HOST:PORT, as in kv1.example.com:4000".to_owned())
+/// Checks an address to listen on, without resolving its host. The port may be 0.
+fn listening(text: &str) -> Result<String, String> {
+    match text.strip_suffix(":0") {
+        Some(host) => connectable(&format!("{host}:1")).map(|_| text.to_owned()),
+        None => connectable(text),
+    }
+}
+
+/// Checks an address to connect to, without resolving its host.
+fn connectable(text: &str) -> Result<String, String> {
+    split_address(text)
+        .map(|_| text.to_owned())
+        .map_err(|_| "expected HOST:PORT, as in kv1.example.com:2379".to_owned())
 }
 
 fn peer(text: &str) -> Result<(NodeId, String), String> {
@@ -150,14 +164,17 @@ impl CommonSettings {
                 "--max-memory-policy={}",
                 config.clients.max_memory_policy.name()
             ),
-            format!("--password-file={}", is_set(access.password_file.is_some())),
+            format!(
+                "--password-file={}",
+                is_set(config.clients.password_file.is_some())
+            ),
             format!(
                 "--client-tls-cert={}",
-                is_set(access.client_tls.client_tls_cert.is_some())
+                is_set(config.clients.client_tls_cert.is_some())
             ),
             format!(
                 "--client-tls-ca={}",
-                is_set(access.client_tls.client_tls_ca.is_some())
+                is_set(config.clients.client_tls_ca.is_some())
             ),
             format!(
                 "--tikv-without-password={}",
@@ -188,13 +205,21 @@ pub struct TikvOptions {
     /// Time after which the regions of --split-at split or merge, in milliseconds [default: never]
     #[arg(long, value_name = "MS", requires = "split_at", value_parser = clap::value_parser!(u64).range(10..))]
     pub split_interval_ms: Option<u64>,
+    /// For tests of TiKV clients: drop the protections that TiKV lacks, and inject the faults that
+    /// FILE lists (see docs/testing.md). Careless clients can then lose data
+    #[arg(long, value_name = "FILE", require_equals = true)]
+    pub imitate_tikv: Option<Option<PathBuf>>,
 }
 
 impl TikvOptions {
     /// Returns the options as arguments for another node.
     pub(crate) fn arguments(&self) -> impl Iterator<Item = String> {
         let keys = self.split_at.iter().map(|key| format!("--split-at={key}"));
-        keys.chain(
+        let imitation = self.imitate_tikv.as_ref().map(|faults| match faults {
+            Some(path) => format!("--imitate-tikv={}", path.display()),
+            None => "--imitate-tikv".to_owned(),
+        });
+        keys.chain(imitation).chain(
             self.split_interval_ms
                 .map(|ms| format!("--split-interval-ms={ms}")),
         )

@@ -8,9 +8,9 @@
 //! | layer | contents |
 //! |---|---|
 //! | `system` | clock and threads |
-//! | `auth` | passwords, TLS, the cluster's token and the proofs of it |
+//! | `auth` | TLS, the cluster's token and the proofs of it |
 //! | `metrics`, `config` | counters and histograms; the options of a node |
-//! | `transport` | connections and messages on the peer port |
+//! | `transport` | addresses, connections and messages of nodes, operators and TiKV clients |
 //! | `data_dir` | the contents of a data directory: identity, log, engines of the state machine |
 //! | `bootstrap` | the start of a cluster by its initial members, and the joining of later nodes |
 //! | `node` | the thread that owns the replica, the queues in front of it, and the connections to other nodes |
@@ -54,7 +54,7 @@ mod system;
 mod transport;
 
 pub use auth::access::{Access, AccessError};
-pub use auth::tls::{AddressError, ClientTlsFiles, Credentials, TlsError, TlsFiles};
+pub use auth::tls::{AddressError, Credentials, TlsError, TlsFiles};
 pub use auth::token::{Token, TokenError};
 pub use bootstrap::BootstrapError;
 pub use config::{Config, TikvOptions, cluster_name};
@@ -68,4 +68,5 @@ pub use node::thread::NodeError;
 pub use proto::admin as messages;
 pub use replica::{FORMAT, SnapshotCheck, StateMachineError};
 pub use run::{RunError, run, runtime};
+pub use transport::addresses::ListenError;
 pub use transport::admin_client::{AdminError, Operator};

@@ -5,7 +5,7 @@ use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 
 use raft::Refused;
-use replica::Answer;
+use redis_replica::Answer;
 use resp_server::prometheus::{Counter, Durations};
 
 /// The outcome of a client's request.
@@ -73,7 +73,11 @@ pub(crate) const KINDS: [(Consistency, &str); 3] = [
 impl Outcome {
     pub(crate) fn of(answer: &Answer) -> Self {
         match answer {
-            Answer::Replies(_) | Answer::Done(_) | Answer::Leads(_) => Self::Answered,
+            Answer::Replies(_)
+            | Answer::Readable(_)
+            | Answer::Claim(_)
+            | Answer::Done(_)
+            | Answer::Leads(_) => Self::Answered,
             Answer::Refused(Refused::Busy) => Self::Busy,
             Answer::Refused(_) | Answer::MembershipError(_) | Answer::Stale => Self::Refused,
             Answer::NoLeader => Self::NoLeader,
@@ -152,11 +156,17 @@ pub(crate) struct Metrics {
     pub(crate) lock_waiters: Arc<AtomicUsize>,
     /// Number of timestamps given to clients.
     pub(crate) timestamps: Counter,
-    /// See [`Guard::certificate_expiries`](crate::auth::access::Guard::certificate_expiries).
-    pub(crate) certificate_expiries: OnceLock<Vec<(&'static str, u64)>>,
 }
 
 impl Metrics {
+    /// Returns the number of finished requests of TiKV clients.
+    pub(crate) fn tikv_total(&self) -> u64 {
+        let methods = self.tikv().iter();
+        methods
+            .flat_map(|(_, requests)| TIKV_OUTCOMES.map(|(outcome, _)| requests.of(outcome).get()))
+            .sum()
+    }
+
     pub(crate) fn requests(&self, kind: Consistency) -> &Requests {
         &self.requests[kind as usize]
     }

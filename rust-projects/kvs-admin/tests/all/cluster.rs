@@ -66,13 +66,15 @@ impl Place {
             .filter(|&peer| peer != id)
             .map(|peer| (peer as u64, self.peer_addr(peer).to_string()))
             .collect();
-        let config = Config {
+        let mut config = Config {
             advertise_addr: None,
             cluster: None,
             id: id as u64,
             data_dir,
-            addr: self.addrs[id - 1][0],
-            peer_addr: self.peer_addr(id),
+            peer_addr: self.peer_addr(id).to_string(),
+            advertise_peer_addr: None,
+            tikv_addr: None,
+            advertise_tikv_addr: None,
             peers,
             join: None,
             metrics_addr: None,
@@ -84,7 +86,9 @@ impl Place {
             access,
             election_timeout: Duration::from_millis(150),
             segment_bytes: 1 << 20,
+            cache_mib: 16,
         };
+        config.clients.port = Some(self.addrs[id - 1][0].port());
         let (stop, stopped) = oneshot::channel();
         let run = kvstore_raft::run(config, async {
             let _ = stopped.await;
@@ -372,7 +376,7 @@ fn a_node_with_tls_accepts_only_certificates_of_its_ca() {
 
 #[test]
 fn cluster_token_is_not_sent_unencrypted_to_another_machine() {
-    let output = run(&["status", "--addr", "node-1.example:2379"]);
+    let output = run(&["status", "--addr", "192.0.2.1:2379"]);
     assert_code(&output, 1);
     assert!(stderr(&output).contains("--tls-cert"), "{output:?}");
 }

@@ -22,17 +22,20 @@ const FAILURE: u8 = 1;
 const DEV_HELP: &str = "\
 Examples:
   kvs-node dev --nodes 5 --data-dir cluster
+  kvs-node dev kill leader --data-dir cluster      in a second terminal
+  kvs-node dev start 2 --data-dir cluster
   kvs-node dev --port 0 --ephemeral --json
   kvs-node dev --metrics-port 9400        then: curl 127.0.0.1:9400/metrics";
 
 const RUN_HELP: &str = "\
 Examples:
-  kvs-node run --id 1 --data-dir /var/lib/node-1 --peer 2=127.0.0.1:2380 --peer 3=127.0.0.1:2381
-  kvs-node run --id 4 --data-dir /var/lib/node-4 --addr 127.0.0.1:4003 --peer-addr 127.0.0.1:2382 \\
-    --join 127.0.0.1:2379 --token-file /var/lib/node-1/TOKEN
-  kvs-node run --id 1 --data-dir /var/lib/node-1 --metrics-addr 127.0.0.1:9400    then: curl 127.0.0.1:9400/metrics
-  kvs-node run --id 1 --data-dir /var/lib/node-1 --addr 10.0.0.1:4000 --password-file password --peer-addr 10.0.0.1:2379 \\
-    --tls-cert node-1.crt --tls-key node-1.key --tls-ca ca.crt --token-file token --peer 2=10.0.0.2:2379 --peer 3=10.0.0.3:2379
+  kvs-node run --id 1 --data-dir node-1 --metrics-addr 127.0.0.1:9400 \\
+    --peer 1=127.0.0.1:2379,2=127.0.0.1:2380,3=127.0.0.1:2381
+  kvs-node run --id 4 --data-dir node-4 --addr 127.0.0.1:4003 \\
+    --peer-addr 127.0.0.1:2382 --join 127.0.0.1:2379 --token-file node-1/TOKEN
+  kvs-node run --id 1 --data-dir node-1 --peer-addr 0.0.0.0:2380 \\
+    --peer 1=kv1.example:2380,2=kv2.example:2380,3=kv3.example:2380 \\
+    --tls-cert node.crt --tls-key node.key --tls-ca ca.crt --token-file token
 
 Exit codes: 0 stopped as asked, 1 failed, 2 wrong command line, 3 disk or data failed, 4 not a member of the cluster, or no longer.";
 
@@ -57,11 +60,11 @@ enum Verb {
     Dev(Dev),
     /// Run one node
     ///
-    /// A new cluster starts once all its initial members run, each with --peer for every other
-    /// initial member. Use --join to add a node to an existing cluster, then `kvs-admin cluster
+    /// A new cluster starts once all its initial members run, each with the same list in
+    /// --peer. Use --join to add a node to an existing cluster, then `kvs-admin cluster
     /// promote` to give it a vote. At later starts a node needs only --id, --data-dir and its
     /// addresses.
-    #[command(after_help = RUN_HELP)]
+    #[command(after_help = RUN_HELP, arg = command_line::config_option())]
     Run(Box<RunArguments>),
 }
 
@@ -149,21 +152,18 @@ async fn run(verb: Verb, log_level: &str) -> Result<(), (u8, String)> {
         }
         Verb::Run(arguments) => arguments.config,
     };
-    let own = config.id;
-    if config.peers.iter().any(|(peer, _)| *peer == own) {
-        return Err((
-            MISUSE,
-            format!("--peer names node {own} itself; leave it out"),
-        ));
-    }
     let result = kvstore_raft::run(config, stop()).await;
     result.map_err(|error| (error.exit_code(), error.to_string()))
 }
 
-/// Completes on SIGTERM or Ctrl-C.
-async fn stop() {
-    match resp_server::stop_signal() {
-        Ok(signal) => signal.await,
-        Err(_) => std::future::pending().await,
+/// Returns a future that completes on SIGTERM or Ctrl-C. Installs the handlers at once, because
+/// process 1 of a container gets no signal without them.
+fn stop() -> impl Future<Output = ()> {
+    let signal = resp_server::stop_signal();
+    async {
+        match signal {
+            Ok(signal) => signal.await,
+            Err(_) => std::future::pending().await,
+        }
     }
 }

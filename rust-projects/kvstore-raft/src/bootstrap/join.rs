@@ -19,6 +19,7 @@ use crate::config::Config;
 use crate::data_dir::DataDirError;
 use crate::data_dir::identity::Identity;
 use crate::data_dir::open::{keep_token, new_token, token_file};
+use crate::transport::addresses::{advertised_peer_addr, advertised_tikv_addr};
 use crate::transport::admin_client::{AdminError, Operator};
 use crate::transport::peer_protocol::{number, read_number};
 
@@ -70,7 +71,7 @@ pub(crate) async fn bootstrap_or_join(
         }
         // This is more likely a member that has lost its directory. As a new cluster, it would
         // serve an empty store on its old address.
-        (true, None) if config.peers.is_empty() && config.id != 1 => {
+        (true, None) if config.peers().is_empty() && config.id != 1 => {
             let (dir, id) = (config.data_dir.clone(), config.id);
             return Err(BootstrapError::NoData { dir, id });
         }
@@ -136,7 +137,7 @@ fn set_default_token(
         return Err(BootstrapError::NewTokenNeeded);
     }
     let home = std::env::home_dir();
-    let (token, previous) = if config.peers.is_empty() {
+    let (token, previous) = if config.peers().is_empty() {
         // Accept the user's token too, so that a cluster in which this node has lost its directory
         // can report the conflict.
         let of_user = home.and_then(|home| Token::read(&home.join(USER_TOKEN_FILE)).ok());
@@ -199,11 +200,9 @@ async fn check_join_option(
 /// Returns the description of this node that every member of the cluster stores.
 pub(crate) fn member(config: &Config, identity: &Identity) -> Member {
     Member {
-        peer_addr: config.peer_addr.to_string(),
-        client_addr: config
-            .advertise_addr
-            .clone()
-            .unwrap_or_else(|| config.addr.to_string()),
+        peer_addr: advertised_peer_addr(config),
+        tikv_addr: advertised_tikv_addr(config),
+        client_addr: config.advertise_addr.clone().unwrap_or_default(),
         version: env!("CARGO_PKG_VERSION").to_owned(),
         format: replica::FORMAT,
         incarnation: identity.incarnation,
@@ -245,7 +244,7 @@ async fn join(
         .addresses
         .into_iter()
         .filter(|address| {
-            address.node != identity.node && credentials.endpoint(&address.peer_addr).is_ok()
+            address.node != identity.node && credentials.check_address(&address.peer_addr).is_ok()
         })
         .map(|address| (address.node, address.peer_addr));
     Ok(Identity {

@@ -61,6 +61,7 @@ pub(crate) fn open_states(
     files: Arc<dyn FileSystem>,
     dir: &Path,
     segment_bytes: u64,
+    cache_bytes: usize,
 ) -> Result<StateDirs, StateError> {
     if let Some(warning) = RealFs.access_warning(dir) {
         tracing::warn!("{warning}");
@@ -69,6 +70,7 @@ pub(crate) fn open_states(
         sync: SyncPolicy::Never,
         segment_bytes,
         files,
+        cache_bytes,
         ..storage::kvs::Options::default()
     };
     StateDirs::open(dir, options)

@@ -46,7 +46,7 @@ fn fill(
     name: &str,
     backup: &mut dyn Read,
 ) -> Result<LogId, DataDirError> {
-    let engine = open_states(Arc::new(RealFs), partial, SEGMENT_BYTES)?.engine()?;
+    let engine = open_states(Arc::new(RealFs), partial, SEGMENT_BYTES, 0)?.engine()?;
     let mut filling = Restore::new(&*engine);
     let mut piece = vec![0; PIECE_BYTES];
     loop {
@@ -105,7 +105,7 @@ pub fn recover(dir: &Path) -> Result<RecoveryReport, DataDirError> {
     let identity = identity.ok_or_else(|| DataDirError::NoNode(dir.to_owned()))?;
     let _lock = RealFs.lock_dir(dir)?;
     let node = identity.node;
-    let engine = open_states(Arc::new(RealFs), dir, SEGMENT_BYTES)?.engine()?;
+    let engine = open_states(Arc::new(RealFs), dir, SEGMENT_BYTES, 0)?.engine()?;
     let settings = Settings::new(node);
     let (replica, mut log) = open(dir, &identity, settings, SEGMENT_BYTES, Arc::clone(&engine))?;
     let core = replica.core();

@@ -28,7 +28,7 @@ pub(crate) struct ClusterState {
     pub(crate) settings: CommonSettings,
     pub(crate) registry: Arc<Registry>,
     pub(crate) signer: Arc<Signer>,
-    /// The `--peer-addr` that each node has sent with its latest stream of messages. It is valid
+    /// The peer address that each node has sent with its latest stream of messages. It is valid
     /// while the stream is open.
     pub(crate) stream_addresses: BTreeMap<NodeId, Weak<str>>,
     pub(crate) leadership: Leadership,
@@ -37,6 +37,8 @@ pub(crate) struct ClusterState {
     /// The ids of the initial members that this node expects, including this node.
     pub(crate) founders: BTreeSet<NodeId>,
     pub(crate) splits: Splits,
+    /// The option `--imitate-tikv`, with its file of faults.
+    pub(crate) imitation: Option<Option<std::path::PathBuf>>,
     /// True if a node of another cluster has proved the token and sent a message to this node's
     /// id, while this cluster had no other member.
     pub(crate) is_expected_elsewhere: bool,
@@ -116,13 +118,17 @@ impl Shared {
         self.0.borrow()
     }
 
-    /// Stores this node's identity and the cluster's token, once the node belongs to a cluster.
-    pub(crate) fn settle(&self, identity: &Identity, token: &Token) {
+    pub(crate) fn set_identity(&self, identity: &Identity) {
         self.0.send_modify(|view| {
             view.cluster = identity.cluster_text();
             view.identity = identity.clone();
-            view.authenticator.set_token(token.clone(), None);
         });
+    }
+
+    /// Stores this node's identity and the cluster's token, once the node belongs to a cluster.
+    pub(crate) fn settle(&self, identity: &Identity, token: &Token) {
+        self.look().authenticator.set_token(token.clone(), None);
+        self.set_identity(identity);
     }
 
     /// Waits until the state fulfils a condition.

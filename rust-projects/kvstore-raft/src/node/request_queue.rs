@@ -480,16 +480,21 @@ impl NodeHandle {
         self.admit(Consistency::Write, bytes, write).await
     }
 
-    /// Executes reads on this node. The replies count towards the memory of `client`.
+    /// Executes reads on this node. The replies count towards the memory of `client`. Without a
+    /// client, the reads need no quota, and the metrics do not count them.
     pub(crate) async fn read(
         &self,
         kind: Consistency,
         requests: &[executor::Request],
         client: Option<Arc<Client>>,
     ) -> Answer {
+        let is_internal = client.is_none();
         let bytes = requests.iter().map(executor::Request::memory_bytes).sum();
         let read =
             |asker| NodeRequest::Read(kind, requests.to_vec(), ResponseSender { client, ..asker });
+        if is_internal {
+            return self.answer(None, read).await;
+        }
         self.admit(kind, bytes, read).await
     }
 
@@ -526,8 +531,7 @@ impl NodeHandle {
     /// Sends an empty read, which the metrics do not count. It has replies once this node has
     /// applied all acknowledged writes.
     pub(crate) async fn catch_up(&self) -> Answer {
-        let read = |asker| NodeRequest::Read(Consistency::Read, Vec::new(), asker);
-        self.answer(None, read).await
+        self.read(Consistency::Read, &[], None).await
     }
 
     /// Applies changes that were computed from the applied state of this node.

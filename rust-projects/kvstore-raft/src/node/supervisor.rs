@@ -112,7 +112,8 @@ impl Supervisor {
             engine,
         )?;
         // An operator may restore a backup on several nodes, and expect them to form one cluster.
-        if !config.peers.is_empty() && replica.core().configuration().1.members().eq([config.id]) {
+        if !config.peers().is_empty() && replica.core().configuration().1.members().eq([config.id])
+        {
             tracing::warn!(
                 "this node is the only member of its cluster, and --peer does not add members: start the other nodes with empty data directories and --join"
             );
@@ -129,6 +130,11 @@ impl Supervisor {
             config.election_timeout,
         )?;
         let incoming = Arc::clone(&self.incoming);
+        let budget = executor::Budget {
+            reply_bytes: config.clients.client_memory_bytes() / 2 + (1 << 20),
+            ..Default::default()
+        };
+        let replica = redis_replica::RedisReplica::new(replica, budget)?;
         let disk = (log, self.states.clone());
         Node::new(replica, disk, peers, shared, inbox, incoming, started)?.run(ever_applied)
     }

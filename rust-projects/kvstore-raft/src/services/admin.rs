@@ -1,17 +1,19 @@
 //! The admin service for operators: status, changes of the membership, and backups.
 
+use std::path::PathBuf;
 use std::time::Duration;
 
 use proto::admin as pb;
 use proto::admin::admin_server::{Admin, AdminServer};
 use raft::{NodeId, Refused};
-use replica::{AdminCommand, Answer, Member, Registry, Snapshot};
+use redis_replica::Answer;
+use replica::{AdminCommand, Member, Registry, Snapshot};
+use storage::file::{FileSystem, RealFs};
 use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Request, Response, Status};
 
 use crate::auth::authentication::ProofError;
-use crate::metrics::Consistency;
 use crate::node::cluster_state::Shared;
 use crate::node::request_queue::{NodeHandle, Report};
 use crate::node::snapshots::pieces;
@@ -26,6 +28,7 @@ const MAX_PREFIX_BYTES: usize = 256;
 pub(crate) struct AdminService {
     pub(crate) shared: Shared,
     pub(crate) inbox: NodeHandle,
+    pub(crate) data_dir: PathBuf,
 }
 
 impl AdminService {
@@ -75,6 +78,8 @@ impl AdminService {
                     Status::invalid_argument(error.to_string())
                 };
                 let member = Member {
+                    // The new node announces its own address for TiKV clients later.
+                    tikv_addr: add.peer_addr.clone(),
                     peer_addr: add.peer_addr,
                     client_addr: add.client_addr,
                     version: add.version,
@@ -89,7 +94,7 @@ impl AdminService {
                     .look()
                     .authenticator
                     .credentials
-                    .endpoint(&member.peer_addr);
+                    .check_address(&member.peer_addr);
                 reached.map_err(|error| Status::invalid_argument(error.to_string()))?;
                 AdminCommand::Add(add.node, checked_member(member).map_err(broken)?)
             }
@@ -184,6 +189,8 @@ impl Admin for AdminService {
                 "the node has stopped, or its disk is stuck",
             ));
         };
+        let (metrics, disk) = (self.inbox.metrics(), RealFs.space(&self.data_dir));
+        let redis = metrics.clients.load(None);
         let view = self.shared.look();
         let status = report.status;
         Ok(Response::new(pb::StatusReply {
@@ -198,6 +205,10 @@ impl Admin for AdminService {
             committed: status.committed,
             applied: status.applied,
             hash: status.hash,
+            requests: redis.requests + metrics.tikv_total(),
+            clients: redis.clients,
+            disk_total_bytes: disk.total,
+            disk_available_bytes: disk.available,
             members: members(&report, &view.registry),
             cluster_version: view.leadership.version.to_string(),
             version: env!("CARGO_PKG_VERSION").to_owned(),
@@ -226,7 +237,7 @@ impl Admin for AdminService {
         self.check_membership()?;
         // Once an empty read is answered, this node has applied all writes that were acknowledged
         // before the read.
-        match self.inbox.ask(Vec::new(), Consistency::Read).await {
+        match self.inbox.catch_up().await {
             Answer::Replies(_) => {}
             other => return Err(self.refusal(&other)),
         }

@@ -35,7 +35,8 @@ pub(crate) async fn serve(server: Server, shared: Shared, inbox: NodeHandle) {
         .get_or_init(|| Arc::clone(server.clients()));
     clients.settings().replicate();
     let backend = NodeBackend::factory(Arc::clone(clients), shared, inbox.clone());
-    let records = executor::follow_records(Arc::clone(clients), backend.clone());
+    let own = backend.clone();
+    let records = executor::follow_records(Arc::clone(clients), move |it| own(it).internal());
     let handler =
         move |client, session| ClientHandler::new(Arc::clone(&client), session, backend(client));
     let ready = async {

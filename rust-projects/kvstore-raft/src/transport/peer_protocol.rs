@@ -38,10 +38,7 @@ pub(crate) fn encode(cluster: &str, from: NodeId, to: NodeId, message: PeerMessa
             }),
             attempt,
             term,
-            request: request
-                .into_iter()
-                .map(|arguments| pb::Command { arguments })
-                .collect(),
+            request: request.encode(),
         }),
         PeerMessage::NotProposed {
             boot,
@@ -64,6 +61,7 @@ pub(crate) fn encode(cluster: &str, from: NodeId, to: NodeId, message: PeerMessa
         PeerMessage::Announce(member) => pb::message::Body::Announce(pb::Announce {
             peer_addr: member.peer_addr,
             client_addr: member.client_addr,
+            tikv_addr: member.tikv_addr,
             version: member.version,
             format: member.format.into(),
             incarnation: number(member.incarnation),
@@ -102,11 +100,8 @@ pub(crate) fn decode(message: pb::Message) -> Result<PeerMessage> {
                     oldest: origin.oldest,
                 },
                 attempt: forward.attempt,
-                request: forward
-                    .request
-                    .into_iter()
-                    .map(|command| command.arguments)
-                    .collect(),
+                request: replica::Request::decode(forward.request)
+                    .map_err(|_| Incomplete("request"))?,
             }
         }
         pb::message::Body::NotProposed(refused) => PeerMessage::NotProposed {
@@ -131,11 +126,11 @@ pub(crate) fn decode(message: pb::Message) -> Result<PeerMessage> {
             wall_ms: reply.wall_ms,
             steady_ms: reply.steady_ms,
         }),
-        pb::message::Body::Expire(_) => PeerMessage::Clock(ClockMessage::Expire),
         pb::message::Body::UsedKeys(used) => PeerMessage::UsedKeys(used.keys),
         pb::message::Body::Announce(member) => PeerMessage::Announce(checked_member(Member {
             peer_addr: member.peer_addr,
             client_addr: member.client_addr,
+            tikv_addr: member.tikv_addr,
             version: member.version,
             format: format(member.format)?,
             incarnation: read_number(&member.incarnation)?,
@@ -156,7 +151,7 @@ pub(crate) fn checked_member(member: Member) -> Result<Member> {
     // adds the node.
     if !is_word(&member.peer_addr) || crate::auth::tls::split_address(&member.peer_addr).is_err() {
         Err(Incomplete("peer address"))
-    } else if !is_word(&member.client_addr) {
+    } else if !is_word(&member.client_addr) || !is_word(&member.tikv_addr) {
         Err(Incomplete("client address"))
     } else if !is_word(&member.version) {
         Err(Incomplete("version"))
@@ -219,7 +214,6 @@ fn encode_clock(message: ClockMessage) -> pb::message::Body {
             wall_ms,
             steady_ms,
         }),
-        ClockMessage::Expire => pb::message::Body::Expire(pb::Expire {}),
     }
 }
 
@@ -516,7 +510,7 @@ mod tests {
             sequence: 3,
             oldest: 2,
         };
-        let request = vec![vec![Bytes::from_static(b"SET"), Bytes::new()], vec![]];
+        let request = replica::Request::Execute("request".into());
         let refusals = [
             Refused::Busy,
             Refused::DiskFull,
@@ -541,6 +535,7 @@ mod tests {
             PeerMessage::Announce(Member {
                 peer_addr: "127.0.0.1:1".to_owned(),
                 client_addr: "127.0.0.1:2".to_owned(),
+                tikv_addr: "127.0.0.1:3".to_owned(),
                 version: "3".to_owned(),
                 format: 4,
                 incarnation: 1 << 100,

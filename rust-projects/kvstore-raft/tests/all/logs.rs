@@ -52,7 +52,7 @@ fn json_log_contains_the_reason_of_a_failed_start() {
     assert_eq!(last["level"], "ERROR");
     let error = last["fields"]["error"].as_str().unwrap();
     assert!(error.contains("--password-file"), "{error}");
-    let (code, said) = place.refusal(&[json, "--peer=1=127.0.0.1:1".to_owned()]);
+    let (code, said) = place.refusal(&[json, "--peer=2=192.0.2.1:1".to_owned()]);
     assert_eq!(code, Some(2), "{said}");
     assert_eq!(lines(&said).len(), 1, "{said}");
 }
@@ -68,7 +68,7 @@ fn text_log_in_a_file_has_no_colours() {
 fn exit_code_is_kept_if_stderr_is_unwritable() {
     for (args, code) in [
         (
-            "run --id 1 --peer 1=127.0.0.1:1 --data-dir /dev/null/data",
+            "run --id 1 --peer 2=192.0.2.1:1 --data-dir /dev/null/data",
             2,
         ),
         ("dev --port 0 --data-dir /dev/null/data", 1),

@@ -3,6 +3,7 @@
 #![allow(clippy::unwrap_used, reason = "every function here is part of a test")]
 
 mod access;
+mod addresses;
 mod client_tls;
 mod cluster;
 mod connections;
@@ -13,6 +14,7 @@ mod readme;
 mod slow_disk;
 mod snapshots;
 mod stale;
+mod status_page;
 mod support;
 mod tls;
 mod watch;

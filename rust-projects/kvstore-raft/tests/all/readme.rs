@@ -57,7 +57,7 @@ fn run(script: &str, dir: &Path) -> Vec<String> {
 fn readme_tour_prints_the_documented_output() {
     let steps = session(README, "console tour of three nodes", "$ ");
     assert!(
-        steps.len() > 6,
+        steps.len() > 5,
         "the tour was not found in README.md: {steps:?}"
     );
     if !is_installed("redis-cli") {
@@ -70,8 +70,8 @@ fn readme_tour_prints_the_documented_output() {
     for (command, _) in &steps {
         let mut command = command
             .replace(
-                "kvs-node dev",
-                &format!("kvs-node dev --port {port} --peer-port {peer_port}"),
+                "kvs-node dev >",
+                &format!("kvs-node dev --port {port} --peer-port {peer_port} >"),
             )
             // At a terminal, redis-cli formats its output. `--no-raw` has the same effect without a
             // terminal.

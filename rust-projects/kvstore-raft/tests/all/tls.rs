@@ -14,7 +14,7 @@ use crate::support::place;
 
 const MISUSE: Option<i32> = Some(2);
 
-fn credentials(files: &Files) -> Credentials {
+pub(crate) fn credentials(files: &Files) -> Credentials {
     let files = TlsFiles {
         tls_cert: Some(files.cert.clone()),
         tls_key: Some(files.key.clone()),
@@ -128,24 +128,22 @@ fn certificate_for_another_host_is_refused() {
         place.found_with(1, &right.options()),
         place.found_with(2, &wrong.options()),
     ];
-    place.logs(2, "does not contain the IP address");
+    place.logs(2, "does not contain its advertised host");
     place.logs(1, "not valid for name");
 }
 
 #[test]
-fn certificate_for_the_host_name_in_the_peer_option_is_accepted() {
+fn replaced_certificates_need_no_restart() {
     let place = place(2, 2);
-    let authority = Authority::new("this cluster");
-    let _nodes = [1, 2].map(|id: usize| {
-        let files = authority.issue_with(place.path(), &format!("node-{id}"), &["localhost"], 4096);
-        let other = 3 - id;
-        let at = place.peer_addr(other).replace("127.0.0.1", "localhost");
-        let mut options = files.options();
-        options.extend([format!("--peer={other}={at}"), place.token_option()]);
-        place.start_with(id, &options)
-    });
+    let [old, new] = ["old", "new"].map(|name| Authority::new(name).issue(place.path(), name));
+    let first = place.found_with(1, &old.options());
+    let _second = place.found_with(2, &new.options());
+    place.logs(1, "UnknownIssuer");
+    for (from, to) in [(new.cert, old.cert), (new.key, old.key), (new.ca, old.ca)] {
+        fs::copy(from, to).unwrap();
+    }
+    assert!(first.signal(test_support::Signal::HUP));
     assert_eq!(place.ask(1, &["SET", "a", "1"]), Reply::OK);
-    assert_eq!(place.ask(2, &["GET", "a"]), Reply::bulk("1"));
 }
 
 /// Starts a node with options that it must refuse, and returns its error message.
@@ -216,10 +214,10 @@ fn node_without_certificates_accepts_only_loopback_addresses() {
         said
     };
     assert!(run("10.0.0.1:0", &[]).contains("--tls-cert"));
-    let elsewhere = ["--peer=2=node-2.example:2379".to_owned()];
+    let elsewhere = ["--peer=2=10.0.0.2:2379".to_owned()];
     assert!(run("127.0.0.1:0", &elsewhere).contains("is not a loopback address"));
     let files = Authority::new("this cluster").issue(place.path(), "node");
-    assert!(run("0.0.0.0:0", &files.options()).contains("--peer-addr"));
+    assert!(run("0.0.0.0:0", &files.options()).contains("--advertise-peer-addr"));
     assert!(!place.data_dir(1).exists());
 }
 
@@ -271,15 +269,15 @@ fn metrics_show_when_certificates_expire() {
         format!("--metrics-addr={}", place.peer_addr(2)),
     ]);
     let _node = place.found_with(1, &options);
-    let (_, page) = until("the node serves metrics", || {
-        test_support::http_get(place.peer_addr(2), "/metrics").ok()
-    });
     for series in [
         r#"{option="--tls-cert"} 4102444800"#,
         r#"{option="--client-tls-cert"} 7258118400"#,
     ] {
         let line = format!("\nkvs_certificate_expiry_timestamp_seconds{series}\n");
-        assert!(page.contains(&line), "{page}");
+        until(&line, || {
+            let (_, page) = test_support::http_get(place.peer_addr(2), "/metrics").ok()?;
+            page.find(&line)
+        });
     }
 }
 

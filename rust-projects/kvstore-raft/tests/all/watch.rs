@@ -227,9 +227,7 @@ fn client_reply_suppresses_only_the_chosen_replies() {
 fn slow_scripts_of_a_closed_connection_are_dropped() {
     let place = place(1, 1);
     let _node = place.start(1);
-    for mode in ["ON", "OFF"] {
-        client_commands::check_scripts_of_closed_connection(place.port(1), mode);
-    }
+    client_commands::check_scripts_of_closed_connection(place.port(1));
 }
 
 #[test]

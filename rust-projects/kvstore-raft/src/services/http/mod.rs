@@ -1,42 +1,32 @@
-//! Metrics and health of a node over HTTP.
+//! The content of a node's pages on `--metrics-addr`, which [`resp_server::http`] serves.
 //!
 //! # What it is
 //!
 //! `/metrics` is a page for Prometheus ([`page`]). `/healthz` says whether the node can serve
-//! requests, `/livez` whether its process responds at all. [`metrics`](crate::metrics)
+//! requests, and [`survey`] collects the data of the status page. [`metrics`](crate::metrics)
 //! contains the counters of a node, and `node::events` counts and logs the changes of its replica.
 //!
 //! # What it guarantees
 //!
-//! `/metrics` responds even if the node's thread is stuck; the metric `kvs_up` is then 0. The
-//! clients of one port cause at most one waiting request for a report. Simultaneous requests share
+//! `/metrics` responds even if the node's thread is stuck; the metric `kvs_up` is then 0. All
+//! clients cause at most one waiting request for a report. Simultaneous requests share
 //! one result, so a flood of them does not delay heartbeats.
-//!
-//! # Limits
-//!
-//! The pages need no password, so they contain only numbers: no keys, values or addresses. They are
-//! served on the port for other nodes, and on the address of `--metrics-addr`, which must be a
-//! loopback address unless the operator passes `--metrics-public`.
 
 mod page;
+pub(crate) mod survey;
 
-use std::sync::Arc;
+use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
-use axum::Router;
-use axum::extract::State;
-use axum::http::StatusCode;
-use axum::http::header::CONTENT_TYPE;
-use axum::response::{IntoResponse, Response};
-use axum::routing::get;
-use bytes::Bytes;
-use raft::Role;
-use replica::Answer;
-use resp_server::prometheus;
+use raft::{NodeId, Role};
+use redis_replica::Answer;
+use resp_server::http::{self, Monitored};
 use tokio::sync::oneshot::error::TryRecvError;
 use tokio::sync::{Mutex, oneshot};
 
+use crate::node::cluster_state::Shared;
 use crate::node::request_queue::{NodeHandle, NodeRequest, Report};
+use survey::Survey;
 
 /// Time after which a node's thread that does not answer is considered stuck.
 const TIMEOUT: Duration = Duration::from_secs(1);
@@ -46,7 +36,11 @@ const TIMEOUT: Duration = Duration::from_secs(1);
 const MAX_SILENCE: u32 = 4;
 
 /// The state of the service for metrics and health.
-struct Watched {
+pub(crate) struct Monitor {
+    shared: Shared,
+    /// The addresses of `--peer`, which take precedence over the advertised ones.
+    given: BTreeMap<NodeId, String>,
+    survey: Survey,
     inbox: NodeHandle,
     max_silence: Duration,
     timeout: Duration,
@@ -60,40 +54,45 @@ struct Watched {
 /// The content of `/metrics` and `/healthz`.
 #[derive(Clone)]
 struct Pages {
-    metrics: Bytes,
+    metrics: String,
     health: Result<(), String>,
 }
 
-/// Returns the routes `/metrics`, `/healthz` and `/livez`.
-pub(crate) fn pages(inbox: NodeHandle, election_timeout: Duration) -> Router {
-    let watched = Arc::new(Watched {
-        inbox,
-        max_silence: election_timeout * MAX_SILENCE,
-        timeout: TIMEOUT,
-        open: Mutex::new(None),
-        latest: Mutex::new(None),
-    });
-    Router::new()
-        .route("/metrics", get(show_metrics))
-        .route("/healthz", get(show_health))
-        .route("/livez", get(async || "ok\n"))
-        .with_state(watched)
-}
+impl Monitored for Monitor {
+    async fn metrics(&self) -> String {
+        self.pages().await.metrics
+    }
 
-async fn show_metrics(State(watched): State<Arc<Watched>>) -> Response {
-    let page = watched.pages().await.metrics;
-    ([(CONTENT_TYPE, prometheus::CONTENT_TYPE)], page).into_response()
-}
+    async fn health(&self) -> Result<(), String> {
+        if self.inbox.is_taken_from() {
+            self.pages().await.health
+        } else if self.shared.look().identity.cluster.is_some() {
+            Err("this node is loading its data".to_owned())
+        } else {
+            Err("this node does not belong to a cluster yet: it waits for the other initial members, or for the cluster to accept it".to_owned())
+        }
+    }
 
-async fn show_health(State(watched): State<Arc<Watched>>) -> (StatusCode, String) {
-    let health = if watched.inbox.is_taken_from() {
-        watched.pages().await.health
-    } else {
-        Err("this node does not belong to a cluster yet: it waits for the other initial members, or for the cluster to accept it".to_owned())
-    };
-    match health {
-        Ok(()) => (StatusCode::OK, "ok\n".to_owned()),
-        Err(why) => (StatusCode::SERVICE_UNAVAILABLE, format!("{why}\n")),
+    async fn status(&self) -> http::Status {
+        let (name, authenticator, addresses) = {
+            let view = self.shared.look();
+            let mut addresses = view.addresses(&view.registry);
+            addresses.extend(self.given.clone());
+            // A node that is starting does not know its own address from the cluster yet.
+            for &node in &view.founders {
+                addresses.entry(node).or_default();
+            }
+            addresses.retain(|&node, _| !view.registry.is_removed(node));
+            (
+                view.identity.name.clone(),
+                view.authenticator.clone(),
+                addresses,
+            )
+        };
+        http::Status {
+            cluster: Some(name),
+            nodes: self.survey.nodes(&authenticator, &addresses).await,
+        }
     }
 }
 
@@ -108,7 +107,25 @@ fn health(report: Option<&Report>, max_silence: Duration) -> Result<(), String> 
     Ok(())
 }
 
-impl Watched {
+impl Monitor {
+    pub(crate) fn new(
+        shared: Shared,
+        inbox: NodeHandle,
+        given: BTreeMap<NodeId, String>,
+        election_timeout: Duration,
+    ) -> Self {
+        Self {
+            shared,
+            given,
+            survey: Survey::default(),
+            inbox,
+            max_silence: election_timeout * MAX_SILENCE,
+            timeout: TIMEOUT,
+            open: Mutex::new(None),
+            latest: Mutex::new(None),
+        }
+    }
+
     /// Returns the pages. Reuses those of another request if they were completed while this request
     /// waited.
     async fn pages(&self) -> Pages {
@@ -119,7 +136,7 @@ impl Watched {
         }
         let report = self.report().await;
         let mut pages = Pages {
-            metrics: page::render(&self.inbox, report.as_ref()).into(),
+            metrics: page::render(&self.inbox, report.as_ref()),
             health: health(report.as_ref(), self.max_silence),
         };
         // Heartbeats do not tell a follower how far it is behind. The leader is not asked, so one
@@ -131,9 +148,6 @@ impl Watched {
                 pages.health = Err("this node does not answer reads in time: it is behind the leader, or overloaded".to_owned());
             }
         }
-        // If the report came at once, no other task has run. Pipelined requests would then render
-        // one page each, without a pause.
-        tokio::task::yield_now().await;
         *latest = Some((Instant::now(), pages.clone()));
         pages
     }
@@ -169,6 +183,11 @@ mod tests {
 
     use super::*;
     use crate::node::request_queue::Status;
+
+    fn monitor(inbox: NodeHandle) -> Monitor {
+        let shared = Shared::new(Default::default());
+        Monitor::new(shared, inbox, BTreeMap::new(), Duration::ZERO)
+    }
 
     fn report(leader: Option<u64>, silent_ms: u64) -> Report {
         Report {
@@ -215,27 +234,22 @@ mod tests {
     #[tokio::test]
     async fn stuck_node_thread_gets_only_one_status_request_at_a_time() {
         let (inbox, incoming) = NodeHandle::new();
-        let watched = Watched {
-            inbox,
-            max_silence: Duration::ZERO,
-            timeout: Duration::from_millis(20),
-            open: Mutex::new(None),
-            latest: Mutex::new(None),
-        };
-        assert!(watched.report().await.is_none());
+        let mut monitor = monitor(inbox);
+        monitor.timeout = Duration::from_millis(20);
+        assert!(monitor.report().await.is_none());
         assert!(
             incoming.next(Duration::ZERO).is_none(),
             "the thread must not be asked before it takes requests"
         );
         for _ in 0..3 {
-            assert!(watched.report().await.is_none());
+            assert!(monitor.report().await.is_none());
         }
         let Some(NodeRequest::Report(late)) = incoming.try_next() else {
             panic!("expected a request for a report");
         };
         assert!(incoming.try_next().is_none(), "expected only one request");
         assert!(late.send(report(Some(1), 0)).is_ok());
-        let (found, ()) = tokio::join!(watched.report(), async {
+        let (found, ()) = tokio::join!(monitor.report(), async {
             tokio::task::yield_now().await;
             let Some(NodeRequest::Report(asked)) = incoming.try_next() else {
                 panic!("expected a second request for a report");
@@ -247,16 +261,10 @@ mod tests {
 
     /// Requests both pages at once from a node with `role` that sends one report and answers no
     /// reads. Returns the health.
-    async fn health_without_reads(role: Role) -> (StatusCode, String) {
+    async fn health_without_reads(role: Role) -> Result<(), String> {
         let (inbox, incoming) = NodeHandle::new();
         assert!(incoming.next(Duration::ZERO).is_none());
-        let watched = Arc::new(Watched {
-            inbox,
-            max_silence: Duration::ZERO,
-            timeout: TIMEOUT,
-            open: Mutex::new(None),
-            latest: Mutex::new(None),
-        });
+        let monitor = monitor(inbox);
         let answer_once = async {
             let Some(NodeRequest::Report(asked)) = incoming.try_next() else {
                 panic!("expected a request for a report");
@@ -265,33 +273,17 @@ mod tests {
             report.status.role = role;
             assert!(asked.send(report).is_ok());
         };
-        let state = || State(Arc::clone(&watched));
-        tokio::join!(show_metrics(state()), show_health(state()), answer_once).1
+        tokio::join!(monitor.metrics(), monitor.health(), answer_once).1
     }
 
     #[tokio::test]
     async fn simultaneous_requests_share_one_report() {
-        let (status, why) = health_without_reads(Role::Leader).await;
-        assert_eq!(status, StatusCode::OK, "{why}");
-    }
-
-    #[tokio::test]
-    async fn requests_share_a_page_that_needs_no_waiting() {
-        let (inbox, _incoming) = NodeHandle::new();
-        let watched = Watched {
-            inbox,
-            max_silence: Duration::ZERO,
-            timeout: TIMEOUT,
-            open: Mutex::new(None),
-            latest: Mutex::new(None),
-        };
-        let (first, second) = tokio::join!(watched.pages(), watched.pages());
-        assert_eq!(first.metrics.as_ptr(), second.metrics.as_ptr());
+        assert_eq!(health_without_reads(Role::Leader).await, Ok(()));
     }
 
     #[tokio::test]
     async fn follower_that_cannot_answer_reads_is_unhealthy() {
-        let (_, why) = health_without_reads(Role::Follower).await;
+        let why = health_without_reads(Role::Follower).await.unwrap_err();
         assert!(why.contains("behind the leader"), "{why}");
     }
 

@@ -8,7 +8,8 @@ use resp_server::prometheus::Page;
 use resp_server::values;
 
 use crate::metrics::{KINDS, Metrics, OUTCOMES, Requests, TIKV_OUTCOMES};
-use crate::node::request_queue::{NodeHandle, Quota, Report};
+use crate::node::quota::Quota;
+use crate::node::request_queue::{NodeHandle, Report};
 
 const ROLES: [(Role, &str); 4] = [
     (Role::Follower, "follower"),
@@ -33,7 +34,6 @@ pub(crate) fn render(inbox: &NodeHandle, report: Option<&Report>) -> String {
         safe_point(&mut page, report);
     }
     let metrics = inbox.metrics();
-    certificates(&mut page, metrics);
     events(&mut page, metrics);
     requests(&mut page, metrics);
     queues(&mut page, inbox);
@@ -96,16 +96,6 @@ fn safe_point(page: &mut Page, report: &Report) {
     if let Some(ts) = report.safe_point {
         let since_1970 = Duration::from_millis(ts.physical_ms());
         point.series(&[], since_1970.as_secs_f64());
-    }
-}
-
-fn certificates(page: &mut Page, metrics: &Metrics) {
-    let expiries = page.gauge(
-        "kvs_certificate_expiry_timestamp_seconds",
-        "Time at which a certificate of this node expires, in seconds since 1970.",
-    );
-    for (option, expiry_s) in metrics.certificate_expiries.get().into_iter().flatten() {
-        expiries.series(&[("option", option)], *expiry_s as f64);
     }
 }
 

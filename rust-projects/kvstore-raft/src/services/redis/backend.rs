@@ -28,7 +28,8 @@ const GROUP_BYTES: usize = 1 << 20;
 
 /// One connection's access to the node.
 pub(super) struct NodeBackend {
-    client: Arc<Client>,
+    /// `None` for the reads of the node itself.
+    client: Option<Arc<Client>>,
     clients: Arc<Clients>,
     shared: Shared,
     inbox: NodeHandle,
@@ -47,7 +48,7 @@ impl NodeBackend {
     ) -> impl Fn(Arc<Client>) -> Self + Clone {
         move |client| Self {
             failover: Failover::new(shared.clone(), client.local.ip()),
-            client,
+            client: Some(client),
             clients: Arc::clone(&clients),
             shared: shared.clone(),
             inbox: inbox.clone(),
@@ -56,8 +57,14 @@ impl NodeBackend {
         }
     }
 
+    /// Turns this backend into one whose reads do not count as those of a client.
+    pub(super) fn internal(mut self) -> Self {
+        self.client = None;
+        self
+    }
+
     async fn ask(&self, kind: Consistency, group: &[Request]) -> Answer {
-        let client = || Some(Arc::clone(&self.client));
+        let client = || self.client.clone();
         if kind == Consistency::Write {
             return self
                 .inbox

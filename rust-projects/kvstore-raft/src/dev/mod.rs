@@ -1,38 +1,50 @@
 //! A cluster on this machine for development. Each node is a separate process, so that the user can
 //! kill one.
 
+mod cluster;
+mod control;
+mod page;
+mod process;
+
 use std::io::{self, PipeWriter, Write};
 use std::net::{Ipv4Addr, SocketAddr};
 use std::os::unix::fs::DirBuilderExt;
 use std::path::{Path, PathBuf};
 use std::process::Stdio;
-use std::time::Duration;
+use std::sync::Arc;
 
-use rustix::process::{Pid, Signal, kill_process};
+use rustix::process::Signal;
 use storage::file::{FileSystem, RealFs};
-use tokio::io::{AsyncBufReadExt, BufReader};
-use tokio::net::{TcpSocket, TcpStream};
-use tokio::process::{Child, ChildStderr, Command};
-use tokio::task::JoinSet;
+use tokio::net::{TcpListener, TcpSocket};
+use tokio::process::{Child, Command};
 
-use crate::auth::token::{Token, random};
+use crate::auth::token::{Token, TokenError, random};
 use crate::data_dir::identity::Identity;
 use crate::data_dir::open::{keep_token, new_token};
 use crate::{DataDirError, TikvOptions, token_file};
+use cluster::{Cluster, wait_until_ready};
+use control::{Action, Socket, Verb};
+use page::Page;
+use process::Process;
 
 /// The port on which TiKV clients expect the placement driver.
 const DEFAULT_PEER_PORT: u16 = 2379;
-/// Pause between two attempts to connect to a node that is starting.
-const PAUSE: Duration = Duration::from_millis(10);
+const DEFAULT_DIR: &str = "kvs-dev";
+const CLUSTER: &str = "dev";
 
 /// The options of `kvs-node dev`.
 #[derive(Debug, clap::Args)]
 pub struct Dev {
+    /// Action on a node of the cluster that runs in --data-dir [default: start a cluster]
+    #[arg(requires = "node")]
+    action: Option<Verb>,
+    /// Id of the node, or `leader`
+    node: Option<String>,
     /// Number of nodes, 1 to 9
     #[arg(long, value_name = "N", default_value_t = 3, value_parser = clap::value_parser!(u16).range(1..=9))]
     nodes: u16,
     /// Directory for the data; each node gets a subdirectory
-    #[arg(long, value_name = "DIR", default_value = "kvs-dev")]
+    #[arg(long, value_name = "DIR", default_value = DEFAULT_DIR)]
     data_dir: PathBuf,
     /// Keep the data in a temporary directory, and delete it when the cluster stops
     #[arg(long, conflicts_with = "data_dir")]
@@ -50,7 +62,7 @@ pub struct Dev {
     metrics_port: Option<u16>,
     #[command(flatten)]
     tikv: TikvOptions,
-    /// Print the addresses as one line of JSON, as soon as all nodes accept connections
+    /// Print the addresses as one line of JSON, as soon as all nodes answer
     #[arg(long)]
     json: bool,
 }
@@ -76,6 +88,15 @@ pub enum DevError {
     /// The token of a new cluster cannot be created.
     #[error(transparent)]
     Token(#[from] DataDirError),
+    /// The stored token cannot be read.
+    #[error(transparent)]
+    StoredToken(#[from] TokenError),
+    /// An action did not reach a cluster in this directory.
+    #[error("no cluster answers in {}: {}; pass the --data-dir of a running `kvs-node dev`", .0.display(), .1)]
+    NotRunning(PathBuf, #[source] io::Error),
+    /// The cluster did not carry out an action.
+    #[error("{0}")]
+    Refused(String),
     /// The data directory contains a cluster of another size.
     #[error("the cluster in {} was created with `--nodes {}`: pass this option, or choose another --data-dir", .0.display(), .1)]
     OtherSize(PathBuf, usize),
@@ -88,6 +109,7 @@ pub enum DevError {
 }
 
 /// The id and the addresses of a node.
+#[derive(Clone, Copy)]
 struct Node {
     id: u16,
     addr: SocketAddr,
@@ -100,6 +122,8 @@ impl Dev {
     /// them. A node that ends by itself is reported and not started again. `log_level` is the
     /// log filter of the nodes, in the syntax of `RUST_LOG`.
     ///
+    /// If the options contain an action, only sends it to the running cluster.
+    ///
     /// # Errors
     /// [`DevError`].
     pub async fn run(
@@ -107,29 +131,19 @@ impl Dev {
         log_level: &str,
         stop: impl Future<Output = ()>,
     ) -> Result<(), DevError> {
+        if let Some((verb, node)) = self.action.zip(self.node.clone()) {
+            return self.request(&Action { verb, node }).await;
+        }
         let (nodes, _reserved_ports) = self.reserve_ports()?;
         let temporary = self.ephemeral.then(TemporaryDir::new).transpose()?;
         let dir = temporary.as_ref().map_or(&self.data_dir, |dir| &dir.path);
         RealFs.create_own_dir(dir)?;
         let _lock = RealFs.lock_dir(dir)?;
-        let first_dir = node_dir(dir, 1);
-        if let Ok(Some(first)) = Identity::read(&first_dir)
-            && ![0, nodes.len()].contains(&first.founders.len())
-        {
-            return Err(DevError::OtherSize(dir.clone(), first.founders.len()));
-        }
-        if !token_file(&first_dir).exists() {
-            RealFs.create_dir_all(&first_dir)?;
-            // The other nodes have a token if only the directory of node 1 is missing.
-            let stored = nodes
-                .iter()
-                .find_map(|node| Token::read(&token_file(&node_dir(dir, node.id))).ok());
-            keep_token(&first_dir, &stored.map_or_else(new_token, Ok)?)?;
-        }
+        let page = Arc::new(Page::new(&nodes, prepare(dir, &nodes)?));
         // The nodes exit when this pipe is closed. The operating system closes it even if this
         // process is killed.
         let (input, _keep_running) = io::pipe()?;
-        let (mut processes, mut logs) = (Vec::new(), JoinSet::new());
+        let mut processes = Vec::new();
         for node in &nodes {
             let mut command = self.command(node, &nodes, dir)?;
             command
@@ -138,23 +152,18 @@ impl Dev {
             if let Some(dir) = &temporary {
                 command.stdout(dir.in_use.try_clone()?);
             }
-            let mut process = command.stderr(Stdio::piped()).spawn()?;
-            logs.spawn(copy_log(
-                processes.len(),
-                process.stderr.take().expect("the output is a pipe"),
-            ));
-            processes.push(process);
+            processes.push(Process::new(*node, command));
         }
+        let mut cluster = Cluster { processes, page };
         let result = tokio::select! {
             // Ctrl-C also reaches the nodes. Their exit is then not an error.
             biased;
             () = stop => Ok(()),
-            result = self.supervise(&nodes, dir, &mut processes, &mut logs) => result,
+            result = self.supervise(&mut cluster, dir) => result,
         };
-        for process in &mut processes {
-            terminate(process).await?;
+        for mut process in cluster.processes {
+            process.stop(Signal::TERM).await?;
         }
-        logs.join_all().await;
         if let Some(dir) = temporary {
             dir.remove().await?;
         }
@@ -208,9 +217,14 @@ impl Dev {
                 command.env_remove(name);
             }
         }
-        let peers = nodes.iter().filter(|peer| peer.id != node.id);
         command
-            .args(["run", "--exit-with-stdin", "--cluster=dev", "--data-dir"])
+            .args([
+                "run",
+                "--exit-with-stdin",
+                "--cluster",
+                CLUSTER,
+                "--data-dir",
+            ])
             .arg(std::path::absolute(node_dir(dir, node.id))?)
             .arg("--token-file")
             .arg(std::path::absolute(token_file(&node_dir(dir, 1)))?)
@@ -222,41 +236,47 @@ impl Dev {
                 node.metrics_addr
                     .map(|addr| format!("--metrics-addr={addr}")),
             )
-            .args(peers.map(|peer| format!("--peer={}={}", peer.id, peer.peer_addr)));
+            .args(
+                nodes
+                    .iter()
+                    .map(|peer| format!("--peer={}={}", peer.id, peer.peer_addr)),
+            );
         Ok(command)
     }
 
-    /// Prints how to reach the nodes, and reports each node that exits. A task of `logs` ends when
-    /// its node exits.
-    async fn supervise(
-        &self,
-        nodes: &[Node],
-        dir: &Path,
-        processes: &mut [Child],
-        logs: &mut JoinSet<usize>,
-    ) -> Result<(), DevError> {
+    /// Starts the nodes and the status page, prints how to reach them, and executes actions.
+    async fn supervise(&self, cluster: &mut Cluster, dir: &Path) -> Result<(), DevError> {
+        let socket = Socket::open(dir);
+        let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await?;
+        let page = listener.local_addr()?;
+        tokio::spawn(resp_server::http::serve(
+            listener,
+            Arc::clone(&cluster.page),
+        ));
+        cluster.processes.iter_mut().try_for_each(Process::start)?;
         // Printing fails if the reader of the output has exited, as `head` does.
-        if !self.json && print_text(nodes, processes).is_err() {
+        if !self.json && print_text(&cluster.processes, dir, page).is_err() {
             return Ok(());
         }
-        for node in nodes {
-            while TcpStream::connect(node.addr).await.is_err()
-                || !is_member(&node_dir(dir, node.id))
-            {
-                if logs.try_join_next().is_some() {
-                    return Err(DevError::Exited);
-                }
-                tokio::time::sleep(PAUSE).await;
-            }
-        }
-        if self.json && print_json(nodes, dir, processes).is_err() {
+        wait_until_ready(&mut cluster.processes).await?;
+        if self.json && print_json(&cluster.processes, dir, page).is_err() {
             return Ok(());
         }
-        while let Some(Ok(index)) = logs.join_next().await {
-            let status = processes[index].wait().await?;
-            log(index, format!("exited with {status}").as_bytes());
-        }
-        Err(DevError::Exited)
+        cluster.supervise(&socket).await
+    }
+
+    /// Sends an action to the running cluster, and prints the result.
+    async fn request(&self, action: &Action) -> Result<(), DevError> {
+        let reply = control::request(&self.data_dir, action).await;
+        let reply = reply.map_err(|error| DevError::NotRunning(self.data_dir.clone(), error))?;
+        let line = match reply.map_err(DevError::Refused)? {
+            (id, pid) if self.json => serde_json::json!({ "id": id, "pid": pid }).to_string(),
+            (id, Some(pid)) => format!("node {id} is running (process {pid})"),
+            (id, None) => format!("node {id} is down"),
+        };
+        // The action is done, even if the output is closed.
+        let _ = writeln!(io::stdout(), "{line}");
+        Ok(())
     }
 }
 
@@ -264,9 +284,24 @@ fn node_dir(dir: &Path, id: u16) -> PathBuf {
     dir.join(format!("node-{id}"))
 }
 
-/// Returns whether the node with this data directory belongs to a cluster.
-fn is_member(dir: &Path) -> bool {
-    matches!(Identity::read(dir), Ok(Some(identity)) if identity.cluster.is_some())
+/// Checks that `dir` contains no cluster of another size. Returns the token, which it creates for a
+/// new cluster.
+fn prepare(dir: &Path, nodes: &[Node]) -> Result<Token, DevError> {
+    let first_dir = node_dir(dir, 1);
+    if let Ok(Some(first)) = Identity::read(&first_dir)
+        && ![0, nodes.len()].contains(&first.founders.len())
+    {
+        return Err(DevError::OtherSize(dir.to_owned(), first.founders.len()));
+    }
+    if !token_file(&first_dir).exists() {
+        RealFs.create_dir_all(&first_dir)?;
+        // The other nodes have a token if only the directory of node 1 is missing.
+        let stored = nodes
+            .iter()
+            .find_map(|node| Token::read(&token_file(&node_dir(dir, node.id))).ok());
+        keep_token(&first_dir, &stored.map_or_else(new_token, Ok)?)?;
+    }
+    Ok(Token::read(&token_file(&first_dir))?)
 }
 
 /// Binds a port without listening on it, and adds the socket to `sockets`. Returns its address.
@@ -284,9 +319,10 @@ fn reserve(port: u32, sockets: &mut Vec<TcpSocket>) -> io::Result<SocketAddr> {
     Ok(addr)
 }
 
-fn print_text(nodes: &[Node], processes: &[Child]) -> io::Result<()> {
+fn print_text(processes: &[Process], dir: &Path, page: SocketAddr) -> io::Result<()> {
     let mut text = String::new();
-    for (node, process) in nodes.iter().zip(processes) {
+    for process in processes {
+        let node = process.node;
         let metrics = node
             .metrics_addr
             .map(|addr| format!(", http://{addr}/metrics"));
@@ -296,56 +332,37 @@ fn print_text(nodes: &[Node], processes: &[Child]) -> io::Result<()> {
             node.addr.port(),
             node.peer_addr,
             metrics.unwrap_or_default(),
-            process.id().unwrap_or(0)
+            process.pid().unwrap_or(0)
         );
+    }
+    text += &format!("status page: http://{page}/\nto watch an election: kvs-node dev kill leader");
+    if dir != DEFAULT_DIR {
+        text += &format!(" --data-dir {dir:?}");
     }
     writeln!(
         io::stdout(),
-        "{text}any node takes any command; Ctrl-C stops them all"
+        "{text}\nany node takes any command; Ctrl-C stops them all"
     )
 }
 
-fn print_json(nodes: &[Node], dir: &Path, processes: &[Child]) -> io::Result<()> {
-    let nodes = nodes.iter().zip(processes).map(|(node, process)| {
+fn print_json(processes: &[Process], dir: &Path, page: SocketAddr) -> io::Result<()> {
+    let nodes = processes.iter().map(|process| {
+        let node = process.node;
         serde_json::json!({
             "id": node.id,
             "addr": node.addr,
             "peer_addr": node.peer_addr,
             "metrics_addr": node.metrics_addr,
             "data_dir": node_dir(dir, node.id).to_string_lossy(),
-            "pid": process.id(),
+            "pid": process.pid(),
         })
     });
     let nodes: Vec<_> = nodes.collect();
-    writeln!(io::stdout(), "{}", serde_json::json!({ "nodes": nodes }))
-}
-
-/// Copies the log of a node until the node exits. Returns `index`, which counts the nodes from 0.
-async fn copy_log(index: usize, output: ChildStderr) -> usize {
-    let mut lines = BufReader::new(output).split(b'\n');
-    while let Ok(Some(line)) = lines.next_segment().await {
-        log(index, &line);
-    }
-    index
-}
-
-fn log(index: usize, line: &[u8]) {
-    let line = format!("node {} | {}\n", index + 1, String::from_utf8_lossy(line));
-    // The cluster keeps running if its log cannot be written.
-    let _ = io::stderr().write_all(line.as_bytes());
-}
-
-async fn terminate(process: &mut Child) -> io::Result<()> {
-    if let Some(pid) = process
-        .id()
-        .and_then(|id| Pid::from_raw(id.try_into().ok()?))
-    {
-        // The process may have ended in the meantime.
-        let _ = kill_process(pid, Signal::TERM);
-        // A node that the user has paused with SIGSTOP would never exit.
-        let _ = kill_process(pid, Signal::CONT);
-    }
-    process.wait().await.map(drop)
+    writeln!(
+        io::stdout(),
+        "{}",
+        serde_json::json!({ "nodes": nodes, "status_addr": page })
+    )
 }
 
 /// A directory that is removed even if this process is killed. A separate process removes it when
