@@ -1,12 +1,14 @@
-//! A small disk in memory for one node. The test can fill the disk. Mounting it requires root
+//! A small disk for one node. A test can fill it, and cut its power. Mounting it requires root
 //! permissions.
 
 use std::fs::File;
 use std::io;
+use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
 use rustix::fs::{FallocateFlags, fallocate, statvfs};
+use rustix::ioctl::{Opcode, Setter, ioctl, opcode};
 
 const FILLER: &str = "filler";
 
@@ -14,28 +16,63 @@ const FILLER: &str = "filler";
 #[derive(Debug)]
 pub struct SmallDisk {
     dir: PathBuf,
+    /// The file behind the loop device; `None` for a disk in memory.
+    image: Option<PathBuf>,
 }
 
 impl SmallDisk {
-    /// Creates the directory `dir` and mounts a disk of `mib` MiB there.
+    /// Creates the directory `dir` and mounts a disk of `mib` MiB there, in memory.
     ///
     /// # Errors
     /// The reason why no disk can be mounted.
     pub fn mount(dir: &Path, mib: u32) -> Result<Self, String> {
         std::fs::create_dir_all(dir).map_err(|error| error.to_string())?;
-        let output = Command::new("mount")
-            .args(["-t", "tmpfs", "-o", &format!("size={mib}m"), "tmpfs"])
-            .arg(dir)
-            .stdin(Stdio::null())
-            .output()
-            .map_err(|error| format!("`mount`: {error}"))?;
-        if output.status.success() {
-            Ok(Self {
-                dir: dir.to_owned(),
-            })
-        } else {
-            Err(String::from_utf8_lossy(&output.stderr).trim().to_owned())
+        let options = ["-t", "tmpfs", "-o", &format!("size={mib}m"), "tmpfs"];
+        run(Command::new("mount").args(options).arg(dir)).map_err(|error| error.to_string())?;
+        Ok(Self {
+            dir: dir.to_owned(),
+            image: None,
+        })
+    }
+
+    /// Like [`SmallDisk::mount`], but with ext4 in a file beside `dir`.
+    ///
+    /// # Errors
+    /// The reason why no disk can be mounted, such as a lack of loop devices.
+    pub fn mount_ext4(dir: &Path, mib: u32) -> io::Result<Self> {
+        let image = dir.with_extension("ext4");
+        std::fs::create_dir_all(dir)?;
+        File::create(&image)?.set_len(u64::from(mib) << 20)?;
+        // Without blocks reserved for root, a full disk is full for all users.
+        run(Command::new("mkfs.ext4")
+            .args(["-q", "-m", "0"])
+            .arg(&image))?;
+        run(Command::new("mount").arg("-oloop").args([&image, dir]))?;
+        Ok(Self {
+            dir: dir.to_owned(),
+            image: Some(image),
+        })
+    }
+
+    /// Loses all data and journal entries that have not reached the device, and mounts the disk
+    /// again. No process may have files open on it.
+    ///
+    /// # Errors
+    /// The disk is in memory; I/O errors.
+    #[allow(unsafe_code, reason = "only an ioctl stops ext4 without a sync")]
+    pub fn cut_power(&self) -> io::Result<()> {
+        const EXT4_IOC_SHUTDOWN: Opcode = opcode::read::<u32>(b'X', 125);
+        const NO_LOG_FLUSH: u32 = 2;
+        let image = self.image.as_ref().ok_or(io::ErrorKind::Unsupported)?;
+        // After a failed mount, the call would stop the file system of the parent directory.
+        if self.dir.metadata()?.dev() == image.metadata()?.dev() {
+            return Err(io::Error::other("the disk is not mounted"));
         }
+        let root = File::open(&self.dir)?;
+        // SAFETY: this request only reads a `u32` with flags.
+        unsafe { ioctl(root, Setter::<EXT4_IOC_SHUTDOWN, u32>::new(NO_LOG_FLUSH)) }?;
+        run(Command::new("umount").arg(&self.dir))?;
+        run(Command::new("mount").arg("-oloop").args([image, &self.dir]))
     }
 
     fn filler(&self) -> PathBuf {
@@ -59,7 +96,7 @@ impl SmallDisk {
                 Ok(()) => length += room,
                 // The node has used some of the space in the meantime, so try again with the
                 // remaining space.
-                Err(rustix::io::Errno::NOSPC) => {}
+                Err(rustix::io::Errno::NOSPC) => length = file.metadata()?.len(),
                 Err(error) => return Err(error.into()),
             }
         }
@@ -72,13 +109,7 @@ impl SmallDisk {
     pub fn forbid_new_files(&self) -> io::Result<()> {
         let disk = statvfs(&self.dir)?;
         let options = format!("remount,nr_inodes={}", disk.f_files - disk.f_ffree);
-        let mut mount = Command::new("mount");
-        let status = mount.args(["-o", &options]).arg(&self.dir).status()?;
-        if status.success() {
-            Ok(())
-        } else {
-            Err(io::Error::other(format!("`mount`: {status}")))
-        }
+        run(Command::new("mount").args(["-o", &options]).arg(&self.dir))
     }
 
     /// Frees the space again.
@@ -95,6 +126,16 @@ impl SmallDisk {
             _ => Ok(()),
         }
     }
+}
+
+/// Runs `command`. An error contains its messages.
+fn run(command: &mut Command) -> io::Result<()> {
+    let why = match command.stdin(Stdio::null()).output() {
+        Ok(output) if output.status.success() => return Ok(()),
+        Ok(output) => String::from_utf8_lossy(&output.stderr).trim().to_owned(),
+        Err(error) => format!("{}: {error}", command.get_program().display()),
+    };
+    Err(io::Error::other(why))
 }
 
 impl Drop for SmallDisk {

@@ -3,6 +3,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
+use std::ops::RangeInclusive;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
@@ -16,7 +17,7 @@ use super::members::Members;
 use super::plan::{Change, Desired, Fault, Kind, Node, NodeState, Step, desired};
 use super::proxy::Link;
 use super::requests::{ExpiringKey, send, send_expensive};
-use test_support::{Info, Process, Result, doing};
+use test_support::{Info, Process, Result, Signal, doing};
 
 /// Maximum time until a started node serves requests, and until all nodes agree after the last
 /// fault.
@@ -162,6 +163,11 @@ impl Director {
                 self.expiring.clear();
                 self.nodes.values().any(Process::is_running)
             }
+            Fault::PowerCut(node) => self.cut_power(*node..=*node)?,
+            Fault::PowerCutAll => {
+                self.expiring.clear();
+                self.cut_power(1..=self.nodes.len())?
+            }
             Fault::Break(node) => {
                 let links = self.links.iter();
                 let links = links.filter(|((from, to), _)| from == node || to == node);
@@ -186,6 +192,21 @@ impl Director {
         }
         self.active.insert(number, fault);
         self.reconcile()
+    }
+
+    /// Kills these nodes, and cuts the power of their disks. Returns false if none was running.
+    fn cut_power(&mut self, places: RangeInclusive<Node>) -> Result<bool> {
+        self.watch()?;
+        // Signal all nodes first, so that they stop at the same time.
+        let nodes = self.nodes.range(places.clone());
+        let killed = nodes.filter(|(_, node)| node.signal(Signal::KILL)).count();
+        for (place, node) in self.nodes.range_mut(places) {
+            node.kill();
+            self.disks[place - 1]
+                .cut_power()
+                .map_err(doing("cut the power of a disk"))?;
+        }
+        Ok(killed > 0)
     }
 
     async fn end(&mut self, number: usize) -> Result<()> {
@@ -381,5 +402,28 @@ impl Director {
         }
         self.shared.recorder.set_majority(wanted.majority);
         Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::fs::{self, File};
+
+    use super::*;
+
+    #[test]
+    fn power_cut_loses_only_unsynced_data() {
+        let temporary = tempfile::tempdir().unwrap();
+        let dir = temporary.path().join("disk");
+        let Ok(disk) = SmallDisk::mount_ext4(&dir, 16) else {
+            return test_support::skip("no disk can be mounted");
+        };
+        let [synced, unsynced] = ["synced", "unsynced"].map(|name| dir.join(name));
+        fs::write(&synced, "data").unwrap();
+        File::open(&synced).unwrap().sync_all().unwrap();
+        fs::write(&unsynced, "data").unwrap();
+        disk.cut_power().unwrap();
+        assert_eq!(fs::read(synced).unwrap(), b"data");
+        assert_eq!(fs::read(unsynced).unwrap_or_default(), b"");
     }
 }

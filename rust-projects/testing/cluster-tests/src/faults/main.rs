@@ -19,8 +19,8 @@
 //! # Limits
 //!
 //! A seed determines the plan and the clients' requests, but not the timing of processes and
-//! network. So the same seed gives the same faults, not the same run. SIGKILL does not lose the
-//! page cache; power failures are simulated in `raft-sim`.
+//! network. So the same seed gives the same faults, not the same run. A power cut loses the
+//! page cache of ext4, but does not tear or reorder the writes that have reached the device.
 //!
 //! # How it works
 //!
@@ -206,9 +206,15 @@ fn possible(dir: &Path, nodes: usize) -> (Vec<SmallDisk>, Vec<Kind>, Vec<String>
     ];
     // 768 MiB are enough for the log and the data of a node, as long as nothing else is on the
     // disk.
-    let mount =
-        |place| SmallDisk::mount(members::node_dir(dir, place).parent().unwrap_or(dir), 768);
-    let disks: Result<_, _> = (1..=nodes).map(mount).collect();
+    let dirs = || (1..=nodes).map(|place| members::disk_dir(dir, place));
+    let disks: Result<_, _> = dirs().map(|dir| SmallDisk::mount_ext4(&dir, 768)).collect();
+    let disks = disks.or_else(|why| {
+        kinds.retain(|kind| !matches!(kind, Kind::PowerCut | Kind::PowerCutAll));
+        skipped.push(format!(
+            "power cuts (cannot mount ext4 on a loop device: {why})"
+        ));
+        dirs().map(|dir| SmallDisk::mount(&dir, 768)).collect()
+    });
     let disks = disks.unwrap_or_else(|why| {
         kinds.retain(|kind| !matches!(kind, Kind::FullDisk | Kind::AllDisksFull));
         skipped.push(format!("full disks (cannot mount a small disk: {why})"));

@@ -139,7 +139,12 @@ impl Members {
 
 /// Returns the data directory of the node at `place`.
 pub(crate) fn node_dir(dir: &Path, place: Node) -> PathBuf {
-    dir.join(format!("node-{place}")).join("data")
+    disk_dir(dir, place).join("data")
+}
+
+/// Returns the directory at which the disk of the node at `place` is mounted.
+pub(crate) fn disk_dir(dir: &Path, place: Node) -> PathBuf {
+    dir.join(format!("node-{place}"))
 }
 
 /// Returns the wall clock of the node at `place`, or `None` if libfaketime is not installed.

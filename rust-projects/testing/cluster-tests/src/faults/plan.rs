@@ -26,6 +26,10 @@ pub(crate) enum Kind {
     Kill,
     /// All nodes are killed with SIGKILL at the same time.
     KillAll,
+    /// A node is killed, and its disk loses what was not synced.
+    PowerCut,
+    /// All nodes have a power cut at the same time.
+    PowerCutAll,
     /// A node is paused with SIGSTOP, and continues later.
     Pause,
     /// All messages to and from a node are delayed.
@@ -56,9 +60,11 @@ pub(crate) enum Kind {
 }
 
 impl Kind {
-    pub(crate) const ALL: [Self; 15] = [
+    pub(crate) const ALL: [Self; 17] = [
         Self::Kill,
         Self::KillAll,
+        Self::PowerCut,
+        Self::PowerCutAll,
         Self::Pause,
         Self::Delay,
         Self::CutBothWays,
@@ -97,6 +103,8 @@ impl Kind {
         match self {
             Self::Kill => "SIGKILL of a node, and its restart",
             Self::KillAll => "SIGKILL of all nodes at once",
+            Self::PowerCut => "power cut of a node",
+            Self::PowerCutAll => "power cut of all nodes at once",
             Self::Pause => "SIGSTOP and SIGCONT of a node",
             Self::Delay => "links of a node delayed",
             Self::CutBothWays => "link cut both ways",
@@ -119,6 +127,8 @@ impl Kind {
 pub(crate) enum Fault {
     Kill(Node),
     KillAll,
+    PowerCut(Node),
+    PowerCutAll,
     Pause(Node),
     Delay(Node, Duration),
     /// Cuts these links. Each link is a pair of sender and receiver.
@@ -139,6 +149,8 @@ impl Fault {
         match self {
             Self::Kill(_) => Kind::Kill,
             Self::KillAll => Kind::KillAll,
+            Self::PowerCut(_) => Kind::PowerCut,
+            Self::PowerCutAll => Kind::PowerCutAll,
             Self::Pause(_) => Kind::Pause,
             Self::Delay(..) => Kind::Delay,
             Self::Cut(kind, ..) => *kind,
@@ -162,6 +174,7 @@ impl Fault {
         };
         match self {
             Self::Kill(node) => Self::Kill(swap(node)),
+            Self::PowerCut(node) => Self::PowerCut(swap(node)),
             Self::Pause(node) => Self::Pause(swap(node)),
             Self::Delay(node, delay) => Self::Delay(swap(node), delay),
             Self::Cut(kind, links, cut) => {
@@ -173,6 +186,7 @@ impl Fault {
             Self::FullDisk(node) => Self::FullDisk(swap(node)),
             Self::ClockJump(node, seconds) => Self::ClockJump(swap(node), seconds),
             Self::KillAll
+            | Self::PowerCutAll
             | Self::RollingRestart
             | Self::AllDisksFull
             | Self::AllClocksJump(_)
@@ -184,8 +198,10 @@ impl Fault {
     /// nodes in the cluster. If links are cut, this is only the sender of the first link.
     fn disturbed(&self, nodes: Node) -> BTreeSet<Node> {
         match self {
-            Self::Kill(node) | Self::Pause(node) | Self::FullDisk(node) => [*node].into(),
-            Self::KillAll | Self::AllDisksFull => (1..=nodes).collect(),
+            Self::Kill(node) | Self::PowerCut(node) | Self::Pause(node) | Self::FullDisk(node) => {
+                [*node].into()
+            }
+            Self::KillAll | Self::PowerCutAll | Self::AllDisksFull => (1..=nodes).collect(),
             Self::Cut(_, links, _) => links.first().map(|link| link.0).into_iter().collect(),
             _ => BTreeSet::new(),
         }
@@ -304,6 +320,8 @@ fn fault(rng: &mut SmallRng, kind: Kind, node: Node, nodes: Node) -> Fault {
     match kind {
         Kind::Kill => Fault::Kill(node),
         Kind::KillAll => Fault::KillAll,
+        Kind::PowerCut => Fault::PowerCut(node),
+        Kind::PowerCutAll => Fault::PowerCutAll,
         Kind::Pause => Fault::Pause(node),
         Kind::Delay => Fault::Delay(node, millis(rng, 5, 200)),
         Kind::CutBothWays => Fault::Cut(kind, vec![(node, other), (other, node)], cut),
@@ -379,10 +397,12 @@ pub(crate) fn desired<'a>(nodes: Node, faults: impl Iterator<Item = &'a Fault>) 
     for fault in faults {
         disturbed.extend(fault.disturbed(nodes));
         match fault {
-            Fault::Kill(node) => {
+            Fault::Kill(node) | Fault::PowerCut(node) => {
                 desired.nodes.insert(*node, NodeState::Dead);
             }
-            Fault::KillAll => desired.nodes.extend(ids().map(|id| (id, NodeState::Dead))),
+            Fault::KillAll | Fault::PowerCutAll => {
+                desired.nodes.extend(ids().map(|id| (id, NodeState::Dead)))
+            }
             Fault::Pause(node) => {
                 let state = desired.nodes.entry(*node).or_insert(NodeState::Paused);
                 if *state == NodeState::Running {

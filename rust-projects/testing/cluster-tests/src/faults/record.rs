@@ -264,7 +264,9 @@ pub(crate) fn outcome(operation: Operation, reply: &Reply) -> Result<Outcome, St
     let number = |text: &[u8]| std::str::from_utf8(text).ok()?.parse::<i64>().ok();
     let told = match (operation, reply) {
         (_, Reply::Error(error)) if error.starts_with("UNKNOWN") => return Ok(Outcome::Unknown),
-        (_, Reply::Error(error)) if error.contains("nothing was done") => {
+        (_, Reply::Error(error))
+            if error.contains("nothing was done") || error.starts_with("LOADING") =>
+        {
             return Ok(Outcome::NotDone);
         }
         (Operation::Set(_), Reply::Simple(text)) if text == "OK" => Some(Told::Done),
