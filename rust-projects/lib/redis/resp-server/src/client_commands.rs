@@ -150,7 +150,7 @@ fn filter(clients: &mut Vec<Arc<Client>>, name: &[u8], value: &[u8]) -> Result<(
             clients.retain(|client| client.age_s() >= seconds);
         }
         b"USER" => {
-            clients.retain(|client| lock(&client.last_activity).1.user_name().as_bytes() == value)
+            clients.retain(|client| lock(&client.last_activity).1.user_name().as_bytes() == value);
         }
         b"TYPE" => match &value.to_ascii_lowercase()[..] {
             b"normal" => {}

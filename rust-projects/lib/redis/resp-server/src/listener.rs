@@ -97,7 +97,7 @@ fn bind_tcp(addr: SocketAddr, excludes_ipv4: bool) -> io::Result<TcpSocket> {
     for _ in 0..50 {
         match socket.bind(addr) {
             Err(error) if error.kind() == ErrorKind::AddrInUse => {
-                std::thread::sleep(Duration::from_millis(10))
+                std::thread::sleep(Duration::from_millis(10));
             }
             bound => return bound.map(|()| socket),
         }

@@ -252,7 +252,7 @@ where
             match Box::pin(handshake(stream, tls)).await {
                 Ok(stream) => Connection::new(stream, handler, &listed.0).run().await,
                 Err(error) => {
-                    tracing::debug!(peer = %listed.0.peer, %error, "TLS handshake failed")
+                    tracing::debug!(peer = %listed.0.peer, %error, "TLS handshake failed");
                 }
             }
         });
