@@ -19,6 +19,8 @@ pub(super) struct Cluster {
     /// The nodes, ordered by id.
     pub(super) processes: Vec<Process>,
     pub(super) page: Arc<Page>,
+    /// Indexes of the nodes that were stopped as `leader` and are still down, the latest last.
+    pub(super) stopped_leaders: Vec<usize>,
 }
 
 impl Cluster {
@@ -43,6 +45,10 @@ impl Cluster {
         let count = self.processes.len();
         let index = match node.parse::<usize>() {
             Ok(id) if (1..=count).contains(&id) => id - 1,
+            _ if node == "leader" && matches!(verb, Verb::Start) => {
+                let latest = self.stopped_leaders.last();
+                *latest.ok_or("no node was stopped as `leader`: pass the number of a node")?
+            }
             _ if node == "leader" => self.leader_index().await?,
             _ => {
                 return Err(format!(
@@ -50,6 +56,11 @@ impl Cluster {
                 ));
             }
         };
+        if matches!(verb, Verb::Start | Verb::Restart) {
+            self.stopped_leaders.retain(|&stopped| stopped != index);
+        } else if node == "leader" {
+            self.stopped_leaders.push(index);
+        }
         let process = &mut self.processes[index];
         match apply(*verb, process).await {
             Ok(()) => Ok((process.node.id, process.pid())),

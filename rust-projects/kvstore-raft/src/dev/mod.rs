@@ -154,7 +154,11 @@ impl Dev {
             }
             processes.push(Process::new(*node, command));
         }
-        let mut cluster = Cluster { processes, page };
+        let mut cluster = Cluster {
+            processes,
+            page,
+            stopped_leaders: Vec::new(),
+        };
         let result = tokio::select! {
             // Ctrl-C also reaches the nodes. Their exit is then not an error.
             biased;

@@ -77,7 +77,8 @@ fn page_shows_the_new_leader_after_a_kill() {
         skip("chromium is not installed");
     }
 
-    assert!(run("start", &killed["id"].to_string()).status.success());
+    assert!(run("start", "leader").status.success());
+    assert!(stderr(&run("start", "leader")).contains("no node was stopped"));
     assert!(run("restart", "leader").status.success());
     nodes_in_states(addr, &["follower", "follower", "leader"]);
     assert!(stderr(&run("stop", "4")).contains("1 to 3"));

@@ -50,6 +50,8 @@ pub fn check_users(ports: [u16; 2]) {
         1 RENAME w:1 app:2 => NOPERM
         1 MEMORY USAGE secret => NOPERM
         1 WATCH secret => NOPERM
+        1 MULTI
+        1 EXEC => *-1
         1 SUBSCRIBE +slave => NOPERM
         1 CONFIG SET maxmemory 1 => NOPERM
         1 ACL SETUSER app allkeys => NOPERM
@@ -108,6 +110,8 @@ pub fn check_memory_limit(ports: [u16; 2]) {
         1 SET b 1
         0 CONFIG SET maxmemory 200mb
         1 CONFIG GET maxmemory => 209715200
+        0 CONFIG SET maxmemory 300mb
+        1 CONFIG GET * => 314572800
         0 CONFIG SET maxmemory 1
         1 SET c 1 => OOM
         0 CONFIG SET maxmemory 0

@@ -54,9 +54,6 @@ enum Step {
 struct Watched {
     keys: BTreeMap<Bytes, Watch>,
     bytes: usize,
-    /// True after a WATCH has failed. A client that pipelines its transaction must not run it
-    /// unguarded.
-    has_failed: bool,
 }
 
 impl<B: Backend> Pipeline<B> {
@@ -91,7 +88,7 @@ impl<B: Backend> Pipeline<B> {
         !self.has_barrier && !self.is_closed && self.steps.len() < MAX_STEPS
     }
 
-    /// Returns true after QUIT.
+    /// Returns true if the connection must be closed, as after QUIT.
     pub fn is_closed(&self) -> bool {
         self.is_closed
     }
@@ -199,10 +196,6 @@ impl<B: Backend> Pipeline<B> {
     }
 
     fn plan_transaction(&mut self, commands: Vec<Vec<Bytes>>) -> Step {
-        if self.watched.has_failed {
-            self.unwatch();
-            return Step::Reply(Reply::NullArray);
-        }
         match Request::transaction(self.session.database(), commands, self.take_watches()) {
             Ok(request) => {
                 self.has_barrier = request.calls().iter().any(is_about_connection);
@@ -216,7 +209,7 @@ impl<B: Backend> Pipeline<B> {
     fn plan_watch(&mut self, keys: &[Bytes]) -> Step {
         let bytes: usize = keys.iter().map(|key| watch::memory_bytes(key)).sum();
         if self.watched.bytes + bytes > MAX_WATCHED_BYTES {
-            self.watched.has_failed = true;
+            self.session.fail_watch();
             return Step::Reply(Reply::error(format!(
                 "ERR the watched keys take more than {MAX_WATCHED_BYTES} bytes"
             )));
@@ -231,7 +224,7 @@ impl<B: Backend> Pipeline<B> {
             self.add_watches(watches);
             *reply = Reply::OK;
         } else if let Body::Watch(_) = request.body {
-            self.watched.has_failed = true;
+            self.session.fail_watch();
         } else if let Reply::Array(replies) = reply {
             self.finish_transaction(request.calls(), replies).await;
         }

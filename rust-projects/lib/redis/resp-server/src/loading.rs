@@ -33,8 +33,7 @@ impl<F, H> Loading<F, H> {
     /// Answers one request.
     fn answer(&mut self, args: &[Bytes], replies: &mut Vec<u8>) -> Next {
         let (session, host) = (&mut self.session, Host(&self.client.clients));
-        // Clients send these commands when they connect. A refused MULTI would let the rest of
-        // the transaction run as single commands if the server becomes ready meanwhile.
+        // Clients send these commands when they connect, or they only change the session.
         let is_possible = Command::parse(args).is_ok_and(|command| {
             matches!(
                 command.name(),
@@ -45,11 +44,13 @@ impl<F, H> Loading<F, H> {
                     | "INFO"
                     | "QUIT"
                     | "READONLY"
+                    | "READWRITE"
                     | "RESET"
                     | "SELECT"
                     | "MULTI"
                     | "EXEC"
                     | "DISCARD"
+                    | "UNWATCH"
             )
         });
         if !is_possible || session.needs_records(args) {

@@ -39,9 +39,7 @@ impl Client {
         if let [name, verb, rest @ ..] = args
             && name.eq_ignore_ascii_case(b"CONFIG")
             && settings.is_replicated()
-            && rest
-                .iter()
-                .any(|name| name.to_ascii_lowercase().starts_with(b"maxmemory"))
+            && rest.iter().any(|name| may_be_replicated(verb, name))
             && session.allows(args, self.clients.password.is_some())
         {
             if !verb.eq_ignore_ascii_case(b"SET") {
@@ -98,6 +96,13 @@ impl Clients {
         }
         logins
     }
+}
+
+/// Returns true if the argument `name` of `CONFIG verb` can mean a replicated setting.
+fn may_be_replicated(verb: &[u8], name: &[u8]) -> bool {
+    let is_pattern = name.iter().any(|byte| b"*?[".contains(byte));
+    name.to_ascii_lowercase().starts_with(b"maxmemory")
+        || is_pattern && verb.eq_ignore_ascii_case(b"GET")
 }
 
 fn record(reply: Reply) -> Result<Option<Bytes>, Reply> {

@@ -50,14 +50,16 @@ impl Session {
             return Some(name);
         }
         let (user, command) = (self.user.as_ref()?, Command::parse(args).ok()?);
-        // These commands are checked again when they are executed, so an old copy of the user is
-        // good enough to let them pass.
-        let reaches_data = match command.flow() {
-            CommandKind::Connection => command.name() == "EXEC",
+        // These commands are checked again when they are executed, or give access to nothing. So an
+        // old copy of the user is good enough to let them pass.
+        let copy_suffices = match command.flow() {
+            CommandKind::Connection => {
+                matches!(command.name(), "DISCARD" | "EXEC" | "MULTI" | "UNWATCH")
+            }
             CommandKind::Read => command.keys().next().is_some(),
             _ => true,
         };
-        let can_pass = !command.needs_login() || reaches_data && user.check(&command).is_ok();
+        let can_pass = !command.needs_login() || copy_suffices && user.check(&command).is_ok();
         (!can_pass).then_some(user.name().as_bytes())
     }
 
@@ -73,7 +75,9 @@ impl Session {
         }
     }
 
-    /// Lets [`Session::admit`] refuse the next request with the error `reply`.
+    /// Lets [`Session::admit`] refuse the next request with the error `reply`. If later requests
+    /// depend on that one, as on SELECT, the connection is closed: a client cannot foresee the
+    /// refusal, and may have sent them already.
     pub fn refuse_next(&mut self, reply: Reply) {
         self.refusal = Some(Box::new(reply));
     }

@@ -59,6 +59,10 @@ impl Session {
             self.reply_mode = ReplyMode::On;
         }
         let checked = match self.refusal.take() {
+            Some(refusal) if self.affects_later_requests(args) => {
+                self.last_command = None;
+                return Admitted::Close(*refusal);
+            }
             Some(refusal) => Err(*refusal),
             None => self.check(args, host),
         };
@@ -84,13 +88,25 @@ impl Session {
             "MULTI" => Admitted::Reply(self.multi()),
             "QUIT" => Admitted::Close(Reply::OK),
             "RESET" => self.reset(),
-            "UNWATCH" => Admitted::Unwatch(Reply::OK),
+            "UNWATCH" => self.unwatch(Reply::OK),
             "WATCH" if self.transaction.is_some() => {
                 Admitted::Reply(Reply::error("ERR WATCH inside MULTI is not allowed"))
             }
             "WATCH" => Admitted::Watch(&args[1..]),
             _ => Admitted::Connection(command),
         }
+    }
+
+    /// Returns true if later requests would run in a wrong state without the request `args`.
+    fn affects_later_requests(&self, args: &[Bytes]) -> bool {
+        Command::parse(args).is_ok_and(|command| match command.name() {
+            "DISCARD" | "MULTI" | "RESET" => true,
+            // The refusal aborts the whole transaction.
+            _ if self.transaction.is_some() => false,
+            "AUTH" | "HELLO" | "READWRITE" | "SELECT" => true,
+            "CLIENT" => changes_replies(&command),
+            _ => false,
+        })
     }
 
     /// Parses a request, and refuses it if the client is not allowed to send it now.

@@ -49,6 +49,7 @@ pub struct Session {
     pub(super) subscriptions: BTreeSet<Subscription>,
     pub(super) transaction: Option<Transaction>,
     pub(super) watched_keys: usize,
+    pub(super) has_failed_watch: bool,
     pub(super) reads_stale: bool,
     pub(super) database: Database,
 }
@@ -73,6 +74,7 @@ impl Session {
             subscriptions: BTreeSet::new(),
             transaction: None,
             watched_keys: 0,
+            has_failed_watch: false,
             reads_stale: false,
             database: Database::default(),
         }

@@ -14,10 +14,21 @@ pub(super) fn is_immediate(name: &str) -> bool {
 }
 
 impl Session {
+    /// Notes that a WATCH has failed, so that the next EXEC aborts. A client that pipelines its
+    /// transaction must not run it unguarded.
+    pub fn fail_watch(&mut self) {
+        self.has_failed_watch = true;
+    }
+
+    pub(super) fn unwatch(&mut self, reply: Reply) -> Admitted<'static> {
+        self.has_failed_watch = false;
+        Admitted::Unwatch(reply)
+    }
+
     pub(super) fn discard(&mut self) -> Admitted<'static> {
         match self.transaction.take() {
             None => Admitted::Reply(Reply::error("ERR DISCARD without MULTI")),
-            Some(_) => Admitted::Unwatch(Reply::OK),
+            Some(_) => self.unwatch(Reply::OK),
         }
     }
 
@@ -26,20 +37,23 @@ impl Session {
     pub(super) fn take_transaction(&mut self) -> Admitted<'static> {
         match self.transaction.take() {
             None => Admitted::Reply(Reply::error("ERR EXEC without MULTI")),
-            Some(transaction) if transaction.is_spoiled => Admitted::Unwatch(Reply::error(
+            Some(transaction) if transaction.is_spoiled => self.unwatch(Reply::error(
                 "EXECABORT Transaction discarded because of previous errors.",
             )),
+            Some(_) if self.has_failed_watch => self.unwatch(Reply::NullArray),
             Some(transaction) => Admitted::Exec(transaction.requests),
         }
     }
 
     /// Refuses the request `args` with the error `reply`, before its execution. Ends the
-    /// transaction if the request was EXEC, otherwise marks the transaction as failed.
+    /// transaction if the request was EXEC, otherwise marks the transaction or the WATCH as failed.
     pub(super) fn reject(&mut self, args: &[Bytes], reply: Reply) -> Admitted<'static> {
         let is_exec = |name: &Bytes| name.eq_ignore_ascii_case(b"EXEC");
         if !args.first().is_some_and(is_exec) {
             if let Some(transaction) = &mut self.transaction {
                 transaction.spoil();
+            } else if matches!(args, [name, _, ..] if name.eq_ignore_ascii_case(b"WATCH")) {
+                self.fail_watch();
             }
             return Admitted::Reply(reply);
         }
@@ -48,7 +62,7 @@ impl Session {
             Reply::Error(message) => message.strip_prefix("ERR ").unwrap_or(message),
             _ => "",
         };
-        Admitted::Unwatch(Reply::error(format!(
+        self.unwatch(Reply::error(format!(
             "EXECABORT Transaction discarded because of: {reason}"
         )))
     }

@@ -1,10 +1,12 @@
 //! Tests of pipelines, of the memory of a connection, and of reads that fail.
 
 use bytes::Bytes;
+use commands::{Admitted, Session};
 use executor::Executor;
 use resp::{Protocol, Reply};
 use storage::{Direction, Engine, Entries, KeyRange, Reader};
 
+use crate::script::TestHost;
 use crate::support::{Client, Store, assert_error, words};
 
 /// A reader that always fails.
@@ -49,6 +51,46 @@ fn a_session_does_not_keep_the_read_buffer_alive() {
         let parts = buffer.split(|&byte| byte == b' ');
         client.call(parts.map(|part| buffer.slice_ref(part)).collect());
         assert!(buffer.is_unique(), "after {line}");
+    }
+}
+
+#[test]
+fn refusal_closes_the_connection_if_later_commands_depend_on_the_refused_one() {
+    let closes = |earlier, refused| {
+        let (mut session, host) = (Session::new(1), TestHost::default());
+        session.admit(&words(earlier), &host, 0);
+        session.refuse_next(Reply::error("CLUSTERDOWN"));
+        matches!(session.admit(&words(refused), &host, 0), Admitted::Close(_))
+    };
+    for line in [
+        "MULTI",
+        "SELECT 1",
+        "AUTH u p",
+        "HELLO 3 AUTH u p",
+        "READWRITE",
+        "CLIENT REPLY OFF",
+    ] {
+        assert!(closes("PING", line), "{line}");
+    }
+    for line in ["GET a", "WATCH a", "CLIENT ID", "CLIENT"] {
+        assert!(!closes("PING", line), "{line}");
+    }
+    assert!(closes("MULTI", "DISCARD"));
+    assert!(!closes("MULTI", "SELECT 1"));
+}
+
+#[test]
+fn watch_that_was_refused_while_loading_aborts_one_transaction() {
+    for (commands, reply) in [
+        ("MULTI; SET a 1; EXEC", Reply::NullArray),
+        ("MULTI; EXEC; MULTI; EXEC", Reply::Array(Vec::new())),
+        ("UNWATCH; MULTI; EXEC", Reply::Array(Vec::new())),
+    ] {
+        let mut session = Session::new(1);
+        session.refuse_next(Reply::error("LOADING"));
+        session.admit(&words("WATCH a"), &TestHost::default(), 0);
+        let mut client = Client::with_session(&Store::new(), session);
+        assert_eq!(client.send(commands), reply, "{commands}");
     }
 }
 

@@ -90,6 +90,10 @@ pub(crate) struct Client(pub(crate) Pipeline<TestBackend>);
 
 impl Client {
     pub(crate) fn new(store: &Arc<Mutex<Store>>, id: u64) -> Self {
+        Self::with_session(store, Session::new(id))
+    }
+
+    pub(crate) fn with_session(store: &Arc<Mutex<Store>>, session: Session) -> Self {
         let backend = TestBackend {
             store: Arc::clone(store),
             host: TestHost::default(),
@@ -98,7 +102,7 @@ impl Client {
                 ..Budget::default()
             },
         };
-        Self(Pipeline::new(None, Session::new(id), backend))
+        Self(Pipeline::new(None, session, backend))
     }
 
     pub(crate) fn budget(&mut self) -> &mut Budget {
