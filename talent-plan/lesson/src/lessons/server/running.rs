@@ -33,6 +33,9 @@ pub struct Server {
     pub port: u16,
     _reservation: UnixListener,
     output: PathBuf,
+    /// The text that the server prints when it is ready, if it was started as
+    /// `env LESSON_READY=TEXT PROGRAM`. This is for servers that answer `LOADING` at first.
+    ready_text: Option<String>,
 }
 
 impl Server {
@@ -51,6 +54,9 @@ impl Server {
             port,
             _reservation,
             output,
+            ready_text: command
+                .get_args()
+                .find_map(|word| Some(word.to_str()?.strip_prefix("LESSON_READY=")?.to_owned())),
         })
     }
 
@@ -60,6 +66,7 @@ impl Server {
         let mut patience = Patience::new(self.id());
         loop {
             let error = match TcpStream::connect_timeout(&address, Duration::from_secs(10)) {
+                Ok(_) if self.is_loading() => ErrorKind::ResourceBusy.into(),
                 Ok(stream) => return Connection::new(stream, self.id()).map_err(|e| e.to_string()),
                 Err(error) => error,
             };
@@ -110,6 +117,12 @@ impl Server {
         {
             sleep(Duration::from_millis(2));
         }
+    }
+
+    fn is_loading(&self) -> bool {
+        let is_missing =
+            |text: &String| !fs::read_to_string(&self.output).is_ok_and(|log| log.contains(text));
+        self.ready_text.as_ref().is_some_and(is_missing)
     }
 
     fn status(&mut self) -> Option<Status> {
