@@ -298,11 +298,7 @@ fn changed_store_causes_no_wrong_state_and_no_transfer() {
         .scan(&KeyRange::all(), Direction::Forward)
         .map(Result::unwrap)
         .collect();
-    assert_eq!(
-        entries.len(),
-        5,
-        "three accounts, and a transfer with its copy"
-    );
+    assert_eq!(entries.len(), 4, "three accounts and a transfer");
     for (key, value) in entries {
         let mut changed = value.to_vec();
         changed[10] ^= 1;
