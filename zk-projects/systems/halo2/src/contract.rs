@@ -47,6 +47,38 @@ fn selector(signature: &str) -> [u8; SELECTOR] {
     std::array::from_fn(|i| keccak256(signature)[i])
 }
 
+/// Returns the addresses of a line `mstore(to, mload(from))`.
+fn copied_word(line: &str) -> Option<(usize, usize)> {
+    let arguments = line.trim().strip_prefix("mstore(0x")?.strip_suffix("))")?;
+    let (to, from) = arguments.split_once(", mload(0x")?;
+    let address = |digits| usize::from_str_radix(digits, 16).ok();
+    address(to).zip(address(from))
+}
+
+/// Replaces two patterns of the generated code by shorter ones. Without this, the contract for an
+/// aggregate of four proofs exceeds [`SIZE_LIMIT`].
+fn shorten(code: &str) -> String {
+    let (mut lines, mut result) = (code.lines().peekable(), Vec::new());
+    while let Some(line) = lines.next() {
+        if let Some((to, from)) = copied_word(line)
+            && to != from + WORD
+            && lines
+                .next_if(|next| copied_word(next) == Some((to + WORD, from + WORD)))
+                .is_some()
+        {
+            result.push(format!("mcopy({to:#x}, {from:#x}, 0x40)"));
+        } else if let Some(rest) = line.strip_prefix("success := and(eq(staticcall")
+            && let Some(arguments) = rest.strip_suffix(", 1), success)")
+        {
+            // A call returns 0 or 1.
+            result.push(format!("success := and(staticcall{arguments}, success)"));
+        } else {
+            result.push(line.to_owned());
+        }
+    }
+    result.join("\n")
+}
+
 /// The description of a verifier contract.
 pub(crate) struct Contract<'a> {
     /// The statement, for a comment.
@@ -102,7 +134,16 @@ impl Contract<'_> {
         let start = generated.find("let success := true");
         let body = start.zip(generated.rfind("// Revert if anything fails"));
         let (start, end) = body.context("the generated contract has an unknown form")?;
-        let body = self.read_arguments(generated[start..end].trim_end().to_owned())?;
+        let body = self.read_arguments(shorten(generated[start..end].trim_end()))?;
+        // A precompiled contract would use all gas for a point that is not on the curve.
+        let (check, rejected) = (
+            "valid := and(valid, is_affine)",
+            hex::encode(selector(PROOF_REJECTED)),
+        );
+        let body = body.replace(
+            check,
+            &format!("{check}\nif iszero(valid) {{ fail(0x{rejected}) }}"),
+        );
         let warning = match self.origin {
             Origin::Insecure => {
                 "/// @notice INSECURE development key: the person who created it can forge proofs.\n"
@@ -117,7 +158,7 @@ impl Contract<'_> {
             count = self.inputs,
             names = self.names,
             not_in_field = hex::encode(selector(NOT_IN_FIELD)),
-            proof_rejected = hex::encode(selector(PROOF_REJECTED)),
+            proof_rejected = rejected,
             body = body,
         ))
     }

@@ -117,6 +117,11 @@ pub(crate) fn lock(directory: &Path) -> Result<File> {
     Ok(file)
 }
 
+fn mixed_files(directory: &Path) -> String {
+    let name = directory.display();
+    format!("the files in {name} come from different setups: copy the keys again")
+}
+
 /// Returns the values of a circuit's instance column.
 #[must_use]
 pub fn instance(builder: &Builder) -> Vec<Fr> {
@@ -185,6 +190,13 @@ impl Key {
         Ok(key)
     }
 
+    /// Reads the directory's 2^`k` powers of tau. Fails if they belong to another key.
+    pub fn params(&self, directory: &Path, k: u32) -> Result<reference::Params> {
+        let params = reference::load(directory, k)?;
+        ensure!(params.s_g2() == self.tau_g2, mixed_files(directory));
+        Ok(params)
+    }
+
     pub(crate) fn protocol(&self) -> Result<Protocol> {
         let mut protocol = self.shape.protocol(self.kind.instance_cells())?;
         ensure!(
@@ -212,11 +224,10 @@ impl Key {
             let bytes = checksum::read(&directory.join(PROVING_KEY))?;
             let proving =
                 ProvingKey::<G1Affine>::from_bytes::<Builder>(&bytes, RawBytesUnchecked, config)?;
-            let params = reference::load(directory, self.shape.k)?;
+            let params = self.params(directory, self.shape.k)?;
             ensure!(
-                proving.get_vk().transcript_repr() == self.digest && params.s_g2() == self.tau_g2,
-                "the files in {} come from different setups: copy the keys again",
-                directory.display()
+                proving.get_vk().transcript_repr() == self.digest,
+                mixed_files(directory)
             );
             circuit(&mut builder)?;
             Ok((params, proving))

@@ -92,7 +92,8 @@ impl Shape {
         Ok(protocol)
     }
 
-    /// Prints the expected cost on standard error. The factors fit the measurements in the README.
+    /// Prints the expected cost on standard error. The factors fit the measurements in
+    /// recursion.md.
     pub fn announce(self) {
         let Self { k, columns } = self;
         // Lookups and the quotient cost about as much as four more columns.
@@ -103,9 +104,9 @@ impl Shape {
              memory          {:.1} GB\n  \
              disk            {:.1} GB\n\
              If the command is stopped, run it again: it keeps the finished steps.",
-            (size * 0.3).ceil(),
-            (size * 0.6).ceil(),
-            size * 0.5,
+            (size * 0.23).ceil(),
+            (size * 0.47).ceil(),
+            size * 0.45,
             size * 0.14,
         );
     }

@@ -199,7 +199,18 @@ pub(crate) fn verify(
         Hash::Poseidon => {
             let mut transcript =
                 PoseidonTranscript::<NativeLoader, _>::from_spec(proof, POSEIDON.clone());
-            Verifier::read_proof(&key, protocol, &instances, &mut transcript)
+            let read = Verifier::read_proof(&key, protocol, &instances, &mut transcript);
+            // The decoder ignores a flag of compressed points, so a proof would have many
+            // encodings.
+            for (object, word) in transcript.loaded_stream.iter().zip(proof.chunks(WORD)) {
+                if let transcript::halo2::TranscriptObject::EcPoint(point) = object {
+                    ensure!(
+                        point.to_bytes().as_ref() == word,
+                        "a point of the proof is not in canonical form"
+                    );
+                }
+            }
+            read
         }
     };
     proof

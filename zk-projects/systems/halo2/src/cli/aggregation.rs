@@ -12,7 +12,7 @@ use systems_common::output::Report;
 use zk_prove_halo2::aggregation::{self, PROTOCOL};
 use zk_prove_halo2::keys::{self, K};
 use zk_prove_halo2::outer::Key;
-use zk_prove_halo2::{Proof, inner, reference};
+use zk_prove_halo2::{Proof, inner};
 
 use super::{keep_or_prove, keys_created, proved, verify};
 use crate::{Claim, call_contract, write};
@@ -141,7 +141,7 @@ fn setup(count: &Count, ptau: Option<&Path>, out: &Path) -> Result<Key> {
 
 fn member(keys: &Path, public: &Public, private: &Private, out: &Path) -> Result<Report> {
     let key = Key::load(keys, PROTOCOL)?;
-    let proof = keys::prove_inner(&reference::load(keys, K)?, public, private)?;
+    let proof = keys::prove_inner(&key.params(keys, K)?, public, private)?;
     proof.write(out, inner::PROTOCOL)?;
     Ok(proved(&key, &proof, out, "ready for `aggregation prove`"))
 }
@@ -159,7 +159,7 @@ fn prove(keys: &Path, members: &[PathBuf], out: &Path) -> Result<Report> {
         .flat_map(|proof| proof.public.clone())
         .collect();
     let proof = keep_or_prove(&key, PROTOCOL, out, &public, || {
-        aggregation::prove(keys, &keys::inner_key(&reference::load(keys, K)?)?, &proofs)
+        aggregation::prove(keys, &keys::inner_key(&key.params(keys, K)?)?, &proofs)
     })?;
     Ok(proved(&key, &proof, out, &describe(&proof)))
 }

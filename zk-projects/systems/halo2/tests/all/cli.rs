@@ -12,7 +12,7 @@ use serde_json::Value;
 use zk_prove_halo2::keys::K;
 
 /// Returns standard output if the command succeeds, and standard error if it exits with 1.
-fn run(directory: &Path, arguments: &str) -> Result<String, String> {
+pub(crate) fn run(directory: &Path, arguments: &str) -> Result<String, String> {
     let output = Command::new(env!("CARGO_BIN_EXE_zk-prove-halo2"))
         .args(arguments.split(' '))
         .current_dir(directory)

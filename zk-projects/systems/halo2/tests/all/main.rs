@@ -4,8 +4,12 @@
 mod cli;
 mod contract;
 mod lookup;
+mod outer;
 mod proofs;
+mod r1cs;
+mod rollup;
 mod soundness;
+mod stored;
 
 use std::sync::LazyLock;
 
