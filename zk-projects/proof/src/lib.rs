@@ -5,7 +5,6 @@ pub mod circuit;
 pub mod digest;
 pub mod field_text;
 pub mod files;
-pub mod folded;
 pub mod input;
 pub mod key;
 pub mod payload;
