@@ -3,6 +3,7 @@
 //!
 //! The node exits when its standard input is closed. So no node keeps running if a test is killed.
 
+mod fixed_clock;
 #[path = "../../../kvstore-raft/src/bin/kvs-node.rs"]
 mod kvs_node;
 
@@ -15,5 +16,6 @@ fn main() -> ExitCode {
         let _ = std::io::copy(&mut std::io::stdin(), &mut std::io::sink());
         std::process::exit(0);
     });
+    fixed_clock::install();
     kvs_node::main()
 }

@@ -5,6 +5,8 @@
 //! timestamp of the cluster, and the time in milliseconds that applies from this timestamp on. The
 //! variables `TEST_BATCH_BYTES` and `TEST_REPLY_BYTES` must then contain its limits.
 
+mod fixed_clock;
+
 use kvs_server::server::{self, Args, Config, StoreTest};
 
 fn main() -> Result<(), Box<dyn std::error::Error>> {
@@ -12,6 +14,7 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
         let _ = std::io::copy(&mut std::io::stdin(), &mut std::io::sink());
         std::process::exit(0);
     });
+    fixed_clock::install();
     let mut config = Config::new(&command_line::parse::<Args>())?;
     if std::env::var_os("TEST_CLOCK").is_some() {
         config.store_test = Some(StoreTest {
@@ -20,7 +23,7 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
             reply_bytes: std::env::var("TEST_REPLY_BYTES")?.parse()?,
         });
     }
-    Ok(server::run(config)?)
+    Ok(server::run(&config)?)
 }
 
 fn scripted_ms(timestamp: u64) -> Option<u64> {

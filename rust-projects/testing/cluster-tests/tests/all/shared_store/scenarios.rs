@@ -220,7 +220,7 @@ impl<'a> Player<'a> {
         let about = ABOUT_THE_SERVER.iter().find(|(known, _)| *known == request);
         let is_right = match about {
             Some((_, part)) => reply.contains(part),
-            None if request.eq_ignore_ascii_case("CLIENT ID") => reply.starts_with("  :"),
+            None if request.eq_ignore_ascii_case("CLIENT ID") => reply[..3] == expected[..3],
             None => without_id(&reply) == without_id(&self.with_own_settings(request, expected)),
         };
         (!is_right).then_some(reply)
