@@ -401,7 +401,7 @@ pub(crate) fn desired<'a>(nodes: Node, faults: impl Iterator<Item = &'a Fault>) 
                 desired.nodes.insert(*node, NodeState::Dead);
             }
             Fault::KillAll | Fault::PowerCutAll => {
-                desired.nodes.extend(ids().map(|id| (id, NodeState::Dead)))
+                desired.nodes.extend(ids().map(|id| (id, NodeState::Dead)));
             }
             Fault::Pause(node) => {
                 let state = desired.nodes.entry(*node).or_insert(NodeState::Paused);
