@@ -34,7 +34,7 @@ impl Backend for RemoteBackend {
     async fn submit(&mut self, requests: &[Request], replies: &mut Vec<Reply>) {
         match self.run(requests).await {
             Outcome::Replies(own) => replies.extend(own),
-            Outcome::Contended(_) => replies.push(contended_reply()),
+            Outcome::Contended => replies.push(contended_reply()),
             Outcome::Flush(databases) => replies.push(match self.flush_in_parts(databases).await {
                 Ok(()) => Reply::OK,
                 Err(Reply::Error(why)) => {
@@ -58,7 +58,7 @@ impl RemoteBackend {
                 .keys()
                 .next()
                 .and_then(|key| store.engine.known_region(&key)),
-            contended: None,
+            is_contended: false,
         };
         let is_alike = |next: &&Request| {
             (next.writes(), next.can_be_slow()) == (group.writes, group.can_be_slow)
@@ -69,14 +69,14 @@ impl RemoteBackend {
             .take_while(is_alike)
             .count();
         loop {
-            let (job, outcome) = Job::new(&requests[..count], group.clone(), deadline);
+            let (job, outcome) = Job::new(&requests[..count], group, deadline);
             if scheduler(store).push(job) {
                 start_transactions(store);
             }
             match outcome.await {
                 // The other requests of the pipeline may not need the key.
-                Ok(Outcome::Contended(key)) if Instant::now() + 2 * CONTENDED_PAUSE < deadline => {
-                    (group.contended, count) = (Some(key), 1);
+                Ok(Outcome::Contended) if Instant::now() + 2 * CONTENDED_PAUSE < deadline => {
+                    (group.is_contended, group.region, count) = (true, None, 1);
                 }
                 Ok(outcome) => return outcome,
                 Err(_) => {
@@ -145,7 +145,7 @@ fn start_transactions(store: &Arc<Store>) {
         let store = Arc::clone(store);
         tokio::task::spawn_blocking(move || {
             // A panic must not keep the keys for ever.
-            let left_over = catch_unwind(AssertUnwindSafe(|| serve(&store, jobs)));
+            let left_over = catch_unwind(AssertUnwindSafe(|| serve(&store, jobs, permit.group)));
             scheduler(&store).finish(permit, left_over.unwrap_or_default());
             start_transactions(&store);
         });
@@ -153,7 +153,7 @@ fn start_transactions(store: &Arc<Store>) {
 }
 
 /// Answers some of `jobs`, and returns those that did not fit into the transaction.
-fn serve(store: &Store, mut jobs: Vec<Job>) -> Vec<Job> {
+fn serve(store: &Store, mut jobs: Vec<Job>, group: Group) -> Vec<Job> {
     let now = Instant::now();
     for late in jobs.extract_if(.., |job| job.deadline < now) {
         let replies = vec![Refusal::Busy.to_reply(); late.requests.len()];
@@ -165,10 +165,10 @@ fn serve(store: &Store, mut jobs: Vec<Job>) -> Vec<Job> {
     let mut has_conflict = true;
     while has_conflict && !jobs.is_empty() {
         let requests = Vec::from_iter(jobs.iter().map(|job| &job.requests[..]));
-        let mut outcomes = transaction::run(store, &requests);
+        let mut outcomes = transaction::run(store, &requests, group.is_contended);
         has_conflict = outcomes
             .values()
-            .any(|outcome| matches!(outcome, Outcome::Contended(_)));
+            .any(|outcome| matches!(outcome, Outcome::Contended));
         for (index, job) in std::mem::take(&mut jobs).into_iter().enumerate() {
             match outcomes.remove(&index) {
                 Some(outcome) => drop(job.outcome.send(outcome)),

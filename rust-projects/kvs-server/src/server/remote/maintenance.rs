@@ -104,7 +104,7 @@ fn remove(store: &Store, entries: &[Bytes]) -> Result<()> {
         .zip(values)
         .filter_map(|(entry, value)| value.map(|_| entry.clone()));
     let request = Request::expire_entries(stored.collect());
-    match transaction::run(store, &[&[request]]).remove(&0) {
+    match transaction::run(store, &[&[request]], false).remove(&0) {
         Some(Outcome::Replies(replies)) if replies == [Reply::OK] => Ok(()),
         Some(Outcome::Replies(replies)) if entries.len() == 1 => Err(storage::Error::Backend {
             engine: storage::EngineKind::Tikv,

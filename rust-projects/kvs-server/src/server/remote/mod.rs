@@ -36,8 +36,6 @@ const MAX_REPLY_BYTES: usize = 64 << 20;
 const TRANSACTION_BYTES: usize = 32 << 20;
 /// Time for which `--store-gc` keeps replaced versions, and the pause between two of its rounds.
 const GC_AGE: Duration = Duration::from_secs(600);
-/// Age of a transaction above which its locks no longer delay the work on other keys.
-const MAX_LOCK_AGE: Duration = Duration::from_millis(500);
 /// Pause between two attempts to reach a cluster that is starting.
 const CONNECT_PAUSE: Duration = Duration::from_millis(250);
 

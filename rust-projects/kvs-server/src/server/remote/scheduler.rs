@@ -6,7 +6,6 @@
 
 use std::collections::{HashSet, VecDeque};
 
-use bytes::Bytes;
 use executor::Request;
 use tokio::sync::oneshot;
 use tokio::time::Instant;
@@ -18,15 +17,15 @@ use super::transaction::{FULL_BYTES, FULL_KEYS, Outcome};
 const RUNNING_PER_GROUP: usize = 2;
 
 /// The property that the jobs of one transaction have in common.
-#[derive(Clone, Default, PartialEq, Eq)]
+#[derive(Clone, Copy, Default, PartialEq, Eq)]
 pub(super) struct Group {
     pub(super) writes: bool,
     pub(super) can_be_slow: bool,
     /// The region of the first key, if it is known.
     pub(super) region: Option<u64>,
-    /// A key of the job that other transactions keep writing or locking. It would make all jobs of
-    /// a transaction fail.
-    pub(super) contended: Option<Bytes>,
+    /// True if other transactions keep writing or locking a key of the job. It would make all jobs
+    /// of a transaction fail.
+    pub(super) is_contended: bool,
 }
 
 /// Consecutive requests of one client.
@@ -63,6 +62,14 @@ impl Job {
         (job, receiver)
     }
 
+    /// Returns true if the job belongs into a transaction of `group` that has these `latches`. With
+    /// a common key, it would otherwise have to wait for that transaction.
+    fn joins(&self, group: Group, latches: &HashSet<u32>) -> bool {
+        let is_harmless = self.group.can_be_slow == group.can_be_slow
+            && (group.is_contended || !self.group.is_contended);
+        self.group == group || (is_harmless && !self.avoids(latches))
+    }
+
     fn avoids(&self, latches: &HashSet<u32>) -> bool {
         !self.latches.iter().any(|latch| latches.contains(latch))
     }
@@ -70,8 +77,8 @@ impl Job {
 
 /// What a running transaction holds. Return it with [`Scheduler::finish`].
 pub(super) struct Permit {
-    group: Group,
-    latches: Vec<u32>,
+    pub(super) group: Group,
+    latches: HashSet<u32>,
 }
 
 #[derive(Default)]
@@ -116,10 +123,10 @@ impl Scheduler {
             }
             may_start
         })?;
-        let group = self.waiting[first].group.clone();
-        let (mut jobs, mut latches, mut count, mut bytes) = (Vec::new(), Vec::new(), 0, 0);
+        let group = self.waiting[first].group;
+        let (mut jobs, mut latches, mut count, mut bytes) = (Vec::new(), HashSet::new(), 0, 0);
         for job in self.waiting.split_off(first) {
-            let fits = count < FULL_KEYS / 2 && bytes < FULL_BYTES && job.group == group;
+            let fits = count < FULL_KEYS / 2 && bytes < FULL_BYTES && job.joins(group, &latches);
             if fits && job.avoids(&self.latches) && job.avoids(&reserved) {
                 count += job.requests.len();
                 bytes += job
@@ -134,7 +141,7 @@ impl Scheduler {
             }
         }
         self.latches.extend(&latches);
-        self.running.push(group.clone());
+        self.running.push(group);
         Some((jobs, Permit { group, latches }))
     }
 
@@ -161,7 +168,7 @@ mod tests {
         region: u64,
         command: &'static str,
     ) -> oneshot::Receiver<Outcome> {
-        let args = command.split(' ').map(Bytes::from).collect();
+        let args = command.split(' ').map(bytes::Bytes::from).collect();
         let request = Request::command(commands::Database::default(), args).unwrap();
         let group = Group {
             region: Some(region),
@@ -175,16 +182,11 @@ mod tests {
     #[test]
     fn writes_of_several_keys_wait_only_for_their_own_keys() {
         let scheduler = &mut Scheduler::new(8);
-        let jobs = [
-            (1, "DEL a b"),
-            (2, "DEL c d"),
-            (3, "DEL e b"),
-            (4, "DEL e"),
-            (1, "DEL a"),
-        ];
-        let _clients = jobs.map(|(region, command)| push(scheduler, region, command));
+        let first = [(1, "DEL a b"), (2, "DEL c d"), (1, "DEL x"), (5, "DEL a")];
+        let _first = first.map(|(region, command)| push(scheduler, region, command));
         let (together, permit) = scheduler.start().unwrap();
-        assert_eq!(together.len(), 2);
+        assert_eq!(together.len(), 3);
+        let _later = [push(scheduler, 3, "DEL e b"), push(scheduler, 4, "DEL e")];
         assert_eq!(scheduler.start().unwrap().1.group.region, Some(2));
         assert!(scheduler.start().is_none());
         scheduler.finish(permit, Vec::new());

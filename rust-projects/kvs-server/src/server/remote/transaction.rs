@@ -15,7 +15,7 @@ use storage::{Batch, Error, Op, Reader};
 use storage_tikv::{Changes, Timestamp, ValueHash, View};
 
 use super::reader::{MAX_CACHED_BYTES, TransactionReader};
-use super::{GC_AGE, MAX_LOCK_AGE, Store};
+use super::{GC_AGE, Store};
 
 /// Number of keys at which a transaction takes no further request.
 pub(super) const FULL_KEYS: usize = 1024;
@@ -26,18 +26,22 @@ pub(super) const FULL_BYTES: usize = 1 << 20;
 const FULL_TIME: Duration = Duration::from_millis(50);
 /// Time after which a transaction gives up the jobs that cause its conflicts.
 const MAX_CONFLICT_TIME: Duration = Duration::from_millis(100);
+/// Age of a transaction above which its locks no longer delay the work on other keys.
+const MAX_LOCK_AGE: Duration = Duration::from_millis(500);
+/// Replaces both limits for jobs that were given up before. Under contention, they make more
+/// progress together than in many small transactions.
+const CONTENDED_TIME: Duration = Duration::from_secs(2);
 
 thread_local! {
     static SCRIPTS: Interpreter = Interpreter::new(resp_server::coarse_time);
 }
 
 /// The result of a job, which is a list of requests.
-#[derive(Clone)]
 pub(super) enum Outcome {
     /// The replies to the first requests; at least one.
     Replies(Vec<Reply>),
-    /// Nothing was done, because other transactions keep writing or locking this key.
-    Contended(Bytes),
+    /// Nothing was done, because other transactions keep writing or locking one of the keys.
+    Contended,
     /// Nothing was done: the first request empties these databases, which have too many keys for
     /// one transaction.
     Flush(Vec<Database>),
@@ -45,19 +49,28 @@ pub(super) enum Outcome {
 
 /// Runs one transaction for as many of `jobs` as fit. Returns the outcomes by the indexes of their
 /// jobs; at least one. The other jobs had no effect.
-pub(super) fn run(store: &Store, jobs: &[&[Request]]) -> BTreeMap<usize, Outcome> {
+pub(super) fn run(
+    store: &Store,
+    jobs: &[&[Request]],
+    are_contended: bool,
+) -> BTreeMap<usize, Outcome> {
+    let [conflict_time, lock_age] = if are_contended {
+        [CONTENDED_TIME; 2]
+    } else {
+        [MAX_CONFLICT_TIME, MAX_LOCK_AGE]
+    };
     let (began, mut last) = (Instant::now(), Attempt::default());
     let result = store.engine.transact(|view, conflict| {
         let earlier = std::mem::take(&mut last);
-        if let Some(key) = conflict.filter(|_| began.elapsed() > MAX_CONFLICT_TIME) {
+        if let Some(key) = conflict.filter(|_| began.elapsed() > conflict_time) {
             let users = earlier
                 .used_keys
                 .iter()
                 .filter(|(_, keys)| keys.contains(&key));
-            last = Attempt::contended(users.map(|(job, _)| *job), &key);
+            last = Attempt::contended(users.map(|(job, _)| *job));
         }
         if last.outcomes.is_empty() {
-            last = attempt(store, &view.with_max_lock_age(MAX_LOCK_AGE), jobs)?;
+            last = attempt(store, &view.with_max_lock_age(lock_age), jobs)?;
         }
         Ok(((), std::mem::take(&mut last.changes)))
     });
@@ -109,11 +122,12 @@ struct Attempt {
 }
 
 impl Attempt {
-    fn contended(jobs: impl IntoIterator<Item = usize>, key: &[u8]) -> Self {
-        // Copy the key, because it may be a part of a large reply of the cluster.
-        let outcome = Outcome::Contended(Bytes::copy_from_slice(key));
+    fn contended(jobs: impl IntoIterator<Item = usize>) -> Self {
         Self {
-            outcomes: jobs.into_iter().map(|job| (job, outcome.clone())).collect(),
+            outcomes: jobs
+                .into_iter()
+                .map(|job| (job, Outcome::Contended))
+                .collect(),
             ..Self::default()
         }
     }
@@ -140,7 +154,7 @@ fn attempt(store: &Store, view: &View, jobs: &[&[Request]]) -> Result<Attempt> {
                 let mut users = BTreeSet::from_iter((job..jobs.len()).filter(uses_key));
                 // Scans and scripts read keys that they have not declared.
                 users.extend(users.is_empty().then_some(job));
-                return Ok(Attempt::contended(users, &key));
+                return Ok(Attempt::contended(users));
             }
             outcome => transaction.attempt.outcomes.insert(job, outcome?),
         };
