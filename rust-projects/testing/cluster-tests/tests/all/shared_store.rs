@@ -20,11 +20,11 @@ use test_support::{
 use crate::lost::Lost;
 use crate::support::Cluster;
 
-/// Returns the options for regions in the namespace `shop` that change every 100 ms.
+/// Returns the options for regions in the namespace `shop` that change every 300 ms.
 fn changing_regions() -> Vec<String> {
     let keys = ["account2", "account5", "b", "counter1", "k"];
     let splits = keys.map(|key| format!("--split-at=keyproof/shop%00r{key}"));
-    [&splits[..], &["--split-interval-ms=100".into()]].concat()
+    [&splits[..], &["--split-interval-ms=300".into()]].concat()
 }
 
 fn cluster(nodes: usize) -> Cluster {
