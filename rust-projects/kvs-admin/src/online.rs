@@ -3,8 +3,8 @@
 
 use std::fs::{File, TryLockError};
 use std::io::{Read, Write};
-use std::os::unix::net::UnixStream;
 use std::os::unix::fs::MetadataExt;
+use std::os::unix::net::UnixStream;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
@@ -56,19 +56,30 @@ pub(crate) fn save(
 }
 
 pub(crate) fn is_listening(addr: &str) -> bool {
-UnixStream::connect(addr).is_ok() || Client::connect(addr, REPLY_TIMEOUT).is_ok()
+    UnixStream::connect(addr).is_ok() || Client::connect(addr, REPLY_TIMEOUT).is_ok()
 }
 
 /// Sends BGSAVE, and waits until the server has finished.
 fn bgsave(addr: &str, password: Option<&Secret>) -> Result<(), String> {
-if addr.contains(':') {
-let client = Client::connect(addr, REPLY_TIMEOUT).map_err(|error| error.to_string())?;
-return bgsave_with(client, password); }
-let stream = UnixStream::connect(addr).and_then(|stream| stream.set_read_timeout(Some(REPLY_TIMEOUT)).map(|()| stream));
-bgsave_with(Client::new(stream.map_err(|error| error.to_string())?), password)
+    if addr.contains(':') {
+        let client = Client::connect(addr, REPLY_TIMEOUT).map_err(|error| error.to_string())?;
+        return bgsave_with(client, password);
+    }
+    let stream = UnixStream::connect(addr).and_then(|stream| {
+        stream
+            .set_read_timeout(Some(REPLY_TIMEOUT))
+            .map(|()| stream)
+    });
+    bgsave_with(
+        Client::new(stream.map_err(|error| error.to_string())?),
+        password,
+    )
 }
 
-fn bgsave_with(mut client: Client<impl Read + Write>, password: Option<&Secret>) -> Result<(), String> {
+fn bgsave_with(
+    mut client: Client<impl Read + Write>,
+    password: Option<&Secret>,
+) -> Result<(), String> {
     if let Some(password) = password {
         call(&mut client, &[b"AUTH", password.as_bytes()])?;
     }

@@ -81,8 +81,8 @@ impl SafePoints {
         self.safe_point
     }
 
-    /// Moves the safe point up to `wanted` without regard to the services, as TiKV's placement driver
-    /// does. Only for tests of clients. Returns the new safe point.
+    /// Moves the safe point up to `wanted` without regard to the services, as TiKV's placement
+    /// driver does. Only for tests of clients. Returns the new safe point.
     pub fn force(&mut self, wanted: Timestamp) -> Timestamp {
         self.safe_point = self.safe_point.max(wanted);
         self.safe_point

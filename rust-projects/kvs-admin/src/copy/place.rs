@@ -239,19 +239,27 @@ impl Opened {
                 .max(limits.batch_bytes / 8 * 7 + keyspace::VALUE_OVERHEAD_BYTES),
             ..limits
         };
-        let budget = Budget { limits, clock: || Duration::ZERO, ..Budget::default() };
+        let budget = Budget {
+            limits,
+            clock: || Duration::ZERO,
+            ..Budget::default()
+        };
         let (view, mut effects) = (executor::View::new(engine, now, local), Effects::default());
         let reply = match Request::transaction(Database::default(), requests.to_vec(), Vec::new()) {
             Ok(request) => executor::execute(&request, &view, &budget, &mut effects)?,
             Err(refusal) => refusal,
         };
         let Reply::Array(replies) = reply else {
-            return Err(Failure::Copy(format!("the target refuses a transaction: {reply:?}")));
+            return Err(Failure::Copy(format!(
+                "the target refuses a transaction: {reply:?}"
+            )));
         };
         for (args, reply) in requests.iter().zip(&replies) {
             if let ([_, key, ..], Reply::Error(text)) = (&args[..], reply) {
                 let key = key.escape_ascii();
-                return Err(Failure::Copy(format!("the target refuses the key \"{key}\": {text}")));
+                return Err(Failure::Copy(format!(
+                    "the target refuses the key \"{key}\": {text}"
+                )));
             }
         }
         if !effects.batch.is_empty() {

@@ -71,7 +71,9 @@ impl<'a> Calls<'a> {
             Some(_) => "ERR Unknown Redis command called from script",
         })?;
         match command.flow() {
-_ if command.is_about_server() => Err("ERR This Redis command is not allowed from script"),
+            _ if command.is_about_server() => {
+                Err("ERR This Redis command is not allowed from script")
+            }
             CommandKind::Write if self.is_read_only => {
                 Err("ERR Write commands are not allowed from read-only scripts.")
             }

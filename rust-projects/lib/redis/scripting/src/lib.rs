@@ -95,7 +95,9 @@ impl From<storage::Error> for Failure {
 
 impl From<Limit> for Failure {
     fn from(limit: Limit) -> Self {
-        Self::Data(commands::Error::OverBudget(format!("the script was stopped and changed nothing: {limit}")))
+        Self::Data(commands::Error::OverBudget(format!(
+            "the script was stopped and changed nothing: {limit}"
+        )))
     }
 }
 
