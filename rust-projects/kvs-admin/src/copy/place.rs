@@ -16,7 +16,7 @@ use resp::{Client, Reply};
 use secrets::Secret;
 use storage::file::RealFs;
 use storage::kvs::{self, LogEngine};
-use storage::{Batch, Direction, Engine, Identity, KeyRange, Limits, Op, Reader};
+use storage::{Direction, Engine, Identity, KeyRange, Limits, Op, Overlay, Reader};
 use storage_tikv::{Location, TikvEngine, Timestamp, View};
 
 use super::{BATCH_BYTES, Position};
