@@ -102,8 +102,16 @@ impl View {
             .map(|&(key, hash)| (self.client.space.key(key), hash))
             .collect();
         let now = self.at;
-        self.client
-            .run(|session| async move { session.change_after(&keys, &current, since, now).await })
+        let age = Duration::from_millis(now.physical_ms().saturating_sub(since.physical_ms()));
+        self.client.run(|session| async move {
+            match session.change_after(&keys, &current, since, now).await? {
+                // Garbage collection may have removed the record of a deletion.
+                None if age >= FRESH && session.safe_point().await? > since => {
+                    Ok(Some(Timestamp::ZERO))
+                }
+                change => Ok(change),
+            }
+        })
     }
 
     /// Keeps garbage collection from removing the data of this view for `ttl_s` seconds. A later
