@@ -96,6 +96,7 @@ pub(crate) enum ScheduledEvent {
 
 /// An event on one server.
 #[derive(Debug)]
+#[allow(clippy::large_enum_variant, reason = "the largest is the most common")]
 pub(crate) enum LocalEvent {
     /// The server processes this event.
     Feed(Event),

@@ -33,6 +33,7 @@ type LongReads = VecDeque<(Time, Read)>;
 
 /// Something that the caller must do for a [`RedisReplica`].
 #[derive(Debug)]
+#[allow(clippy::large_enum_variant, reason = "nearly all values are events")]
 pub enum Work {
     /// Pass this event to [`RedisReplica::step`].
     Step(Event),
