@@ -33,6 +33,7 @@ pub enum Op {
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Batch {
     ops: Vec<Op>,
+    frees_space: bool,
 }
 
 impl Batch {
@@ -70,6 +71,17 @@ impl Batch {
         self.ops.append(&mut other.ops);
     }
 
+    /// Declares that the puts of this batch only record what its deletions remove. An engine then
+    /// accepts it on a full disk, like a batch of deletions.
+    pub fn set_frees_space(&mut self, frees_space: bool) {
+        self.frees_space = frees_space;
+    }
+
+    /// Returns the value from [`Batch::set_frees_space`].
+    pub fn frees_space(&self) -> bool {
+        self.frees_space
+    }
+
     /// Returns the changes in order.
     pub fn ops(&self) -> &[Op] {
         &self.ops
@@ -93,6 +105,7 @@ impl Batch {
     /// Removes all changes from the batch, and keeps the allocated memory for up to 4096 new ones.
     pub fn clear(&mut self) {
         self.ops.clear();
+        self.frees_space = false;
         self.ops.shrink_to(4096);
     }
 }
@@ -122,6 +135,7 @@ impl FromIterator<Op> for Batch {
     fn from_iter<I: IntoIterator<Item = Op>>(ops: I) -> Self {
         Self {
             ops: ops.into_iter().collect(),
+            frees_space: false,
         }
     }
 }

@@ -194,6 +194,10 @@ impl Reader for Overlay<'_> {
             .collect())
     }
 
+    fn prefetch(&self, keys: &[&[u8]]) {
+        self.below.prefetch(keys);
+    }
+
     fn contains(&self, key: &[u8]) -> Result<bool> {
         match self.known(key) {
             Some(value) => Ok(value.is_some()),

@@ -37,8 +37,8 @@ impl Purpose {
     /// Returns the purpose of writing `batch`.
     pub fn of(batch: &Batch) -> Self {
         let purposes = batch.ops().iter().map(|op| match op {
-            Op::Put { .. } => Self::Growth,
-            Op::Delete { .. } => Self::Deletion,
+            Op::Put { .. } if !batch.frees_space() => Self::Growth,
+            Op::Put { .. } | Op::Delete { .. } => Self::Deletion,
             Op::DeleteRange { .. } => Self::Essential,
         });
         purposes.min().unwrap_or(Self::Essential)

@@ -25,8 +25,9 @@ const MAX_BYTES: usize = 64 << 10;
 pub(super) struct Pending {
     batch: Batch,
     bytes: usize,
-    /// For each request in `batch`, the index of its reply and the end of its changes.
-    requests: Vec<(usize, usize)>,
+    /// For each request in `batch`, the index of its reply, the end of its changes, and
+    /// [`Effects::needs_space`].
+    requests: Vec<(usize, usize, bool)>,
     /// The requests whose changes the engine has refused, by the index of their replies.
     refused: Vec<(usize, Error)>,
 }
@@ -46,7 +47,8 @@ impl Pending {
         }
         self.bytes += effects.written_bytes;
         self.batch.append(&mut effects.batch);
-        self.requests.push((index, self.batch.len()));
+        self.requests
+            .push((index, self.batch.len(), effects.needs_space));
         if self.batch.len() >= MAX_OPS || self.bytes >= MAX_BYTES {
             self.submit(engine);
         }
@@ -81,13 +83,15 @@ impl Pending {
     #[cold]
     fn submit_singly(&mut self, engine: &dyn Durability, error: &Error) {
         let mut start = 0;
-        for &(index, end) in &self.requests {
+        for &(index, end, needs_space) in &self.requests {
             let result = match error {
                 Error::KeyTooLarge { .. }
                 | Error::ValueTooLarge { .. }
                 | Error::BatchTooLarge { .. }
                 | Error::DiskFull { .. } => {
-                    engine.submit(&self.batch.ops()[start..end].iter().cloned().collect())
+                    let mut own = Batch::from_iter(self.batch.ops()[start..end].iter().cloned());
+                    own.set_frees_space(!needs_space);
+                    engine.submit(&own)
                 }
                 _ => Err(error.clone()),
             };

@@ -142,6 +142,7 @@ impl<'a> Turn<'a> {
                 ..
             } = &mut *self.state;
             if !effects.batch.is_empty() {
+                effects.batch.set_frees_space(true);
                 let submitted = host.engine.submit(&effects.batch);
                 submitted.inspect_err(|_| self.store.local.restart_eviction())?;
                 host.expired_keys.inc_by(effects.expired_keys);

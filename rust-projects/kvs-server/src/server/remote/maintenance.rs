@@ -1,4 +1,4 @@
-//! The background threads that find expired keys, and that collect old versions.
+//! The background threads that remove expired keys, deleted collections and old versions.
 //!
 //! Each removed expiry entry leaves a deleted record that slows down scans. So a frequent sweep
 //! reads only the recent expiry times, and a rare sweep finds the keys that were missed or skipped.
@@ -41,6 +41,14 @@ pub(super) fn start_expiry(store: &Arc<Store>) -> io::Result<()> {
         let steady_ms = now.steady_ms.saturating_sub(since.steady_ms);
         let unix_ms = now.unix_ms().saturating_sub(since.unix_ms());
         sweep(store, now, steady_ms.max(unix_ms) + OVERLAP_MS).map(|()| *since = now)
+    })?;
+    repeat(store, SWEEP_PAUSE, |store| {
+        // After a failure, the next round or another server continues.
+        let step = || transaction::run(store, &[&[Request::reclaim()]], false).remove(&0);
+        while matches!(step(), Some(Outcome::Replies(replies)) if replies == [Reply::Boolean(true)])
+        {
+        }
+        Ok(())
     })?;
     repeat(store, GC_AGE, |store| {
         sweep(store, store.time_of(&store.engine.view()?), u64::MAX)

@@ -104,6 +104,12 @@ impl Reader for TransactionReader<'_> {
         keys.iter().map(|key| self.get(key)).collect()
     }
 
+    fn prefetch(&self, keys: &[&[u8]]) {
+        let possible = keys.iter().filter(|key| key.len() <= MAX_KEY_BYTES);
+        let keys = Vec::from_iter(possible.map(|key| Bytes::copy_from_slice(key)));
+        self.state().expected = Box::new(keys.into_iter());
+    }
+
     fn scan(&self, range: &KeyRange, direction: Direction) -> Entries<'_> {
         self.view.scan(range, direction)
     }

@@ -11,8 +11,8 @@ use crate::error::{OUT_OF_MEMORY, Outcome, Stop, settle};
 use crate::number::parse_i64;
 use crate::syntax::Syntax;
 use crate::{
-    Context, Database, Result, acl, counters, expiry, generic, inspect, scan, stored_settings,
-    strings, subcommand,
+    Context, Database, Result, acl, counters, expiry, generic, hashes, inspect, lists, scan, sets,
+    sorted_sets, stored_settings, strings, subcommand,
 };
 
 /// A function that executes one command and adds its changes to the batch. The arguments begin with
@@ -31,6 +31,20 @@ const ALLOW_OOM: u8 = 2;
 const IGNORES_VALUES: u8 = 4;
 /// Flag of a read that needs neither the data nor the time.
 const NO_DATA: u8 = 8;
+/// Flag of a command that removes or moves elements. It is allowed above the memory limit and on a
+/// full disk, so that a queue can be drained.
+const FREES_SPACE: u8 = 16;
+
+/// A function that returns how long a call may wait; `None` if it never waits or is invalid.
+type FindWait = fn(&[Bytes]) -> Option<Blocking>;
+
+/// A call that waits for one of its keys if its reply is null. Its function never waits: the
+/// connection executes it again.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Blocking {
+    /// Maximum time to wait, in milliseconds; `None` for ever.
+    pub timeout_ms: Option<u64>,
+}
 
 /// The effect of a command on the data.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -58,6 +72,8 @@ pub(crate) struct Spec {
     pub(crate) keys: (i8, i8, i8),
     /// Finds the further keys, whose positions depend on the arguments.
     pub(crate) movable_keys: Option<FindKeys>,
+    /// Set for blocking commands.
+    pub(crate) wait: Option<FindWait>,
     flags: u8,
     /// Replaces `flow` if some subcommands of a command about the server use the data.
     flow_of: Option<fn(&[Bytes]) -> CommandKind>,
@@ -78,6 +94,13 @@ impl Spec {
         }
     }
 
+    const fn blocks(self, find: FindWait) -> Self {
+        Self {
+            wait: Some(find),
+            ..self
+        }
+    }
+
     const fn with_subcommands(self) -> Self {
         Self {
             has_subcommands: true,
@@ -90,12 +113,22 @@ const NO_KEYS: (i8, i8, i8) = (0, 0, 0);
 const ONE_KEY: (i8, i8, i8) = (1, 1, 1);
 const TWO_KEYS: (i8, i8, i8) = (1, 2, 1);
 const ALL_KEYS: (i8, i8, i8) = (1, -1, 1);
+const ALL_KEYS_BUT_LAST: (i8, i8, i8) = (1, -2, 1);
 const KEY_VALUE_PAIRS: (i8, i8, i8) = (1, -1, 2);
 
 /// Finds the keys that follow their number, which is the argument at position `AT`.
 fn counted_keys<const AT: usize>(args: &[Bytes]) -> Option<Range<usize>> {
     let count = usize::try_from(parse_i64(&args[AT])?).ok()?;
     (count < args.len() - AT).then(|| AT + 1..AT + 1 + count)
+}
+
+fn first_timeout(args: &[Bytes]) -> Option<Blocking> {
+    last_timeout(&args[..2])
+}
+
+fn last_timeout(args: &[Bytes]) -> Option<Blocking> {
+    let timeout_ms = arguments::timeout_seconds(args.last()?).ok()?;
+    Some(Blocking { timeout_ms })
 }
 
 const fn read(name: &'static str, arity: i8, keys: (i8, i8, i8), run: Run) -> Spec {
@@ -105,6 +138,7 @@ const fn read(name: &'static str, arity: i8, keys: (i8, i8, i8), run: Run) -> Sp
         flow: CommandKind::Read,
         keys,
         movable_keys: None,
+        wait: None,
         flow_of: None,
         flags: 0,
         has_subcommands: false,
@@ -142,8 +176,9 @@ const fn server(name: &'static str, flow_of: fn(&[Bytes]) -> CommandKind, run: R
     }
 }
 
-/// All commands, sorted by name. Each command also needs a line in `syntax.txt`.
+/// All commands. Each command also needs a line in `syntax.txt`.
 pub(crate) static COMMANDS: &[Spec] = &[
+    // Strings, keys, scripts, connections and the server
     server("ACL", acl::kind, acl::run),
     write("APPEND", 3, ONE_KEY, strings::append),
     connection("ATTEST", -2, NO_KEYS).with_subcommands(),
@@ -234,6 +269,140 @@ pub(crate) static COMMANDS: &[Spec] = &[
     connection("UNWATCH", 1, NO_KEYS),
     connection("WAIT", 3, NO_KEYS),
     connection("WATCH", -2, ALL_KEYS),
+    // Hashes
+    write("HDEL", -3, ONE_KEY, hashes::hdel).with(FREES_SPACE),
+    read("HEXISTS", 3, ONE_KEY, hashes::hexists),
+    read("HGET", 3, ONE_KEY, hashes::hget),
+    read("HGETALL", 2, ONE_KEY, hashes::hgetall),
+    write("HINCRBY", 4, ONE_KEY, hashes::hincrby),
+    write("HINCRBYFLOAT", 4, ONE_KEY, hashes::hincrbyfloat),
+    read("HKEYS", 2, ONE_KEY, hashes::hkeys),
+    read("HLEN", 2, ONE_KEY, hashes::hlen),
+    read("HMGET", -3, ONE_KEY, hashes::hmget),
+    write("HMSET", -4, ONE_KEY, hashes::hmset),
+    read("HRANDFIELD", -2, ONE_KEY, hashes::hrandfield),
+    read("HSCAN", -3, ONE_KEY, hashes::hscan),
+    write("HSET", -4, ONE_KEY, hashes::hset),
+    write("HSETNX", 4, ONE_KEY, hashes::hsetnx),
+    read("HSTRLEN", 3, ONE_KEY, hashes::hstrlen),
+    read("HVALS", 2, ONE_KEY, hashes::hvals),
+    // Lists
+    write("BLMOVE", 6, TWO_KEYS, lists::blmove)
+        .with(FREES_SPACE)
+        .blocks(last_timeout),
+    write("BLMPOP", -5, NO_KEYS, lists::blmpop)
+        .with_keys(counted_keys::<2>)
+        .with(FREES_SPACE)
+        .blocks(first_timeout),
+    write("BLPOP", -3, ALL_KEYS_BUT_LAST, lists::blpop)
+        .with(FREES_SPACE)
+        .blocks(last_timeout),
+    write("BRPOP", -3, ALL_KEYS_BUT_LAST, lists::brpop)
+        .with(FREES_SPACE)
+        .blocks(last_timeout),
+    write("BRPOPLPUSH", 4, TWO_KEYS, lists::brpoplpush)
+        .with(FREES_SPACE)
+        .blocks(last_timeout),
+    read("LINDEX", 3, ONE_KEY, lists::lindex),
+    write("LINSERT", 5, ONE_KEY, lists::linsert),
+    read("LLEN", 2, ONE_KEY, lists::llen),
+    write("LMOVE", 5, TWO_KEYS, lists::lmove).with(FREES_SPACE),
+    write("LMPOP", -4, NO_KEYS, lists::lmpop)
+        .with_keys(counted_keys::<1>)
+        .with(FREES_SPACE),
+    write("LPOP", -2, ONE_KEY, lists::lpop).with(FREES_SPACE),
+    read("LPOS", -3, ONE_KEY, lists::lpos),
+    write("LPUSH", -3, ONE_KEY, lists::lpush),
+    write("LPUSHX", -3, ONE_KEY, lists::lpushx),
+    read("LRANGE", 4, ONE_KEY, lists::lrange),
+    write("LREM", 4, ONE_KEY, lists::lrem).with(FREES_SPACE),
+    write("LSET", 4, ONE_KEY, lists::lset),
+    write("LTRIM", 4, ONE_KEY, lists::ltrim).with(FREES_SPACE),
+    write("RPOP", -2, ONE_KEY, lists::rpop).with(FREES_SPACE),
+    write("RPOPLPUSH", 3, TWO_KEYS, lists::rpoplpush).with(FREES_SPACE),
+    write("RPUSH", -3, ONE_KEY, lists::rpush),
+    write("RPUSHX", -3, ONE_KEY, lists::rpushx),
+    // Sets
+    write("SADD", -3, ONE_KEY, sets::sadd),
+    read("SCARD", 2, ONE_KEY, sets::scard),
+    read("SDIFF", -2, ALL_KEYS, sets::sdiff),
+    write("SDIFFSTORE", -3, ALL_KEYS, sets::sdiffstore),
+    read("SINTER", -2, ALL_KEYS, sets::sinter),
+    read("SINTERCARD", -3, NO_KEYS, sets::sintercard).with_keys(counted_keys::<1>),
+    write("SINTERSTORE", -3, ALL_KEYS, sets::sinterstore),
+    read("SISMEMBER", 3, ONE_KEY, sets::sismember),
+    read("SMEMBERS", 2, ONE_KEY, sets::smembers),
+    read("SMISMEMBER", -3, ONE_KEY, sets::smismember),
+    write("SMOVE", 4, TWO_KEYS, sets::smove).with(FREES_SPACE),
+    write("SPOP", -2, ONE_KEY, sets::spop).with(FREES_SPACE),
+    read("SRANDMEMBER", -2, ONE_KEY, sets::srandmember),
+    write("SREM", -3, ONE_KEY, sets::srem).with(FREES_SPACE),
+    read("SSCAN", -3, ONE_KEY, sets::sscan),
+    read("SUNION", -2, ALL_KEYS, sets::sunion),
+    write("SUNIONSTORE", -3, ALL_KEYS, sets::sunionstore),
+    // Sorted sets
+    write("BZMPOP", -5, NO_KEYS, sorted_sets::bzmpop)
+        .with_keys(counted_keys::<2>)
+        .with(FREES_SPACE)
+        .blocks(first_timeout),
+    write("BZPOPMAX", -3, ALL_KEYS_BUT_LAST, sorted_sets::bzpopmax)
+        .with(FREES_SPACE)
+        .blocks(last_timeout),
+    write("BZPOPMIN", -3, ALL_KEYS_BUT_LAST, sorted_sets::bzpopmin)
+        .with(FREES_SPACE)
+        .blocks(last_timeout),
+    write("ZADD", -4, ONE_KEY, sorted_sets::zadd),
+    read("ZCARD", 2, ONE_KEY, sorted_sets::zcard),
+    read("ZCOUNT", 4, ONE_KEY, sorted_sets::zcount),
+    read("ZDIFF", -3, NO_KEYS, sorted_sets::zdiff).with_keys(counted_keys::<1>),
+    write("ZDIFFSTORE", -4, ONE_KEY, sorted_sets::zdiffstore).with_keys(counted_keys::<2>),
+    write("ZINCRBY", 4, ONE_KEY, sorted_sets::zincrby),
+    read("ZINTER", -3, NO_KEYS, sorted_sets::zinter).with_keys(counted_keys::<1>),
+    read("ZINTERCARD", -3, NO_KEYS, sorted_sets::zintercard).with_keys(counted_keys::<1>),
+    write("ZINTERSTORE", -4, ONE_KEY, sorted_sets::zinterstore).with_keys(counted_keys::<2>),
+    read("ZLEXCOUNT", 4, ONE_KEY, sorted_sets::zlexcount),
+    write("ZMPOP", -4, NO_KEYS, sorted_sets::zmpop)
+        .with_keys(counted_keys::<1>)
+        .with(FREES_SPACE),
+    read("ZMSCORE", -3, ONE_KEY, sorted_sets::zmscore),
+    write("ZPOPMAX", -2, ONE_KEY, sorted_sets::zpopmax).with(FREES_SPACE),
+    write("ZPOPMIN", -2, ONE_KEY, sorted_sets::zpopmin).with(FREES_SPACE),
+    read("ZRANDMEMBER", -2, ONE_KEY, sorted_sets::zrandmember),
+    read("ZRANGE", -4, ONE_KEY, sorted_sets::zrange),
+    read("ZRANGEBYLEX", -4, ONE_KEY, sorted_sets::zrangebylex),
+    read("ZRANGEBYSCORE", -4, ONE_KEY, sorted_sets::zrangebyscore),
+    write("ZRANGESTORE", -5, TWO_KEYS, sorted_sets::zrangestore),
+    read("ZRANK", 3, ONE_KEY, sorted_sets::zrank),
+    write("ZREM", -3, ONE_KEY, sorted_sets::zrem).with(FREES_SPACE),
+    write("ZREMRANGEBYLEX", 4, ONE_KEY, sorted_sets::zremrangebylex).with(FREES_SPACE),
+    write("ZREMRANGEBYRANK", 4, ONE_KEY, sorted_sets::zremrangebyrank).with(FREES_SPACE),
+    write(
+        "ZREMRANGEBYSCORE",
+        4,
+        ONE_KEY,
+        sorted_sets::zremrangebyscore,
+    )
+    .with(FREES_SPACE),
+    read("ZREVRANGE", -4, ONE_KEY, sorted_sets::zrevrange),
+    read("ZREVRANGEBYLEX", -4, ONE_KEY, sorted_sets::zrevrangebylex),
+    read(
+        "ZREVRANGEBYSCORE",
+        -4,
+        ONE_KEY,
+        sorted_sets::zrevrangebyscore,
+    ),
+    read("ZREVRANK", 3, ONE_KEY, sorted_sets::zrevrank),
+    read("ZSCAN", -3, ONE_KEY, sorted_sets::zscan),
+    read("ZSCORE", 3, ONE_KEY, sorted_sets::zscore),
+    read("ZUNION", -3, NO_KEYS, sorted_sets::zunion).with_keys(counted_keys::<1>),
+    write("ZUNIONSTORE", -4, ONE_KEY, sorted_sets::zunionstore).with_keys(counted_keys::<2>),
+    // Streams
+
+    // Bitmaps, HyperLogLog and geo
+
+    // More commands for keys, strings and the server
+
+    // Serialised values
 ];
 
 /// The position of a command in the table of all commands. It may change between releases.
@@ -346,7 +515,18 @@ impl<'a> Command<'a> {
         if matches!(self.name(), "RENAME" | "RENAMENX") {
             return self.args[2].len() > self.args[1].len();
         }
-        self.spec.flow == CommandKind::Write && self.spec.flags & ALLOW_OOM == 0
+        self.spec.flow == CommandKind::Write && self.spec.flags & (ALLOW_OOM | FREES_SPACE) == 0
+    }
+
+    /// Returns true for the commands that only remove or move elements of collections.
+    pub fn frees_space(&self) -> bool {
+        self.spec.flags & FREES_SPACE != 0
+    }
+
+    /// Returns how long this call waits if it finds nothing; `None` if it does not wait.
+    #[inline]
+    pub fn blocking(&self) -> Option<Blocking> {
+        self.spec.wait?(self.args)
     }
 
     /// Returns true if the command runs a script, or works on all keys.
@@ -397,7 +577,7 @@ impl<'a> Command<'a> {
         let (first, last, step) = self.spec.keys;
         let end = match last {
             0 => 0,
-            last if last < 0 => self.args.len(),
+            last if last < 0 => self.args.len() + 1 - usize::from(last.unsigned_abs()),
             last => usize::from(last.unsigned_abs()) + 1,
         };
         let (first, step) = (usize::from(first.unsigned_abs()), step.unsigned_abs());
@@ -435,37 +615,47 @@ pub fn execute(command: &Command<'_>, context: &Context<'_>, batch: &mut Batch) 
 /// Returns the command called `name`, ignoring case.
 #[inline]
 pub(crate) fn find(name: &[u8]) -> Option<&'static Spec> {
-    let letter = usize::from(name.first()?.to_ascii_uppercase().checked_sub(b'A')?);
-    let end = *LETTER_STARTS.get(letter + 1)?;
-    COMMANDS[LETTER_STARTS[letter]..end].iter().find(|spec| {
-        spec.name.len() == name.len()
-            && spec
-                .name
-                .bytes()
-                .zip(name)
-                .all(|(own, other)| own == other.to_ascii_uppercase())
-    })
+    COMMANDS.get(position(name)?)
 }
 
-/// For each letter from A to Z, the position in [`COMMANDS`] at which the names with this first
-/// letter begin. The last item is the end of the table.
-static LETTER_STARTS: [usize; 27] = {
-    let mut starts = [0; 27];
-    let mut letter = 0;
-    while letter < 26 {
-        let mut end = starts[letter];
-        while end < COMMANDS.len() && COMMANDS[end].name.as_bytes()[0] == b'A' + letter as u8 {
-            end += 1;
+/// Returns the index in [`COMMANDS`] of the command called `name`, ignoring case.
+#[inline]
+pub(crate) fn position(name: &[u8]) -> Option<usize> {
+    let mut slot = first_slot(name.get(..MAX_NAME_BYTES).unwrap_or(name));
+    loop {
+        let index = usize::from(SLOTS[slot]);
+        if name.eq_ignore_ascii_case(COMMANDS.get(index)?.name.as_bytes()) {
+            return Some(index);
         }
-        letter += 1;
-        starts[letter] = end;
+        slot = (slot + 1) % SLOT_COUNT;
     }
-    assert!(
-        starts[26] == COMMANDS.len(),
-        "COMMANDS must be sorted by first letter"
-    );
-    starts
+}
+
+const MAX_NAME_BYTES: usize = 32;
+const SLOT_COUNT: usize = 1024;
+
+/// A hash table with linear probing, from names to indexes in [`COMMANDS`].
+static SLOTS: [u16; SLOT_COUNT] = {
+    let (mut slots, mut index) = ([u16::MAX; SLOT_COUNT], 0);
+    while index < COMMANDS.len() {
+        let mut slot = first_slot(COMMANDS[index].name.as_bytes());
+        while slots[slot] != u16::MAX {
+            slot = (slot + 1) % SLOT_COUNT;
+        }
+        slots[slot] = index as u16;
+        index += 1;
+    }
+    slots
 };
+
+const fn first_slot(mut name: &[u8]) -> usize {
+    let mut slot = 0;
+    while let [byte, rest @ ..] = name {
+        slot = (slot * 37 + byte.to_ascii_uppercase() as usize) % SLOT_COUNT;
+        name = rest;
+    }
+    slot
+}
 
 /// Refuses a command about the connection, because [`crate::execute`] can't execute it: only
 /// [`crate::Session`] can.
@@ -480,11 +670,6 @@ fn not_here(args: &[Bytes], _: &Context<'_>, _: &mut Batch) -> Outcome {
 mod tests {
     use super::*;
     use crate::syntax::SYNTAX;
-
-    #[test]
-    fn names_in_the_table_are_sorted_and_unique() {
-        assert!(COMMANDS.is_sorted_by(|one, next| one.name < next.name));
-    }
 
     #[test]
     fn every_command_has_a_line_in_syntax_txt() {

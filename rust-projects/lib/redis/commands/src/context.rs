@@ -7,7 +7,7 @@ use resp::Reply;
 use storage::{Batch, Limits, Reader};
 
 use crate::clock::{ABSOLUTE, StoreTime};
-use crate::error::{Outcome, STRING_TOO_LONG, Stop, refuse};
+use crate::error::{Outcome, STRING_TOO_LONG, Stop, WRONG_TYPE, refuse};
 use crate::keyspace::{self, Database, Metadata};
 use crate::{LocalState, Result, lookups};
 
@@ -51,6 +51,20 @@ impl Context<'_> {
         Ok(self
             .look_up(key)?
             .inspect(|_| self.local.note_read(self.database, key)))
+    }
+
+    /// Works like [`Context::use_key`], but refuses the command if the value is not a string.
+    #[inline]
+    pub(crate) fn use_string(&self, key: &[u8]) -> Outcome<Option<Metadata>> {
+        match self.use_key(key)? {
+            Some(metadata) if metadata.collection().is_some() => refuse(WRONG_TYPE),
+            metadata => Ok(metadata),
+        }
+    }
+
+    /// Returns a pseudo-random number.
+    pub(crate) fn random(&self) -> u64 {
+        self.local.random(self.now.steady_ms)
     }
 
     /// Returns true if `key` exists and has not expired.
@@ -114,6 +128,24 @@ impl Context<'_> {
     pub(crate) fn check(&self, key: &[u8], value: &[u8]) -> Outcome<()> {
         self.check_key(key)?;
         self.check_len(value.len() as u64)
+    }
+}
+
+#[cfg(test)]
+impl<'a> Context<'a> {
+    /// Creates a context for database 0 at time 0, without limits on replies.
+    pub(crate) fn for_tests(reader: &'a dyn Reader, local: &'a LocalState) -> Self {
+        Self {
+            reader,
+            now: StoreTime::default(),
+            limits: Limits::default(),
+            user: None,
+            scripts: None,
+            max_reply_bytes: usize::MAX,
+            database: Database::default(),
+            is_full: false,
+            local,
+        }
     }
 }
 

@@ -6,14 +6,13 @@ use storage::Batch;
 
 use crate::Context;
 use crate::arguments::integer;
-use crate::error::{NOT_AN_INTEGER, Outcome, refuse};
+use crate::error::{NOT_A_FLOAT, NOT_AN_INTEGER, Outcome, refuse};
 use crate::key_entry::KeyEntry;
 use crate::keyspace::Metadata;
 use crate::number::{Decimal, NotDecimal, parse_i64};
 
-const OVERFLOW: &str = "ERR increment or decrement would overflow";
-const NOT_A_FLOAT: &str = "ERR value is not a valid float";
-const INFINITE: &str = "ERR increment would produce NaN or Infinity";
+pub(crate) const OVERFLOW: &str = "ERR increment or decrement would overflow";
+pub(crate) const INFINITE: &str = "ERR increment would produce NaN or Infinity";
 
 /// `INCR key`: adds 1 to the number in the string.
 pub(crate) fn incr(args: &[Bytes], context: &Context<'_>, batch: &mut Batch) -> Outcome {
@@ -42,7 +41,7 @@ pub(crate) fn decrby(args: &[Bytes], context: &Context<'_>, batch: &mut Batch) -
 pub(crate) fn incrbyfloat(args: &[Bytes], context: &Context<'_>, batch: &mut Batch) -> Outcome {
     let key = &args[1];
     context.check_key(key)?;
-    let entry = KeyEntry::read(context, key)?;
+    let entry = KeyEntry::read_string(context, key)?;
     let number = match entry.metadata().map(Metadata::inline) {
         Some(Some(text)) => decimal(text)?,
         Some(None) => return refuse(NOT_A_FLOAT),
@@ -58,7 +57,7 @@ pub(crate) fn incrbyfloat(args: &[Bytes], context: &Context<'_>, batch: &mut Bat
 
 fn add(key: &[u8], increment: i64, context: &Context<'_>, batch: &mut Batch) -> Outcome {
     context.check_key(key)?;
-    let entry = KeyEntry::read(context, key)?;
+    let entry = KeyEntry::read_string(context, key)?;
     let number = match entry.metadata().map(Metadata::inline) {
         Some(text) => text.and_then(|text| parse_i64(text)),
         None => Some(0),
@@ -74,7 +73,7 @@ fn add(key: &[u8], increment: i64, context: &Context<'_>, batch: &mut Batch) -> 
     Ok(Reply::Integer(sum))
 }
 
-fn decimal(text: &[u8]) -> Outcome<Decimal> {
+pub(crate) fn decimal(text: &[u8]) -> Outcome<Decimal> {
     match Decimal::parse(text) {
         Ok(decimal) => Ok(decimal),
         Err(NotDecimal::Malformed) => refuse(NOT_A_FLOAT),

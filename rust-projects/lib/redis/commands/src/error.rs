@@ -49,6 +49,12 @@ pub enum Error {
         /// The user key as text; invalid UTF-8 is replaced.
         key: String,
     },
+    /// A function for strings was called for a collection.
+    #[error("the value of key {key:?} is not a string")]
+    NotAString {
+        /// The user key as text; invalid UTF-8 is replaced.
+        key: String,
+    },
     /// A key in the expiry column is too short to contain a time.
     #[error(
         "an entry of the expiry column has only {len} bytes, too few for an expiry time; run `kvs-admin verify`"
@@ -102,6 +108,9 @@ pub(crate) fn refuse<T>(message: &'static str) -> Outcome<T> {
 
 pub(crate) const SYNTAX: &str = "ERR syntax error";
 pub(crate) const NOT_AN_INTEGER: &str = "ERR value is not an integer or out of range";
+pub(crate) const NOT_A_FLOAT: &str = "ERR value is not a valid float";
+pub(crate) const WRONG_TYPE: &str =
+    "WRONGTYPE Operation against a key holding the wrong kind of value";
 pub(crate) const STRING_TOO_LONG: &str =
     "ERR string exceeds maximum allowed size (proto-max-bulk-len)";
 

@@ -61,12 +61,10 @@ fn count_keys(keys: &[Bytes], read: impl Fn(&[u8]) -> crate::Result<Option<Metad
     Ok(Reply::Integer(count))
 }
 
-/// `TYPE key`: returns `string`, or `none` if there is no key.
+/// `TYPE key`: returns the name of the type, or `none` if there is no key.
 pub(crate) fn type_of(args: &[Bytes], context: &Context<'_>, _: &mut Batch) -> Outcome {
-    let name = match context.look_up(&args[1])? {
-        Some(_) => "string",
-        None => "none",
-    };
+    let metadata = context.look_up(&args[1])?;
+    let name = metadata.as_ref().map_or("none", Metadata::type_name);
     Ok(Reply::Simple(name.into()))
 }
 

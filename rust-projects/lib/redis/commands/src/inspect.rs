@@ -9,7 +9,7 @@ use storage::{Batch, Direction, KeyRange};
 use crate::arguments::integer;
 use crate::cursors::starting_at;
 use crate::error::{Outcome, SYNTAX, Stop, refuse};
-use crate::keyspace::Column;
+use crate::keyspace::{Column, Kind, Metadata};
 use crate::number::parse_i64;
 use crate::options::upper;
 use crate::subcommand;
@@ -57,7 +57,7 @@ fn random_position(context: &Context<'_>, mut range: KeyRange) -> Result<Option<
             .next()
             .transpose()
     };
-    let random_below = |end: u64| context.local.random(context.now.steady_ms) % end;
+    let random_below = |end: u64| context.random() % end;
     for _ in 0..MAX_CHOICES {
         let ends = first_in(&range, Direction::Forward)?.zip(first_in(&range, Direction::Reverse)?);
         let Some((first, last)) = ends.filter(|(first, last)| first < last) else {
@@ -99,14 +99,28 @@ pub(crate) fn object(args: &[Bytes], context: &Context<'_>, _: &mut Batch) -> Ou
         return Ok(Reply::Null);
     };
     match &upper(&args[1])[..] {
-        b"ENCODING" => Ok(Reply::bulk(match metadata.inline() {
-            Some(text) if parse_i64(text).is_some() => "int",
-            Some(text) if text.len() <= MAX_EMBSTR_BYTES => "embstr",
-            _ => "raw",
-        })),
+        b"ENCODING" => Ok(Reply::bulk(encoding(&metadata))),
         // Keys never share a value.
         b"REFCOUNT" => Ok(Reply::Integer(1)),
         _ => refuse("ERR this server does not record when or how often a key is used"),
+    }
+}
+
+/// Returns the name of the most similar encoding of Redis.
+fn encoding(metadata: &Metadata) -> &'static str {
+    let Some(descriptor) = metadata.collection() else {
+        return match metadata.inline() {
+            Some(text) if parse_i64(text).is_some() => "int",
+            Some(text) if text.len() <= MAX_EMBSTR_BYTES => "embstr",
+            _ => "raw",
+        };
+    };
+    match (descriptor.kind, metadata.is_large()) {
+        (Kind::Hash | Kind::SortedSet, false) => "listpack",
+        (Kind::Hash | Kind::Set, _) => "hashtable",
+        (Kind::SortedSet, true) => "skiplist",
+        (Kind::List, _) => "quicklist",
+        (Kind::Stream, _) => "stream",
     }
 }
 

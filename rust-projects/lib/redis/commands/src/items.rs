@@ -1,5 +1,6 @@
 //! Replies with many items, limited in size.
 
+use bytes::Bytes;
 use resp::Reply;
 
 use crate::Context;
@@ -45,7 +46,45 @@ impl Items {
         Ok(())
     }
 
+    /// Creates a list of the `elements` of a collection, each of which gives some items.
+    pub(crate) fn of<T, I: IntoIterator<Item = Reply>>(
+        context: &Context<'_>,
+        elements: impl IntoIterator<Item = crate::Result<T>>,
+        to_items: impl Fn(T) -> I,
+    ) -> Outcome<Self> {
+        let mut items = Self::new(context, "the reply", "ask for fewer elements at a time");
+        for element in elements {
+            for item in to_items(element?) {
+                items.push(item)?;
+            }
+        }
+        Ok(items)
+    }
+
+    /// Creates a list of byte strings.
+    pub(crate) fn of_strings(
+        context: &Context<'_>,
+        strings: impl IntoIterator<Item = crate::Result<Bytes>>,
+    ) -> Outcome<Self> {
+        Self::of(context, strings, |string| [Reply::Bulk(string)])
+    }
+
+    pub(crate) fn into_set(self) -> Reply {
+        Reply::Set(self.items)
+    }
+
+    /// Returns each item at an even index together with the next one.
+    pub(crate) fn into_pairs(self) -> Vec<(Reply, Reply)> {
+        let mut items = self.items.into_iter();
+        std::iter::from_fn(|| items.next().zip(items.next())).collect()
+    }
+
     pub(crate) fn into_reply(self) -> Reply {
         Reply::Array(self.items)
     }
+}
+
+/// Returns a length or a count as a reply.
+pub(crate) fn count(number: impl TryInto<i64>) -> Reply {
+    Reply::Integer(number.try_into().unwrap_or(i64::MAX))
 }

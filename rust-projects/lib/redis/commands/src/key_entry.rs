@@ -3,7 +3,8 @@
 use bytes::Bytes;
 use storage::Batch;
 
-use crate::keyspace::{CHUNK_BYTES, Chunks, Content, Metadata, encode};
+use crate::error::{Outcome, WRONG_TYPE, refuse};
+use crate::keyspace::{CHUNK_BYTES, Chunks, Content, Large, Metadata, Records, encode};
 use crate::{Context, Overlay, Result};
 
 /// Maximum length, in bytes, of a value that is rewritten completely when a part of it or its
@@ -27,6 +28,15 @@ impl<'a> KeyEntry<'a> {
             key,
             stored,
         })
+    }
+
+    /// Works like [`KeyEntry::read`], but refuses the command if the value is not a string.
+    pub(crate) fn read_string(context: &'a Context<'a>, key: &'a [u8]) -> Outcome<Self> {
+        let entry = Self::read(context, key)?;
+        match entry.metadata().and_then(Metadata::collection) {
+            Some(_) => refuse(WRONG_TYPE),
+            None => Ok(entry),
+        }
     }
 
     /// Prepares to replace the value of `key`. Reads the metadata only if the key may have extra
@@ -96,6 +106,7 @@ impl<'a> KeyEntry<'a> {
         let mut reader = Overlay::new(self.context.reader);
         let content = self.metadata().map_or(&empty, |metadata| &metadata.content);
         let mut chunks = match content {
+            Content::Collection(_) => unreachable!("the entry comes from `read_string`"),
             Content::Chunks(chunks) => *chunks,
             Content::Inline(old) if len > MAX_REWRITTEN_BYTES => {
                 let before = batch.len();
@@ -163,12 +174,55 @@ impl<'a> KeyEntry<'a> {
         match &source.content {
             Content::Inline(payload) => self.set(batch, payload, source.expires_at_ms),
             Content::Chunks(chunks) => {
-                self.remove_extra_records(batch)?;
                 let copy = chunks.copy(self.context.reader, self.context.database, batch)?;
-                self.insert(batch, Content::Chunks(copy), source.expires_at_ms);
-                Ok(())
+                self.replace(batch, Content::Chunks(copy), source.expires_at_ms)
+            }
+            Content::Collection(descriptor) => {
+                let mut copy = descriptor.clone();
+                if let Records::Large(large) = &mut copy.records {
+                    let Context { reader, limits, .. } = *self.context;
+                    *large = large.copy(reader, self.allocate()?, limits.batch_bytes, batch)?;
+                }
+                self.replace(batch, Content::Collection(copy), source.expires_at_ms)
             }
         }
+    }
+
+    /// Removes the old value, and stores `content` with this expiry.
+    pub(crate) fn replace(
+        &self,
+        batch: &mut Batch,
+        content: Content,
+        expires_at_ms: Option<u64>,
+    ) -> Result<()> {
+        self.remove_extra_records(batch)?;
+        self.insert(batch, content, expires_at_ms);
+        Ok(())
+    }
+
+    /// Stores the new descriptor of an existing collection, and keeps the expiry.
+    pub(crate) fn update_collection(&self, batch: &mut Batch, content: Content) {
+        let metadata = Metadata {
+            expires_at_ms: self.expires_at_ms(),
+            content,
+        };
+        batch.put(self.value_key(), metadata.encode());
+        match (
+            self.metadata().is_some_and(Metadata::is_large),
+            metadata.is_large(),
+        ) {
+            (false, true) => self.list_large(batch),
+            (true, false) => {
+                batch.delete(self.context.database.large_key(self.key));
+            }
+            _ => {}
+        }
+    }
+
+    /// Returns an unused place for the records of a large collection.
+    pub(crate) fn allocate(&self) -> Result<Large> {
+        let context = self.context;
+        Large::allocate(context.reader, context.database, self.key, context.random())
     }
 
     fn value_key(&self) -> Bytes {
@@ -218,7 +272,7 @@ impl<'a> KeyEntry<'a> {
         };
         batch.put(self.value_key(), metadata.encode());
         self.list_expiry(batch, expires_at_ms);
-        if metadata.inline().is_none() {
+        if metadata.is_large() {
             self.list_large(batch);
         }
     }

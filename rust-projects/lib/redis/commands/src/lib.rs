@@ -8,17 +8,15 @@
 //!
 //! # What it guarantees
 //!
-//! The same command on the same data at the same time gives the same reply and the same batch on
-//! every machine: there is no clock, no randomness, no floating point and no unordered map. Only
-//! the replies of SCAN and RANDOMKEY depend on the [`LocalState`] of a server.
+//! A command reads no clock, and has no effect besides its batch, so the caller may discard the
+//! batch and execute the command again. Pseudo-random numbers come from the [`LocalState`].
 //! Commands never see expired keys, even if these are still stored. If a command fails, the batch
 //! is unchanged.
 //!
 //! # Limits
 //!
 //! This crate does not write to the engine: the caller applies the batch, and must make its changes
-//! visible to the next command (through the engine, or through an [`Overlay`] on it). Strings are
-//! the only type.
+//! visible to the next command (through the engine, or through an [`Overlay`] on it).
 //!
 //! # How it works
 //!
@@ -32,7 +30,8 @@
 //! ```text
 //!   session                                      connections and transactions
 //!   command                                      the table of all commands
-//!   strings counters expiry generic scan ...     one function for each command
+//!   strings hashes lists sets generic ...        one function for each command
+//!   types                                        the data structures
 //!   options subcommand arguments key_entry       parsing of arguments, changes of one key
 //!   context local eviction                       the input of a command
 //!   keyspace clock error                         the storage format
@@ -48,15 +47,18 @@ mod context;
 mod counters;
 mod cursors;
 mod error;
+mod events;
 pub mod eviction;
 mod expiry;
 mod generic;
 mod glob;
 mod hash;
+mod hashes;
 mod inspect;
 mod items;
 mod key_entry;
 pub mod keyspace;
+mod lists;
 mod local;
 pub mod lookups;
 mod number;
@@ -67,12 +69,15 @@ mod recency;
 mod scan;
 mod scripts;
 mod session;
+mod sets;
+mod sorted_sets;
 pub mod stored_settings;
 mod strings;
 mod subcommand;
 mod syntax;
+mod types;
 
-pub use command::{Command, CommandId, CommandKind, execute};
+pub use command::{Blocking, Command, CommandId, CommandKind, execute};
 pub use context::{Context, Scripts};
 pub use error::{Error, OUT_OF_MEMORY, Result};
 pub use keyspace::Database;

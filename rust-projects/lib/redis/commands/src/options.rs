@@ -252,7 +252,7 @@ impl ExpireOptions {
 }
 
 /// Length of the longest option name.
-const MAX_OPTION_BYTES: usize = 8;
+const MAX_OPTION_BYTES: usize = 16;
 
 /// Converts `name` to capitals without allocating. Returns an empty name if it is too long to be an
 /// option.

@@ -230,17 +230,7 @@ mod tests {
         let local = LocalState::default();
         let execute = |words: &[&'static str]| {
             let args = args(words);
-            let context = Context {
-                reader: &engine,
-                now: Default::default(),
-                limits: engine.limits(),
-                user: None,
-                scripts: None,
-                max_reply_bytes: usize::MAX,
-                database: Database::default(),
-                is_full: false,
-                local: &local,
-            };
+            let context = Context::for_tests(&engine, &local);
             let mut batch = Batch::new();
             let reply = crate::execute(&Command::parse(&args).unwrap(), &context, &mut batch);
             engine.write(&batch).unwrap();

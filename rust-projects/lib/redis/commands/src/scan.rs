@@ -1,4 +1,4 @@
-//! Iteration over keys, in sorted order: KEYS and SCAN.
+//! Iteration over keys, in sorted order, and over the elements of collections.
 
 use bytes::Bytes;
 use resp::Reply;
@@ -8,8 +8,10 @@ use crate::arguments::integer;
 use crate::error::{Outcome, SYNTAX, refuse};
 use crate::glob::{self, Case, Pattern};
 use crate::items::Items;
+use crate::keyspace::Kind;
 use crate::local::lock;
 use crate::options::upper;
+use crate::types::{Collection, Table, decode_score};
 use crate::{Context, Result, keyspace};
 
 /// Default number of keys that a SCAN call examines.
@@ -63,15 +65,57 @@ pub(crate) fn scan(args: &[Bytes], context: &Context<'_>, _: &mut Batch) -> Outc
     ]))
 }
 
+/// `HSCAN`, `SSCAN` or `ZSCAN key cursor [MATCH pattern] [COUNT count]`: returns the next cursor
+/// and a part of the elements.
+pub(crate) fn scan_collection(args: &[Bytes], context: &Context<'_>, kind: Kind) -> Outcome {
+    let Some(cursor) = parse_cursor(&args[2]) else {
+        return refuse(INVALID_CURSOR);
+    };
+    let table = Table(Collection::read(context, &args[1], kind)?);
+    // As in Redis, the options for a missing key are not checked.
+    let options = ScanOptions::parse(if table.0.exists() { &args[3..] } else { &[] })?;
+    if options.type_name.is_some() {
+        return refuse(SYNTAX);
+    }
+    let pattern = options
+        .pattern
+        .map(|text| Pattern::new(text, Case::Sensitive));
+    let (mut count, mut bytes, mut extra_steps) = (0, 0, 0);
+    let (next, fields) = table.page(cursor, |(name, value)| {
+        count += 1;
+        bytes += 2 * size_of::<Reply>() + name.len() + value.len();
+        extra_steps += pattern.as_ref().map_or(0, |it| it.extra_steps(name.len()));
+        count >= options.count || bytes >= MAX_PAGE_BYTES || extra_steps >= MAX_EXTRA_STEPS
+    })?;
+    let mut items = Items::new(context, "the reply", "use a smaller COUNT");
+    for (name, value) in fields {
+        if pattern
+            .as_ref()
+            .is_none_or(|pattern| pattern.matches(&name))
+        {
+            items.push(Reply::Bulk(name))?;
+            match kind {
+                Kind::Hash => items.push(Reply::Bulk(value))?,
+                Kind::SortedSet => {
+                    items.push(Reply::bulk(resp::format_double(decode_score(&value))))?
+                }
+                _ => {}
+            }
+        }
+    }
+    Ok(Reply::Array(vec![
+        Reply::bulk(next.to_string()),
+        items.into_reply(),
+    ]))
+}
+
 const INVALID_CURSOR: &str = "ERR invalid cursor";
 const PATTERN_TOO_SLOW: &str = "ERR the pattern takes too long to match: use SCAN";
 
 struct ScanOptions<'a> {
     pattern: Option<&'a Bytes>,
     count: usize,
-    /// True to return strings, the only type in this store. False if the client requested another
-    /// type.
-    wants_strings: bool,
+    type_name: Option<&'a Bytes>,
 }
 
 impl<'a> ScanOptions<'a> {
@@ -79,13 +123,13 @@ impl<'a> ScanOptions<'a> {
         let mut options = Self {
             pattern: None,
             count: DEFAULT_COUNT,
-            wants_strings: true,
+            type_name: None,
         };
         let (pairs, rest) = args.as_chunks();
         for [name, value] in pairs {
             match &upper(name)[..] {
                 b"MATCH" => options.pattern = Some(value),
-                b"TYPE" => options.wants_strings = value.eq_ignore_ascii_case(b"string"),
+                b"TYPE" => options.type_name = Some(value),
                 b"COUNT" => match usize::try_from(integer(value)?) {
                     Ok(count) if count > 0 => options.count = count,
                     _ => return refuse(SYNTAX),
@@ -126,12 +170,15 @@ fn read_page(
             extra_steps += pattern.extra_steps(key.len());
             pattern.matches(&key)
         });
-        if is_match
-            && options.wants_strings
-            && let Some(metadata) = context.get(&key)?
-        {
+        if is_match && let Some(metadata) = context.get(&key)? {
             bytes += metadata.inline().map_or(0, Bytes::len);
-            keys.push(Reply::Bulk(key));
+            let own = metadata.type_name().as_bytes();
+            if options
+                .type_name
+                .is_none_or(|name| name.eq_ignore_ascii_case(own))
+            {
+                keys.push(Reply::Bulk(key));
+            }
         }
     }
     Ok((0, keys))
@@ -168,17 +215,7 @@ mod tests {
         engine.write(&batch).unwrap();
         let local = LocalState::default();
         let execute = |words: Vec<Bytes>| {
-            let context = Context {
-                reader: &engine,
-                now: Default::default(),
-                limits: engine.limits(),
-                user: None,
-                scripts: None,
-                max_reply_bytes: usize::MAX,
-                database: Database::default(),
-                is_full: false,
-                local: &local,
-            };
+            let context = Context::for_tests(&engine, &local);
             let command = Command::parse(&words).unwrap();
             crate::execute(&command, &context, &mut Batch::new()).unwrap()
         };

@@ -18,7 +18,7 @@ use crate::{Context, Overlay, Result};
 
 /// `GET key`: returns the value.
 pub(crate) fn get(args: &[Bytes], context: &Context<'_>, _: &mut Batch) -> Outcome {
-    value_reply(context, &args[1], context.use_key(&args[1])?)
+    value_reply(context, &args[1], context.use_string(&args[1])?)
 }
 
 /// `SET key value [NX | XX | IFEQ old | IFNE old] [GET] [EX s | PX ms | EXAT s | PXAT ms |
@@ -63,7 +63,7 @@ pub(crate) fn getset(args: &[Bytes], context: &Context<'_>, batch: &mut Batch) -
 pub(crate) fn getex(args: &[Bytes], context: &Context<'_>, batch: &mut Batch) -> Outcome {
     let key = &args[1];
     let options = GetexOptions::parse(&args[2..])?;
-    let entry = KeyEntry::read(context, key)?;
+    let entry = KeyEntry::read_string(context, key)?;
     let Some(old) = entry.metadata() else {
         return Ok(Reply::Null);
     };
@@ -88,7 +88,7 @@ pub(crate) fn getex(args: &[Bytes], context: &Context<'_>, batch: &mut Batch) ->
 
 /// `GETDEL key`: returns the value and removes the key.
 pub(crate) fn getdel(args: &[Bytes], context: &Context<'_>, batch: &mut Batch) -> Outcome {
-    let entry = KeyEntry::read(context, &args[1])?;
+    let entry = KeyEntry::read_string(context, &args[1])?;
     entry.remove(batch)?;
     value_reply(context, &args[1], entry.metadata().cloned())
 }
@@ -118,7 +118,10 @@ fn remove_if(
     key: &[u8],
     batch: &mut Batch,
 ) -> Outcome {
-    let entry = KeyEntry::read(context, key)?;
+    let entry = match condition {
+        Some(_) => KeyEntry::read_string(context, key)?,
+        None => KeyEntry::read(context, key)?,
+    };
     let removes = entry.metadata().is_some() && holds(condition, context, key, entry.metadata())?;
     if removes {
         entry.remove(batch)?;
@@ -135,7 +138,9 @@ pub(crate) fn mget(args: &[Bytes], context: &Context<'_>, _: &mut Batch) -> Outc
         let metadata = if missing.contains(key) {
             None
         } else {
-            context.use_key(key)?
+            context
+                .use_key(key)?
+                .filter(|metadata| metadata.collection().is_none())
         };
         match &metadata {
             Some(metadata) => items.check_fits(metadata.len())?,
@@ -149,7 +154,7 @@ pub(crate) fn mget(args: &[Bytes], context: &Context<'_>, _: &mut Batch) -> Outc
 /// `MSET key value ...`: sets the values of several keys.
 pub(crate) fn mset(args: &[Bytes], context: &Context<'_>, batch: &mut Batch) -> Outcome {
     let pairs = pairs(&args[1..], context, "mset")?;
-    set_all(pairs, context, batch, false)?;
+    set_all(pairs, context, batch)?;
     Ok(Reply::OK)
 }
 
@@ -161,15 +166,13 @@ pub(crate) fn msetnx(args: &[Bytes], context: &Context<'_>, batch: &mut Batch) -
             return Ok(Reply::Integer(0));
         }
     }
-    // The reads of this command count towards the limits of a replica, so they must not depend on
-    // the Bloom filter in `LocalState`, which differs between servers.
-    set_all(pairs, context, batch, true)?;
+    set_all(pairs, context, batch)?;
     Ok(Reply::Integer(1))
 }
 
 /// `STRLEN key`: returns the length of the value in bytes.
 pub(crate) fn strlen(args: &[Bytes], context: &Context<'_>, _: &mut Batch) -> Outcome {
-    let value = context.use_key(&args[1])?;
+    let value = context.use_string(&args[1])?;
     Ok(length(value.map_or(0, |value| value.len())))
 }
 
@@ -177,7 +180,7 @@ pub(crate) fn strlen(args: &[Bytes], context: &Context<'_>, _: &mut Batch) -> Ou
 pub(crate) fn append(args: &[Bytes], context: &Context<'_>, batch: &mut Batch) -> Outcome {
     let (key, suffix) = (&args[1], &args[2]);
     context.check_key(key)?;
-    let entry = KeyEntry::read(context, key)?;
+    let entry = KeyEntry::read_string(context, key)?;
     context.check_len((entry.len() + suffix.len()) as u64)?;
     Ok(length(entry.write_at(batch, entry.len(), suffix)?))
 }
@@ -186,7 +189,7 @@ pub(crate) fn append(args: &[Bytes], context: &Context<'_>, batch: &mut Batch) -
 /// ones count from the end.
 pub(crate) fn getrange(args: &[Bytes], context: &Context<'_>, _: &mut Batch) -> Outcome {
     let (start, end) = (integer(&args[2])?, integer(&args[3])?);
-    if let Some(metadata) = context.use_key(&args[1])?
+    if let Some(metadata) = context.use_string(&args[1])?
         && let Some(range) = range_within(metadata.len(), start, end)
     {
         check_reply(context, &metadata, range.len())?;
@@ -219,7 +222,7 @@ pub(crate) fn setrange(args: &[Bytes], context: &Context<'_>, batch: &mut Batch)
         return refuse("ERR offset is out of range");
     };
     context.check_key(key)?;
-    let entry = KeyEntry::read(context, key)?;
+    let entry = KeyEntry::read_string(context, key)?;
     if patch.is_empty() {
         return Ok(length(entry.len()));
     }
@@ -234,7 +237,7 @@ pub(crate) fn getbit(args: &[Bytes], context: &Context<'_>, _: &mut Batch) -> Ou
     let byte = byte_at(
         context,
         &args[1],
-        context.use_key(&args[1])?.as_ref(),
+        context.use_string(&args[1])?.as_ref(),
         index,
     )?;
     Ok(Reply::Integer(i64::from(byte & mask != 0)))
@@ -251,7 +254,7 @@ pub(crate) fn setbit(args: &[Bytes], context: &Context<'_>, batch: &mut Batch) -
     };
     context.check_key(key)?;
     context.check_len(index as u64 + 1)?;
-    let entry = KeyEntry::read(context, key)?;
+    let entry = KeyEntry::read_string(context, key)?;
     let old = byte_at(context, key, entry.metadata(), index)?;
     if old & mask != bit || index >= entry.len() {
         entry.write_at(batch, index, &[old & !mask | bit])?;
@@ -294,7 +297,13 @@ fn store(
         None => None,
     };
     context.check(key, payload)?;
-    let entry = if options.needs_old() {
+    let compares = matches!(
+        options.condition,
+        Some(Condition::Equal(_) | Condition::Different(_))
+    );
+    let entry = if options.returns_old || compares {
+        KeyEntry::read_string(context, key)?
+    } else if options.needs_old() {
         KeyEntry::read(context, key)?
     } else {
         KeyEntry::blind(context, key)?
@@ -371,12 +380,7 @@ fn pairs<'a>(args: &'a [Bytes], context: &Context<'_>, command: &str) -> Outcome
     Ok(pairs)
 }
 
-fn set_all(
-    pairs: &[[Bytes; 2]],
-    context: &Context<'_>,
-    batch: &mut Batch,
-    always_reads: bool,
-) -> Result<()> {
+fn set_all(pairs: &[[Bytes; 2]], context: &Context<'_>, batch: &mut Batch) -> Result<()> {
     let mut overlay = Overlay::new(context.reader);
     for [key, payload] in pairs {
         let before = batch.len();
@@ -384,11 +388,7 @@ fn set_all(
             reader: &overlay,
             ..*context
         };
-        let entry = if always_reads {
-            KeyEntry::read(&context, key)?
-        } else {
-            KeyEntry::blind(&context, key)?
-        };
+        let entry = KeyEntry::blind(&context, key)?;
         entry.set(batch, payload, None)?;
         // Later pairs must see the new chunks, and a repeated key must not read the old value
         // again.

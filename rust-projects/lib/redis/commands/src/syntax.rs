@@ -3,6 +3,8 @@
 use std::iter::Peekable;
 use std::sync::LazyLock;
 
+use crate::command::position;
+
 /// The documentation of a command or a subcommand.
 pub(crate) struct Syntax {
     /// Name in capitals. The name of a subcommand does not include its command.
@@ -31,7 +33,7 @@ pub(crate) enum Kind {
     OneOf(Vec<Argument>),
 }
 
-/// All commands, sorted by name like the table of commands.
+/// All commands, in the order of the table of commands.
 pub(crate) static SYNTAX: LazyLock<Vec<Syntax>> = LazyLock::new(|| {
     let (mut commands, mut group) = (Vec::<Syntax>::new(), "");
     for line in include_str!("syntax.txt").lines() {
@@ -56,15 +58,14 @@ pub(crate) static SYNTAX: LazyLock<Vec<Syntax>> = LazyLock::new(|| {
             }
         }
     }
-    commands.sort_by_key(|command| command.name);
+    commands.sort_by_key(|command| position(command.name.as_bytes()));
     commands
 });
 
 impl Syntax {
     /// Returns the documentation of the command with this name in capitals.
     pub(crate) fn of(name: &str) -> Option<&'static Self> {
-        let found = SYNTAX.binary_search_by_key(&name, |command| command.name);
-        SYNTAX.get(found.ok()?)
+        SYNTAX.get(position(name.as_bytes())?)
     }
 
     pub(crate) fn begins_with_key(&self) -> bool {

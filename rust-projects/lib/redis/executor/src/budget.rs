@@ -175,6 +175,10 @@ impl Reader for Metered<'_> {
         Ok(values)
     }
 
+    fn prefetch(&self, keys: &[&[u8]]) {
+        self.reader.prefetch(keys);
+    }
+
     fn contains(&self, key: &[u8]) -> storage::Result<bool> {
         self.meter.count(0)?;
         self.reader.contains(key)

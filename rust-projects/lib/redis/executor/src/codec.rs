@@ -36,6 +36,7 @@ impl Request {
             Body::Expire => out.push(3),
             Body::ExpireEntries(entries) => put_all(entries, tagged(4, out)),
             Body::Evict => out.push(5),
+            Body::Reclaim => out.push(6),
         }
     }
 
@@ -57,6 +58,7 @@ impl Request {
             3 => Body::Expire,
             4 => Body::ExpireEntries(get_list(input, get_bytes)?),
             5 => Body::Evict,
+            6 => Body::Reclaim,
             _ => return None,
         };
         Some(Self {
@@ -82,6 +84,8 @@ pub fn encode_reply(reply: &Reply, out: &mut Vec<u8>) {
         Reply::NullArray => out.push(b'n'),
         Reply::Array(items) => put_list(items, encode_reply, tagged(b'*', out)),
         Reply::Map(pairs) => put_list(pairs, put_pair, tagged(b'%', out)),
+        Reply::Pairs(pairs) => put_list(pairs, put_pair, tagged(b'p', out)),
+        Reply::NestedMap(pairs) => put_list(pairs, put_pair, tagged(b'm', out)),
         Reply::Set(items) => put_list(items, encode_reply, tagged(b'~', out)),
         Reply::Push(items) => put_list(items, encode_reply, tagged(b'>', out)),
         Reply::Several(items) => put_list(items, encode_reply, tagged(b's', out)),
@@ -102,6 +106,7 @@ pub fn decode_reply(input: &mut Bytes) -> Option<Reply> {
 
 fn get_reply(input: &mut Bytes, depth: usize) -> Option<Reply> {
     let item = |input: &mut Bytes| get_reply(input, depth.checked_sub(1)?);
+    let pair = |input: &mut Bytes| Some((item(input)?, item(input)?));
     let text = |input: &mut Bytes| String::from_utf8(get_bytes(input)?.to_vec()).ok();
     Some(match input.try_get_u8().ok()? {
         b'k' => Reply::OK,
@@ -112,7 +117,9 @@ fn get_reply(input: &mut Bytes, depth: usize) -> Option<Reply> {
         b'_' => Reply::Null,
         b'n' => Reply::NullArray,
         b'*' => Reply::Array(get_list(input, item)?),
-        b'%' => Reply::Map(get_list(input, |input| Some((item(input)?, item(input)?)))?),
+        b'%' => Reply::Map(get_list(input, pair)?),
+        b'p' => Reply::Pairs(get_list(input, pair)?),
+        b'm' => Reply::NestedMap(get_list(input, pair)?),
         b'~' => Reply::Set(get_list(input, item)?),
         b'>' => Reply::Push(get_list(input, item)?),
         b's' => Reply::Several(get_list(input, item)?),

@@ -131,7 +131,8 @@ pub fn execute(
         // A single command checks the size of its reply itself, before it builds the reply.
         budget.check_size(0, written_bytes)?;
         effects.written_bytes += written_bytes;
-        effects.needs_space |= changes.iter().any(|op| matches!(op, Op::Put { .. }));
+        let grows = |op: &Op| matches!(op, Op::Put { key, .. } if !keyspace::is_garbage(key));
+        effects.needs_space |= changes.iter().any(grows) && !request.frees_space();
         Ok(reply)
     });
     if let Some(scripts) = view.scripts {
@@ -189,14 +190,16 @@ fn run(
         Body::Transaction(calls, _) => run_transaction(calls, context, budget, batch),
         Body::Watch(keys) => watch::start(keys, context, watcher),
         Body::Expire => {
-            let swept =
+            let mut swept =
                 keyspace::expire_due(reader, now, EXPIRY_STEP_KEYS, EXPIRY_STEP_BYTES, batch)?;
+            swept.has_more |= keyspace::reclaim(reader, batch)?;
             Ok(effects.count_expired(swept))
         }
         Body::ExpireEntries(entries) => {
             let swept = keyspace::expire_entries(reader, now, entries.iter(), batch)?;
             Ok(effects.count_expired(swept))
         }
+        Body::Reclaim => keyspace::reclaim(reader, batch).map(Reply::Boolean),
         Body::Evict => {
             let eviction = context.local.plan_eviction(reader, now)?;
             effects.evicted_keys += eviction.apply(reader, batch)?;

@@ -29,6 +29,7 @@ pub(crate) enum Body {
     Expire,
     ExpireEntries(Vec<Bytes>),
     Evict,
+    Reclaim,
 }
 
 /// A parsed command that owns its arguments.
@@ -74,7 +75,7 @@ impl Request {
             Body::Transaction(_, watches) if !watches.is_empty() => Access::Watch,
             Body::Command(_) | Body::Transaction(..) => Access::Read,
             Body::Watch(_) => Access::Watch,
-            Body::Expire | Body::ExpireEntries(_) | Body::Evict => Access::Write,
+            Body::Expire | Body::ExpireEntries(_) | Body::Evict | Body::Reclaim => Access::Write,
         };
         Self {
             body,
@@ -136,8 +137,8 @@ impl Request {
         keys.iter().map(watch).collect()
     }
 
-    /// Creates a request that removes some expired keys. Repeat it while it sets
-    /// [`Effects::has_more`](crate::Effects::has_more).
+    /// Creates a request that removes some expired keys, and some records of deleted collections.
+    /// Repeat it while it sets [`Effects::has_more`](crate::Effects::has_more).
     pub fn expire() -> Self {
         Self::new(Database::default(), Body::Expire)
     }
@@ -146,6 +147,20 @@ impl Request {
     /// itself. `entries` are the engine keys that it has found.
     pub fn expire_entries(entries: Vec<Bytes>) -> Self {
         Self::new(Database::default(), Body::ExpireEntries(entries))
+    }
+
+    /// Like [`Request::expire`], but only for the records of deleted collections. The reply is true
+    /// if more may be left.
+    pub fn reclaim() -> Self {
+        Self::new(Database::default(), Body::Reclaim)
+    }
+
+    /// Returns true if no command adds an element, although the request may write metadata.
+    pub(crate) fn frees_space(&self) -> bool {
+        let commands = self.calls().iter().map(Call::command);
+        commands
+            .filter(Command::is_write)
+            .all(|command| command.frees_space())
     }
 
     /// Returns what the request needs from its backend.
@@ -174,7 +189,7 @@ impl Request {
         match &self.body {
             Body::Command(call) => call.command().ignores_values(),
             Body::Transaction(..) | Body::Watch(_) => false,
-            Body::Expire | Body::ExpireEntries(_) | Body::Evict => true,
+            Body::Expire | Body::ExpireEntries(_) | Body::Evict | Body::Reclaim => true,
         }
     }
 
@@ -226,7 +241,7 @@ impl Request {
                     .sum()
             }
             Body::Watch(keys) | Body::ExpireEntries(keys) => size(keys),
-            Body::Expire | Body::Evict => 0,
+            Body::Expire | Body::Evict | Body::Reclaim => 0,
         }
     }
 

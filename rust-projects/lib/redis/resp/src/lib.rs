@@ -32,6 +32,6 @@ mod stream;
 
 pub use client::{Client, ClientError};
 pub use connection::{Connection, ConnectionError};
-pub use reply::{Protocol, Reply};
+pub use reply::{Protocol, Reply, format_double};
 pub use reply_parser::{ReplyError, ReplyLimits, ReplyParser};
 pub use request::{Limits, ProtocolError, Request, RequestParser, encode_request};

@@ -46,6 +46,11 @@ pub enum Reply {
     Array(Vec<Reply>),
     /// Key-value pairs in order; RESP2 sends them flattened into an array.
     Map(Vec<(Reply, Reply)>),
+    /// A sequence of pairs, such as members with their scores. RESP3 sends an array of two items
+    /// for each pair, and RESP2 sends all items in one array.
+    Pairs(Vec<(Reply, Reply)>),
+    /// Like [`Reply::Map`], but RESP2 sends an array of two items for each pair.
+    NestedMap(Vec<(Reply, Reply)>),
     /// A sequence without order or duplicates; RESP2 sends an array.
     Set(Vec<Reply>),
     /// A message that answers no request; RESP2 sends an array.
@@ -103,7 +108,7 @@ impl Reply {
             Self::Array(items) | Self::Set(items) | Self::Push(items) | Self::Several(items) => {
                 items.iter().map(Self::memory_bytes).sum()
             }
-            Self::Map(pairs) => pairs
+            Self::Map(pairs) | Self::Pairs(pairs) | Self::NestedMap(pairs) => pairs
                 .iter()
                 .map(|(key, value)| key.memory_bytes() + value.memory_bytes())
                 .sum(),
@@ -135,7 +140,17 @@ impl Reply {
                 put_items(out, b'*', items, protocol);
             }
             (Self::Several(items), _) => items.iter().for_each(|item| item.encode(protocol, out)),
-            (Self::Map(pairs), _) => put_pairs(out, pairs, protocol),
+            (Self::Pairs(pairs), Protocol::Resp3) | (Self::NestedMap(pairs), Protocol::Resp2) => {
+                put_number(out, b'*', pairs.len());
+                for pair in pairs {
+                    out.extend_from_slice(b"*2\r\n");
+                    pair.0.encode(protocol, out);
+                    pair.1.encode(protocol, out);
+                }
+            }
+            (Self::Map(pairs) | Self::Pairs(pairs) | Self::NestedMap(pairs), _) => {
+                put_pairs(out, pairs, protocol)
+            }
             (Self::Double(value), Protocol::Resp3) => {
                 out.push(b',');
                 put_double(out, *value);
@@ -202,6 +217,13 @@ fn put_pairs(out: &mut Vec<u8>, pairs: &[(Reply, Reply)], protocol: Protocol) {
         key.encode(protocol, out);
         value.encode(protocol, out);
     }
+}
+
+/// Returns the text with which [`Reply::Double`] is sent.
+pub fn format_double(value: f64) -> Vec<u8> {
+    let mut text = Vec::new();
+    put_double(&mut text, value);
+    text
 }
 
 /// Writes the shortest text that parses to the same number. Numbers of moderate size have no

@@ -16,7 +16,7 @@ pub(crate) fn to_lua(lua: &Lua, reply: Reply) -> Result<Value> {
         Reply::Error(text) => Value::Table(lua.create_table_from([("err", &*text)])?),
         Reply::Integer(number) => Value::Number(number as f64),
         Reply::Boolean(is_true) => Value::Integer(is_true.into()),
-        Reply::Double(number) => Value::String(lua.create_string(number.to_string())?),
+        Reply::Double(number) => Value::String(lua.create_string(resp::format_double(number))?),
         Reply::Bulk(text) | Reply::BigNumber(text) | Reply::Verbatim { text, .. } => {
             Value::String(lua.create_string(text)?)
         }
@@ -24,7 +24,13 @@ pub(crate) fn to_lua(lua: &Lua, reply: Reply) -> Result<Value> {
         Reply::Array(items) | Reply::Set(items) | Reply::Push(items) | Reply::Several(items) => {
             list(lua, items)?
         }
-        Reply::Map(pairs) => list(lua, pairs.into_iter().flat_map(<[_; 2]>::from))?,
+        Reply::Map(pairs) | Reply::Pairs(pairs) => {
+            list(lua, pairs.into_iter().flat_map(<[_; 2]>::from))?
+        }
+        Reply::NestedMap(pairs) => {
+            let nested = |(key, value)| Reply::Array(vec![key, value]);
+            list(lua, pairs.into_iter().map(nested))?
+        }
     })
 }
 

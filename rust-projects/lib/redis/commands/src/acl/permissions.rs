@@ -48,6 +48,8 @@ fn is_in(category: &str, spec: &Spec, syntax: &Syntax) -> bool {
                     && !matches!(syntax.name, "ECHO" | "HELP" | "PING" | "TIME")
             }
             "keyspace" => syntax.group == "generic" && !has_tag("connection"),
+            "blocking" => spec.wait.is_some(),
+            "sortedset" => syntax.group == "sorted-set",
             "transaction" => syntax.group == "transactions",
             _ => syntax.group == category,
         }
@@ -179,6 +181,21 @@ fn needed_access(command: &Command<'_>, position: usize) -> u8 {
     };
     match (command.name(), position) {
         ("EXISTS" | "MEMORY" | "OBJECT" | "STRLEN" | "TOUCH" | "TYPE" | "WATCH", _) => 0,
+        ("HEXISTS" | "HLEN" | "HSTRLEN" | "LLEN" | "SCARD" | "SISMEMBER" | "ZCARD", _) => 0,
+        ("HDEL" | "HMSET" | "HSET" | "HSETNX" | "SADD" | "SREM", _)
+        | ("LINSERT" | "LPUSH" | "LPUSHX" | "LREM" | "LSET" | "LTRIM" | "RPUSH" | "RPUSHX", _)
+        | ("ZREM" | "ZREMRANGEBYLEX" | "ZREMRANGEBYRANK" | "ZREMRANGEBYSCORE", _)
+        | ("BLMOVE" | "BRPOPLPUSH" | "LMOVE" | "RPOPLPUSH" | "SMOVE", 1) => WRITE,
+        ("ZADD", _)
+            if !command
+                .args
+                .iter()
+                .any(|arg| arg.eq_ignore_ascii_case(b"INCR")) =>
+        {
+            WRITE
+        }
+        (name, 0) if name.ends_with("STORE") => WRITE,
+        (name, _) if name.ends_with("STORE") => READ,
         ("ATTEST" | "EVAL_RO" | "EVALSHA_RO", _) | ("COPY", 0) => READ,
         ("SET", _) if !command.args[3..].iter().any(reveals_value) => WRITE,
         ("APPEND" | "MSET" | "MSETNX" | "PSETEX" | "SETEX" | "SETNX" | "SETRANGE", _)

@@ -16,10 +16,19 @@ pub(crate) enum Column {
     Expiry = 0x90,
     Chunks = 0xa0,
     Large = 0xb0,
+    Records = 0xd0,
+    Garbage = 0xe0,
 }
 
 impl Column {
-    pub(crate) const ALL: [Self; 4] = [Self::Metadata, Self::Expiry, Self::Chunks, Self::Large];
+    pub(crate) const ALL: [Self; 6] = [
+        Self::Metadata,
+        Self::Expiry,
+        Self::Chunks,
+        Self::Large,
+        Self::Records,
+        Self::Garbage,
+    ];
 }
 
 impl Database {

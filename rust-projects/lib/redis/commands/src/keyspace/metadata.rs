@@ -1,5 +1,5 @@
 //! The metadata of a key: the record with its expiry, and with its value or the location of its
-//! chunks.
+//! parts.
 
 use std::ops::Range;
 
@@ -7,12 +7,13 @@ use bytes::{Buf, Bytes};
 use storage::{Batch, Reader, Usage};
 
 use super::chunks::Chunks;
-use super::{Column, Database, TIME_BYTES, counted_bytes};
+use super::{Column, Database, Descriptor, TIME_BYTES, counted_bytes};
 use crate::clock::StoreTime;
 use crate::{Error, Result};
 
 const FLAG_EXPIRES: u8 = 1;
 const FLAG_CHUNKS: u8 = 2;
+const FLAG_COLLECTION: u8 = 4;
 /// Maximum length, in bytes, of a key that is looked up without an allocation.
 const STACK_KEY_BYTES: usize = 256;
 /// Maximum number of keys that one call of [`prefetch`] uses.
@@ -90,6 +91,11 @@ fn truncated(key: &[u8], len: usize) -> Error {
     Error::TruncatedValue { key, len }
 }
 
+fn not_a_string(key: &[u8]) -> Error {
+    let key = String::from_utf8_lossy(key).into_owned();
+    Error::NotAString { key }
+}
+
 /// Encodes a payload and its expiry as one record.
 pub fn encode(payload: &[u8], expires_at_ms: Option<u64>) -> Bytes {
     encode_with(0, payload, expires_at_ms)
@@ -115,6 +121,7 @@ pub(crate) struct Metadata {
 pub(crate) enum Content {
     Inline(Bytes),
     Chunks(Chunks),
+    Collection(Box<Descriptor>),
 }
 
 impl Metadata {
@@ -142,9 +149,12 @@ impl Metadata {
     #[inline]
     pub(super) fn decode(database: Database, key: &[u8], envelope: Bytes) -> Result<Self> {
         let len = envelope.len();
-        let (flags, value) = decode(key, envelope, FLAG_EXPIRES | FLAG_CHUNKS)?;
-        let content = if flags & FLAG_CHUNKS == 0 {
+        let (flags, value) = decode(key, envelope, FLAG_EXPIRES | FLAG_CHUNKS | FLAG_COLLECTION)?;
+        let content = if flags & !FLAG_EXPIRES == 0 {
             Content::Inline(value.payload)
+        } else if flags & FLAG_COLLECTION != 0 {
+            let descriptor = Descriptor::decode(database, value.payload);
+            Content::Collection(Box::new(descriptor.ok_or_else(|| truncated(key, len))?))
         } else {
             let chunks = Chunks::decode(database, &value.payload);
             Content::Chunks(chunks.ok_or_else(|| truncated(key, len))?)
@@ -161,6 +171,33 @@ impl Metadata {
             Content::Chunks(chunks) => {
                 encode_with(FLAG_CHUNKS, &chunks.encode(), self.expires_at_ms)
             }
+            Content::Collection(descriptor) => {
+                encode_with(FLAG_COLLECTION, &descriptor.encode(), self.expires_at_ms)
+            }
+        }
+    }
+
+    /// Returns the descriptor if the value is not a string.
+    #[inline]
+    pub(crate) fn collection(&self) -> Option<&Descriptor> {
+        match &self.content {
+            Content::Collection(descriptor) => Some(descriptor),
+            _ => None,
+        }
+    }
+
+    /// Returns the name of the type, as TYPE reports it.
+    pub(crate) fn type_name(&self) -> &'static str {
+        self.collection()
+            .map_or("string", |descriptor| descriptor.kind.name())
+    }
+
+    /// Returns true if the value has records of its own, so that the column `large` lists the key.
+    pub(crate) fn is_large(&self) -> bool {
+        match &self.content {
+            Content::Inline(_) => false,
+            Content::Chunks(_) => true,
+            Content::Collection(descriptor) => descriptor.large().is_some(),
         }
     }
 
@@ -168,11 +205,12 @@ impl Metadata {
         self.expires_at_ms.is_some_and(|at| now.has_passed(at))
     }
 
-    /// Returns the length of the value in bytes.
+    /// Returns the length of a string in bytes; 0 for a collection.
     pub(crate) fn len(&self) -> usize {
         match &self.content {
             Content::Inline(payload) => payload.len(),
             Content::Chunks(chunks) => chunks.len,
+            Content::Collection(_) => 0,
         }
     }
 
@@ -184,10 +222,14 @@ impl Metadata {
             Content::Inline(payload) => payload.len(),
             Content::Chunks(chunks) => {
                 usage = chunks.usage(reader)?;
-                usage.change(key, None, Some(1));
                 chunks.encode().len()
             }
+            Content::Collection(descriptor) => {
+                usage = descriptor.large().map_or(usage, |large| large.usage);
+                descriptor.encode().len()
+            }
         };
+        usage.change(key, None, self.is_large().then_some(1));
         // Besides the key, each record has a column byte. The metadata also has the flags.
         let time_len = self.expires_at_ms.map_or(0, |_| TIME_BYTES);
         usage.change(key, None, Some(2 + time_len + content_len));
@@ -195,20 +237,21 @@ impl Metadata {
         Ok(counted_bytes(usage))
     }
 
-    /// Returns the value if it is stored in the metadata. A number is always stored there.
+    /// Returns the value if it is a string in the metadata. A number is always stored there.
     pub(crate) fn inline(&self) -> Option<&Bytes> {
         match &self.content {
             Content::Inline(payload) => Some(payload),
-            Content::Chunks(_) => None,
+            _ => None,
         }
     }
 
-    /// Returns the whole value. Only error messages use `key`.
+    /// Returns the whole string. Only error messages use `key`.
     #[inline]
     pub(crate) fn into_payload(self, reader: &dyn Reader, key: &[u8]) -> Result<Bytes> {
         match self.content {
             Content::Inline(payload) => Ok(payload),
             Content::Chunks(chunks) => chunks.read(reader, key, 0..chunks.len),
+            Content::Collection(_) => Err(not_a_string(key)),
         }
     }
 
@@ -224,6 +267,7 @@ impl Metadata {
             // Copy the part, because a slice would keep the whole value in memory.
             Content::Inline(payload) => Ok(Bytes::copy_from_slice(&payload[range])),
             Content::Chunks(chunks) => chunks.read(reader, key, range),
+            Content::Collection(_) => Err(not_a_string(key)),
         }
     }
 
@@ -250,6 +294,9 @@ impl Metadata {
         match &self.content {
             Content::Inline(_) => Ok(()),
             Content::Chunks(chunks) => chunks.remove(reader, batch),
+            Content::Collection(descriptor) => descriptor
+                .large()
+                .map_or(Ok(()), |large| large.remove(reader, batch)),
         }
     }
 
@@ -258,7 +305,7 @@ impl Metadata {
         if let Some(at) = self.expires_at_ms {
             batch.delete(database.expiry_key(at, key));
         }
-        if self.inline().is_none() {
+        if self.is_large() {
             batch.delete(database.large_key(key));
         }
     }

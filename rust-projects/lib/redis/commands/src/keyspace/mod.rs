@@ -1,8 +1,8 @@
-//! Storage format of strings and their expiry.
+//! Storage format of keys, their values and their expiry.
 //!
 //! # What it is
 //!
-//! The first byte of an engine key is its *column*. Each database has four columns. Numbers are
+//! The first byte of an engine key is its *column*. Each database has six columns. Numbers are
 //! big-endian.
 //!
 //! ```text
@@ -11,12 +11,14 @@
 //!   expiry   e            0x90 + n     expires_at_ms: u64, key  (empty)
 //!   chunks   0xa0         0xa0 + n     id: u64, offset: u64     a part of a large value
 //!   large    0xb0         0xb0 + n     key                      (empty)
+//!   records  0xd0         0xd0 + n     id: u64, record key      a record of a large collection
+//!   garbage  0xe0         0xe0 + n     id: u64                  what is left of a deleted one
 //! ```
 //!
 //! The content of a metadata record is the value itself. For a large value (`flags & 2`), it is
 //! three `u64`: the id of the chunks, the length of the value, and the total length of the chunks.
-//! The column `large` lists the keys of these values. The engine key `0xc0` holds the next unused
-//! id.
+//! The engine key `0xc0` holds the next unused id. For a collection (`flags & 4`), the content is
+//! a descriptor. The column `large` lists the keys that have chunks or records.
 //!
 //! If the highest bit of `expires_at_ms` is set, the other bits are a Unix time. Otherwise they are
 //! a [steady time](crate::clock).
@@ -24,7 +26,7 @@
 //! # What it guarantees
 //!
 //! Each change of a key writes or deletes its metadata. The *extra records* of a key, which are
-//! those in the other three columns, change in the same batch. Commands never see an expired value,
+//! those in the other columns, change in the same batch, except for those that [`reclaim`] removes. Commands never see an expired value,
 //! so the time at which [`expire_due`] removes it does not matter. As in Redis, a value still
 //! exists during the millisecond of its expiry.
 //!
@@ -35,6 +37,8 @@
 
 mod chunks;
 mod database;
+mod descriptor;
+mod garbage;
 mod metadata;
 mod repair;
 mod sizes;
@@ -46,6 +50,11 @@ use chunks::NEXT_ID_KEY;
 pub(crate) use chunks::{CHUNK_BYTES, Chunks};
 pub(crate) use database::Column;
 pub use database::Database;
+pub(crate) use descriptor::{
+    Descriptor, Kind, Large, RECORD_PREFIX_BYTES, Records, put_bytes, put_number, take_bytes,
+    take_number,
+};
+pub use garbage::{is_garbage, reclaim};
 pub(crate) use metadata::{Content, Metadata};
 pub use metadata::{PREFETCH_KEYS, Value, encode, expiry_in, prefetch};
 pub use repair::{Repair, repair};
@@ -119,22 +128,24 @@ pub fn metadata_key_of(engine_key: &bytes::Bytes) -> Option<bytes::Bytes> {
     }
 }
 
-/// Removes the keys of the databases 1 to 15, and all chunks.
+/// Removes the keys of the databases 1 to 15, and all chunks and records.
 pub(crate) fn clear_numbered_columns(batch: &mut Batch) {
-    let end = vec![NEXT_ID_KEY[0] + 1];
+    let end = vec![Column::Garbage as u8 + Database::COUNT];
     batch.delete_range(KeyRange::half_open(vec![Column::Metadata as u8], end));
 }
 
 /// Returns the size of all databases as the memory limit counts it: the keys and values of all
-/// records, and 64 bytes for each record.
+/// records, and 64 bytes for each record. Deleted collections do not count.
 ///
 /// # Errors
 /// Reading failed.
 pub fn used_bytes(reader: &dyn Reader) -> Result<u64> {
-    Database::all()
+    let all: Result<u64> = Database::all()
         .flat_map(|database| Column::ALL.map(|column| database.column(column)))
+        .filter(|&column| !is_garbage(&[column]))
         .map(|column| Ok(counted_bytes(reader.usage(column)?)))
-        .sum()
+        .sum();
+    Ok(all?.saturating_sub(garbage::waiting_bytes(reader)?))
 }
 
 /// The statistics of all databases, for INFO.

@@ -102,10 +102,7 @@ fn list_metadata(
         let expiry = metadata
             .expires_at_ms
             .map(|at| database.expiry_key(at, &key));
-        let large = metadata
-            .inline()
-            .is_none()
-            .then(|| database.large_key(&key));
+        let large = metadata.is_large().then(|| database.large_key(&key));
         for entry in expiry.into_iter().chain(large) {
             if !engine.contains(&entry)? {
                 batch.put(entry, "");

@@ -1,0 +1,240 @@
+//! The stored form of a collection: a hash, a list, a set, a sorted set or a stream.
+//!
+//! Each collection is an ordered map of *records*. Only its type knows what they mean, so copying,
+//! removing and measuring work in the same way for all types.
+//!
+//! ```text
+//!   kind: u8, length, five numbers, 0, (record key, record value) ...        small
+//!   kind: u8, length, five numbers, 1, id, records, bytes, revision          large
+//! ```
+//!
+//! Numbers are unsigned LEB128, and a byte string begins with its length.
+
+use bytes::{Buf, Bytes};
+use sha2::{Digest, Sha256};
+use storage::{Batch, Direction, KeyRange, Reader, Usage};
+
+use super::{Column, Database};
+use crate::Result;
+
+/// Number of bytes of an engine key before the key of a record: the column and the id.
+pub(crate) const RECORD_PREFIX_BYTES: usize = 1 + size_of::<u64>();
+
+/// The type of a collection.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Kind {
+    Hash = 1,
+    List,
+    Set,
+    SortedSet,
+    Stream,
+}
+
+impl Kind {
+    const ALL: [Self; 5] = [
+        Self::Hash,
+        Self::List,
+        Self::Set,
+        Self::SortedSet,
+        Self::Stream,
+    ];
+
+    /// Returns the name that TYPE reports.
+    pub(crate) fn name(self) -> &'static str {
+        match self {
+            Self::Hash => "hash",
+            Self::List => "list",
+            Self::Set => "set",
+            Self::SortedSet => "zset",
+            Self::Stream => "stream",
+        }
+    }
+}
+
+/// The part of a collection that is stored in its metadata.
+#[derive(Debug, Clone)]
+pub(crate) struct Descriptor {
+    pub(crate) kind: Kind,
+    /// Number of elements. An element can have several records.
+    pub(crate) len: u64,
+    /// Numbers whose meaning depends on `kind`.
+    pub(crate) numbers: [u64; 5],
+    pub(crate) records: Records,
+}
+
+/// The records of a collection, or their location.
+#[derive(Debug, Clone)]
+pub(crate) enum Records {
+    /// Keys and values, in the order of the keys.
+    Inline(Vec<(Bytes, Bytes)>),
+    Large(Large),
+}
+
+/// The location and size of the records of a large collection. There is at least one record.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Large {
+    pub(super) database: Database,
+    pub(super) id: u64,
+    /// Number and size of the records, with their whole engine keys.
+    pub(crate) usage: Usage,
+    /// Counts the changes, so that each one gives the metadata a new value.
+    pub(crate) revision: u64,
+}
+
+impl Descriptor {
+    pub(super) fn decode(database: Database, mut bytes: Bytes) -> Option<Self> {
+        let input = &mut bytes;
+        let kind = input.try_get_u8().ok()?;
+        let kind = Kind::ALL.into_iter().find(|&known| known as u8 == kind)?;
+        let (len, mut numbers) = (take_number(input)?, [0; 5]);
+        for number in &mut numbers {
+            *number = take_number(input)?;
+        }
+        let records = if take_number(input)? == 0 {
+            let mut records = Vec::new();
+            while !input.is_empty() {
+                records.push((take_bytes(input)?, take_bytes(input)?));
+            }
+            Records::Inline(records)
+        } else {
+            Records::Large(Large {
+                database,
+                id: take_number(input)?,
+                usage: Usage {
+                    keys: take_number(input)?,
+                    bytes: take_number(input)?,
+                },
+                revision: take_number(input)?,
+            })
+        };
+        Some(Self {
+            kind,
+            len,
+            numbers,
+            records,
+        })
+    }
+
+    pub(super) fn encode(&self) -> Vec<u8> {
+        let mut out = Vec::with_capacity(128);
+        out.push(self.kind as u8);
+        for number in std::iter::once(self.len).chain(self.numbers) {
+            put_number(number, &mut out);
+        }
+        match &self.records {
+            Records::Inline(records) => {
+                out.push(0);
+                for (key, value) in records {
+                    put_bytes(key, &mut out);
+                    put_bytes(value, &mut out);
+                }
+            }
+            Records::Large(large) => {
+                let Usage { keys, bytes } = large.usage;
+                for number in [1, large.id, keys, bytes, large.revision] {
+                    put_number(number, &mut out);
+                }
+            }
+        }
+        out
+    }
+
+    pub(crate) fn large(&self) -> Option<&Large> {
+        match &self.records {
+            Records::Inline(_) => None,
+            Records::Large(large) => Some(large),
+        }
+    }
+}
+
+impl Large {
+    /// Chooses an unused id for the collection `key`. Ids are derived from the key and from `salt`,
+    /// because a shared counter would make the transactions of all servers on TiKV conflict.
+    pub(crate) fn allocate(
+        reader: &dyn Reader,
+        database: Database,
+        key: &[u8],
+        salt: u64,
+    ) -> Result<Self> {
+        let mut large = Self {
+            database,
+            id: salt,
+            usage: Usage::default(),
+            revision: 0,
+        };
+        loop {
+            let digest = Sha256::new()
+                .chain_update(large.id.to_be_bytes())
+                .chain_update(key);
+            large.id = (&digest.finalize()[..]).get_u64();
+            let mut records = reader.scan_keys(&large.range(), Direction::Forward);
+            if records.next().transpose()?.is_none() {
+                return Ok(large);
+            }
+        }
+    }
+
+    /// Returns the engine key of the record `key`.
+    pub(crate) fn engine_key(&self, key: &[u8]) -> Bytes {
+        let id = self.id.to_be_bytes();
+        self.database.engine_key(Column::Records, &id, key)
+    }
+
+    /// Returns the engine keys of all records.
+    pub(crate) fn range(&self) -> KeyRange {
+        KeyRange::prefix(&self.engine_key(b""))
+    }
+
+    /// Copies all records to `target`, which has none. Fails if they take more than `max_bytes`.
+    pub(crate) fn copy(
+        &self,
+        reader: &dyn Reader,
+        target: Self,
+        max_bytes: usize,
+        batch: &mut Batch,
+    ) -> Result<Self> {
+        if self.usage.bytes > max_bytes as u64 {
+            return Err(crate::Error::OverBudget(format!(
+                "the copy would write more than {max_bytes} bytes; nothing was done"
+            )));
+        }
+        for record in reader.scan(&self.range(), Direction::Forward) {
+            let (key, value) = record?;
+            batch.put(target.engine_key(&key[RECORD_PREFIX_BYTES..]), value);
+        }
+        Ok(Self {
+            usage: self.usage,
+            ..target
+        })
+    }
+}
+
+/// Appends `number` as unsigned LEB128.
+pub(crate) fn put_number(mut number: u64, out: &mut Vec<u8>) {
+    while number >= 0x80 {
+        out.push(number as u8 | 0x80);
+        number >>= 7;
+    }
+    out.push(number as u8);
+}
+
+/// Takes a result of [`put_number`] from the start of `input`.
+pub(crate) fn take_number(input: &mut Bytes) -> Option<u64> {
+    let last = input.iter().take(10).position(|&byte| byte < 0x80)?;
+    let groups = input[..=last].iter().rev();
+    let number = groups.fold(0, |number, byte| number << 7 | u64::from(byte & 0x7f));
+    input.advance(last + 1);
+    Some(number)
+}
+
+/// Appends the length of `bytes`, and `bytes`.
+pub(crate) fn put_bytes(bytes: &[u8], out: &mut Vec<u8>) {
+    put_number(bytes.len() as u64, out);
+    out.extend_from_slice(bytes);
+}
+
+/// Takes a result of [`put_bytes`] from the start of `input`.
+pub(crate) fn take_bytes(input: &mut Bytes) -> Option<Bytes> {
+    let len = usize::try_from(take_number(input)?).ok()?;
+    (len <= input.len()).then(|| input.split_to(len))
+}

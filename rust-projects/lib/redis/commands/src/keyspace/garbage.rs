@@ -1,0 +1,112 @@
+//! Removes the records of large collections in the background, so that deleting a key is fast.
+//!
+//! A record in the column `garbage` has the number and size of the records that are left, and the
+//! key of the first one. It is deleted together with the last of them.
+
+use std::ops::Bound;
+
+use bytes::{Buf, Bytes};
+use storage::{Batch, Direction, KeyRange, Reader, Usage};
+
+use super::descriptor::{Large, RECORD_PREFIX_BYTES, put_number, take_number};
+use super::{Column, Database, EXPIRY_STEP_BYTES, counted_bytes};
+use crate::Result;
+
+/// Maximum number of records that are deleted together with their key.
+const IMMEDIATE_RECORDS: u64 = 64;
+/// Maximum number of records that one call of [`reclaim`] deletes.
+const STEP_RECORDS: usize = 1000;
+
+impl Large {
+    /// Removes all records, at once or through [`reclaim`].
+    pub(crate) fn remove(&self, reader: &dyn Reader, batch: &mut Batch) -> Result<()> {
+        if self.usage.keys > IMMEDIATE_RECORDS {
+            self.put_garbage(b"", batch);
+        } else {
+            for key in reader.scan_keys(&self.range(), Direction::Forward) {
+                batch.delete(key?);
+            }
+        }
+        Ok(())
+    }
+
+    fn put_garbage(&self, first_key: &[u8], batch: &mut Batch) {
+        let mut value = Vec::new();
+        put_number(self.usage.keys, &mut value);
+        put_number(self.usage.bytes, &mut value);
+        value.extend(first_key);
+        let id = self.id.to_be_bytes();
+        batch.put(self.database.engine_key(Column::Garbage, &id, b""), value);
+    }
+}
+
+/// Returns the deleted collection of a garbage record, and the key of its first remaining record.
+pub(super) fn decode(engine_key: &[u8], mut value: Bytes) -> Option<(Large, Bytes)> {
+    let (database, _, mut id) = Database::split(engine_key)?;
+    let large = Large {
+        database,
+        id: id.try_get_u64().ok()?,
+        usage: Usage {
+            keys: take_number(&mut value)?,
+            bytes: take_number(&mut value)?,
+        },
+        revision: 0,
+    };
+    Some((large, value))
+}
+
+/// Returns true if `engine_key` marks the records of a deleted collection. Writing it frees space.
+pub fn is_garbage(engine_key: &[u8]) -> bool {
+    all_databases().contains(&engine_key.first().copied().unwrap_or_default())
+}
+
+fn all_databases() -> std::ops::Range<u8> {
+    Column::Garbage as u8..Column::Garbage as u8 + Database::COUNT
+}
+
+fn scan(reader: &dyn Reader) -> storage::Entries<'_> {
+    let columns = all_databases();
+    let range = KeyRange::half_open(vec![columns.start], vec![columns.end]);
+    reader.scan(&range, Direction::Forward)
+}
+
+/// Deletes some records of deleted collections. Returns true if there may be more. Write the batch
+/// to the engine before the next call.
+///
+/// # Errors
+/// Reading failed.
+pub fn reclaim(reader: &dyn Reader, batch: &mut Batch) -> Result<bool> {
+    let (mut deleted, mut bytes) = (0, 0);
+    for garbage in scan(reader) {
+        let (garbage_key, value) = garbage?;
+        if let Some((mut large, first)) = decode(&garbage_key, value) {
+            let mut rest = large.range();
+            rest.start = Bound::Included(large.engine_key(&first));
+            for key in reader.scan_keys(&rest, Direction::Forward) {
+                let key = key?;
+                if deleted == STEP_RECORDS || bytes >= EXPIRY_STEP_BYTES {
+                    large.put_garbage(&key[RECORD_PREFIX_BYTES..], batch);
+                    return Ok(true);
+                }
+                // The values are not read, so each record counts with the average size.
+                large.usage.bytes -= large.usage.bytes / large.usage.keys.max(1);
+                large.usage.keys = large.usage.keys.saturating_sub(1);
+                (deleted, bytes) = (deleted + 1, bytes + key.len());
+                batch.delete(key);
+            }
+        }
+        batch.delete(garbage_key);
+    }
+    Ok(false)
+}
+
+/// Returns the approximate size of the records that wait for [`reclaim`], as the memory limit
+/// counts it.
+pub(super) fn waiting_bytes(reader: &dyn Reader) -> Result<u64> {
+    let mut bytes = 0;
+    for garbage in scan(reader) {
+        let (key, value) = garbage?;
+        bytes += decode(&key, value).map_or(0, |(large, _)| counted_bytes(large.usage));
+    }
+    Ok(bytes)
+}

@@ -1,0 +1,244 @@
+//! Hashes, sets, and the members of sorted sets: names with values, in the order of their digests.
+//!
+//! The engine keeps all keys in memory, and a digest keeps them short. It also serves as a cursor
+//! that is valid on every server, and lets a command seek to a random member.
+
+use std::collections::BTreeMap;
+use std::ops::Bound;
+
+use bytes::{Buf, Bytes};
+use sha2::{Digest, Sha256};
+use storage::{Direction, KeyRange};
+
+use super::{Collection, Stored};
+use crate::keyspace::{put_bytes, take_bytes};
+use crate::{Error, Result};
+
+const TAG: u8 = b'm';
+const DIGEST_BYTES: usize = 16;
+/// A cursor is the first 53 bits of a digest, because JavaScript has no longer integers.
+const CURSOR_SHIFT: u32 = 64 - 53;
+/// Maximum length of a table that is listed in one step and in the order of its names.
+const SMALL_LEN: u64 = 128;
+/// Number of neighbours among which a random member is chosen. The gaps between digests differ,
+/// so the first member after a random digest alone would be an uneven choice.
+const NEIGHBOURS: usize = 16;
+
+/// A name and its value. The members of a set have empty values.
+pub(crate) type Field = (Bytes, Bytes);
+
+/// A map from names to values.
+pub(crate) struct Table<'a>(pub(crate) Collection<'a>);
+
+/// A way to combine tables.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Operation {
+    Union,
+    Intersection,
+    /// The names of the first table that no other table has.
+    Difference,
+}
+
+/// A name, and its values, each with the index of its table.
+pub(crate) type Combined = (Bytes, Vec<(usize, Bytes)>);
+
+impl Table<'_> {
+    pub(crate) fn len(&self) -> u64 {
+        self.0.len
+    }
+
+    pub(crate) fn get(&self, name: &[u8]) -> Result<Option<Bytes>> {
+        self.value_in(self.0.get(&key(name))?)
+    }
+
+    /// Announces reads or changes of `names`.
+    pub(crate) fn prefetch<'b>(&self, names: impl ExactSizeIterator<Item = &'b Bytes>) {
+        if names.len() > 1 {
+            self.0.prefetch(names.map(|name| key(name)));
+        }
+    }
+
+    /// Sets the value of `name`, and returns the old one. An equal value is not a change.
+    pub(crate) fn insert(&mut self, name: &[u8], value: &[u8]) -> Result<Option<Bytes>> {
+        let (key, mut record) = (key(name), Vec::with_capacity(name.len() + value.len() + 4));
+        put_bytes(name, &mut record);
+        record.extend(value);
+        let old = self.0.get(&key)?;
+        match &old {
+            Some(old) if *old == record => return self.value_in(Some(old.clone())),
+            Some(old) => self.0.delete(key.clone(), old),
+            None => self.0.len += 1,
+        }
+        self.0.insert(key, record.into());
+        self.value_in(old)
+    }
+
+    /// Removes `name`, and returns its value.
+    pub(crate) fn remove(&mut self, name: &[u8]) -> Result<Option<Bytes>> {
+        let old = self.0.remove(key(name))?;
+        self.0.len = self.len().saturating_sub(old.is_some().into());
+        self.value_in(old)
+    }
+
+    /// Returns all fields.
+    pub(crate) fn fields(&self) -> Result<Stored<'_, Field>> {
+        let fields = self.records_from(0).map(|record| self.decode(record?.1));
+        if self.len() > SMALL_LEN {
+            return Ok(Box::new(fields));
+        }
+        let mut fields: Vec<_> = fields.collect::<Result<_>>()?;
+        fields.sort_unstable();
+        Ok(Box::new(fields.into_iter().map(Ok)))
+    }
+
+    /// Returns the next cursor and the fields from `cursor` on, until `is_full` returns true for
+    /// one. Cursor 0 is the start and the end.
+    pub(crate) fn page(
+        &self,
+        cursor: u64,
+        mut is_full: impl FnMut(&Field) -> bool,
+    ) -> Result<(u64, Vec<Field>)> {
+        if cursor == 0 && self.len() <= SMALL_LEN {
+            return Ok((0, self.fields()?.collect::<Result<_>>()?));
+        }
+        let (mut fields, mut last) = (Vec::new(), None);
+        for record in self.records_from(cursor << CURSOR_SHIFT) {
+            let (key, value) = record?;
+            let cursor = key.slice(1..).get_u64() >> CURSOR_SHIFT;
+            if last.is_some_and(|last| cursor > last) {
+                return Ok((cursor, fields));
+            }
+            let field = self.decode(value)?;
+            last = last.or(is_full(&field).then_some(cursor));
+            fields.push(field);
+        }
+        Ok((0, fields))
+    }
+
+    /// Returns `count` different random fields, or all if there are fewer.
+    pub(crate) fn sample(&self, count: u64) -> Result<Vec<Field>> {
+        if self.is_cheaper_to_read_all(count) {
+            let mut fields: Vec<_> = self.fields()?.collect::<Result<_>>()?;
+            let count = fields.len().min(count.try_into().unwrap_or(usize::MAX));
+            for index in 0..count {
+                let other = index + self.random_below(fields.len() - index);
+                fields.swap(index, other);
+            }
+            fields.truncate(count);
+            return Ok(fields);
+        }
+        let mut fields = BTreeMap::new();
+        // The limit on the attempts only matters if records are missing.
+        for _ in 0..count * 64 {
+            fields.extend([self.random_field()?]);
+            if fields.len() as u64 == count {
+                break;
+            }
+        }
+        Ok(fields.into_iter().collect())
+    }
+
+    /// Returns `count` random fields, which may repeat; none if the table is empty.
+    pub(crate) fn draw(&self, count: u64) -> Result<Stored<'_, Field>> {
+        if !self.is_cheaper_to_read_all(count) {
+            return Ok(Box::new((0..count).map(|_| self.random_field())));
+        }
+        let all: Vec<_> = self.fields()?.collect::<Result<_>>()?;
+        let count = if all.is_empty() { 0 } else { count };
+        let choose = move |_| Ok(all[self.random_below(all.len())].clone());
+        Ok(Box::new((0..count).map(choose)))
+    }
+
+    /// Returns the names that result from `operation`. Only a union is built in memory; it fails
+    /// above the limit on replies.
+    pub(crate) fn combine(tables: &[Self], operation: Operation) -> Result<Stored<'_, Combined>> {
+        // The order of the values decides how a sum of scores is rounded. This is Redis' order.
+        let mut order = Vec::from_iter(0..tables.len());
+        if operation != Operation::Difference {
+            order.sort_by_key(|&index| tables[index].len());
+        }
+        if operation == Operation::Union {
+            return Self::union(tables, order);
+        }
+        let fields = tables[order[0]].fields()?;
+        let look_up = move |field: Result<Field>| {
+            let (name, value) = field?;
+            let mut values = vec![(order[0], value)];
+            for &index in &order[1..] {
+                match (tables[index].get(&name)?, operation) {
+                    (Some(value), Operation::Intersection) => values.push((index, value)),
+                    (None, Operation::Difference) => {}
+                    _ => return Ok(None),
+                }
+            }
+            Ok(Some((name, values)))
+        };
+        Ok(Box::new(fields.map(look_up).filter_map(Result::transpose)))
+    }
+
+    fn union(tables: &[Self], order: Vec<usize>) -> Result<Stored<'_, Combined>> {
+        let (mut union, mut bytes) = (BTreeMap::<_, Vec<_>>::new(), 0);
+        let max_bytes = tables[0].0.context.max_reply_bytes;
+        for index in order {
+            for field in tables[index].fields()? {
+                let (name, value) = field?;
+                bytes += name.len() + size_of::<Field>();
+                if bytes > max_bytes {
+                    return Err(Error::OverBudget(format!(
+                        "the union would take more than {max_bytes} bytes: combine fewer keys"
+                    )));
+                }
+                union.entry(name).or_default().push((index, value));
+            }
+        }
+        Ok(Box::new(union.into_iter().map(Ok)))
+    }
+
+    fn is_cheaper_to_read_all(&self, random_fields: u64) -> bool {
+        self.len() <= random_fields.saturating_mul(NEIGHBOURS as u64)
+    }
+
+    fn random_field(&self) -> Result<Field> {
+        let skipped = self.random_below(NEIGHBOURS);
+        let keys = |start| self.0.scan_keys(&range_from(start), Direction::Forward);
+        let around = [self.0.context.random(), 0].into_iter().flat_map(keys);
+        let neighbours: Vec<_> = around.take(skipped + 1).collect::<Result<_>>()?;
+        let record = neighbours.last().map(|key| self.0.get(key)).transpose()?;
+        self.decode(record.flatten().ok_or_else(|| self.0.damaged())?)
+    }
+
+    fn random_below(&self, end: usize) -> usize {
+        (self.0.context.random() % end as u64) as usize
+    }
+
+    fn records_from(&self, digest: u64) -> Stored<'_, (Bytes, Bytes)> {
+        self.0.scan(&range_from(digest), Direction::Forward)
+    }
+
+    fn decode(&self, mut record: Bytes) -> Result<Field> {
+        let name = take_bytes(&mut record).ok_or_else(|| self.0.damaged())?;
+        Ok((name, record))
+    }
+
+    fn value_in(&self, record: Option<Bytes>) -> Result<Option<Bytes>> {
+        record.map(|record| Ok(self.decode(record)?.1)).transpose()
+    }
+}
+
+/// Returns the keys of the names whose digests begin with `digest` or a greater number.
+fn range_from(digest: u64) -> KeyRange {
+    KeyRange {
+        start: Bound::Included([&[TAG][..], &digest.to_be_bytes()].concat().into()),
+        ..KeyRange::prefix(&[TAG])
+    }
+}
+
+fn key(name: &[u8]) -> Bytes {
+    [&[TAG][..], &digest(name)].concat().into()
+}
+
+/// Returns the first 128 bits of SHA-256.
+pub(super) fn digest(name: &[u8]) -> [u8; DIGEST_BYTES] {
+    let full = Sha256::digest(name);
+    std::array::from_fn(|index| full[index])
+}
