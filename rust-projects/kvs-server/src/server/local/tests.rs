@@ -367,6 +367,30 @@ fn on_a_full_disk_writes_fail_and_deletes_still_work() {
 }
 
 #[test]
+fn queue_can_be_drained_on_a_full_disk() {
+    for (push, pop) in [("RPUSH q", "LPOP q"), ("ZADD q 0", "ZPOPMIN q")] {
+        let server = TestServer::start(SyncPolicy::Never);
+        let client = &mut server.client();
+        server.disk.set_capacity(Some(1 << 20));
+        let is_error = |reply: &Reply| matches!(reply, Reply::Error(_));
+        let pushes = (0..).map(|job| call(client, &format!("{push} {job:0100}")));
+        let stored = pushes.take_while(|reply| !is_error(reply)).count();
+        assert!(stored > 1000, "{stored}");
+        for left in (1..=stored).rev() {
+            let reply = call(client, pop);
+            assert!(
+                !is_error(&reply),
+                "{pop}, {left} of {stored} left: {reply:?}"
+            );
+            server.engine.maintain().unwrap();
+        }
+        assert_eq!(call(client, "DBSIZE"), Reply::Integer(0));
+        while Turn::new(&server.store).expire(Reads::MayWait) == Some(true) {}
+        assert_eq!(call(client, &format!("{push} again")), Reply::Integer(1));
+    }
+}
+
+#[test]
 fn large_requests_do_not_outrun_eviction() {
     let disk = FaultFs::new();
     let engine = open_engine(&disk, SyncPolicy::Never);

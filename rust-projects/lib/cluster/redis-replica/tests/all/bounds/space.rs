@@ -65,6 +65,17 @@ fn full_disks_refuse_values_but_accept_deletions() {
 }
 
 #[test]
+fn full_disks_let_a_queue_shrink_but_not_grow() {
+    let mut cluster = Cluster::new(|_| {});
+    let follower = cluster.follower();
+    write(&mut cluster, follower, "RPUSH queue a b");
+    measure(&mut cluster, &[1, 2, 3], 0);
+    assert_eq!(write(&mut cluster, follower, "RPUSH queue c"), FULL);
+    let popped = write(&mut cluster, follower, "LPOP queue");
+    assert_eq!(popped, Some(one(Reply::bulk("a"))));
+}
+
+#[test]
 fn full_disks_accept_changes_that_are_marked_as_freeing_space() {
     for frees_space in [false, true] {
         let mut cluster = Cluster::new(|_| {});

@@ -1,0 +1,168 @@
+//! The cost of commands on large collections, and the removal of their records.
+
+use std::collections::BTreeSet;
+
+use commands::clock::StoreTime;
+use commands::eviction::{MemoryLimit, Policy};
+use commands::keyspace;
+use resp::Reply;
+use storage::{Batch, Direction, Engine, KeyRange, Reader};
+
+use crate::support::store::{Metered, Store};
+use crate::support::words;
+
+/// Adds the elements 0 to `len - 1`. `command` ends with the key. With `pairs`, each number is
+/// given twice: as the field and its value, or as the score and the member.
+fn fill(store: &mut Store, command: &str, pairs: bool, len: usize) {
+    let numbers = (0..len).flat_map(|number| vec![number.to_string(); 1 + usize::from(pairs)]);
+    let numbers = Vec::from_iter(numbers).join(" ");
+    let reply = store.call(&format!("{command} {numbers}"));
+    assert_eq!(reply, Reply::Integer(len as i64));
+}
+
+fn records(store: &Store) -> usize {
+    let all = store.data.scan_keys(&KeyRange::all(), Direction::Forward);
+    all.count()
+}
+
+/// Removes the records of deleted collections. Returns the number of steps.
+fn reclaim(store: &Store) -> usize {
+    let step = || {
+        let mut batch = Batch::new();
+        let has_more = keyspace::reclaim(&store.data, &mut batch).unwrap();
+        store.data.write(&batch).unwrap();
+        has_more
+    };
+    1 + std::iter::repeat_with(step).take_while(|&it| it).count()
+}
+
+#[test]
+fn command_on_one_element_touches_few_records() {
+    let store = &mut Store::new();
+    for (command, pairs) in [
+        ("HSET h", true),
+        ("SADD s", false),
+        ("RPUSH l", false),
+        ("ZADD z", true),
+    ] {
+        fill(store, command, pairs, 5000);
+    }
+    let few = "HGET h 7, HSET h 7 x, HDEL h 7, HSCAN h 0, HRANDFIELD h, SISMEMBER s 7, SPOP s, \
+        LINDEX l 2500, LSET l 2500 x, LMOVE l l LEFT RIGHT, LRANGE l 2500 2505, LREM l -1 4998, \
+        LTRIM l 0 1, ZSCORE z 7, ZADD z 2500 7, ZPOPMAX z, ZRANGEBYSCORE z 2500 +inf LIMIT 0 3, \
+        RENAME z y, DEL h s l z, SET z x, EXPIRE z 9";
+    let ranks = "ZRANK z 2500, ZRANGE z 2500 2502, ZCOUNT z 1000 4000";
+    for (lines, max_reads) in [(few, 20), (ranks, 500)] {
+        for line in lines.split(", ") {
+            let reader = Metered::new(&store.data);
+            let (reply, batch) = store.effects(&reader, &words(line));
+            assert!(!matches!(reply, Reply::Error(_)), "{line}: {reply:?}");
+            assert!(
+                reader.read().keys <= max_reads,
+                "{line}: {:?}",
+                reader.read()
+            );
+            assert!(batch.len() <= 12, "{line}: {} changes", batch.len());
+        }
+    }
+}
+
+#[test]
+fn records_of_a_replaced_collection_are_removed_in_steps() {
+    for removal in [
+        "DEL k",
+        "SET k x",
+        "PEXPIRE k 1",
+        "RENAME other k",
+        "SUNIONSTORE k nothing",
+    ] {
+        let store = &mut Store::new();
+        fill(store, "SADD k", false, 2500);
+        store.restart();
+        store.call("SET other x");
+        store.call(removal);
+        store.now_ms += 2;
+        store.sweep(10);
+        store.call("DEL k other");
+        assert!(
+            keyspace::used_bytes(&store.data).unwrap() < 100,
+            "{removal}"
+        );
+        assert_eq!((reclaim(store), records(store)), (3, 0), "{removal}");
+    }
+}
+
+#[test]
+fn new_collection_does_not_share_records_with_an_old_one() {
+    let store = &mut Store::new();
+    // After each restart, the same key gets the same random numbers at the same time.
+    for (len, removal) in [(300, "RENAME k kept"), (200, "DEL k"), (100, "PING")] {
+        store.restart();
+        fill(store, "SADD k", false, len);
+        store.call(removal);
+    }
+    reclaim(store);
+    assert_eq!(store.call("SINTERCARD 1 kept"), Reply::Integer(300));
+    assert_eq!(store.call("SINTERCARD 1 k"), Reply::Integer(100));
+}
+
+#[test]
+fn busy_queue_keeps_a_bounded_number_of_records() {
+    let store = &mut Store::new();
+    fill(store, "ZADD z", true, 600);
+    fill(store, "RPUSH l", false, 600);
+    let before = records(store);
+    for job in 600..4000 {
+        store.call(&format!("ZADD z {job} {job}"));
+        store.call(&format!("RPUSH l {job}"));
+        store.call("ZPOPMIN z");
+        store.call("LPOP l");
+    }
+    assert!(records(store) <= before + 3);
+}
+
+#[test]
+fn scan_finds_each_member_that_stays_in_the_set() {
+    let store = &mut Store::new();
+    fill(store, "SADD s", false, 1000);
+    let (mut cursor, mut seen) = ("0".to_owned(), BTreeSet::new());
+    for round in 0.. {
+        let Reply::Array(page) = store.call(&format!("SSCAN s {cursor} COUNT 7")) else {
+            panic!("no page");
+        };
+        let [Reply::Bulk(next), Reply::Array(members)] = &page[..] else {
+            panic!("{page:?}");
+        };
+        seen.extend(members.iter().map(|member| format!("{member:?}")));
+        cursor = String::from_utf8(next.to_vec()).unwrap();
+        assert!(cursor.parse::<u64>().unwrap() < 1 << 53);
+        if cursor == "0" {
+            break;
+        }
+        store.call(&format!("SADD s new{round}"));
+        store.restart();
+    }
+    assert_eq!(seen.iter().filter(|it| !it.contains("new")).count(), 1000);
+}
+
+#[test]
+fn eviction_counts_a_deleted_collection_as_freed() {
+    let store = &mut Store::new();
+    for key in ["old", "new", "newest"] {
+        fill(store, &format!("SADD {key}"), false, 1000);
+        store.call(&format!("EXPIRE {key} {}", 100 + records(store)));
+    }
+    store.local.limit_memory(Some(MemoryLimit {
+        max_bytes: keyspace::used_bytes(&store.data).unwrap() * 3 / 4,
+        policy: Policy::VolatileTtl,
+    }));
+    for _ in 0..3 {
+        let now = StoreTime::at(store.now_ms);
+        let eviction = store.local.plan_eviction(&store.data, now).unwrap();
+        let mut batch = Batch::new();
+        eviction.apply(&store.data, &mut batch).unwrap();
+        store.data.write(&batch).unwrap();
+    }
+    assert_eq!(store.call("EXISTS old"), Reply::Integer(0));
+    assert_eq!(store.call("EXISTS new newest"), Reply::Integer(2));
+}
