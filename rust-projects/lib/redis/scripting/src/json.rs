@@ -4,7 +4,7 @@ use std::io::Write;
 
 use mlua::{Error, Lua, LuaString, Result, Table, Value};
 
-use crate::limits::{Guard, Limit, MAX_MEMORY_BYTES};
+use crate::limits::Guard;
 
 /// Maximum nesting of arrays and objects. Each level needs about 2 kB of stack.
 const MAX_DEPTH: usize = 128;
@@ -29,10 +29,7 @@ struct Encoder<'a> {
 
 impl Encoder<'_> {
     fn value(&mut self, value: Value, depth: usize) -> Result<()> {
-        // A small table can contain the same string or table many times.
-        if self.text.len() > MAX_MEMORY_BYTES {
-            return Err(self.guard.stop(Limit::Memory));
-        }
+        self.guard.check_output(&self.text)?;
         match value {
             Value::Table(_) if depth == MAX_DEPTH => {
                 Err(Error::runtime("Cannot serialise, excessive nesting"))

@@ -24,7 +24,8 @@
 //!   `limits` stops it.
 //! - `calls` executes the Redis commands of a script, and `convert` converts between replies and
 //!   Lua values.
-//! - `json` and `bit` are the libraries `cjson` and `bit`.
+//! - `json`, `msgpack`, `structs` and `bit` are the libraries `cjson`, `cmsgpack`, `struct` and
+//!   `bit`.
 //! - `lua_changes.h` lets the time limit interrupt Lua's pattern matching.
 
 mod bit;
@@ -33,8 +34,10 @@ mod calls;
 mod convert;
 mod json;
 mod limits;
+mod msgpack;
 mod sandbox;
 mod script;
+mod structs;
 #[cfg(test)]
 mod tests;
 

@@ -93,4 +93,13 @@ impl Guard {
             None => Ok(()),
         }
     }
+
+    /// Checks the time, and the size of a string that a library is building. A small table can
+    /// contain the same string or table many times.
+    pub(crate) fn check_output(&self, output: &[u8]) -> mlua::Result<()> {
+        if output.len() > MAX_MEMORY_BYTES {
+            return Err(self.stop(Limit::Memory));
+        }
+        self.check()
+    }
 }

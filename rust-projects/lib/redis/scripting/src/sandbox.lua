@@ -82,6 +82,30 @@ function math.random(low, high)
   return low + floor(fraction * (high - low + 1))
 end
 
+-- Binary formats -----------------------------------------------------------------------------------------------------
+
+-- The host returns unpacked values in a table, because it can refer to only a few thousand Lua values at a time.
+local cmsgpack, struct = { pack = host.pack_msgpack }, { pack = host.pack_struct, size = host.struct_size }
+
+function cmsgpack.unpack(bytes)
+  local values, count = host.unpack_msgpack(bytes, 2 ^ 31, 0)
+  return unpack(values, 1, count)
+end
+
+function cmsgpack.unpack_limit(bytes, limit, offset)
+  if limit == 0 and (offset or 0) == 0 then return cmsgpack.unpack(bytes) end
+  local values, count, next_offset = host.unpack_msgpack(bytes, limit, offset or 0)
+  return next_offset, unpack(values, 1, count)
+end
+
+function cmsgpack.unpack_one(bytes, offset)
+  return cmsgpack.unpack_limit(bytes, 1, offset)
+end
+
+function struct.unpack(layout, bytes, first)
+  return unpack(host.unpack_struct(layout, bytes, first))
+end
+
 -- Redis --------------------------------------------------------------------------------------------------------------
 
 local redis = { sha1hex = host.sha1hex, LOG_DEBUG = 0, LOG_VERBOSE = 1, LOG_NOTICE = 2, LOG_WARNING = 3 }
@@ -116,7 +140,9 @@ local globals = {
 -- For each library, the metatable through which scripts read it.
 local libraries = {}
 local cjson = { null = null, decode = host.decode_json, encode = host.encode_json }
-for name, library in pairs({ bit = bit, cjson = cjson, math = math, redis = redis, server = redis, string = string, table = table }) do
+for name, library in pairs({
+  bit = bit, cjson = cjson, cmsgpack = cmsgpack, math = math, redis = redis, server = redis, string = string, struct = struct, table = table,
+}) do
   libraries[name] = { __index = library, __metatable = false }
 end
 
@@ -126,7 +152,6 @@ local environment_rules = { __metatable = false }
 function environment_rules.__index(environment, name)
   if name == "_G" then return environment end
   local value = globals[name] or libraries[name] and setmetatable({}, libraries[name])
-  if name == "struct" or name == "cmsgpack" then error("this server does not have the Lua library '" .. name .. "': use cjson or string instead", 2) end
   if value == nil then error("Script attempted to access nonexistent global variable '" .. tostring(name) .. "'", 2) end
   rawset(environment, name, value)
   return value

@@ -16,7 +16,7 @@ use storage::Batch;
 use crate::calls::Calls;
 use crate::limits::{Guard, Limit, MAX_MEMORY_BYTES};
 use crate::script::{Script, sha1_hex};
-use crate::{Clock, Failure, Result, bit, convert, json};
+use crate::{Clock, Failure, Result, bit, convert, json, msgpack, structs};
 
 /// The name of every script in error messages, as in Redis.
 const SCRIPT_NAME: &str = "@user_script";
@@ -56,6 +56,16 @@ impl Sandbox {
             (
                 "decode_json",
                 lua.create_function(|lua, text: LuaString| json::decode(lua, &text.as_bytes()))?,
+            ),
+            ("pack_msgpack", function(&lua, &guard, msgpack::pack)?),
+            ("unpack_msgpack", function(&lua, &guard, msgpack::unpack)?),
+            ("pack_struct", function(&lua, &guard, structs::pack)?),
+            ("unpack_struct", function(&lua, &guard, structs::unpack)?),
+            (
+                "struct_size",
+                function(&lua, &guard, |_, format: LuaString, guard| {
+                    structs::size(&format.as_bytes(), guard)
+                })?,
             ),
             (
                 "sha1hex",

@@ -1,5 +1,6 @@
 use bytes::BytesMut;
 use commands::{Command, Database, LocalState};
+use proptest::prelude::*;
 use resp::{Protocol, RequestParser};
 use storage::{Direction, Engine, KeyRange, Limits, MemoryEngine, Reader};
 
@@ -106,6 +107,9 @@ fn script_cannot_evade_the_time_limit() {
         "xpcall(spin, spin)",
         "xpcall(error, spin)",
         "local function again() return again() end again()",
+        "local t = {} for i = 1, 15 do t = {t, t, t} end pcall(cmsgpack.pack, t)",
+        "pcall(cmsgpack.unpack, ('\\192'):rep(1e4))",
+        "pcall(struct.size, ('x'):rep(1e4))",
         "string.find(('a'):rep(99), ('a*'):rep(50) .. 'b')",
         "local _ = ('a'):rep(99):gsub(('.-'):rep(50) .. 'b', '')",
     ] {
@@ -135,6 +139,7 @@ fn deepest_json_inside_the_deepest_calls_fits_on_the_stack() {
             if depth < 190 then return (('a'):gsub('a', function() return descend(depth + 1) end)) end
             pcall(cjson.decode, ('['):rep(2000))
             pcall(cjson.encode, object)
+            pcall(cmsgpack.unpack, ('\\129'):rep(2000))
             return select(2, pcall(cjson.encode, array))
         end
         return descend(1)";
@@ -205,6 +210,14 @@ fn script_cannot_evade_the_memory_limits() {
             Limit::Memory,
         ),
         (
+            "local t = big for i = 1, 15 do t = {t, t} end pcall(cmsgpack.pack, t)",
+            Limit::Memory,
+        ),
+        (
+            "local t = {} for i = 1, 999 do t[i] = big end pcall(struct.pack, ('s'):rep(999), unpack(t))",
+            Limit::Memory,
+        ),
+        (
             "local t = {} for i = 1, 99 do t[i] = select(2, pcall(redis.call, 'echo', i .. big)) end",
             Limit::Memory,
         ),
@@ -248,11 +261,32 @@ fn script_cannot_reach_dangerous_functions() {
     assert_eq!(store.eval(hidden), ":7");
 }
 
-#[test]
-fn error_says_which_lua_library_is_missing() {
-    for name in ["struct", "cmsgpack"] {
-        let reply = Store::new(stopped_clock).eval(&format!("return {name}.pack('')"));
-        assert!(reply.contains(&format!("not have the Lua library '{name}'")));
+/// Runs `code` with `args` as ARGV, and checks that it returns true.
+fn holds(code: &str, args: &[&[u8]]) {
+    let request = [&[b"EVAL", code.as_bytes(), b"0"], args].concat();
+    assert_eq!(Store::new(stopped_clock).send(&request), ":1");
+}
+
+proptest! {
+    #[test]
+    fn unpacking_random_bytes_gives_values_or_an_error(
+        format in "[ <>!bBhHlLTiIfdcsx0-9]{0,8}",
+        bytes in prop::collection::vec(any::<u8>(), 0..40),
+    ) {
+        let code = "pcall(cmsgpack.unpack, ARGV[2]) pcall(struct.size, ARGV[1])
+            local values = {pcall(struct.unpack, ARGV[1], ARGV[2])}
+            pcall(struct.pack, ARGV[1], unpack(values, 2))
+            return not values[1] or values[#values] <= #ARGV[2] + 1";
+        holds(code, &[format.as_bytes(), &bytes]);
+    }
+
+    #[test]
+    fn damaged_messagepack_gives_values_or_an_error(at in 1..60_u8, byte: u8) {
+        let code = "local at, value = ARGV[1]:byte(), {1, -300, 2 ^ 40, 0.1, {a = {true}}, ('x'):rep(40)}
+            local packed = cmsgpack.pack(value)
+            pcall(cmsgpack.unpack, packed:sub(1, at - 1) .. ARGV[2] .. packed:sub(at + 1))
+            return not pcall(cmsgpack.unpack, packed:sub(1, at))";
+        holds(code, &[&[at], &[byte]]);
     }
 }
 
