@@ -7,6 +7,7 @@
 //! The files for learners are in the directories `starters` and `solutions` of the course.
 
 pub mod course;
+mod diagram;
 mod hint;
 mod json_lines;
 pub mod lessons;

@@ -13,6 +13,7 @@ use serde_json::{Value, json};
 fn run(root: &Path, directory: &Path, arguments: &[&str]) -> (i32, String) {
     let mut command = Command::new(env!("CARGO_BIN_EXE_lesson"));
     command.args(arguments).current_dir(directory);
+    command.env("XDG_STATE_HOME", directory.join(".state"));
     let output = command.env("KEYPROOF_DIR", root).output().expect("lesson");
     let printed = String::from_utf8([output.stdout, output.stderr].concat());
     (
@@ -132,6 +133,23 @@ fn progress_comes_from_the_repositories() {
     assert_passed(&store.join("src"), &[], [all, second.stages.len()]);
     let (code, printed) = run(&course::root().unwrap(), home.path(), &["plan", "typo"]);
     assert!(code == 2 && printed.contains("typo is not a directory"));
+}
+
+#[test]
+fn list_shows_ticks_and_the_current_lesson() {
+    let (root, home) = (course::root().unwrap(), tempfile::tempdir().unwrap());
+    let lesson = |line: &str| run(&root, home.path(), &Vec::from_iter(line.split(' ')));
+    let third = lessons::find("3").unwrap();
+    Repository::create(&home.path().join("store"), third, &[], "empty").unwrap();
+    for line in ["done ownership", "done errors", "done errors --undo"] {
+        assert_eq!(lesson(line).0, 0, "{line}");
+    }
+    assert_eq!([lesson("done 3").0, lesson("done typo").0], [2, 2]);
+    let (_, list) = lesson("list");
+    for part in ["[x] ownership", "[ ] errors", "[x] 2 ", "next lesson is 3:"] {
+        assert!(list.contains(part), "{part}: {list}");
+    }
+    assert!(list.lines().count() <= 24, "{list}");
 }
 
 #[test]

@@ -45,6 +45,10 @@ enum Command {
     Compare(compare::Arguments),
     /// Print what happens in one simulated run of a Raft cluster
     Story(story::Arguments),
+    /// Show your progress on one screen
+    List(plan::ListArguments),
+    /// Tick off a reading or a task that has no stages
+    Done(plan::DoneArguments),
     /// Show the calendar of the course, with hours, prerequisites and your progress
     Plan(plan::Arguments),
     /// Find and fix a bug in a copy of keyproof
@@ -64,6 +68,8 @@ fn main() -> ExitCode {
             Some(Command::Hint(arguments)) => hint::run(&arguments),
             Some(Command::Compare(arguments)) => compare::run(&arguments),
             Some(Command::Story(arguments)) => story::run(&arguments),
+            Some(Command::List(arguments)) => plan::list(&arguments),
+            Some(Command::Done(arguments)) => plan::done(&arguments),
             Some(Command::Plan(arguments)) => plan::run(&arguments),
             Some(Command::Repair(arguments)) => repair::run(&arguments),
         });

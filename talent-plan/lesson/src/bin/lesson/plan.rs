@@ -1,12 +1,12 @@
-//! `lesson plan`: prints `plan.toml` as a calendar.
+//! `lesson plan`, `lesson list` and `lesson done`: the items of `plan.toml`, and the progress.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::io::Write;
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
-use lesson::repository::{DONE, Repository};
+use lesson::repository::{DONE, Repository, replace_file};
 use lesson::{Error, course, lessons};
 use serde::{Deserialize, Serialize};
 
@@ -34,6 +34,26 @@ pub(crate) struct Arguments {
     /// Print one JSON object for each item
     #[arg(long)]
     json: bool,
+}
+
+#[derive(clap::Args)]
+#[command(
+    after_help = "Example:\n  lesson list ~/course   with the progress of the repositories in ~/course"
+)]
+pub(crate) struct ListArguments {
+    /// Directories that contain your repositories [default: the current repository or directory]
+    #[arg(value_name = "DIR")]
+    directories: Vec<PathBuf>,
+}
+
+#[derive(clap::Args)]
+#[command(after_help = "Example:\n  lesson done ownership")]
+pub(crate) struct DoneArguments {
+    /// Name of the item, as `lesson list` shows it
+    name: String,
+    /// Remove the tick
+    #[arg(long)]
+    undo: bool,
 }
 
 #[derive(Clone, Copy, PartialEq, Deserialize, Serialize, clap::ValueEnum)]
@@ -69,6 +89,9 @@ struct Item {
     /// `None` if the item is not a lesson.
     #[serde(skip_deserializing)]
     progress: Option<Progress>,
+    /// True if all stages have passed, or if the learner has ticked the item off.
+    #[serde(skip_deserializing)]
+    done: bool,
 }
 
 #[derive(Clone, Copy, Serialize)]
@@ -78,8 +101,8 @@ struct Progress {
 }
 
 pub(crate) fn run(arguments: &Arguments) -> Result<ExitCode, Error> {
-    let passed = passed_stages(&repositories(&arguments.directories)?)?;
-    let mut items = load()?;
+    let repositories = repositories(&arguments.directories)?;
+    let mut items = load_with_progress(&repositories)?;
     items.retain(|item| arguments.track.is_empty() || arguments.track.contains(&item.track));
     let mut hours_before = 0;
     for item in &mut items {
@@ -87,10 +110,6 @@ pub(crate) fn run(arguments: &Arguments) -> Result<ExitCode, Error> {
             item.month = 1 + hours_before * 12 / (pace * 52);
         }
         hours_before += item.hours;
-        item.progress = lessons::find(&item.name).ok().map(|lesson| Progress {
-            passed: passed.get(lesson.name).copied().unwrap_or(0),
-            stages: lesson.stages.len(),
-        });
     }
     let mut stdout = command_line::stdout();
     if arguments.json {
@@ -100,8 +119,82 @@ pub(crate) fn run(arguments: &Arguments) -> Result<ExitCode, Error> {
     } else {
         write_calendar(&mut stdout, &items, arguments.hours)?;
         write_summary(&mut stdout, &items, arguments.hours)?;
+        write_progress(&mut stdout, &items, &repositories)?;
     }
     Ok(ExitCode::SUCCESS)
+}
+
+/// Prints one line for each month.
+pub(crate) fn list(arguments: &ListArguments) -> Result<ExitCode, Error> {
+    let repositories = repositories(&arguments.directories)?;
+    let items = load_with_progress(&repositories)?;
+    let mut stdout = command_line::stdout();
+    for month in items.chunk_by(|a, b| a.month == b.month) {
+        let entries = month.iter().map(|item| match item.progress {
+            _ if item.done => format!("[x] {}", item.name),
+            Some(Progress { passed, stages }) => format!("[{passed}/{stages}] {}", item.name),
+            None => format!("[ ] {}", item.name),
+        });
+        let entries = Vec::from_iter(entries).join("  ");
+        writeln!(stdout, "Month {:2}  {entries}", month[0].month)?;
+    }
+    writeln!(
+        stdout,
+        "\n`lesson plan` shows titles and pages. `lesson done NAME` ticks off an item with [ ]."
+    )?;
+    write_progress(&mut stdout, &items, &repositories)?;
+    Ok(ExitCode::SUCCESS)
+}
+
+/// Ticks off an item without stages.
+pub(crate) fn done(DoneArguments { name, undo }: &DoneArguments) -> Result<ExitCode, Error> {
+    if lessons::find(name).is_ok() {
+        return Err(format!("lesson {name} has stages; pass them with `lesson`").into());
+    } else if !load()?.iter().any(|item| item.name == *name) {
+        return Err(format!("the course has no item {name}; `lesson list` shows the names").into());
+    }
+    let path = ticks_file().ok_or("cannot store the tick; set HOME or XDG_STATE_HOME")?;
+    let mut ticks = ticks()?;
+    ticks.retain(|tick| tick != name);
+    ticks.extend((!undo).then(|| name.clone()));
+    fs::create_dir_all(path.with_file_name(""))?;
+    let lines: String = ticks.into_iter().map(|tick| tick + "\n").collect();
+    replace_file(&path, lines.as_bytes())?;
+    let mark = if *undo { ' ' } else { 'x' };
+    writeln!(command_line::stdout(), "[{mark}] {name}")?;
+    Ok(ExitCode::SUCCESS)
+}
+
+/// Returns the file with the names of the ticked items. Readings belong to no repository.
+fn ticks_file() -> Option<PathBuf> {
+    let chosen = std::env::var_os("XDG_STATE_HOME").filter(|path| !path.is_empty());
+    let default = || Some(std::env::home_dir()?.join(".local/state"));
+    let directory = chosen.map(PathBuf::from).or_else(default)?;
+    Some(directory.join("keyproof/lessons-done.txt"))
+}
+
+fn ticks() -> Result<BTreeSet<String>, Error> {
+    let Some(path) = ticks_file().filter(|path| path.exists()) else {
+        return Ok(BTreeSet::new());
+    };
+    let text = fs::read_to_string(&path)
+        .map_err(|error| format!("cannot read {}: {error}", path.display()))?;
+    Ok(text.lines().map(str::to_owned).collect())
+}
+
+fn load_with_progress(repositories: &[Repository]) -> Result<Vec<Item>, Error> {
+    let (mut items, passed, ticks) = (load()?, passed_stages(repositories)?, ticks()?);
+    for item in &mut items {
+        item.progress = lessons::find(&item.name).ok().map(|lesson| Progress {
+            passed: passed.get(lesson.name).copied().unwrap_or(0),
+            stages: lesson.stages.len(),
+        });
+        item.done = match item.progress {
+            Some(Progress { passed, stages }) => passed == stages,
+            None => ticks.contains(&item.name),
+        };
+    }
+    Ok(items)
 }
 
 /// Reads the items, with the hours that their pages state.
@@ -197,7 +290,7 @@ fn write_calendar(out: &mut impl Write, items: &[Item], pace: Option<u32>) -> Re
         writeln!(out)?;
         for item in month {
             let progress = match item.progress {
-                Some(Progress { passed, stages }) if passed == stages => "done".to_owned(),
+                _ if item.done => "done".to_owned(),
                 Some(Progress { passed, stages }) => format!("{passed}/{stages}"),
                 None => String::new(),
             };
@@ -227,12 +320,21 @@ fn write_summary(out: &mut impl Write, items: &[Item], pace: Option<u32>) -> Res
         write!(out, ". With --hours {pace}, you finish in week {weeks}")?;
     }
     writeln!(out, ". The pages are in {}", course::path("")?.display())?;
+    Ok(())
+}
+
+fn write_progress(
+    out: &mut impl Write,
+    items: &[Item],
+    repositories: &[Repository],
+) -> Result<(), Error> {
     let lessons = || items.iter().filter_map(|item| Some((item, item.progress?)));
     let passed: usize = lessons().map(|(_, progress)| progress.passed).sum();
     let stages: usize = lessons().map(|(_, progress)| progress.stages).sum();
     writeln!(out, "You have passed {passed} of {stages} stages.")?;
     let open = || lessons().filter(|(_, progress)| progress.passed < progress.stages);
-    let begun = open().find(|(_, progress)| progress.passed > 0);
+    let is_current = |name: &str| repositories.iter().any(|it| it.lesson == name);
+    let begun = open().find(|(item, _)| is_current(&item.name));
     if let Some((item, _)) = begun.or_else(|| open().next()) {
         writeln!(out, "Your next lesson is {}: {}", item.name, item.page)?;
     }

@@ -229,12 +229,14 @@ fn compaction(trial: &Trial) -> Outcome {
         "compaction must keep the newest value of each key, and must not restore a removed key.";
     let mut store = Store::empty(trial, why, hints::COMPACTION_KEEPS)?;
     store.set("old", "1")?;
+    store.set("empty", "")?;
     store.set("removed", "1")?;
     store.expect(&["rm", "removed"], &[Reply::silent(0)])?;
     for number in 1..=store::OVERWRITES {
         store.overwrite(number)?;
     }
     store.get("old", &[Some("1")])?;
+    store.get("empty", &[Some("")])?;
     store.get("removed", &[None])?;
     store.get("a", &[Some(&store::large(store::OVERWRITES))])?;
     let size = size(&store.files()?);
@@ -268,14 +270,49 @@ fn full_disk(trial: &Trial) -> Outcome {
 }
 
 fn flipped_bit(trial: &Trial) -> Outcome {
-    let mut store = Store::empty(trial, "`set` must work.", hints::LOG)?;
-    for (key, value) in [("a", "old"), ("a", "new"), ("b", "last")] {
-        store.set(key, value)?;
+    // The store may drop the last record, as after an interrupted write. An earlier command may
+    // cut off the log although it reports an error, so `a` is read twice.
+    let (a, b) = (("a", &[Some("new")][..]), ("b", &[Some("last"), None][..]));
+    let history: &[&[&str]] = &[&["set", "a", "old"], &["set", "a", "new"]];
+    damage(trial, history, &[a, b, a], |bytes| {
+        offsets_to_damage(bytes).collect()
+    })?;
+
+    let history: &[&[&str]] = &[&["set", "removed", "1"], &["rm", "removed"]];
+    damage(trial, history, &[("removed", &[None])], |bytes| {
+        let is_key = |at: &usize| bytes[*at..].starts_with(b"removed");
+        (0..bytes.len()).filter(is_key).take(10).collect()
+    })?;
+
+    // Only the end of a large value is damaged.
+    let large = store::large(77);
+    damage(
+        trial,
+        &[&["set", "a", &large]],
+        &[("a", &[Some(&large)])],
+        |bytes| Vec::from_iter(bytes.windows(6).rposition(|part| part == b"000077")),
+    )?;
+    Ok(None)
+}
+
+/// Runs the commands of `history`, and `set b last`. Then flips one bit at each of the `offsets` of
+/// each file in turn, and checks that `get` fails or prints one of the `allowed` values of a key.
+fn damage(
+    trial: &Trial,
+    history: &[&[&str]],
+    allowed: &[(&str, &[Option<&str>])],
+    offsets: impl Fn(&[u8]) -> Vec<usize>,
+) -> Outcome<()> {
+    let history = [history, &[&["set", "b", "last"]]].concat();
+    let mut store = Store::empty(trial, "this command must work.", hints::LOG)?;
+    for command in &history {
+        store.expect(command, &[Reply::silent(0)])?;
     }
+    let history = Vec::from_iter(history.into_iter().map(store::for_shell)).join(", ");
     let files = store.files()?;
     for (name, bytes) in &files {
         let Some(bytes) = bytes else { continue };
-        for offset in offsets_to_damage(bytes) {
+        for offset in offsets(bytes) {
             let mut damaged = bytes.clone();
             damaged[offset] ^= 1 << (offset % 7);
             let change = format!("from {:#04x} to {:#04x}", bytes[offset], damaged[offset]);
@@ -285,16 +322,13 @@ fn flipped_bit(trial: &Trial) -> Outcome {
                 "if a file is damaged, an error is correct. A wrong or an outdated value is not.";
             let mut store = Store::new(trial, files, why, hints::CHECKSUM)?;
             store.timeline = vec![
-                "The commands were: set a old, set a new, set b last".into(),
+                format!("The commands were: {history}"),
                 format!(
                     "Then the disk changed the byte at offset {offset} of {} {change}.",
                     name.display()
                 ),
             ];
-            // The store may drop the last record, as after an interrupted write.
-            let (a, b) = (("a", &[Some("new")][..]), ("b", &[Some("last"), None][..]));
-            // An earlier command may cut off the log although it reports an error.
-            for (key, values) in [a, b, a] {
+            for (key, values) in allowed {
                 let output = store.run(&["get", key])?;
                 let is_error = matches!(output.status, Status::Code(1..) | Status::Signal(_));
                 let allowed = values.iter().copied().map(Reply::value);
@@ -307,7 +341,7 @@ fn flipped_bit(trial: &Trial) -> Outcome {
             }
         }
     }
-    Ok(None)
+    Ok(())
 }
 
 /// Returns the offsets of the current values in a file, and a sample of all other offsets. Each one

@@ -8,6 +8,7 @@ use serde_json::{Map, Value, json};
 use simulation::{Network, Queue, Random, Time};
 
 use super::hints;
+use crate::diagram::{self, Step};
 use crate::{Failure, Hint, JsonLines, Outcome, Stop, Trial};
 
 /// The time in milliseconds within which a call must return on a working network.
@@ -85,8 +86,7 @@ pub(super) struct Cluster<'a> {
     planned: usize,
     now: Time,
     fault: Option<Fault>,
-    /// Each line, and whether it describes a message.
-    timeline: Vec<(String, bool)>,
+    timeline: Vec<Step>,
     /// The first line of the current scenario.
     first_line: usize,
     /// The current scenario, as the first sentence of a failure's reason.
@@ -122,6 +122,18 @@ pub(super) fn fields(message: &Value) -> String {
         }
     }
     format!("{:.120}", words.join(" "))
+}
+
+fn line(step: &Step) -> String {
+    let Step {
+        ms, event, effects, ..
+    } = step;
+    match (&step.from, &step.node) {
+        (_, None) => format!("{ms:6}  {event}"),
+        (Some(from), Some(to)) => format!("{ms:6}      {from} > {to}  {event}"),
+        (None, Some(node)) if effects.is_empty() => format!("{ms:6}  {node}  {event}"),
+        (None, Some(node)) => format!("{ms:6}  {node}  {event}  => {effects}"),
+    }
 }
 
 impl<'a> Cluster<'a> {
@@ -176,8 +188,17 @@ impl<'a> Cluster<'a> {
 
     /// Adds a line to the timeline that each failure of this scenario shows.
     pub(super) fn note(&mut self, text: &str) {
-        self.timeline
-            .push((format!("{:6}  {text}", self.now()), false));
+        self.record(None, text.into(), String::new());
+    }
+
+    fn record(&mut self, node: Option<&str>, event: String, effects: String) {
+        self.timeline.push(Step {
+            ms: self.now(),
+            node: node.map(str::to_owned),
+            event,
+            effects,
+            ..Step::default()
+        });
     }
 
     /// Ends a client.
@@ -248,7 +269,7 @@ impl<'a> Cluster<'a> {
             (node.call, node.result) = (Some(call.clone()), None);
         }
         if call["event"] == "commit" {
-            self.note(&format!("{client}  commit ..."));
+            self.record(Some(client), "commit ...".into(), String::new());
         }
         self.handle(client, call)
     }
@@ -306,8 +327,13 @@ impl<'a> Cluster<'a> {
                     from,
                     sent: Sent { to, message },
                 }) => {
-                    let line = format!("{:6}      {from} > {to}  {}", self.now(), fields(&message));
-                    self.timeline.push((line, true));
+                    self.timeline.push(Step {
+                        ms: self.now(),
+                        from: Some(from.clone()),
+                        node: Some(to.clone()),
+                        event: fields(&message),
+                        ..Step::default()
+                    });
                     self.handle(
                         &to,
                         json!({"event": "message", "from": from, "message": message}),
@@ -341,10 +367,7 @@ impl<'a> Cluster<'a> {
         };
         let answer: Answer = match node.process.ask(&event) {
             Ok(answer) => answer,
-            Err(Stop::Failed(mut failure)) => {
-                failure.timeline = self.short_timeline();
-                return Err(Stop::Failed(failure));
-            }
+            Err(Stop::Failed(failure)) => return Err(self.with_timeline(name, *failure)),
             Err(other) => return Err(other),
         };
         if let Some(wake) = answer
@@ -389,16 +412,7 @@ impl<'a> Cluster<'a> {
                 &got,
             ));
         };
-        let arrow = if fields(&result).is_empty() {
-            ""
-        } else {
-            "  => "
-        };
-        self.note(&format!(
-            "{name}  {}{arrow}{}",
-            fields(&call),
-            fields(&result)
-        ));
+        self.record(Some(name), fields(&call), fields(&result));
         let is_outcome = matches!(
             result["outcome"].as_str(),
             Some("committed" | "aborted" | "unknown")
@@ -444,38 +458,45 @@ impl<'a> Cluster<'a> {
         }
     }
 
-    /// Returns the last calls and faults of this scenario, and the last messages.
-    fn short_timeline(&self) -> Vec<String> {
-        let all: String = self
-            .timeline
-            .iter()
-            .map(|(line, _)| format!("{line}\n"))
-            .collect();
+    /// Adds the last calls, faults and messages of this scenario to `failure`. Draws a diagram in
+    /// which the last step of `node` is marked.
+    fn with_timeline(&self, node: &str, mut failure: Failure) -> Stop {
+        let all: String = self.timeline.iter().map(|step| line(step) + "\n").collect();
         let lines = self.timeline[self.first_line..].iter().rev().enumerate();
-        let shown = lines.filter(|(age, (_, is_message))| !is_message || *age < 7);
-        let mut lines: Vec<_> = shown.take(30).map(|(_, (line, _))| line.clone()).collect();
+        let shown = lines.filter(|(age, step)| step.from.is_none() || *age < 7);
+        let mut lines: Vec<_> = shown.take(30).map(|(_, step)| line(step)).collect();
         if fs::write(self.trial.directory.join("timeline.txt"), all).is_ok() {
             lines.push("    ms  (the file timeline.txt has all messages)".into());
         }
         lines.reverse();
-        lines
+        failure.timeline = lines;
+        let mut steps = self.timeline[self.first_line..].to_vec();
+        let is_own = |step: &&mut Step| step.node.as_deref() == Some(node);
+        if let Some(last) = steps.iter_mut().rfind(is_own) {
+            last.is_marked = true;
+        }
+        diagram::write(&self.trial.directory, &steps, &mut failure);
+        failure.into()
     }
 
     /// Returns the failure for the last answer of `node`.
     pub(super) fn failure(&self, node: &str, expected: &str, got: &str, why: &str) -> Stop {
-        Stop::from(Failure {
-            timeline: self.short_timeline(),
-            commands: self
-                .nodes
-                .get(node)
-                .map(|node| node.process.replay())
-                .into_iter()
-                .collect(),
-            expected: expected.into(),
-            got: got.into(),
-            why: format!("{}\n{why}", self.scenario).trim().into(),
-            hint: self.hint,
-        })
+        self.with_timeline(
+            node,
+            Failure {
+                timeline: Vec::new(),
+                commands: self
+                    .nodes
+                    .get(node)
+                    .map(|node| node.process.replay())
+                    .into_iter()
+                    .collect(),
+                expected: expected.into(),
+                got: got.into(),
+                why: format!("{}\n{why}", self.scenario).trim().into(),
+                hint: self.hint,
+            },
+        )
     }
 
     fn broke_protocol(&mut self, node: &str, expected: &str, got: &str) -> Stop {

@@ -13,7 +13,7 @@ use super::rules;
 use super::state_machine::Committed;
 use super::timeline::Timeline;
 use super::{LIMIT, Lab};
-use crate::{Failure, JsonLines, Outcome, Rule, Stop, Trial};
+use crate::{Failure, JsonLines, Outcome, Rule, Stop, Trial, diagram};
 
 /// The number of lines of the timeline that a failure shows.
 const SHOWN_LINES: usize = 14;
@@ -22,7 +22,7 @@ const SHOWN_LINES: usize = 14;
 const EVENTS_PER_SECOND: u64 = 20_000;
 
 /// Identifies one answer of one process.
-#[derive(Clone, Copy, Default)]
+#[derive(Clone, Copy, Default, PartialEq)]
 pub(super) struct Source {
     pub id: u64,
     /// The number of the server's process, from 1.
@@ -290,11 +290,11 @@ impl<'a> Cluster<'a> {
         let source = server.latest;
         let answer: Answer = process
             .ask(&event)
-            .map_err(|stop| self.with_timeline(stop))?;
+            .map_err(|stop| self.with_timeline(&[source], stop))?;
         let server = self.server(id);
         let is_new_state =
             source.line == 1 || (server.role, server.term) != (answer.role, answer.term);
-        self.timeline.event(id, &event, &answer, is_new_state);
+        self.timeline.event(source, &event, &answer, is_new_state);
         self.check_state(source, from, &answer)?;
         self.check_activity(source, &event, &answer)?;
         let wake = answer.wake.max(now);
@@ -441,14 +441,17 @@ impl<'a> Cluster<'a> {
                 source.line
             )
         };
-        self.with_timeline(Stop::from(Failure {
-            timeline: Vec::new(),
-            commands: sources.iter().map(replay).collect(),
-            expected: without_padding(expected),
-            got: without_padding(got),
-            why: rule.why.to_owned(),
-            hint: rule.hint,
-        }))
+        self.with_timeline(
+            sources,
+            Stop::from(Failure {
+                timeline: Vec::new(),
+                commands: sources.iter().map(replay).collect(),
+                expected: without_padding(expected),
+                got: without_padding(got),
+                why: rule.why.to_owned(),
+                hint: rule.hint,
+            }),
+        )
     }
 
     /// Returns a failure whose commands print the latest answer of each server in `group`.
@@ -458,11 +461,12 @@ impl<'a> Cluster<'a> {
     }
 
     /// Adds the end of the timeline to a failure, and writes the whole timeline to a file.
-    fn with_timeline(&self, stop: Stop) -> Stop {
+    /// Draws a diagram in which the answers `sources` are marked.
+    fn with_timeline(&self, sources: &[Source], stop: Stop) -> Stop {
         let Stop::Failed(mut failure) = stop else {
             return stop;
         };
-        let all: String = self.timeline.all().flat_map(|line| [line, "\n"]).collect();
+        let all: String = self.timeline.all().map(|line| line + "\n").collect();
         if let Err(error) = fs::write(self.trial.directory.join("timeline.txt"), all) {
             return error.into();
         }
@@ -476,6 +480,8 @@ impl<'a> Cluster<'a> {
             ),
         );
         failure.timeline = lines;
+        let steps = self.timeline.steps(sources);
+        diagram::write(&self.trial.directory, &steps, &mut failure);
         Stop::Failed(failure)
     }
 }

@@ -49,8 +49,8 @@ pub(super) fn leader(trial: &Trial) -> Outcome {
     let mut server = Script::start(trial, 5)?;
     server.time_out()?;
     server.time_out()?;
-    for (from, reply) in [(2, vote(2, true)), (3, vote(2, false)), (4, vote(1, true))] {
-        server.receive(from, &reply)?;
+    for (from, term, granted) in [(2, 2, true), (2, 2, true), (3, 2, false), (4, 1, true)] {
+        server.receive(from, &vote(term, granted))?;
         server.expect_state(Role::Candidate, 2, &rules::MAJORITY)?;
     }
     server.receive(5, &vote(2, true))?;
@@ -68,6 +68,14 @@ pub(super) fn leader(trial: &Trial) -> Outcome {
         let got = format!("`wake` is {wake}");
         server.expect(wake <= now + 150, &expected, &got, &rules::HEARTBEAT)?;
         server.wait(150, |_| false)?;
+    }
+    drop(server);
+    // Half of the servers are not a majority.
+    let mut server = Script::start(trial, 4)?;
+    server.time_out()?;
+    for (from, role) in [(2, Role::Candidate), (3, Role::Leader)] {
+        server.receive(from, &vote(1, true))?;
+        server.expect_state(role, 1, &rules::MAJORITY)?;
     }
     Ok(None)
 }
@@ -92,6 +100,9 @@ pub(super) fn step_down(trial: &Trial) -> Outcome {
     refusal["matchIndex"] = 0.into();
     server.receive(3, &refusal)?;
     server.expect_state(Role::Follower, 3, &rules::NEWER_TERM)?;
+    server.elect()?;
+    server.receive(3, &vote(5, false))?;
+    server.expect_state(Role::Follower, 5, &rules::NEWER_TERM)?;
     Ok(None)
 }
 

@@ -205,14 +205,14 @@ pub(super) const ONE_LEADER: Scenario = Scenario::new(Lab::Election, 3, |cluster
 pub(super) fn repeatable(trial: &Trial) -> Outcome {
     let (first, outcome) = ONE_LEADER.run(trial, 1);
     outcome?;
-    let lines: Vec<_> = first.timeline.all().map(str::to_owned).collect();
+    let lines: Vec<_> = first.timeline.all().collect();
     drop(first);
     let (second, outcome) = ONE_LEADER.run(trial, 1);
     outcome?;
     let Some((before, after)) = lines
         .iter()
         .zip(second.timeline.all())
-        .find(|(before, after)| before != after)
+        .find(|(before, after)| *before != after)
     else {
         return Ok(None);
     };

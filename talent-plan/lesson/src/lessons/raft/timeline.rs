@@ -3,23 +3,33 @@
 use serde_json::Value;
 
 use super::answer::{Answer, without_padding};
+use super::cluster::Source;
+use crate::diagram::Step;
 
-/// One line for each event. A line is important if its event changed something.
+/// All events, each with the answer that a server gave to it.
 #[derive(Default)]
-pub(super) struct Timeline(Vec<(bool, String)>);
+pub(super) struct Timeline(Vec<(Step, Option<Source>)>);
 
 impl Timeline {
     /// Adds something that the simulator did.
     pub(super) fn note(&mut self, now: u64, actor: &str, text: &str) {
-        self.0.push((
-            true,
-            format!("{now:>6}  {actor:9} {}", without_padding(text)),
-        ));
+        let step = Step {
+            ms: now,
+            event: format!("{actor:9} {}", without_padding(text)),
+            ..Step::default()
+        };
+        self.0.push((step, None));
     }
 
-    /// Adds an event of server `id` with its answer. `is_new_state` says that the role or the term
+    /// Adds an event of a server with its answer. `is_new_state` says that the role or the term
     /// has changed.
-    pub(super) fn event(&mut self, id: u64, event: &Value, answer: &Answer, is_new_state: bool) {
+    pub(super) fn event(
+        &mut self,
+        source: Source,
+        event: &Value,
+        answer: &Answer,
+        is_new_state: bool,
+    ) {
         let mut effects = Vec::new();
         if is_new_state {
             effects.push(format!("{} in term {}", answer.role, answer.term));
@@ -64,26 +74,49 @@ impl Timeline {
                 .map(|reply| format!("{} to client {}", reply.result, reply.client));
             effects.push(format!("replies {}", list(replies)));
         }
-        let arrow = if effects.is_empty() { "" } else { "  => " };
-        let line = format!(
-            "{:>6}  server {id}  {}{arrow}{}",
-            event["now"].to_string(),
-            describe(event),
-            effects.join("; ")
-        );
-        self.0.push((
-            !effects.is_empty() || event["event"] == "propose",
-            without_padding(&line),
-        ));
+        let sender = event["from"].as_u64().map(|id| format!("server {id}"));
+        let client = event["client"].as_u64().map(|_| "clients".to_owned());
+        let step = Step {
+            ms: event["now"].as_u64().unwrap_or_default(),
+            from: sender.or(client),
+            node: Some(format!("server {}", source.id)),
+            event: without_padding(&describe(event)),
+            effects: without_padding(&effects.join("; ")),
+            is_routine: effects.is_empty() && event["event"] != "propose",
+            is_marked: false,
+        };
+        self.0.push((step, Some(source)));
     }
 
-    pub(super) fn all(&self) -> impl Iterator<Item = &str> {
-        self.0.iter().map(|(_, line)| line.as_str())
+    /// Returns one line for each event.
+    pub(super) fn all(&self) -> impl Iterator<Item = String> {
+        self.0.iter().map(|(step, _)| line(step))
     }
 
+    /// Returns the lines of the events that changed something.
     pub(super) fn important(&self) -> Vec<String> {
-        let important = self.0.iter().filter(|(is_important, _)| *is_important);
-        important.map(|(_, line)| line.clone()).collect()
+        let important = self.0.iter().filter(|(step, _)| !step.is_routine);
+        important.map(|(step, _)| line(step)).collect()
+    }
+
+    /// Returns all events for a diagram, and marks those with the answers `marked`.
+    pub(super) fn steps(&self, marked: &[Source]) -> Vec<Step> {
+        let mark = |(step, source): &(Step, Option<Source>)| Step {
+            is_marked: source.is_some_and(|source| marked.contains(&source)),
+            ..step.clone()
+        };
+        self.0.iter().map(mark).collect()
+    }
+}
+
+fn line(step: &Step) -> String {
+    let Step {
+        ms, event, effects, ..
+    } = step;
+    match &step.node {
+        None => format!("{ms:>6}  {event}"),
+        Some(node) if effects.is_empty() => format!("{ms:>6}  {node}  {event}"),
+        Some(node) => format!("{ms:>6}  {node}  {event}  => {effects}"),
     }
 }
 

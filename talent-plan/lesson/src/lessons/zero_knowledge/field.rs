@@ -51,6 +51,22 @@ impl Element {
         (self * Self([1, 0, 0, 0])).0.map(u64::to_le_bytes).concat()
     }
 
+    pub(super) fn to_decimal(self) -> String {
+        // The lowest digit comes first.
+        let mut digits = vec![0];
+        for byte in self.to_bytes().into_iter().rev() {
+            let mut carry = u32::from(byte);
+            for digit in &mut digits {
+                (*digit, carry) = ((*digit * 256 + carry) % 10, (*digit * 256 + carry) / 10);
+            }
+            while carry > 0 {
+                digits.push(carry % 10);
+                carry /= 10;
+            }
+        }
+        digits.iter().rev().map(u32::to_string).collect()
+    }
+
     /// Returns the inverse, which is the power `PRIME - 2`. The result for zero is zero.
     pub(super) fn inverse(self) -> Self {
         let one = Self::small(1);

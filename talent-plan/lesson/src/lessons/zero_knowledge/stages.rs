@@ -71,6 +71,14 @@ pub(super) fn computed(trial: &Trial, lesson: &str, rule: &Rule) -> Outcome {
     let (circuit, examples) = Circuit::open(trial, lesson)?;
     accepts_users(&circuit, &examples, rule)?;
     for user in &examples.users {
+        // A circuit that compares only squares accepts both signs.
+        let value = user.input[rule.input]
+            .as_str()
+            .and_then(Element::from_decimal);
+        let negated = value.map(|value| (rule.input.to_owned(), (-value).to_decimal().into()));
+        if let Some(negated) = negated {
+            refuses(&circuit, user, &Input::from_iter([negated]), rule)?;
+        }
         for change in &user.valid_changes {
             let mut causes = change.clone();
             let Some(result) = causes.remove(rule.input) else {
