@@ -103,6 +103,8 @@ impl Timeline {
     pub(super) fn steps(&self, marked: &[Source]) -> Vec<Step> {
         let mark = |(step, source): &(Step, Option<Source>)| Step {
             is_marked: source.is_some_and(|source| marked.contains(&source)),
+            // The reader wants to count the votes, also those that decide nothing.
+            is_routine: step.is_routine && !step.event.starts_with("RequestVoteReply"),
             ..step.clone()
         };
         self.0.iter().map(mark).collect()
