@@ -143,6 +143,9 @@ pub(crate) struct Node {
     stop: Option<Stop>,
     /// The last entry that was applied before a repair. The repaired state may be older.
     applied_before_repair: Index,
+    /// The last entry in the log when the replica started. Subscribers may already have got the
+    /// messages up to this entry.
+    last_at_start: raft::LogId,
     /// The last result of [`Node::data_status`], with its time and the last applied entry at that
     /// time.
     data_status: Option<(Instant, Index, DataStatus)>,
@@ -163,6 +166,7 @@ impl Node {
         let mut node = Self {
             workers: Workers::start(&inbox).map_err(NodeError::ScriptThread)?,
             observer: Observer::new(replica.core(), metrics),
+            last_at_start: replica.core().last(),
             replica,
             log,
             states,
@@ -188,6 +192,7 @@ impl Node {
         node.peers.learn(&registry);
         node.shared.learn(&registry);
         node.publish_leadership();
+        node.report_skipped_entries();
         Ok(node)
     }
 
@@ -441,6 +446,7 @@ impl Node {
         // Publish the current leader before the answers are sent. So a client that has received an
         // answer never sees an older leader.
         self.publish_leadership();
+        self.report_applied(&mut actions);
         self.send_answers();
         if let Some(registry) = actions.registry.take() {
             self.peers.learn(&registry);
@@ -460,6 +466,7 @@ impl Node {
             .and_then(|write| write.snapshot.as_ref())
         {
             self.observer.installed(snapshot);
+            self.report_skipped_entries();
         }
         self.stop = self.stop.or(actions.stop);
         if actions != Actions::default() {
@@ -469,6 +476,28 @@ impl Node {
             self.step_replica(Event::Peer(to, refusal))?;
         }
         Ok(())
+    }
+
+    /// Wakes the Redis clients that wait for the applied changes, and passes on the messages.
+    fn report_applied(&self, actions: &mut Actions) {
+        let changes = std::mem::take(&mut actions.applied);
+        let broadcasts = std::mem::take(&mut actions.broadcasts);
+        if let Some(clients) = self.inbox.redis_clients().get() {
+            clients.waiters().wake(changes.ops());
+            for (id, messages) in broadcasts {
+                if id > self.last_at_start {
+                    clients.post(messages.into());
+                }
+            }
+        }
+    }
+
+    /// Tells the Redis clients that a snapshot or a repair has skipped changes and messages.
+    fn report_skipped_entries(&self) {
+        if let Some(clients) = self.inbox.redis_clients().get() {
+            clients.waiters().wake_all();
+            clients.close_subscribers();
+        }
     }
 
     fn publish_leadership(&mut self) {

@@ -34,6 +34,7 @@ pub(crate) async fn serve(server: Server, shared: Shared, inbox: NodeHandle) {
         .redis_clients()
         .get_or_init(|| Arc::clone(server.clients()));
     clients.settings().replicate();
+    let leaders = failover::announce_leaders(shared.clone(), clients);
     let backend = NodeBackend::factory(Arc::clone(clients), shared, inbox.clone());
     let own = backend.clone();
     let records = executor::follow_records(Arc::clone(clients), move |it| own(it).internal());
@@ -51,7 +52,7 @@ pub(crate) async fn serve(server: Server, shared: Shared, inbox: NodeHandle) {
             clients.close_all();
         }
     };
-    tokio::join!(server.serve(ready, close_on_stalls), records);
+    tokio::join!(server.serve(ready, close_on_stalls), records, leaders);
 }
 
 #[cfg(test)]

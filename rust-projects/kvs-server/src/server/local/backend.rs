@@ -114,6 +114,7 @@ impl Backend for LocalBackend {
             // Each of these replies may be based on data that was lost.
             replies.fill(Reply::error(unknown.to_string()));
         }
+        self.store.outbox.flush(&self.store.host);
     }
 
     fn durations(&self) -> &[Duration] {

@@ -11,6 +11,7 @@ mod backend;
 mod clock;
 mod committer;
 mod damage;
+mod outbox;
 mod pending;
 #[cfg(test)]
 mod tests;
@@ -35,6 +36,7 @@ use super::open::{self, OpenEngine};
 use super::{Config, Data, ServerError};
 use backend::LocalBackend;
 use clock::ClockUpdater;
+use outbox::Outbox;
 use turn::{Reads, State, Turn};
 
 /// Maximum number of threads that load data from the disk.
@@ -48,6 +50,7 @@ pub(super) struct Store {
     budget: Budget,
     local: Arc<LocalState>,
     state: Mutex<State>,
+    outbox: Outbox,
     committing: Mutex<Option<JoinHandle<()>>>,
 }
 
@@ -104,7 +107,8 @@ impl Store {
             clients.settings().forbid_memory_limit();
         }
         let time = ClockUpdater::resume(Arc::clone(&engine))?;
-        let local = Arc::new(LocalState::load(engine.latest())?);
+        let (local, own) = (LocalState::load(engine.latest())?, Arc::clone(clients));
+        let local = Arc::new(local.with_receivers(move |message| own.receivers(message)));
         let executor = Executor::new(Arc::clone(&local), 0, resp_server::coarse_time);
         let (committer, thread) =
             Committer::start(Arc::clone(&engine)).map_err(ServerError::Start)?;
@@ -123,6 +127,7 @@ impl Store {
             }),
             local,
             state: Mutex::new(State::new(executor, time)),
+            outbox: Outbox::default(),
             committing: Mutex::new(thread),
         }))
     }
@@ -142,6 +147,12 @@ impl Store {
                     tokio::task::yield_now().await;
                     turn_ends = time::Instant::now() + (2 * now.elapsed()).min(EXPIRY_TURN);
                 }
+            }
+            // No client waits for the commit of expiry, or of a request of a closed connection.
+            if let Some(position) = self.outbox.last_position()
+                && self.host.committer.wait(position, 0).await.is_ok()
+            {
+                self.outbox.flush(&self.host);
             }
         }
     }

@@ -29,6 +29,8 @@ pub(super) struct Pending {
     requests: Vec<(usize, usize)>,
     /// The requests whose changes the engine has refused, by the index of their replies.
     refused: Vec<(usize, Error)>,
+    /// The encoded messages of the whole turn, with the indexes of their requests' replies.
+    messages: Vec<(Option<usize>, Vec<u8>)>,
 }
 
 impl Pending {
@@ -36,11 +38,22 @@ impl Pending {
     pub(super) fn clear(&mut self) {
         self.clear_batch();
         self.refused.clear();
+        self.messages.clear();
+    }
+
+    /// Takes the messages of a request. A step of expiry or eviction has no `index`.
+    #[inline]
+    pub(super) fn add_messages(&mut self, index: Option<usize>, effects: &mut Effects) {
+        if !effects.messages.is_empty() {
+            self.messages
+                .push((index, std::mem::take(&mut effects.messages)));
+        }
     }
 
     /// Takes the changes of the request whose reply has this `index`.
     #[inline]
     pub(super) fn add(&mut self, index: usize, effects: &mut Effects, engine: &dyn Durability) {
+        self.add_messages(Some(index), effects);
         if effects.batch.is_empty() {
             return;
         }
@@ -63,8 +76,15 @@ impl Pending {
     }
 
     /// Submits the last changes, and replaces the reply to each refused request by an error.
-    pub(super) fn finish(&mut self, engine: &dyn Durability, replies: &mut [Reply]) {
+    /// Returns the messages of the other requests.
+    pub(super) fn finish(&mut self, engine: &dyn Durability, replies: &mut [Reply]) -> Vec<u8> {
         self.submit(engine);
+        let mut accepted = Vec::new();
+        for (index, messages) in self.messages.drain(..) {
+            if !self.refused.iter().any(|it| Some(it.0) == index) {
+                accepted.extend(messages);
+            }
+        }
         for (index, error) in self.refused.drain(..) {
             let code = match error {
                 Error::DiskFull { .. } => "ERR disk full:",
@@ -74,6 +94,7 @@ impl Pending {
             };
             replies[index] = Reply::error(format!("{code} {error}"));
         }
+        accepted
     }
 
     /// Submits the changes of each request alone, after the whole batch failed with `error`. So a

@@ -110,8 +110,10 @@ impl<'a> Turn<'a> {
     /// Returns the position that must be durable before the replies are sent.
     pub(super) fn finish(mut self, replies: &mut [Reply]) -> Seq {
         let engine = &*self.store.host.engine;
-        self.state.pending.get_mut().finish(engine, replies);
-        if self.has_failed { 0 } else { engine.applied() }
+        let messages = self.state.pending.get_mut().finish(engine, replies);
+        let position = if self.has_failed { 0 } else { engine.applied() };
+        self.store.outbox.add(position, messages);
+        position
     }
 
     /// Removes some expired keys, and updates the clock. Returns whether there may be more expired
@@ -125,6 +127,7 @@ impl<'a> Turn<'a> {
             self.state.time.follow_wall_clock();
         }
         self.state.time.save();
+        self.finish(&mut []);
         Some(has_more)
     }
 
@@ -138,6 +141,7 @@ impl<'a> Turn<'a> {
         let result = self.run(step, reads).and_then(|_| {
             let State {
                 effects,
+                pending,
                 has_warned,
                 ..
             } = &mut *self.state;
@@ -146,6 +150,7 @@ impl<'a> Turn<'a> {
                 submitted.inspect_err(|_| self.store.local.restart_eviction())?;
                 host.expired_keys.inc_by(effects.expired_keys);
                 host.evicted_keys.inc_by(effects.evicted_keys);
+                pending.get_mut().add_messages(None, effects);
                 *has_warned = false;
             }
             Ok(effects.has_more)
@@ -191,6 +196,8 @@ impl<'a> Turn<'a> {
             }),
         };
         self.read_bytes += effects.read_bytes;
+        // The woken clients need the lock, so they see the changes.
+        self.store.host.clients.waiters().wake(effects.batch.ops());
         result
     }
 }

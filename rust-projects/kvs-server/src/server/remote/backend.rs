@@ -5,14 +5,14 @@ use std::sync::{Arc, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use bytes::Bytes;
-use commands::{Database, ServerInfo};
+use commands::{Command, Database, ServerInfo, Session};
 use executor::{Backend, Budget, Refusal, Request};
 use resp::Reply;
 use tokio::time::{Instant, sleep};
 
 use super::Store;
 use super::scheduler::{Group, Job, Scheduler};
-use super::transaction::{self, Outcome, contended_reply};
+use super::transaction::{self, Outcome, contended_reply, error_reply};
 
 /// Maximum number of requests in one job.
 const MAX_REQUESTS: usize = 256;
@@ -43,6 +43,18 @@ impl Backend for RemoteBackend {
                 Err(other) => other,
             }),
         }
+    }
+
+    async fn prepare(&mut self, command: &Command<'_>, _: &Session) -> Option<Reply> {
+        match command.name() {
+            "PSUBSCRIBE" | "SSUBSCRIBE" | "SUBSCRIBE" => self.other_servers().await.err(),
+            _ => None,
+        }
+    }
+
+    async fn other_servers(&mut self) -> Result<usize, Reply> {
+        let listening = self.0.relay.listen().await;
+        listening.map_err(|error| error_reply(&error.into()))
     }
 }
 

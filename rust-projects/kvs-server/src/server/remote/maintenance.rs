@@ -1,4 +1,4 @@
-//! The background threads that find expired keys, and that collect old versions.
+//! The background threads that find expired keys, collect old versions, and poll awaited keys.
 //!
 //! Each removed expiry entry leaves a deleted record that slows down scans. So a frequent sweep
 //! reads only the recent expiry times, and a rare sweep finds the keys that were missed or skipped.
@@ -15,7 +15,7 @@ use resp::Reply;
 use storage::{Direction, Reader, Result};
 
 use super::transaction::{self, Outcome};
-use super::{GC_AGE, Store};
+use super::{GC_AGE, POLL_PAUSE, Store, awaited};
 
 /// Pause between two frequent sweeps.
 const SWEEP_PAUSE: Duration = Duration::from_secs(1);
@@ -31,6 +31,13 @@ const RETRY_PAUSE: Duration = Duration::from_secs(30);
 
 pub(super) fn start_gc(store: &Arc<Store>) -> io::Result<()> {
     repeat(store, GC_AGE, |store| store.engine.collect_garbage(GC_AGE))
+}
+
+pub(super) fn start_polling(store: &Arc<Store>) -> io::Result<()> {
+    let mut seen = Default::default();
+    repeat(store, POLL_PAUSE, move |store| {
+        awaited::poll(store, &mut seen)
+    })
 }
 
 pub(super) fn start_expiry(store: &Arc<Store>) -> io::Result<()> {
@@ -57,7 +64,7 @@ fn repeat(
     let body = move || loop {
         let result = work(&store);
         if let (Err(error), false) = (&result, has_failed) {
-            tracing::warn!(%error, "cannot remove expired keys or old versions from the cluster");
+            tracing::warn!(%error, "background work on the cluster has failed, and will be repeated");
         }
         has_failed = result.is_err();
         std::thread::sleep(if has_failed {

@@ -7,10 +7,14 @@
 //!     --> transaction: executes a group at one timestamp, and commits its effects
 //!           '--> reader: fetches keys, and remembers them for the locks
 //! ```
+//!
+//! `awaited` polls the keys of blocking commands, and `relay` the messages for subscribers.
 
+mod awaited;
 mod backend;
 mod maintenance;
 mod reader;
+mod relay;
 mod scheduler;
 mod transaction;
 
@@ -28,6 +32,7 @@ use storage_tikv::{Address, Options, TikvEngine, View};
 use super::http::Stateless;
 use super::{Config, Data, ServerError};
 use backend::RemoteBackend;
+use relay::Relay;
 use scheduler::Scheduler;
 
 /// Maximum size of a reply, in bytes.
@@ -36,6 +41,8 @@ const MAX_REPLY_BYTES: usize = 64 << 20;
 const TRANSACTION_BYTES: usize = 32 << 20;
 /// Time for which `--store-gc` keeps replaced versions, and the pause between two of its rounds.
 const GC_AGE: Duration = Duration::from_secs(600);
+/// Pause between two reads that look for the changes and the messages of other servers.
+const POLL_PAUSE: Duration = Duration::from_millis(50);
 /// Pause between two attempts to reach a cluster that is starting.
 const CONNECT_PAUSE: Duration = Duration::from_millis(250);
 
@@ -48,6 +55,7 @@ pub(super) struct Store {
     timeout: Duration,
     local: LocalState,
     scheduler: Mutex<Scheduler>,
+    relay: Relay,
     /// Number of transactions that were started, including those that only read and those that
     /// were repeated.
     attempts: Counter,
@@ -66,13 +74,15 @@ impl Data for Store {
         clients.settings().forbid_memory_limit();
         let engine = connect(address, config.store_timeout)?;
         let max_running = (config.clients.client_memory_bytes() / TRANSACTION_BYTES).clamp(8, 128);
+        let own = Arc::clone(clients);
         let store = Arc::new(Self {
+            relay: Relay::start(engine.clone(), Arc::clone(clients)).map_err(ServerError::Start)?,
             budget: budget(config, engine.limits()),
             engine,
             clients: Arc::clone(clients),
             clock: config.store_test.map(|test| test.clock),
             timeout: config.store_timeout,
-            local: LocalState::default(),
+            local: LocalState::default().with_receivers(move |message| own.receivers(message)),
             scheduler: Mutex::new(Scheduler::new(max_running)),
             attempts: Counter::default(),
             transactions: Counter::default(),
@@ -87,6 +97,7 @@ impl Data for Store {
                 "old versions stay in the cluster unless one server runs with --store-gc, or another program collects them"
             );
         }
+        maintenance::start_polling(&store).map_err(ServerError::Start)?;
         if store.clock.is_none() {
             maintenance::start_expiry(&store).map_err(ServerError::Start)?;
         }

@@ -15,7 +15,7 @@ use storage::{Batch, Error, Op, Reader};
 use storage_tikv::{Changes, Timestamp, ValueHash, View};
 
 use super::reader::{MAX_CACHED_BYTES, TransactionReader};
-use super::{GC_AGE, Store};
+use super::{GC_AGE, Store, relay};
 
 /// Number of keys at which a transaction takes no further request.
 pub(super) const FULL_KEYS: usize = 1024;
@@ -72,12 +72,18 @@ pub(super) fn run(
         if last.outcomes.is_empty() {
             last = attempt(store, &view.with_max_lock_age(lock_age), jobs)?;
         }
-        Ok(((), std::mem::take(&mut last.changes)))
+        let written = Vec::from_iter(last.changes.writes.keys().cloned());
+        Ok((written, std::mem::take(&mut last.changes)))
     });
     store.transactions.inc();
-    let Err(error) = result else {
-        store.expired_keys.inc_by(last.expired_keys);
-        return last.outcomes;
+    let error = match result {
+        Ok(written) => {
+            store.expired_keys.inc_by(last.expired_keys);
+            store.clients.waiters().wake_keys(&written);
+            store.relay.send(last.messages);
+            return last.outcomes;
+        }
+        Err(error) => error,
     };
     let is_unknown = matches!(error, Storage(Error::Undetermined { .. }));
     store.unknown_outcomes.inc_by(is_unknown.into());
@@ -98,7 +104,7 @@ pub(super) fn contended_reply() -> Reply {
     Reply::error("BUSY other clients keep writing the same keys; nothing was done, try again later")
 }
 
-fn error_reply(error: &executor::Error) -> Reply {
+pub(super) fn error_reply(error: &executor::Error) -> Reply {
     match error {
         Storage(Error::Unreachable { cause, .. }) => {
             Refusal::Unavailable(format!("the store does not answer ({cause})")).to_reply()
@@ -119,6 +125,7 @@ struct Attempt {
     /// For each request: its job, and the keys that it writes or locks.
     used_keys: Vec<(usize, Vec<Bytes>)>,
     expired_keys: u64,
+    messages: Vec<u8>,
 }
 
 impl Attempt {
@@ -227,6 +234,13 @@ impl Transaction<'_, '_> {
             ..Changes::of(&effects.batch, &self.overlay)?
         };
         changes.check()?;
+        if effects.messages.len() > relay::MAX_REQUEST_BYTES {
+            return Err(executor::Error::OverBudget(format!(
+                "the request would publish more than {} bytes; nothing was done",
+                relay::MAX_REQUEST_BYTES
+            )));
+        }
+        self.attempt.messages.append(&mut effects.messages);
         self.written_bytes +=
             effects.written_bytes + changes.locks.iter().map(Bytes::len).sum::<usize>();
         self.overlay.apply(effects.batch.ops());

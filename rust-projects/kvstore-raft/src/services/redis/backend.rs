@@ -11,7 +11,7 @@ use executor::{Access, Backend, Budget, Request};
 use raft::Refused;
 use redis_replica::Answer;
 use resp::Reply;
-use resp_server::{Client, Clients, Event};
+use resp_server::{Client, Clients};
 
 use super::attest::Attester;
 use super::failover::Failover;
@@ -89,6 +89,7 @@ fn consistency(request: &Request) -> Consistency {
 
 impl Backend for NodeBackend {
     const SUBMITS_PING: bool = true;
+    const COMMITS_EMPTY_WRITES: bool = true;
 
     fn server(&self) -> &dyn ServerInfo {
         self
@@ -116,6 +117,11 @@ impl Backend for NodeBackend {
             full @ Answer::Refused(Refused::DiskFull) => replies.push(refusal(&full)),
             other => replies.resize(count, refusal(&other)),
         }
+        if kind == Consistency::Write {
+            for (request, reply) in requests.iter().zip(replies) {
+                request.count_receivers(reply, |message| self.clients.receivers(message));
+            }
+        }
     }
 
     async fn prepare(&mut self, command: &Command<'_>, session: &Session) -> Option<Reply> {
@@ -133,20 +139,22 @@ impl Backend for NodeBackend {
                 return Some(Reply::Integer(voters as i64 / 2));
             }
             "INFO" => self.status = inbox.status().await,
-            "CLUSTER" | "PSUBSCRIBE" | "ROLE" | "SENTINEL" | "SUBSCRIBE" => {
-                self.failover.refresh(inbox, session).await;
-            }
+            "CLUSTER" | "ROLE" | "SENTINEL" => self.failover.refresh(inbox).await,
+            // The client must not get earlier messages. Without a leader, it subscribes anyway,
+            // because a client of Sentinel waits for the next leader.
+            "PSUBSCRIBE" | "SSUBSCRIBE" | "SUBSCRIBE" => drop(inbox.catch_up().await),
             _ => {}
         }
         None
     }
 
-    fn next_message(&self) -> Event {
-        self.failover.leader_change()
-    }
-
-    fn take_messages(&mut self, session: &Session) -> Option<Reply> {
-        self.failover.take_messages(session)
+    async fn other_servers(&mut self) -> Result<usize, Reply> {
+        self.failover.refresh(&self.inbox).await;
+        let nodes = self.failover.topology.clone()?;
+        let all = nodes.replicas.iter().chain([&nodes.master]);
+        Ok(all
+            .filter(|it| it.id != nodes.own_id && !it.is_down)
+            .count())
     }
 }
 

@@ -2,12 +2,13 @@
 
 use std::net::IpAddr;
 
-use commands::{Endpoint, Session, Topology};
+use commands::messages::{NEW_MASTER, NEW_REPLICA};
+use commands::{Endpoint, Topology};
 use raft::NodeId;
 use redis_replica::Answer;
 use replica::Member;
 use resp::Reply;
-use resp_server::Event;
+use resp_server::{Client, Clients};
 
 use super::refusal::refusal;
 use crate::auth::tls::{is_local, split_address};
@@ -21,8 +22,6 @@ pub(super) struct Failover {
     local_ip: IpAddr,
     /// The result of the last [`Failover::refresh`].
     pub(super) topology: Result<Topology, Reply>,
-    /// The leader that the client knows. A subscriber gets a message when another node leads.
-    known_leader: Option<Endpoint>,
 }
 
 impl Failover {
@@ -31,12 +30,11 @@ impl Failover {
             shared,
             local_ip,
             topology: Err(refusal(&Answer::NoLeader)),
-            known_leader: None,
         }
     }
 
     /// Updates the topology.
-    pub(super) async fn refresh(&mut self, inbox: &NodeHandle, session: &Session) {
+    pub(super) async fn refresh(&mut self, inbox: &NodeHandle) {
         // A read waits until a majority has confirmed the leader. So a client that asks during an
         // election gets the new leader, not the dead one.
         let topology = match inbox.catch_up().await {
@@ -44,13 +42,6 @@ impl Failover {
             refused => Err(refused),
         };
         self.topology = topology.map_err(|answer| refusal(&answer));
-        if !session.is_subscribed() {
-            self.known_leader = self
-                .topology
-                .as_ref()
-                .ok()
-                .map(|nodes| nodes.master.clone());
-        }
     }
 
     async fn current(&self, inbox: &NodeHandle) -> Option<Topology> {
@@ -73,32 +64,49 @@ impl Failover {
             master,
         })
     }
+}
 
-    /// Returns an event that occurs when the cluster has a leader that the client does not know.
-    pub(super) fn leader_change(&self) -> Event {
-        let (shared, local_ip, known) = (
-            self.shared.clone(),
-            self.local_ip,
-            self.known_leader.clone(),
-        );
-        let has_changed = move |state: &ClusterState| {
-            leader(state, local_ip).is_some_and(|now| Some(now) != known)
+/// Tells the subscribers of Sentinel's channels about each new leader. Never completes.
+pub(super) async fn announce_leaders(shared: Shared, clients: &Clients) {
+    let current = |state: &ClusterState| {
+        let id = state.leadership.leader?;
+        let member = state.registry.get(id)?;
+        (!member.client_addr.is_empty()).then(|| (id, member.clone()))
+    };
+    let address = |(id, member): &(NodeId, Member)| (*id, member.client_addr.clone());
+    let mut known = None;
+    loop {
+        let mut found = None;
+        let has_changed = |state: &ClusterState| {
+            found = current(state).filter(|now| Some(address(now)) != known.as_ref().map(address));
+            found.is_some()
         };
-        Box::pin(async move { shared.until(has_changed).await })
+        shared.until(has_changed).await;
+        if let Some(new) = found {
+            // A client may have subscribed before this node knew any leader.
+            let old = known.replace(new.clone()).unwrap_or_else(|| new.clone());
+            let name = shared.look().identity.name.clone();
+            announce(clients, &name, [&old, &new]);
+        }
     }
+}
 
-    /// Returns the messages for a subscriber if the leader has changed since the last call.
-    pub(super) fn take_messages(&mut self, session: &Session) -> Option<Reply> {
-        let state = self.shared.look();
-        let new = leader(&state, self.local_ip)?;
-        let old = match self.known_leader.replace(new.clone()) {
-            Some(old) if old == new => return None,
-            Some(old) => old,
-            // The client has subscribed while the cluster had no leader.
-            None => new.clone(),
-        };
-        Some(session.failover_messages(&state.identity.name, &old, &new))
-    }
+/// Announces that the master of the cluster `name` has changed from the first node to the second.
+fn announce(clients: &Clients, name: &str, nodes: [&(NodeId, Member); 2]) {
+    let seen_by = |client: &Client| {
+        let [old, new] = nodes.map(|(id, member)| endpoint(*id, member, client.local.ip()));
+        old.zip(new)
+    };
+    let words = |node: &Endpoint| format!("{} {}", node.host, node.port);
+    clients.announce(NEW_MASTER, |client| {
+        let (old, new) = seen_by(client)?;
+        Some(format!("{name} {} {}", words(&old), words(&new)))
+    });
+    clients.announce(NEW_REPLICA, |client| {
+        let (old, new) = seen_by(client)?;
+        let replica = format!("{}:{} {}", old.host, old.port, words(&old));
+        Some(format!("slave {replica} @ {name} {}", words(&new)))
+    });
 }
 
 fn leader(state: &ClusterState, local_ip: IpAddr) -> Option<Endpoint> {

@@ -149,6 +149,7 @@ impl RedisReplica {
         {
             error_reply(error)?;
         }
+        let was_leader = self.is_leader();
         let mut actions = self.replica.step(now, event)?;
         if actions
             .write
@@ -160,6 +161,10 @@ impl RedisReplica {
         self.local.limit_memory(self.memory_limit);
         self.local
             .record(std::mem::take(&mut actions.learned).ops());
+        // A leader has recorded its own changes when it computed them.
+        if !was_leader || !self.is_leader() {
+            self.local.record(actions.applied.ops());
+        }
         if !self.is_leader() {
             self.executor = None;
             actions.messages.extend(self.report_used_keys());

@@ -116,6 +116,7 @@ impl Writer {
         let mut effects = Effects {
             batch: executed.batch,
             frees_space: !executed.needs_space,
+            broadcast: executed.messages,
             ..only(&reply)
         };
         if effects.size() > MAX_ENTRY_BYTES {
@@ -139,6 +140,7 @@ impl Writer {
                 batch: executed.batch,
                 frees_space: true,
                 replies: Vec::new(),
+                broadcast: executed.messages,
             };
             self.write(effects, transaction)?;
             self.removed.expired += executed.expired_keys;

@@ -159,9 +159,14 @@ pub struct Actions {
     pub write: Option<Write>,
     /// Messages to send, each with its receiver.
     pub messages: Vec<(NodeId, PeerMessage)>,
-    /// Changes that other leaders have computed, for the application's caches: those that a
-    /// follower has applied, or those that a new leader finds in its log. Some may be repeated.
+    /// The changes that a new leader finds in its log, and has not applied yet. They are for the
+    /// application's caches.
     pub learned: Batch,
+    /// The changes that this server has applied.
+    pub applied: Batch,
+    /// The [broadcasts](crate::Effects::broadcast) in the applied entries. A server can apply an
+    /// entry again after a restart, and skips the entries that a snapshot replaces.
+    pub broadcasts: Vec<(LogId, Vec<u8>)>,
     /// Answers to clients.
     pub answers: Vec<(Client, Answer)>,
     /// The engine must make its data durable. The caller then passes [`Event::Flushed`] with this

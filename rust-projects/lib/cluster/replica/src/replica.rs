@@ -350,9 +350,7 @@ impl Replica {
         };
         self.maintenance.applied(&server.to_apply[..applied.count]);
         server.to_apply.drain(..applied.count);
-        if !server.is_leader() {
-            server.actions.learned = applied.batch;
-        }
+        (server.actions.applied, server.actions.broadcasts) = (applied.batch, applied.broadcasts);
         for outcome in applied.outcomes {
             let (origin, answer) = match outcome {
                 Outcome::Replies(origin, replies) => (origin, Answer::Replies(replies)),

@@ -1,4 +1,4 @@
-//! Glob patterns of KEYS, SCAN and CONFIG GET.
+//! Glob patterns of KEYS, SCAN, PSUBSCRIBE and CONFIG GET.
 //!
 //! `*` matches any bytes, `?` any single byte, `[abc]`, `[^abc]` and `[a-z]` one byte of a set, and
 //! `\x` the byte x. As in Redis, a set without a closing bracket ends at the end of the pattern.
@@ -26,14 +26,16 @@ const FREE_STEPS: usize = 4096;
 
 /// Case sensitivity of a match.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Case {
+pub enum Case {
+    /// `a` does not match `A`.
     Sensitive,
+    /// `a` matches `A`.
     Insensitive,
 }
 
 /// A compiled pattern for texts up to the maximum length of a key.
 #[derive(Debug)]
-pub(crate) struct Pattern {
+pub struct Pattern {
     case: Case,
     /// Number of items in the pattern other than `*`; also the number of the last state.
     items: usize,
@@ -46,8 +48,14 @@ pub(crate) struct Pattern {
 }
 
 impl Pattern {
-    pub(crate) fn new(pattern: &[u8], case: Case) -> Self {
+    /// Compiles a pattern.
+    pub fn new(pattern: &[u8], case: Case) -> Self {
         Self::for_texts(pattern, case, Limits::default().key_bytes)
+    }
+
+    /// Returns an upper bound of the memory for the compiled `pattern`, in bytes.
+    pub(crate) fn max_memory_bytes(pattern: &[u8]) -> usize {
+        (pattern.len() / 64 + 1) * 257 * size_of::<u64>()
     }
 
     /// Compiles a pattern for texts of at most `max_len` bytes.
@@ -97,7 +105,7 @@ impl Pattern {
     }
 
     /// Returns whether the whole `text` matches.
-    pub(crate) fn matches(&self, text: &[u8]) -> bool {
+    pub fn matches(&self, text: &[u8]) -> bool {
         if text.len() < self.items {
             return false;
         }

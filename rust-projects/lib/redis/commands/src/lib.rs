@@ -51,7 +51,7 @@ mod error;
 pub mod eviction;
 mod expiry;
 mod generic;
-mod glob;
+pub mod glob;
 mod hash;
 mod inspect;
 mod items;
@@ -59,6 +59,7 @@ mod key_entry;
 pub mod keyspace;
 mod local;
 pub mod lookups;
+pub mod messages;
 mod number;
 mod options;
 pub mod pairs;
@@ -71,13 +72,17 @@ pub mod stored_settings;
 mod strings;
 mod subcommand;
 mod syntax;
+pub mod waiting;
 
 pub use command::{Command, CommandId, CommandKind, execute};
 pub use context::{Context, Scripts};
 pub use error::{Error, OUT_OF_MEMORY, Result};
 pub use keyspace::Database;
 pub use local::LocalState;
-pub use session::{Admitted, Connections, Endpoint, ServerInfo, Session, SessionSummary, Topology};
+pub use session::{
+    Admitted, Connections, Endpoint, ServerInfo, Session, SessionSummary, SubscriptionKind,
+    Topology,
+};
 pub use storage::{Overlay, clock};
 
 /// The Redis version that clients and scripts see. Some clients choose their commands according to

@@ -11,6 +11,7 @@ use crate::cursors::Cursors;
 use crate::eviction::{Eviction, Evictor, MemoryLimit};
 use crate::hash::hash;
 use crate::keyspace::{Column, KEY_OVERHEAD_BYTES};
+use crate::messages::Message;
 use crate::recency::Recency;
 use crate::{Database, Result};
 
@@ -37,6 +38,16 @@ pub struct LocalState {
     evictor: Mutex<Option<Evictor>>,
     /// True if there is an evictor. Without one, commands need not take its lock.
     has_limit: AtomicBool,
+    receivers: Option<Receivers>,
+}
+
+/// A function that counts the subscribers of a message.
+struct Receivers(Box<dyn Fn(&Message) -> i64 + Send + Sync>);
+
+impl std::fmt::Debug for Receivers {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str("Receivers")
+    }
 }
 
 impl LocalState {
@@ -58,6 +69,19 @@ impl LocalState {
             }
         }
         Ok(state)
+    }
+
+    /// Lets PUBLISH reply with the result of `count`, instead of 0.
+    #[must_use]
+    pub fn with_receivers(self, count: impl Fn(&Message) -> i64 + Send + Sync + 'static) -> Self {
+        Self {
+            receivers: Some(Receivers(Box::new(count))),
+            ..self
+        }
+    }
+
+    pub(crate) fn receivers(&self, message: &Message) -> i64 {
+        self.receivers.as_ref().map_or(0, |count| count.0(message))
     }
 
     /// Records changes of the data. The server must call it before the next command, for all

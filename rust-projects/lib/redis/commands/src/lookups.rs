@@ -12,10 +12,11 @@ thread_local! {
 }
 
 /// Calls `work`, and does not count its commands.
-pub fn uncounted(work: impl FnOnce()) {
-    IS_PAUSED.set(true);
-    work();
-    IS_PAUSED.set(false);
+pub fn uncounted<T>(work: impl FnOnce() -> T) -> T {
+    let was_paused = IS_PAUSED.replace(true);
+    let result = work();
+    IS_PAUSED.set(was_paused);
+    result
 }
 
 /// Returns the number of keys that the reading commands of this process have found.

@@ -4,7 +4,6 @@ use std::time::Duration;
 
 use commands::{Command, ServerInfo, Session};
 use resp::Reply;
-use resp_server::Event;
 
 use crate::{Budget, Request, Watch};
 
@@ -15,6 +14,9 @@ pub const MAX_WAIT: Duration = Duration::from_secs(5);
 pub trait Backend: Send + 'static {
     /// If true, PING and ECHO are submitted as reads, so they fail while the data is unavailable.
     const SUBMITS_PING: bool = false;
+    /// If true, a request that may write costs a commit even if it changes nothing. Blocking
+    /// commands then look with a read whether there is something to take.
+    const COMMITS_EMPTY_WRITES: bool = false;
 
     /// Returns the server's connections, settings and statistics.
     fn server(&self) -> &dyn ServerInfo;
@@ -26,6 +28,9 @@ pub trait Backend: Send + 'static {
     /// Executes the first of `requests` and any number of the following ones, in order. Commits
     /// their effects, and appends one reply for each of them to the empty `replies`. The handler
     /// submits the other requests again, so stop when the replies become large.
+    ///
+    /// Each server that has the data must report the changes to its
+    /// [`Waiters`](resp_server::Waiters), and [post](resp_server::Clients::post) the messages.
     ///
     /// The future is dropped if the server closes the connection.
     fn submit(
@@ -54,15 +59,17 @@ pub trait Backend: Send + 'static {
         async { None }
     }
 
-    /// Returns an event that occurs when [`Backend::take_messages`] has something to return.
-    fn next_message(&self) -> Event {
-        Box::pin(std::future::pending())
+    /// Returns the number of other servers that will answer a question about their subscribers.
+    /// The error is the reply for the client.
+    fn other_servers(&mut self) -> impl Future<Output = Result<usize, Reply>> + Send {
+        async { Ok(0) }
     }
+}
 
-    /// Returns the new messages for a client that has subscribed to channels.
-    fn take_messages(&mut self, _session: &Session) -> Option<Reply> {
-        None
-    }
+pub(crate) async fn submit_one(backend: &mut impl Backend, request: Request) -> Reply {
+    let mut replies = Vec::new();
+    backend.submit(&[request], &mut replies).await;
+    replies.pop().expect("a backend answers the first request")
 }
 
 /// The reasons why a backend has no result for a request. The texts are the error replies.
@@ -85,5 +92,10 @@ impl Refusal {
     /// Returns the error reply to send to the client.
     pub fn to_reply(&self) -> Reply {
         Reply::error(self.to_string())
+    }
+
+    /// Returns true if `reply` says that nothing was done, and that a later attempt may succeed.
+    pub(crate) fn is_temporary(reply: &Reply) -> bool {
+        matches!(reply, Reply::Error(text) if text.starts_with("BUSY ") || text.starts_with("CLUSTERDOWN "))
     }
 }

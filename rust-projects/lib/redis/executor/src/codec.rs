@@ -8,8 +8,10 @@ use std::sync::Arc;
 use bytes::{Buf, BufMut, Bytes};
 use commands::Database;
 use commands::acl::User;
+use commands::messages::{put_field as put_bytes, take_field as get_bytes};
 use resp::Reply;
 
+use crate::blocking::Stage;
 use crate::request::{Body, Call};
 use crate::{Request, Version, Watch};
 
@@ -33,6 +35,9 @@ impl Request {
                 put_list(watches, put_watch, out);
             }
             Body::Watch(keys) => put_all(keys, tagged(2, out)),
+            Body::Blocking(call, stage) => {
+                put_all(&call.args, tagged(*stage as u8, tagged(16, out)))
+            }
             Body::Expire => out.push(3),
             Body::ExpireEntries(entries) => put_all(entries, tagged(4, out)),
             Body::Evict => out.push(5),
@@ -54,6 +59,10 @@ impl Request {
             0 => Body::Command(get_call(input)?),
             1 => Body::Transaction(get_list(input, get_call)?, get_list(input, get_watch)?),
             2 => Body::Watch(get_list(input, get_bytes)?),
+            16 => {
+                let stage = *Stage::ALL.get(usize::from(input.try_get_u8().ok()?))?;
+                Body::Blocking(get_call(input)?, stage)
+            }
             3 => Body::Expire,
             4 => Body::ExpireEntries(get_list(input, get_bytes)?),
             5 => Body::Evict,
@@ -148,16 +157,6 @@ fn get_watch(input: &mut Bytes) -> Option<Watch> {
 fn tagged(tag: u8, out: &mut Vec<u8>) -> &mut Vec<u8> {
     out.push(tag);
     out
-}
-
-fn put_bytes(bytes: &[u8], out: &mut Vec<u8>) {
-    out.put_u32(bytes.len() as u32);
-    out.extend_from_slice(bytes);
-}
-
-fn get_bytes(input: &mut Bytes) -> Option<Bytes> {
-    let len = input.try_get_u32().ok()? as usize;
-    (len <= input.len()).then(|| input.split_to(len))
 }
 
 fn put_list<T>(items: &[T], put: impl Fn(&T, &mut Vec<u8>), out: &mut Vec<u8>) {

@@ -51,9 +51,11 @@ impl<'a> View<'a> {
 pub struct Effects {
     /// The changes of the data.
     pub batch: Batch,
+    /// The encoded [messages](commands::messages), for the subscribers of all servers.
+    pub messages: Vec<u8>,
     /// False if `batch` only frees space, so that it may be committed on a full disk.
     pub needs_space: bool,
-    /// Size of the keys and values in `batch`, in bytes.
+    /// Size of the keys and values in `batch`, and of the messages, in bytes.
     pub written_bytes: usize,
     /// Number of bytes read, as [`Budget::read_bytes`] counts them. Includes failed requests.
     pub read_bytes: usize,
@@ -126,11 +128,12 @@ pub fn execute(
     };
     let before = effects.batch.len();
     let result = run(&request.body, &context, view.watcher, budget, effects).and_then(|reply| {
-        let changes = &effects.batch.ops()[before..];
-        let written_bytes = size(changes);
+        let written_bytes = size(&effects.batch.ops()[before..]);
         // A single command checks the size of its reply itself, before it builds the reply.
         budget.check_size(0, written_bytes)?;
         effects.written_bytes += written_bytes;
+        commands::messages::extract(&mut effects.batch, before, &mut effects.messages);
+        let changes = &effects.batch.ops()[before..];
         effects.needs_space |= changes.iter().any(|op| matches!(op, Op::Put { .. }));
         Ok(reply)
     });
@@ -187,6 +190,7 @@ fn run(
             Ok(Reply::NullArray)
         }
         Body::Transaction(calls, _) => run_transaction(calls, context, budget, batch),
+        Body::Blocking(call, stage) => stage.run(call, context, batch),
         Body::Watch(keys) => watch::start(keys, context, watcher),
         Body::Expire => {
             let swept =

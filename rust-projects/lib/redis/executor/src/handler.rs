@@ -7,6 +7,7 @@ use bytes::Bytes;
 use commands::Session;
 use resp_server::{Client, Event, Handler, Next, Requests, coarse_time};
 
+use crate::blocking::Blocked;
 use crate::records::BackendRecords;
 use crate::{Access, Backend, Pipeline};
 
@@ -63,13 +64,17 @@ impl<B: Backend> ClientHandler<B> {
     }
 
     async fn execute(&mut self, requests: &mut Requests, replies: &mut Vec<u8>) -> Next {
-        let deadline = coarse_time() + MAX_UNSENT_TIME;
+        let (deadline, message_bytes) = (coarse_time() + MAX_UNSENT_TIME, replies.len());
         loop {
             if let Some(args) = self.postponed.take_if(|_| self.pipeline.is_empty()) {
                 Box::pin(self.push_with_records(args)).await;
             }
             let has_taken_all = self.pipeline.is_empty() && self.fill(requests);
             let pipeline = &mut self.pipeline;
+            // A client that does not read its replies must not hold up the other waiting clients.
+            if pipeline.blocked().is_some() && replies.len() > message_bytes {
+                return Next::Again;
+            }
             if !pipeline.is_empty() {
                 pipeline
                     .advance(|reply, protocol| reply.encode(protocol, replies))
@@ -79,7 +84,9 @@ impl<B: Backend> ClientHandler<B> {
             if pipeline.session.is_authenticated() {
                 requests.lift_restrictions();
             }
-            if !pipeline.is_empty() {
+            if pipeline.blocked().is_some_and(Blocked::is_waiting) {
+                return Next::Read;
+            } else if !pipeline.is_empty() {
                 return Next::Again;
             } else if pipeline.is_closed() {
                 return Next::Close;
@@ -94,22 +101,11 @@ impl<B: Backend> ClientHandler<B> {
 
 impl<B: Backend> Handler for ClientHandler<B> {
     async fn handle(&mut self, requests: &mut Requests, replies: &mut Vec<u8>) -> Next {
-        let next = self.execute(requests, replies).await;
-        let Pipeline {
-            session, backend, ..
-        } = &mut self.pipeline;
-        if session.is_subscribed()
-            && let Some(messages) = backend.take_messages(session)
-        {
-            messages.encode(session.protocol(), replies);
-        }
-        next
+        self.client.take_messages(&self.pipeline.session, replies);
+        self.execute(requests, replies).await
     }
 
     fn next_message(&self) -> Option<Event> {
-        let Pipeline {
-            session, backend, ..
-        } = &self.pipeline;
-        session.is_subscribed().then(|| backend.next_message())
+        self.pipeline.next_news()
     }
 }

@@ -29,6 +29,7 @@
 //! through an [`Executor`], which also keeps the watched keys and plans expiry and eviction.
 
 mod backend;
+mod blocking;
 mod budget;
 mod codec;
 mod execute;

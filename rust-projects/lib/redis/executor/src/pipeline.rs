@@ -2,7 +2,7 @@
 //!
 //! Their requests go to the backend together, so that they share a commit. A *barrier* is a command
 //! whose result can change how later commands are handled, such as HELLO, SELECT or WATCH. No
-//! command is added behind it until it has its reply.
+//! command is added behind it until it has its reply. A blocking command is a barrier too.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::{Arc, LazyLock};
@@ -12,9 +12,11 @@ use bytes::Bytes;
 use commands::clock::StoreTime;
 use commands::{Admitted, CommandKind, LocalState, Session};
 use resp::{Protocol, Reply};
-use resp_server::{Client, Memory, coarse_time};
+use resp_server::{Client, Event, Memory, coarse_time};
 use storage::MemoryEngine;
 
+use crate::blocking::Blocked;
+use crate::records::BackendRecords;
 use crate::request::{Body, Call};
 use crate::{Access, Backend, Budget, Effects, Request, View, Watch, execute, watch};
 
@@ -36,8 +38,9 @@ pub struct Pipeline<B: Backend> {
     requests: Vec<Request>,
     /// An empty list for the backend, kept to save allocations.
     replies: Vec<Reply>,
-    /// Memory of the transactions in `requests`. Other requests are parts of the read buffer.
-    transaction_bytes: usize,
+    /// Memory of the transactions and the blocking command. Other requests are parts of the read
+    /// buffer.
+    copied_bytes: usize,
     watched: Watched,
     has_barrier: bool,
     is_closed: bool,
@@ -48,6 +51,7 @@ enum Step {
     Reply(Reply),
     Submit,
     Connection(Call),
+    Block(Box<Blocked>),
 }
 
 #[derive(Default)]
@@ -66,7 +70,7 @@ impl<B: Backend> Pipeline<B> {
             steps: VecDeque::new(),
             requests: Vec::new(),
             replies: Vec::new(),
-            transaction_bytes: 0,
+            copied_bytes: 0,
             watched: Watched::default(),
             has_barrier: false,
             is_closed: false,
@@ -93,6 +97,21 @@ impl<B: Backend> Pipeline<B> {
         self.is_closed
     }
 
+    /// Returns the blocking command that is the next one to get its reply.
+    pub(crate) fn blocked(&self) -> Option<&Blocked> {
+        match self.steps.front() {
+            Some((Step::Block(blocked), _)) => Some(blocked),
+            _ => None,
+        }
+    }
+
+    /// Returns an event if the client waits for messages, or in a blocking command.
+    pub(crate) fn next_news(&self) -> Option<Event> {
+        let (client, blocked) = (self.client.as_ref()?, self.blocked());
+        let waits = blocked.is_some() || self.session.is_subscribed();
+        waits.then(|| client.next_news(blocked.and_then(Blocked::alarm)))
+    }
+
     /// Adds a command; `args` begin with its name. The pipeline must [have room](Self::has_room).
     pub fn push(&mut self, args: Vec<Bytes>) {
         let max_queued_bytes = self.backend.budget().limits.batch_bytes;
@@ -105,6 +124,10 @@ impl<B: Backend> Pipeline<B> {
             client.record_command(&self.session, &args);
         }
         let step = match admitted {
+            Admitted::Execute(command) if let Some(blocking) = command.blocking() => {
+                let id = command.id();
+                self.plan_blocking(Call { id, args }, blocking.timeout_ms)
+            }
             Admitted::Execute(command) => {
                 let (id, needs_data) = (command.id(), command.needs_data());
                 let request =
@@ -140,6 +163,9 @@ impl<B: Backend> Pipeline<B> {
     /// Submits the waiting requests once, and passes the replies that are then known to `send`.
     /// Repeat it until the pipeline is empty.
     pub async fn advance(&mut self, mut send: impl FnMut(&Reply, Protocol) + Send) {
+        if self.blocked().is_some() {
+            Box::pin(self.advance_blocked()).await;
+        }
         let mut replies = std::mem::take(&mut self.replies);
         if !self.requests.is_empty() {
             self.report_memory();
@@ -148,14 +174,20 @@ impl<B: Backend> Pipeline<B> {
             self.record_durations(replies.len(), coarse_time() - began);
         }
         let (mut requests, mut done) = (std::mem::take(&mut self.requests), 0);
+        let is_known = |step: &Step, has_reply| match step {
+            Step::Submit => has_reply,
+            Step::Block(_) => false,
+            Step::Reply(_) | Step::Connection(_) => true,
+        };
         while let Some((mut step, mut protocol)) = self
             .steps
-            .pop_front_if(|(step, _)| done < replies.len() || !matches!(step, Step::Submit))
+            .pop_front_if(|(step, _)| is_known(step, done < replies.len()))
         {
             let is_barrier = self.has_barrier && self.steps.is_empty();
             let reply = match &mut step {
                 Step::Reply(reply) => reply,
                 Step::Connection(call) => &mut Box::pin(self.execute_alone(call)).await,
+                Step::Block(_) => unreachable!("a blocking command stays until it has its reply"),
                 Step::Submit => {
                     let (request, reply) = (&requests[done], &mut replies[done]);
                     if is_barrier {
@@ -176,7 +208,7 @@ impl<B: Backend> Pipeline<B> {
         requests.drain(..done);
         replies.clear();
         if self.steps.is_empty() {
-            self.transaction_bytes = 0;
+            self.copied_bytes = 0;
             self.steps.shrink_to(IDLE_STEPS);
             requests.shrink_to(IDLE_STEPS);
             replies.shrink_to(IDLE_STEPS);
@@ -185,21 +217,39 @@ impl<B: Backend> Pipeline<B> {
         self.report_memory();
     }
 
-    #[inline]
-    fn plan(&mut self, mut request: Request) -> Step {
-        request.user = self.session.user().cloned();
-        if request.access == Access::Read && self.session.reads_stale() {
-            request.access = Access::StaleRead;
+    async fn advance_blocked(&mut self) {
+        self.report_memory();
+        let (client, session) = (self.client.as_ref(), &self.session);
+        if let Some((step, _)) = self.steps.front_mut()
+            && let Step::Block(blocked) = step
+            && let Some(reply) = blocked.advance(client, session, &mut self.backend).await
+        {
+            *step = Step::Reply(reply);
         }
-        self.requests.push(request);
+    }
+
+    #[inline]
+    fn plan(&mut self, request: Request) -> Step {
+        self.requests.push(request.sent_by(&self.session));
         Step::Submit
+    }
+
+    fn plan_blocking(&mut self, call: Call, timeout_ms: Option<u64>) -> Step {
+        match Blocked::new(call, timeout_ms) {
+            Ok(blocked) => {
+                self.has_barrier = true;
+                self.copied_bytes += blocked.memory_bytes();
+                Step::Block(Box::new(blocked))
+            }
+            Err(refusal) => Step::Reply(refusal),
+        }
     }
 
     fn plan_transaction(&mut self, commands: Vec<Vec<Bytes>>) -> Step {
         match Request::transaction(self.session.database(), commands, self.take_watches()) {
             Ok(request) => {
                 self.has_barrier = request.calls().iter().any(is_about_connection);
-                self.transaction_bytes += request.memory_bytes();
+                self.copied_bytes += request.memory_bytes();
                 self.plan(request)
             }
             Err(refusal) => Step::Reply(refusal),
@@ -263,6 +313,12 @@ impl<B: Backend> Pipeline<B> {
 
     async fn execute(&mut self, call: &Call) -> Reply {
         let command = call.command();
+        if let Some(client) = &self.client
+            && command.name() == "PUBSUB"
+            && !call.args[1].eq_ignore_ascii_case(b"HELP")
+        {
+            return survey(client, &call.args[1..], &mut self.backend).await;
+        }
         let reply = self.backend.prepare(&command, &self.session).await;
         reply.unwrap_or_else(|| self.session.execute(&command, self.backend.server()))
     }
@@ -296,7 +352,7 @@ impl<B: Backend> Pipeline<B> {
 
     fn report_memory(&self) {
         if let Some(client) = &self.client {
-            let bytes = self.session.memory_bytes() + self.watched.bytes + self.transaction_bytes;
+            let bytes = self.session.memory_bytes() + self.watched.bytes + self.copied_bytes;
             client.set_memory(Memory::Session, bytes);
         }
     }
@@ -323,6 +379,19 @@ impl<B: Backend> Pipeline<B> {
 impl<B: Backend> Drop for Pipeline<B> {
     fn drop(&mut self) {
         self.unwatch();
+        let connections = self.backend.server().connections();
+        self.session.unsubscribe_all(connections);
+    }
+}
+
+async fn survey(client: &Client, args: &[Bytes], backend: &mut impl Backend) -> Reply {
+    match backend.other_servers().await {
+        Ok(others) => {
+            let reads = Access::Read;
+            let mut records = BackendRecords { backend, reads };
+            client.survey(args, others, &mut records).await
+        }
+        Err(refusal) => refusal,
     }
 }
 

@@ -22,9 +22,7 @@ impl<B: Backend> Records for BackendRecords<'_, B> {
         if !request.writes() {
             request.access = self.reads;
         }
-        let mut replies = Vec::new();
-        self.backend.submit(&[request], &mut replies).await;
-        replies.pop().expect("a backend answers the first request")
+        crate::backend::submit_one(self.backend, request).await
     }
 }
 

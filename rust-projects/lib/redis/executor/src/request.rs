@@ -4,9 +4,11 @@ use std::sync::Arc;
 
 use bytes::{Buf, Bytes};
 use commands::acl::User;
-use commands::{Command, CommandId, Database, keyspace};
+use commands::messages::Message;
+use commands::{Command, CommandId, Database, Session, keyspace};
 use resp::Reply;
 
+use crate::blocking::Stage;
 use crate::{Version, Watch};
 
 /// One command, script or transaction of a client, or one step of expiry or eviction. It contains
@@ -24,6 +26,7 @@ pub struct Request {
 pub(crate) enum Body {
     Command(Call),
     Transaction(Vec<Call>, Vec<Watch>),
+    Blocking(Call, Stage),
     /// WATCH, with the engine keys of the metadata.
     Watch(Vec<Bytes>),
     Expire,
@@ -73,6 +76,10 @@ impl Request {
             Body::Transaction(calls, _) if calls.iter().any(writes) => Access::Write,
             Body::Transaction(_, watches) if !watches.is_empty() => Access::Watch,
             Body::Command(_) | Body::Transaction(..) => Access::Read,
+            Body::Blocking(call, Stage::Retry) if writes(call) => Access::Write,
+            Body::Blocking(_, Stage::LastIds | Stage::Probe) => Access::Read,
+            // This server has applied the change that has woken the client, and all earlier ones.
+            Body::Blocking(..) => Access::StaleRead,
             Body::Watch(_) => Access::Watch,
             Body::Expire | Body::ExpireEntries(_) | Body::Evict => Access::Write,
         };
@@ -82,6 +89,16 @@ impl Request {
             user: None,
             access,
         }
+    }
+
+    /// Gives the request the user and the consistency that `session` has chosen.
+    #[inline]
+    pub(crate) fn sent_by(mut self, session: &Session) -> Self {
+        self.user = session.user().cloned();
+        if self.access == Access::Read && session.reads_stale() {
+            self.access = Access::StaleRead;
+        }
+        self
     }
 
     /// Creates the request for one command or script. `args` begin with the command's name.
@@ -173,7 +190,7 @@ impl Request {
     pub fn ignores_values(&self) -> bool {
         match &self.body {
             Body::Command(call) => call.command().ignores_values(),
-            Body::Transaction(..) | Body::Watch(_) => false,
+            Body::Transaction(..) | Body::Blocking(..) | Body::Watch(_) => false,
             Body::Expire | Body::ExpireEntries(_) | Body::Evict => true,
         }
     }
@@ -210,11 +227,27 @@ impl Request {
         }
     }
 
+    /// Puts the results of `count` into the replies to PUBLISH, for a request that another server
+    /// has executed. That server does not know the subscribers of this one.
+    pub fn count_receivers(&self, reply: &mut Reply, count: impl Fn(&Message) -> i64) {
+        let replies = match (&self.body, reply) {
+            (Body::Transaction(..), Reply::Array(replies)) => &mut replies[..],
+            (_, reply) => std::slice::from_mut(reply),
+        };
+        for (call, reply) in self.calls().iter().zip(replies) {
+            if let Reply::Integer(receivers) = reply
+                && let Some(message) = Message::of(&call.command())
+            {
+                *receivers = count(&message);
+            }
+        }
+    }
+
     /// Returns the approximate memory of the request, in bytes.
     pub fn memory_bytes(&self) -> usize {
         let size = |args: &[Bytes]| size_of_val(args) + args.iter().map(Bytes::len).sum::<usize>();
         match &self.body {
-            Body::Command(call) => size(&call.args),
+            Body::Command(call) | Body::Blocking(call, _) => size(&call.args),
             Body::Transaction(calls, watches) => {
                 let watches = watches
                     .iter()
@@ -232,7 +265,7 @@ impl Request {
 
     pub(crate) fn calls(&self) -> &[Call] {
         match &self.body {
-            Body::Command(call) => std::slice::from_ref(call),
+            Body::Command(call) | Body::Blocking(call, _) => std::slice::from_ref(call),
             Body::Transaction(calls, _) => calls,
             _ => &[],
         }

@@ -1,5 +1,5 @@
 //! The commands about all connections of a server: CLIENT INFO, CLIENT LIST, CLIENT KILL,
-//! CONFIG SET and SLOWLOG.
+//! CLIENT UNBLOCK, CONFIG SET and SLOWLOG.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -7,7 +7,7 @@ use std::sync::atomic::Ordering;
 use std::time::Instant;
 
 use bytes::Bytes;
-use commands::{CommandId, Connections, Session};
+use commands::{CommandId, Connections, Session, SubscriptionKind};
 use resp::Reply;
 
 use crate::{Client, Clients, Memory, coarse_time, integer, lock, parse, tls};
@@ -54,6 +54,7 @@ impl Connections for Clients {
             ("CLIENT", "INFO") => Ok(describe(&[own])),
             ("CLIENT", "LIST") => list(self.open(), args),
             ("CLIENT", "KILL") => kill(&own, self.open(), args),
+            ("CLIENT", "UNBLOCK") => unblock(self, args),
             ("SLOWLOG", "GET") => Ok(lock(&self.slow_log).get(args)),
             ("SLOWLOG", "LEN") => Ok(lock(&self.slow_log).count()),
             ("SLOWLOG", "RESET") => Ok(lock(&self.slow_log).reset()),
@@ -61,6 +62,29 @@ impl Connections for Clients {
         };
         result.unwrap_or_else(Reply::error)
     }
+
+    fn subscribe(&self, session: &Session, kind: SubscriptionKind, name: &Bytes) {
+        self.add_subscription(session.id(), kind, name);
+    }
+
+    fn unsubscribe(&self, session: &Session, kind: SubscriptionKind, name: &Bytes) {
+        self.remove_subscription(session.id(), kind, name);
+    }
+}
+
+/// `CLIENT UNBLOCK id [TIMEOUT | ERROR]`: ends a blocking command. Returns 1 if the client waited.
+fn unblock(clients: &Clients, args: &[Bytes]) -> Result<Reply, &'static str> {
+    let ending = match &args[1..] {
+        [] => Reply::NullArray,
+        [mode] if mode.eq_ignore_ascii_case(b"TIMEOUT") => Reply::NullArray,
+        [mode] if mode.eq_ignore_ascii_case(b"ERROR") => {
+            Reply::error("UNBLOCKED client unblocked via CLIENT UNBLOCK")
+        }
+        _ => return Err("ERR CLIENT UNBLOCK reason should be TIMEOUT or ERROR"),
+    };
+    let id: i64 = parse(&args[0]).ok_or("ERR value is not an integer or out of range")?;
+    let client = clients.find(id.cast_unsigned());
+    Ok(integer(client.is_some_and(|client| client.unblock(ending))))
 }
 
 /// `ACL GENPASS [bits]`: returns random hexadecimal digits.
@@ -153,8 +177,9 @@ fn filter(clients: &mut Vec<Arc<Client>>, name: &[u8], value: &[u8]) -> Result<(
             clients.retain(|client| lock(&client.last_activity).1.user_name().as_bytes() == value);
         }
         b"TYPE" => match &value.to_ascii_lowercase()[..] {
-            b"normal" => {}
-            b"master" | b"replica" | b"slave" | b"pubsub" => clients.clear(),
+            b"normal" => clients.retain(|client| !client.is_subscribed()),
+            b"pubsub" => clients.retain(|client| client.is_subscribed()),
+            b"master" | b"replica" | b"slave" => clients.clear(),
             _ => return Err("ERR Unknown client type: use normal, master, replica or pubsub"),
         },
         _ => return Err(SYNTAX),
@@ -179,6 +204,10 @@ impl Client {
         *lock(&self.last_activity) = (coarse_time(), summary);
     }
 
+    fn is_subscribed(&self) -> bool {
+        lock(&self.last_activity).1.subscriptions != [0; 3]
+    }
+
     fn age_s(&self) -> u64 {
         coarse_time().saturating_sub(self.connected_at).as_secs()
     }
@@ -188,16 +217,19 @@ impl Client {
         let (active_at, session) = lock(&self.last_activity).clone();
         let flags = [
             (session.is_monitoring, "O"),
+            (self.is_subscribed(), "P"),
+            (lock(&self.wait_state).is_blocked, "b"),
             (session.queued_commands.is_some(), "x"),
             (session.reads_stale, "r"),
         ];
         let flags = flags
             .map(|(is_set, flag)| if is_set { flag } else { "" })
             .concat();
+        let [sub, psub, ssub] = session.subscriptions;
         let text = String::from_utf8_lossy;
         let command = session.last_command.map(CommandId::lowercase_name);
         format!(
-            "id={id} addr={addr} laddr={laddr} name={name} age={age} idle={idle} flags={flags} db={db} sub=0 psub=0 multi={multi} watch={watch} \
+            "id={id} addr={addr} laddr={laddr} name={name} age={age} idle={idle} flags={flags} db={db} sub={sub} psub={psub} ssub={ssub} multi={multi} watch={watch} \
              qbuf={qbuf} omem={omem} tot-mem={memory} cmd={cmd} user={user} resp={resp} lib-name={library} lib-ver={version}\n",
             id = self.id(),
             addr = self.peer,
@@ -210,7 +242,9 @@ impl Client {
             multi = session.queued_commands.map_or(-1, usize::cast_signed),
             watch = session.watched_keys,
             qbuf = self.memory_for(Memory::Requests),
-            omem = self.memory_for(Memory::Replies) + self.memory_for(Memory::Monitor),
+            omem = self.memory_for(Memory::Replies)
+                + self.memory_for(Memory::Monitor)
+                + self.memory_for(Memory::Messages),
             memory = self.memory_bytes(),
             cmd = command.as_deref().unwrap_or("NULL"),
             user = session.user_name(),

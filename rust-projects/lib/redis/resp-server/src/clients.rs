@@ -21,7 +21,10 @@ use crate::log_limit::LogLimit;
 use crate::monitor::{Monitor, Monitors};
 use crate::settings::Setting;
 use crate::slowlog::SlowLog;
-use crate::{ClientOptions, Reloading, Settings, Stats, coarse_time, lock};
+use crate::subscribers::{Mailbox, Subscribers};
+use crate::survey::Surveys;
+use crate::waiters::{WaitState, Waiters};
+use crate::{ClientOptions, Event, Reloading, Settings, Stats, coarse_time, lock};
 
 /// Memory is rounded down to a multiple of this size. So a connection with small requests and
 /// replies takes no lock.
@@ -40,6 +43,8 @@ pub enum Memory {
     Session,
     /// Lines of MONITOR that the connection has not taken yet.
     Monitor,
+    /// Messages for a subscriber that the connection has not taken yet.
+    Messages,
 }
 
 /// The open connections of a server.
@@ -56,6 +61,9 @@ pub struct Clients {
     pub(crate) password_log: Mutex<LogLimit>,
     pub(crate) slow_log: Mutex<SlowLog>,
     pub(crate) monitors: Monitors,
+    pub(crate) subscribers: Subscribers,
+    pub(crate) surveys: Surveys,
+    waiters: Waiters,
     pub(crate) http_log: Mutex<LogLimit>,
     /// Set when the server stops.
     pub(crate) stopping: SetOnce<()>,
@@ -110,6 +118,9 @@ impl Clients {
             password_log: Mutex::default(),
             slow_log: Mutex::default(),
             monitors: Monitors::default(),
+            subscribers: Subscribers::default(),
+            surveys: Surveys::default(),
+            waiters: Waiters::default(),
             http_log: Mutex::default(),
             stats,
             list: Mutex::default(),
@@ -160,6 +171,11 @@ impl Clients {
     /// Returns the settings that CONFIG SET can change.
     pub fn settings(&self) -> &Arc<Settings> {
         &self.settings
+    }
+
+    /// Returns the clients that wait in a blocking command.
+    pub fn waiters(&self) -> &Waiters {
+        &self.waiters
     }
 
     /// Returns the counters of the server.
@@ -266,6 +282,12 @@ pub struct Client {
     /// The [`coarse_time`] of the last request, and the state of the session after it.
     pub(crate) last_activity: Mutex<(Duration, SessionSummary)>,
     pub(crate) monitor: Monitor,
+    pub(crate) mailbox: Mutex<Mailbox>,
+    /// True if the mailbox is not empty. Other clients need not take its lock.
+    pub(crate) has_mail: AtomicBool,
+    pub(crate) wait_state: Mutex<WaitState>,
+    /// Notified when `mailbox` or `wait_state` has changed.
+    pub(crate) news: Notify,
     /// True if the client has killed its own connection.
     pub(crate) closes_after_reply: AtomicBool,
     /// True if the task was aborted. It may not have ended yet.
@@ -273,7 +295,7 @@ pub struct Client {
     /// The [`coarse_time`] since which the server waits for the client.
     idle_since_ms: AtomicU64,
     /// Bytes for each kind of [`Memory`]. They change only while the list is locked.
-    memory: [AtomicUsize; 4],
+    memory: [AtomicUsize; 5],
     pub(crate) clients: Arc<Clients>,
 }
 
@@ -293,6 +315,10 @@ impl Client {
             connected_at: coarse_time(),
             last_activity: Mutex::new((coarse_time(), SessionSummary::default())),
             monitor: Monitor::default(),
+            mailbox: Mutex::default(),
+            has_mail: AtomicBool::new(false),
+            wait_state: Mutex::default(),
+            news: Notify::new(),
             closes_after_reply: AtomicBool::new(false),
             is_closing: AtomicBool::new(false),
             idle_since_ms: AtomicU64::new(NOT_IDLE),
@@ -304,6 +330,18 @@ impl Client {
     /// Returns the number of the connection, which is unique and begins at 1.
     pub fn id(&self) -> u64 {
         self.id
+    }
+
+    /// Returns an event that occurs when the client gets a message or is woken, or at `alarm`.
+    pub fn next_news(self: &Arc<Self>, alarm: Option<Instant>) -> Event {
+        let client = Arc::clone(self);
+        Box::pin(async move {
+            let news = client.news.notified();
+            match alarm {
+                Some(at) => drop(tokio::time::timeout_at(at.into(), news).await),
+                None => news.await,
+            }
+        })
     }
 
     /// Reports that the connection now uses `bytes` for `purpose`. If the budget is then exceeded,

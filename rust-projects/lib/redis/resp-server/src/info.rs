@@ -113,8 +113,8 @@ impl Clients {
             "connected_clients",
             stats.connected.load(Relaxed),
         );
-        // There are no blocking commands, but `redis-cli --stat` needs this field.
-        info.set("Clients", "blocked_clients", 0);
+        let blocked = self.waiters().blocked.load(Relaxed);
+        info.set("Clients", "blocked_clients", blocked);
         info.set("Clients", "maxclients", settings.max_connections());
         if let Some(usage) = Usage::read() {
             info.set("Memory", "used_memory", usage.resident_bytes);

@@ -4,7 +4,8 @@
 //!
 //! The part that `kvs-server` and `kvs-node` share: everything between the listening socket and the
 //! execution of a request. This includes TLS, the options and CONFIG SET, the commands about all
-//! connections (CLIENT LIST, MONITOR, SLOWLOG), and the common fields of INFO and `/metrics`.
+//! connections (CLIENT LIST, MONITOR, SLOWLOG), the lists of subscribers and of blocked clients, and
+//! the common fields of INFO and `/metrics`.
 //!
 //! # What it guarantees
 //!
@@ -48,7 +49,10 @@ mod server;
 mod settings;
 mod slowlog;
 mod stats;
+mod subscribers;
+mod survey;
 pub mod tls;
+mod waiters;
 
 use std::pin::Pin;
 use std::str::FromStr;
@@ -69,6 +73,7 @@ pub use reloading::Reloading;
 pub use server::{Server, StartError};
 pub use settings::Settings;
 pub use stats::Stats;
+pub use waiters::{Waiter, Waiters};
 
 /// Executes the requests of one connection.
 pub trait Handler: Send + 'static {
@@ -84,8 +89,9 @@ pub trait Handler: Send + 'static {
         replies: &mut Vec<u8>,
     ) -> impl Future<Output = Next> + Send;
 
-    /// Returns an event if the client waits for messages. After the event, [`Handler::handle`] is
-    /// called without a request. The idle timeout does not apply to such a client.
+    /// Returns an event if the client waits for messages, or in a blocking command. After the
+    /// event, [`Handler::handle`] is called without a request. The idle timeout does not apply to
+    /// such a client.
     fn next_message(&self) -> Option<Event> {
         None
     }
@@ -97,7 +103,7 @@ pub type Event = Pin<Box<dyn Future<Output = ()> + Send>>;
 /// The connection's next action after sending the replies.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Next {
-    /// Wait for more input: all complete requests were executed.
+    /// Wait for more input: all complete requests were executed, or a blocking command waits.
     Read,
     /// Call the handler again: there may be more complete requests.
     Again,

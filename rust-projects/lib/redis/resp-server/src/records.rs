@@ -65,21 +65,47 @@ impl Clients {
         ))
     }
 
-    /// Once per second, reads the replicated settings, and closes the connections of deleted and
-    /// disabled users. `records` may read this server's own copy of the data. Never completes.
+    /// Once per second, reads the replicated settings and checks the logins. In between, answers
+    /// the questions of other servers. `records` may read this server's own copy of the data. Never
+    /// completes.
     pub async fn follow_records(&self, records: &mut impl Records) {
         loop {
             if self.settings().is_replicated() {
                 load_settings(self.settings(), records).await;
             }
-            for ((name, generation), ids) in self.logins() {
-                if let Ok(found) = user(records.run(acl::load_command(name.as_bytes())).await)
-                    && found.is_none_or(|found| found.generation() > generation)
-                {
-                    ids.into_iter().for_each(|id| self.close(id));
+            self.check_logins(records).await;
+            let next = tokio::time::Instant::now() + FOLLOW_INTERVAL;
+            self.surveys.send_answers(records, next).await;
+        }
+    }
+
+    /// Closes the connections of deleted and disabled users, and those with a subscription that
+    /// their user may no longer have.
+    async fn check_logins(&self, records: &mut impl Records) {
+        let (logins, mut subscriptions) = (self.logins(), BTreeMap::<_, Vec<_>>::new());
+        // Look at the subscriptions first, so that the users are at least as new.
+        if !logins.is_empty() {
+            for (id, kind, name) in lock(&self.subscribers.table).subscriptions() {
+                subscriptions
+                    .entry(id)
+                    .or_default()
+                    .push((kind, name.clone()));
+            }
+        }
+        for ((name, generation), ids) in logins {
+            let Ok(found) = user(records.run(acl::load_command(name.as_bytes())).await) else {
+                continue;
+            };
+            for id in ids {
+                let mut own = subscriptions.get(&id).into_iter().flatten();
+                let is_allowed = found.as_ref().is_some_and(|user| {
+                    user.generation() <= generation
+                        && own.all(|(kind, name)| user.may_use(*kind, name))
+                });
+                if !is_allowed {
+                    self.close(id);
                 }
             }
-            tokio::time::sleep(FOLLOW_INTERVAL).await;
         }
     }
 

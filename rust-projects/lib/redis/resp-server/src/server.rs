@@ -160,6 +160,7 @@ impl Server {
 
     fn background_tasks(&self) -> JoinSet<()> {
         let (mut tasks, clients) = (JoinSet::new(), Arc::clone(&self.clients));
+        tasks.spawn(Arc::clone(&clients).deliver_messages());
         if let Some(password) = &clients.password {
             tasks.spawn(password.clone().watch());
         }

@@ -78,6 +78,7 @@ impl Transaction<'_> {
                 all.frees_space &= effects.frees_space;
                 all.batch.extend(effects.batch);
                 all.replies.extend(effects.replies);
+                all.broadcast.extend(effects.broadcast);
             }
         }
         Ok(())

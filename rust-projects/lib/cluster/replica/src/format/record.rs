@@ -28,6 +28,9 @@ pub struct Effects {
     pub frees_space: bool,
     /// The encoded replies for the client.
     pub replies: Vec<u8>,
+    /// Bytes that every server gets in [`crate::Actions::broadcasts`]. They are not part of the
+    /// state.
+    pub broadcast: Vec<u8>,
 }
 
 impl Effects {
@@ -43,7 +46,10 @@ impl Effects {
             Op::Delete { key } => key.len(),
             Op::DeleteRange { range } => len(&range.start) + len(&range.end),
         });
-        sizes.sum::<usize>() + self.replies.len() + OVERHEAD_BYTES * (self.batch.len() + 2)
+        sizes.sum::<usize>()
+            + self.replies.len()
+            + self.broadcast.len()
+            + OVERHEAD_BYTES * (self.batch.len() + 2)
     }
 }
 
@@ -102,6 +108,10 @@ const UPGRADE: u8 = 21;
 const CLOCK_OFFSET: u8 = 22;
 const ATTEST: u8 = 23;
 const ATTEST_REQUEST: u8 = 24;
+
+/// The flags of [`Effects`].
+const FREES_SPACE: u8 = 1;
+const HAS_BROADCAST: u8 = 2;
 
 const PUT: u8 = 0;
 const DELETE: u8 = 1;
@@ -241,16 +251,27 @@ fn put_write(out: &mut Vec<u8>, source: &Source, effects: &Effects) {
         }
     }
     put_batch(out, &effects.batch);
-    out.put_u8(effects.frees_space.into());
+    let has_broadcast = !effects.broadcast.is_empty();
+    out.put_u8(
+        u8::from(effects.frees_space) * FREES_SPACE + u8::from(has_broadcast) * HAS_BROADCAST,
+    );
     put_bytes(out, &effects.replies);
+    if has_broadcast {
+        put_bytes(out, &effects.broadcast);
+    }
 }
 
 fn write(source: Source, decoder: &mut Decoder) -> Result<Body, Malformed> {
-    let effects = Effects {
-        batch: batch(decoder)?,
-        frees_space: decoder.u8()? != 0,
+    let (batch, flags) = (batch(decoder)?, decoder.u8()?);
+    let mut effects = Effects {
+        batch,
+        frees_space: flags & FREES_SPACE != 0,
         replies: decoder.bytes()?.to_vec(),
+        broadcast: Vec::new(),
     };
+    if flags & HAS_BROADCAST != 0 {
+        effects.broadcast = decoder.bytes()?.to_vec();
+    }
     Ok(Body::Write(source, effects))
 }
 
@@ -394,9 +415,9 @@ mod tests {
             (
                 source,
                 prop::collection::vec(op(), 0..4),
-                any::<(bool, Vec<u8>)>()
+                any::<(bool, Vec<u8>, Vec<u8>)>()
             )
-                .prop_map(|(source, ops, (frees_space, replies))| {
+                .prop_map(|(source, ops, (frees_space, replies, broadcast))| {
                     let batch = ops.into_iter().collect();
                     Body::Write(
                         source,
@@ -404,6 +425,7 @@ mod tests {
                             batch,
                             frees_space,
                             replies,
+                            broadcast,
                         },
                     )
                 }),

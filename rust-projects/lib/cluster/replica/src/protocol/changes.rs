@@ -52,7 +52,7 @@ impl ProposedChanges {
             let effects = Effects {
                 batch: changes.batch,
                 frees_space: changes.frees_space,
-                replies: Vec::new(),
+                ..Effects::default()
             };
             if !server.leads_in(changes.term) {
                 server.refuse(client, Refused::NotLeader(server.core.leader()));

@@ -64,6 +64,7 @@ pub(crate) struct Applied {
     pub(crate) count: usize,
     pub(crate) batch: Batch,
     pub(crate) outcomes: Vec<Outcome>,
+    pub(crate) broadcasts: Vec<(LogId, Vec<u8>)>,
 }
 
 /// The replicated state machine: applies log entries to a storage engine.
@@ -200,11 +201,17 @@ impl StateMachine {
                 Payload::Noop => {}
                 Payload::Configuration(configuration) => self.reconfigure(configuration, batch),
                 Payload::Command(command) => {
-                    let record = Record::decode(command).map_err(malformed("log entry"))?;
+                    let mut record = Record::decode(command).map_err(malformed("log entry"))?;
                     self.apply_state.advance(&record);
                     if matches!(record.body, Body::AttestRequest(..)) {
                         overlay.apply(&batch.ops()[overlaid..]);
                         (overlaid, bytes) = (before, bytes + ATTESTATION_BYTES);
+                    }
+                    if let Body::Write(_, effects) = &mut record.body
+                        && !effects.broadcast.is_empty()
+                    {
+                        let broadcast = std::mem::take(&mut effects.broadcast);
+                        applied.broadcasts.push((entry.id, broadcast));
                     }
                     let values = (&overlay as &dyn Reader, read_value);
                     applied.outcomes.extend(self.apply_one(

@@ -7,7 +7,7 @@ use super::user::{Checked, Grant, READ, User, WRITE};
 use crate::arguments::one_line;
 use crate::command::{COMMANDS, Spec};
 use crate::syntax::{SYNTAX, Syntax};
-use crate::{Command, CommandKind};
+use crate::{Command, CommandKind, SubscriptionKind};
 
 /// The categories of Redis 7. Rules may name those that have no commands here.
 const CATEGORIES: [&str; 21] = [
@@ -42,7 +42,7 @@ fn is_in(category: &str, spec: &Spec, syntax: &Syntax) -> bool {
             "all" => true,
             "slow" => !has_tag("fast"),
             "dangerous" => has_tag("admin"),
-            "write" => spec.flow == CommandKind::Write,
+            "write" => spec.flow == CommandKind::Write && syntax.group != "pubsub",
             "read" => {
                 spec.flow == CommandKind::Read
                     && !matches!(syntax.name, "ECHO" | "HELP" | "PING" | "TIME")
@@ -144,15 +144,22 @@ impl User {
                 return Some(format!("access the '{}' key", one_line(key)));
             }
         }
-        let covers: fn(&Grant, &Bytes) -> bool = match command.name() {
-            "SUBSCRIBE" => |grant, channel| grant.pattern.matches(channel),
-            "PSUBSCRIBE" => |grant, pattern| grant.text == "*" || grant.text == *pattern,
+        let channels = match command.name() {
+            "PUBLISH" | "SPUBLISH" => &command.args[1..2],
+            "PSUBSCRIBE" | "SSUBSCRIBE" | "SUBSCRIBE" => &command.args[1..],
             _ => return None,
         };
-        let is_denied =
-            |channel: &&Bytes| !self.channels.iter().any(|grant| covers(grant, channel));
-        let channel = command.args[1..].iter().find(is_denied)?;
+        let kind = SubscriptionKind::of(command.name());
+        let channel = channels.iter().find(|name| !self.may_use(kind, name))?;
         Some(format!("access the '{}' channel", one_line(channel)))
+    }
+
+    /// Returns true if this user may use the channel or the pattern `name`.
+    pub fn may_use(&self, kind: SubscriptionKind, name: &[u8]) -> bool {
+        self.channels.iter().any(|grant| match kind {
+            SubscriptionKind::Pattern => grant.text == "*" || grant.text.as_bytes() == name,
+            _ => grant.pattern.matches(name),
+        })
     }
 
     fn may_run(&self, command: &Command<'_>, subcommand: Option<&Syntax>) -> bool {

@@ -98,6 +98,8 @@ pub const SCRIPT_COLUMN: u8 = b'x';
 pub const USER_COLUMN: u8 = b'U';
 /// First byte of the engine keys of [stored settings](crate::stored_settings). The name follows.
 pub(crate) const SETTING_COLUMN: u8 = b'S';
+/// First byte of the engine keys that carry [messages](crate::messages).
+pub const MESSAGE_COLUMN: u8 = b'M';
 
 /// Returns whether `engine_key` belongs to the format of this module.
 pub fn owns(engine_key: &[u8]) -> bool {
@@ -105,7 +107,10 @@ pub fn owns(engine_key: &[u8]) -> bool {
         || engine_key == NEXT_ID_KEY
         || matches!(
             engine_key,
-            [SCRIPT_COLUMN | USER_COLUMN | SETTING_COLUMN, ..]
+            [
+                SCRIPT_COLUMN | USER_COLUMN | SETTING_COLUMN | MESSAGE_COLUMN,
+                ..
+            ]
         )
         || engine_key == crate::clock::CLOCK_KEY
 }

@@ -92,7 +92,7 @@ impl Session {
     /// Returns true unless the client has a transaction or subscriptions, which delay or forbid
     /// most commands.
     pub fn executes_at_once(&self) -> bool {
-        self.transaction.is_none() && self.subscriptions.is_empty()
+        self.transaction.is_none() && !self.is_subscribed()
     }
 
     /// Refuses a command for which the client lacks the login or a permission.

@@ -64,9 +64,11 @@ impl Session {
                 self.is_monitoring = true;
                 Reply::OK
             }
-
-            "PSUBSCRIBE" | "PUNSUBSCRIBE" | "SUBSCRIBE" | "UNSUBSCRIBE" => {
-                self.change_subscriptions(command)
+            "PSUBSCRIBE" | "SSUBSCRIBE" | "SUBSCRIBE" => {
+                self.subscribe(command, host.connections())
+            }
+            "PUNSUBSCRIBE" | "SUNSUBSCRIBE" | "UNSUBSCRIBE" => {
+                self.unsubscribe(command, host.connections())
             }
             name @ ("READONLY" | "READWRITE") => {
                 self.reads_stale = name == "READONLY";
@@ -183,7 +185,8 @@ impl Session {
         map(fields)
     }
 
-    pub(super) fn reset(&mut self) -> Admitted<'static> {
+    pub(super) fn reset(&mut self, host: &dyn ServerInfo) -> Admitted<'static> {
+        self.unsubscribe_all(host.connections());
         *self = Self {
             last_command: self.last_command,
             ..Self::new(self.id)
@@ -200,7 +203,7 @@ impl Session {
             ("GETNAME", _) => Reply::Bulk(self.name.clone()),
             ("SETNAME", [name]) => self.set_name(name),
             ("SETINFO", [attribute, value]) => self.set_info(attribute, value),
-            ("INFO" | "KILL" | "LIST", _) => {
+            ("INFO" | "KILL" | "LIST" | "UNBLOCK", _) => {
                 host.connections().execute(self, ("CLIENT", &name), rest)
             }
             ("REPLY", [mode]) => self.set_reply_mode(mode),

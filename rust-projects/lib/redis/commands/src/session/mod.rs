@@ -41,6 +41,7 @@ use state::ReplyMode;
 
 pub use server::{Admitted, Connections, ServerInfo};
 pub use state::Session;
+pub use subscriptions::SubscriptionKind;
 pub use summary::SessionSummary;
 pub use topology::{Endpoint, Topology};
 
@@ -87,7 +88,7 @@ impl Session {
             "EXEC" => self.take_transaction(),
             "MULTI" => Admitted::Reply(self.multi()),
             "QUIT" => Admitted::Close(Reply::OK),
-            "RESET" => self.reset(),
+            "RESET" => self.reset(host),
             "UNWATCH" => self.unwatch(Reply::OK),
             "WATCH" if self.transaction.is_some() => {
                 Admitted::Reply(Reply::error("ERR WATCH inside MULTI is not allowed"))

@@ -5,7 +5,7 @@ use std::net::SocketAddr;
 use bytes::Bytes;
 use resp::Reply;
 
-use super::{Session, Topology};
+use super::{Session, SubscriptionKind, Topology};
 use crate::Command;
 
 /// The next action of the server for a request, as returned by [`Session::admit`].
@@ -45,6 +45,12 @@ pub trait Connections {
     /// Executes a command such as CLIENT LIST or CONFIG SET. `name` is the command and the
     /// subcommand in capitals, and `args` follow them.
     fn execute(&self, session: &Session, name: (&str, &str), args: &[Bytes]) -> Reply;
+
+    /// Begins to deliver the messages for a channel or a pattern to the client.
+    fn subscribe(&self, _session: &Session, _kind: SubscriptionKind, _name: &Bytes) {}
+
+    /// Undoes [`Connections::subscribe`].
+    fn unsubscribe(&self, _session: &Session, _kind: SubscriptionKind, _name: &Bytes) {}
 }
 
 /// The properties of the server that a session needs: connections, settings and statistics.

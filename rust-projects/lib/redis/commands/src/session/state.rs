@@ -1,12 +1,12 @@
 //! The state of one connection.
 
-use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use bytes::Bytes;
 use resp::{Protocol, Reply};
 
 use super::queue::Transaction;
+use super::subscriptions::Subscriptions;
 use crate::acl::User;
 use crate::{CommandId, Database};
 
@@ -16,15 +16,6 @@ pub(super) enum ReplyMode {
     On,
     Off,
     SkipNext,
-}
-
-/// A channel, or a pattern for channels.
-#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) struct Subscription {
-    pub(super) is_pattern: bool,
-    pub(super) name: Bytes,
-    /// The channels that `name` matches.
-    pub(super) channels: Vec<&'static str>,
 }
 
 /// The state of one connection.
@@ -46,7 +37,7 @@ pub struct Session {
     /// True if the last request gets no reply.
     pub(super) is_silent: bool,
     pub(super) is_monitoring: bool,
-    pub(super) subscriptions: BTreeSet<Subscription>,
+    pub(super) subscriptions: Subscriptions,
     pub(super) transaction: Option<Transaction>,
     pub(super) watched_keys: usize,
     pub(super) has_failed_watch: bool,
@@ -71,7 +62,7 @@ impl Session {
             reply_mode: ReplyMode::On,
             is_silent: false,
             is_monitoring: false,
-            subscriptions: BTreeSet::new(),
+            subscriptions: Subscriptions::default(),
             transaction: None,
             watched_keys: 0,
             has_failed_watch: false,
@@ -112,10 +103,10 @@ impl Session {
         self.reads_stale
     }
 
-    /// Returns the approximate memory for the open transaction, in bytes.
+    /// Returns the approximate memory for the open transaction and the subscriptions, in bytes.
     pub fn memory_bytes(&self) -> usize {
         let transaction = self.transaction.as_ref();
-        transaction.map_or(0, |open| open.queued_bytes)
+        transaction.map_or(0, |open| open.queued_bytes) + self.subscriptions.bytes
     }
 
     /// Returns the selected database.

@@ -1,115 +1,163 @@
-//! SUBSCRIBE and PSUBSCRIBE for the channels on which Redis Sentinel announces a new master.
-//! Clients cannot publish messages.
+//! SUBSCRIBE, PSUBSCRIBE, SSUBSCRIBE, and the commands that undo them.
+
+use std::collections::BTreeSet;
 
 use bytes::Bytes;
 use resp::{Protocol, Reply};
 
-use super::state::Subscription;
-use super::{Endpoint, Session};
+use super::{Connections, Session};
 use crate::Command;
-use crate::glob::{Case, Pattern};
+use crate::glob::Pattern;
+use crate::messages::{MAX_PATTERN_BYTES, Message};
 
-const NEW_MASTER: &str = "+switch-master";
-const NEW_REPLICA: &str = "+slave";
-/// Maximum number of channels and patterns of a connection, and in a request.
-const MAX_NAMES: usize = 32;
-const MAX_NAME_BYTES: usize = 128;
+/// Maximum memory for the subscriptions of a connection, in bytes.
+const MAX_BYTES: usize = 64 << 20;
+/// Approximate memory for a subscription without its name, in bytes.
+const OVERHEAD_BYTES: usize = 384;
 
-impl Subscription {
-    fn new(name: &[u8], is_pattern: bool) -> Self {
-        let mut channels = vec![NEW_MASTER, NEW_REPLICA];
-        if is_pattern {
-            let pattern = Pattern::for_texts(name, Case::Sensitive, NEW_MASTER.len());
-            channels.retain(|channel| pattern.matches(channel.as_bytes()));
-        } else {
-            channels.retain(|channel| channel.as_bytes() == name);
-        }
-        Self {
-            is_pattern,
-            // Copy the name, because it may keep a large read buffer alive.
-            name: Bytes::copy_from_slice(name),
-            channels,
+/// The command that has made a subscription.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum SubscriptionKind {
+    /// SUBSCRIBE.
+    Channel,
+    /// PSUBSCRIBE.
+    Pattern,
+    /// SSUBSCRIBE.
+    Shard,
+}
+
+impl SubscriptionKind {
+    /// All kinds. The position of each one is its value as a number.
+    pub const ALL: [Self; 3] = [Self::Channel, Self::Pattern, Self::Shard];
+
+    /// Returns the kind that a command such as PUNSUBSCRIBE changes.
+    pub(crate) fn of(command: &str) -> Self {
+        match command {
+            "PSUBSCRIBE" | "PUNSUBSCRIBE" => Self::Pattern,
+            "SSUBSCRIBE" | "SUNSUBSCRIBE" => Self::Shard,
+            _ => Self::Channel,
         }
     }
 
-    fn message(&self, channel: &'static str, text: &str) -> Reply {
-        let mut parts = if self.is_pattern {
-            vec![Reply::bulk("pmessage"), Reply::Bulk(self.name.clone())]
-        } else {
-            vec![Reply::bulk("message")]
-        };
-        parts.extend([Reply::bulk(channel), Reply::bulk(text.to_owned())]);
-        Reply::Push(parts)
+    fn memory_bytes(self, name: &[u8]) -> usize {
+        let compiled = usize::from(self == Self::Pattern) * Pattern::max_memory_bytes(name);
+        OVERHEAD_BYTES + name.len() + compiled
+    }
+}
+
+/// The subscriptions of a connection.
+#[derive(Debug, Default)]
+pub(super) struct Subscriptions {
+    /// The channels or patterns of each kind.
+    names: [BTreeSet<Bytes>; 3],
+    pub(super) bytes: usize,
+}
+
+impl Subscriptions {
+    pub(super) fn counts(&self) -> [usize; 3] {
+        self.names.each_ref().map(BTreeSet::len)
     }
 }
 
 impl Session {
-    /// Returns true if the client waits for [`Session::failover_messages`].
+    /// Returns true if the client waits for messages.
     pub fn is_subscribed(&self) -> bool {
-        !self.subscriptions.is_empty()
+        self.subscriptions.bytes > 0
     }
 
-    /// Returns the messages for this client after the master of the cluster `name` has changed from
-    /// `old` to `new`.
-    pub fn failover_messages(&self, name: &str, old: &Endpoint, new: &Endpoint) -> Reply {
-        let replica = format!("{}:{}", old.host, old.port);
-        let [old, new] = [old, new].map(|node| format!("{} {}", node.host, node.port));
-        let mut messages = Vec::new();
-        for (channel, text) in [
-            (NEW_MASTER, format!("{name} {old} {new}")),
-            (NEW_REPLICA, format!("slave {replica} {old} @ {name} {new}")),
-        ] {
-            let matching = self
-                .subscriptions
-                .iter()
-                .filter(|it| it.channels.contains(&channel));
-            messages.extend(matching.map(|it| it.message(channel, &text)));
-        }
-        Reply::Several(messages)
+    /// Returns `message` as the client gets it for its subscription `name`; `None` if that
+    /// subscription has ended.
+    pub fn notification(
+        &self,
+        kind: SubscriptionKind,
+        name: &Bytes,
+        message: &Message,
+    ) -> Option<Reply> {
+        let name = self.subscriptions.names[kind as usize].get(name)?;
+        let mut parts = match kind {
+            SubscriptionKind::Channel => vec![Reply::bulk("message")],
+            SubscriptionKind::Pattern => vec![Reply::bulk("pmessage"), Reply::Bulk(name.clone())],
+            SubscriptionKind::Shard => vec![Reply::bulk("smessage")],
+        };
+        parts.extend([message.channel.clone(), message.payload.clone()].map(Reply::Bulk));
+        Some(Reply::Push(parts))
     }
 
-    /// Executes SUBSCRIBE, PSUBSCRIBE, UNSUBSCRIBE or PUNSUBSCRIBE.
-    pub(super) fn change_subscriptions(&mut self, command: &Command<'_>) -> Reply {
-        let is_pattern = command.name().starts_with('P');
-        let adds = matches!(command.name(), "SUBSCRIBE" | "PSUBSCRIBE");
-        let names = &command.args[1..];
-        let count = names.len() + if adds { self.subscriptions.len() } else { 0 };
-        if count > MAX_NAMES || names.iter().any(|name| name.len() > MAX_NAME_BYTES) {
+    /// Ends all subscriptions. The server must call it when the connection closes.
+    pub fn unsubscribe_all(&mut self, connections: &dyn Connections) {
+        let all = std::mem::take(&mut self.subscriptions).names;
+        for (kind, names) in SubscriptionKind::ALL.into_iter().zip(all) {
+            for name in names {
+                connections.unsubscribe(self, kind, &name);
+            }
+        }
+    }
+
+    /// Executes SUBSCRIBE, PSUBSCRIBE or SSUBSCRIBE.
+    pub(super) fn subscribe(
+        &mut self,
+        command: &Command<'_>,
+        connections: &dyn Connections,
+    ) -> Reply {
+        let (kind, names) = (SubscriptionKind::of(command.name()), &command.args[1..]);
+        let bytes: usize = names.iter().map(|name| kind.memory_bytes(name)).sum();
+        if self.subscriptions.bytes + bytes > MAX_BYTES {
             return Reply::error(format!(
-                "ERR a connection can have at most {MAX_NAMES} subscriptions, with names of at most {MAX_NAME_BYTES} bytes"
+                "ERR the subscriptions take more than {MAX_BYTES} bytes: use a pattern, or several connections"
             ));
         }
-        let subscription = |name: &Bytes| Subscription::new(name, is_pattern);
-        let mut chosen: Vec<_> = names.iter().map(subscription).collect();
-        // Libraries also name other channels of Sentinel in the same request. So refuse only a
-        // request that can never receive a message.
-        if adds && chosen.iter().all(|it| it.channels.is_empty()) {
+        let is_too_long = |name: &Bytes| name.len() > MAX_PATTERN_BYTES;
+        if kind == SubscriptionKind::Pattern && names.iter().any(is_too_long) {
             return Reply::error(format!(
-                "ERR publish/subscribe is not supported, except for the Sentinel channels {NEW_MASTER} and {NEW_REPLICA}"
+                "ERR a pattern may have at most {MAX_PATTERN_BYTES} bytes"
             ));
         }
-        if chosen.is_empty() {
-            let all = self.subscriptions.iter();
-            chosen.extend(all.filter(|it| it.is_pattern == is_pattern).cloned());
+        let confirmations = names.iter().map(|name| {
+            // Copy the name, because it may keep a large read buffer alive.
+            let name = Bytes::copy_from_slice(name);
+            if self.subscriptions.names[kind as usize].insert(name.clone()) {
+                self.subscriptions.bytes += kind.memory_bytes(&name);
+                connections.subscribe(self, kind, &name);
+            }
+            self.confirmation(command, Reply::Bulk(name))
+        });
+        Reply::Several(confirmations.collect())
+    }
+
+    /// Executes UNSUBSCRIBE, PUNSUBSCRIBE or SUNSUBSCRIBE.
+    pub(super) fn unsubscribe(
+        &mut self,
+        command: &Command<'_>,
+        connections: &dyn Connections,
+    ) -> Reply {
+        let (kind, mut names) = (
+            SubscriptionKind::of(command.name()),
+            command.args[1..].to_vec(),
+        );
+        if names.is_empty() {
+            names.extend(self.subscriptions.names[kind as usize].iter().cloned());
         }
-        if chosen.is_empty() {
+        if names.is_empty() {
             return self.confirmation(command, Reply::Null);
         }
-        let confirmations = chosen.into_iter().map(|subscription| {
-            if adds {
-                self.subscriptions.insert(subscription.clone())
-            } else {
-                self.subscriptions.remove(&subscription)
-            };
-            self.confirmation(command, Reply::Bulk(subscription.name))
+        let confirmations = names.into_iter().map(|name| {
+            if self.subscriptions.names[kind as usize].remove(&name) {
+                self.subscriptions.bytes -= kind.memory_bytes(&name);
+                connections.unsubscribe(self, kind, &name);
+            }
+            self.confirmation(command, Reply::Bulk(name))
         });
         Reply::Several(confirmations.collect())
     }
 
     fn confirmation(&self, command: &Command<'_>, name: Reply) -> Reply {
+        let [channels, patterns, shard_channels] = self.subscriptions.counts();
+        let count = match SubscriptionKind::of(command.name()) {
+            SubscriptionKind::Shard => shard_channels,
+            _ => channels + patterns,
+        };
         let kind = Reply::bulk(command.name().to_ascii_lowercase());
-        let count = self.subscriptions.len().try_into().unwrap_or(i64::MAX);
-        Reply::Push(vec![kind, name, Reply::Integer(count)])
+        Reply::Push(vec![kind, name, Reply::Integer(count as i64)])
     }
 
     /// Returns the special reply for a subscriber with RESP2, which cannot tell normal replies from
@@ -119,7 +167,8 @@ impl Session {
             return None;
         }
         match command.name() {
-            "PSUBSCRIBE" | "PUNSUBSCRIBE" | "QUIT" | "RESET" | "SUBSCRIBE" | "UNSUBSCRIBE" => None,
+            "QUIT" | "RESET" => None,
+            name if name.ends_with("SUBSCRIBE") => None,
             "PING" => {
                 let message = command.args.get(1).cloned().unwrap_or_default();
                 Some(Reply::Array(vec![

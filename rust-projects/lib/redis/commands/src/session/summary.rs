@@ -27,6 +27,8 @@ pub struct SessionSummary {
     pub queued_commands: Option<usize>,
     /// The number of keys that the client watches.
     pub watched_keys: usize,
+    /// The number of subscriptions of each [`SubscriptionKind`](super::SubscriptionKind).
+    pub subscriptions: [usize; 3],
     /// True after READONLY.
     pub reads_stale: bool,
     /// True after MONITOR.
@@ -55,6 +57,7 @@ impl Session {
             protocol: self.protocol,
             queued_commands: self.transaction.as_ref().map(Transaction::len),
             watched_keys: self.watched_keys,
+            subscriptions: self.subscriptions.counts(),
             reads_stale: self.reads_stale,
             is_monitoring: self.is_monitoring,
             last_command: self.last_command,

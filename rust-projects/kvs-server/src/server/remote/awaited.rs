@@ -1,0 +1,37 @@
+//! Wakes the clients that wait for keys which other servers change. TiKV announces no changes, so
+//! a thread reads all awaited keys together, again and again.
+
+use std::collections::HashMap;
+
+use bytes::Bytes;
+use commands::waiting::Queue;
+use storage::{Reader, Result};
+use storage_tikv::ValueHash;
+
+use super::Store;
+
+/// Maximum number of keys that are read with one request.
+const POLL_KEYS: usize = 256;
+
+/// Reads the awaited keys, and wakes their clients if needed. `seen` has the result of the last
+/// call.
+pub(super) fn poll(store: &Store, seen: &mut HashMap<Bytes, ValueHash>) -> Result<()> {
+    let (waiters, previous) = (store.clients.waiters(), std::mem::take(seen));
+    for part in waiters.keys().chunks(POLL_KEYS) {
+        let keys = Vec::from_iter(part.iter().map(|(key, _)| &key[..]));
+        let mut ready = Vec::new();
+        for ((key, queue), record) in part.iter().zip(store.engine.multi_get(&keys)?) {
+            let hash = ValueHash::of(record.as_ref());
+            // A list can lose an element and get the same one again between two polls. The record
+            // of a stream never returns to an earlier value.
+            let is_ready = match queue {
+                Queue::List | Queue::SortedSet if record.is_some() => true,
+                _ => previous.get(key) != Some(&hash),
+            };
+            ready.extend(is_ready.then(|| key.clone()));
+            seen.insert(key.clone(), hash);
+        }
+        waiters.wake_keys(&ready);
+    }
+    Ok(())
+}

@@ -1,0 +1,267 @@
+//! Passes messages for subscribers between the servers of a namespace, through a log in TiKV.
+//!
+//! ```text
+//!   M                  the head: first number, next number, (server, end of its lease) ...
+//!   M number: u64      up to 1 MiB of encoded messages; a message can span several records
+//! ```
+//!
+//! A server with subscribers *listens*: it keeps a lease in the head, and polls the log. A server
+//! appends its messages after the commit of their requests, and only if another server listens.
+//! One thread of each server does both, so the transactions of clients never conflict on the head,
+//! and all subscribers get the messages in the same order. Listeners delete old records.
+
+use std::collections::BTreeMap;
+use std::hash::{BuildHasher, RandomState};
+use std::io;
+use std::ops::Range;
+use std::sync::{Arc, mpsc};
+use std::time::{Duration, Instant};
+
+use bytes::{Buf, BufMut, Bytes};
+use commands::keyspace::MESSAGE_COLUMN;
+use resp_server::Clients;
+use storage::{Direction, KeyRange, Reader, Result};
+use storage_tikv::{Changes, TikvEngine, View};
+use tokio::sync::oneshot;
+
+use super::POLL_PAUSE;
+
+/// Maximum size of the messages of one request, in bytes. They must fit into one transaction,
+/// together with those of other requests.
+pub(super) const MAX_REQUEST_BYTES: usize = 4 << 20;
+const RECORD_BYTES: usize = 1 << 20;
+/// Size of the unread records, in bytes, above which a server skips them.
+const MAX_UNREAD_BYTES: usize = 64 << 20;
+/// Duration of a lease, in milliseconds. A listener renews it after a tenth of this time.
+const LEASE_MS: u64 = 30_000;
+/// A listener that has not renewed its lease for this many milliseconds has probably died.
+const SILENT_MS: u64 = LEASE_MS / 5;
+/// Time for which a server listens after a client has asked for it, even without subscribers.
+const LINGER_TIME: Duration = Duration::from_secs(10);
+/// Minimum time for which a record stays in the log, in milliseconds.
+const KEEP_MS: u64 = 10_000;
+/// Maximum number of records that one round deletes.
+const MAX_DELETIONS: u64 = 4096;
+const HEAD_KEY: &[u8] = &[MESSAGE_COLUMN];
+
+/// A request to the thread.
+struct Errand {
+    messages: Vec<u8>,
+    listens: bool,
+    /// Gets the number of other servers that listen, when the round has ended.
+    done: oneshot::Sender<Result<usize>>,
+}
+
+/// The handle of the thread.
+pub(super) struct Relay(mpsc::Sender<Errand>);
+
+impl Relay {
+    pub(super) fn start(engine: TikvEngine, clients: Arc<Clients>) -> io::Result<Self> {
+        let (sender, errands) = mpsc::channel();
+        let worker = Worker {
+            engine,
+            clients,
+            id: RandomState::new().hash_one(()),
+            position: None,
+            listens_until: Instant::now(),
+            old_records: (0, 0),
+        };
+        std::thread::Builder::new().spawn(move || worker.run(&errands))?;
+        Ok(Self(sender))
+    }
+
+    /// Passes encoded messages to the subscribers of all servers. Blocks until they are in the log,
+    /// so that a client's next messages cannot overtake them. After an error, they are lost.
+    pub(super) fn send(&self, messages: Vec<u8>) {
+        if !messages.is_empty() {
+            drop(self.ask(messages, false).blocking_recv());
+        }
+    }
+
+    /// Lets this server get all messages from now on. Returns how many other servers listen.
+    pub(super) async fn listen(&self) -> Result<usize> {
+        let done = self.ask(Vec::new(), true).await;
+        done.expect("the thread runs as long as its handle exists")
+    }
+
+    fn ask(&self, messages: Vec<u8>, listens: bool) -> oneshot::Receiver<Result<usize>> {
+        let (done, receiver) = oneshot::channel();
+        drop(self.0.send(Errand {
+            messages,
+            listens,
+            done,
+        }));
+        receiver
+    }
+}
+
+#[derive(Default, Clone, PartialEq, Eq)]
+struct Head {
+    /// The numbers of the records in the log.
+    records: Range<u64>,
+    /// The cluster's time at which the lease of each listener ends, in milliseconds.
+    leases: BTreeMap<u64, u64>,
+}
+
+impl Head {
+    fn decode(mut bytes: Bytes) -> Self {
+        let mut pairs =
+            std::iter::from_fn(|| bytes.try_get_u64().ok().zip(bytes.try_get_u64().ok()));
+        let (start, end) = pairs.next().unwrap_or_default();
+        Self {
+            records: start..end,
+            leases: pairs.collect(),
+        }
+    }
+
+    fn encode(&self) -> Bytes {
+        let mut out = Vec::new();
+        let records = (&self.records.start, &self.records.end);
+        for (first, second) in std::iter::once(records).chain(&self.leases) {
+            out.put_u64(*first);
+            out.put_u64(*second);
+        }
+        out.into()
+    }
+}
+
+fn record_key(number: u64) -> Bytes {
+    [HEAD_KEY, &number.to_be_bytes()].concat().into()
+}
+
+/// Returns the messages in the records with these numbers; `None` if they cannot all be read.
+fn read_records(view: &View, numbers: Range<u64>) -> Result<Option<Vec<u8>>> {
+    let (mut messages, mut next) = (Vec::new(), numbers.start);
+    if !numbers.is_empty() {
+        let range = KeyRange::half_open(record_key(numbers.start), record_key(numbers.end));
+        for record in view.scan(&range, Direction::Forward) {
+            messages.extend(record?.1);
+            next += 1;
+            if messages.len() > MAX_UNREAD_BYTES {
+                return Ok(None);
+            }
+        }
+    }
+    Ok((next == numbers.end).then_some(messages))
+}
+
+struct Worker {
+    engine: TikvEngine,
+    clients: Arc<Clients>,
+    id: u64,
+    /// The number of the next record to read; `None` while this server does not listen.
+    position: Option<u64>,
+    listens_until: Instant,
+    /// A time in milliseconds, and the number of the first record that did not exist then.
+    old_records: (u64, u64),
+}
+
+/// The result of one transaction on the log.
+struct Round {
+    head: Head,
+    now_ms: u64,
+    /// The new messages of the other servers; `None` if this server has missed some.
+    received: Option<Vec<u8>>,
+}
+
+impl Worker {
+    fn run(mut self, errands: &mpsc::Receiver<Errand>) {
+        let mut has_failed = false;
+        loop {
+            let mut next = match errands.recv_timeout(POLL_PAUSE) {
+                Err(mpsc::RecvTimeoutError::Disconnected) => return,
+                first => first.ok(),
+            };
+            let (mut messages, mut askers) = (Vec::new(), Vec::new());
+            while let Some(errand) = next.take() {
+                if errand.listens {
+                    self.listens_until = Instant::now() + LINGER_TIME;
+                }
+                messages.extend(errand.messages);
+                askers.push(errand.done);
+                if messages.len() < RECORD_BYTES {
+                    next = errands.try_recv().ok();
+                }
+            }
+            let listens = Instant::now() < self.listens_until || self.clients.has_subscribers();
+            if listens || self.position.is_some() || !askers.is_empty() {
+                let result = self.exchange(messages.into(), listens);
+                if let (Err(error), false) = (&result, has_failed) {
+                    tracing::warn!(%error, "cannot exchange messages with the other servers");
+                }
+                has_failed = result.is_err();
+                for asker in askers {
+                    drop(asker.send(result.clone()));
+                }
+            }
+        }
+    }
+
+    /// Receives and sends messages. Returns how many other servers listen.
+    fn exchange(&mut self, messages: Bytes, listens: bool) -> Result<usize> {
+        let decide = |view: &View, _| self.decide(view, &messages, listens);
+        let Round {
+            head,
+            now_ms,
+            received,
+        } = self.engine.transact(decide)?;
+        match received {
+            Some(received) => self.clients.post(received.into()),
+            None => self.clients.close_subscribers(),
+        }
+        self.clients.post(messages);
+        self.position = listens.then_some(head.records.end);
+        let (since_ms, number) = self.old_records;
+        if now_ms > since_ms + KEEP_MS && head.records.start >= number {
+            self.old_records = (now_ms, head.records.end);
+        }
+        let is_alive =
+            |(&id, &end_ms): (&u64, &u64)| id != self.id && end_ms + SILENT_MS > now_ms + LEASE_MS;
+        Ok(head.leases.iter().filter(|&it| is_alive(it)).count())
+    }
+
+    fn decide(&self, view: &View, messages: &Bytes, listens: bool) -> Result<(Round, Changes)> {
+        let now_ms = view.timestamp().physical_ms();
+        let stored = Head::decode(view.get(HEAD_KEY)?.unwrap_or_default());
+        let (mut head, mut changes) = (stored.clone(), Changes::default());
+        head.leases.retain(|_, end_ms| *end_ms > now_ms);
+        let lease = head.leases.remove(&self.id);
+        // The other servers remove a lease that has ended, before they skip a message.
+        let received = match self.position {
+            None => Some(Vec::new()),
+            Some(_) if !stored.leases.contains_key(&self.id) => None,
+            Some(position) => read_records(view, position..head.records.end)?,
+        };
+        let sent = if head.leases.is_empty() {
+            &[][..]
+        } else {
+            &messages[..]
+        };
+        for part in sent.chunks(RECORD_BYTES) {
+            let key = record_key(head.records.end);
+            changes.writes.insert(key, Some(messages.slice_ref(part)));
+            head.records.end += 1;
+        }
+        if listens {
+            let is_fresh = |end_ms: &u64| end_ms + LEASE_MS / 10 > now_ms + LEASE_MS;
+            let end_ms = lease.filter(is_fresh).unwrap_or(now_ms + LEASE_MS);
+            head.leases.insert(self.id, end_ms);
+        }
+        if now_ms > self.old_records.0 + KEEP_MS {
+            let end = self.old_records.1.min(head.records.end);
+            for number in head.records.start..end.min(head.records.start + MAX_DELETIONS) {
+                changes.writes.insert(record_key(number), None);
+                head.records.start += 1;
+            }
+        }
+        if head != stored {
+            changes.writes.insert(HEAD_KEY.into(), Some(head.encode()));
+        }
+        let round = Round {
+            head,
+            now_ms,
+            received,
+        };
+        Ok((round, changes))
+    }
+}

@@ -1,0 +1,127 @@
+//! What a blocking command waits for, and how it is tried again.
+//!
+//! A blocking command such as BLPOP never waits here: it replies with a null if there is nothing
+//! to take. The crate `executor` then lets the client wait, and calls [`retry`].
+
+use bytes::Bytes;
+use resp::Reply;
+use storage::{Batch, Op};
+
+use crate::{Command, Context, Overlay, Result, execute, generic, lookups};
+
+/// The clients of a key that compete for the same elements.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Queue {
+    /// The clients that pop from a list.
+    List,
+    /// The clients that pop from a sorted set.
+    SortedSet,
+    /// The consumers in the group with this name.
+    Group(Bytes),
+    /// The clients of XREAD. They do not compete: each of them gets every entry.
+    Stream,
+}
+
+impl Queue {
+    /// Returns the queue in which the blocking `command` waits.
+    pub fn of(command: &Command<'_>) -> Self {
+        match command.name() {
+            "XREAD" => Self::Stream,
+            "XREADGROUP" => {
+                let mut args = command.args.iter();
+                args.find(|arg| arg.eq_ignore_ascii_case(b"GROUP"));
+                Self::Group(args.next().cloned().unwrap_or_default())
+            }
+            name if name.starts_with("BZ") => Self::SortedSet,
+            _ => Self::List,
+        }
+    }
+
+    fn type_name(&self) -> &'static str {
+        match self {
+            Self::List => "list",
+            Self::SortedSet => "zset",
+            Self::Group(_) | Self::Stream => "stream",
+        }
+    }
+}
+
+/// Returns the keys for which the blocking `command` waits.
+pub fn awaited_keys<'a>(command: &Command<'a>) -> impl Iterator<Item = &'a Bytes> + use<'a> {
+    let has_target = matches!(command.name(), "BLMOVE" | "BRPOPLPUSH");
+    command.keys().take(if has_target { 1 } else { usize::MAX })
+}
+
+/// Returns true if `reply` to a blocking command means that there is nothing to take yet.
+pub fn is_nothing(reply: &Reply) -> bool {
+    matches!(reply, Reply::Null | Reply::NullArray)
+}
+
+/// Works like [`execute`], for a client that already waits. As in Redis, an awaited key that has
+/// got another type counts as missing.
+///
+/// # Errors
+/// As [`execute`].
+pub fn retry(command: &Command<'_>, context: &Context<'_>, batch: &mut Batch) -> Result<Reply> {
+    let wanted = Reply::Simple(Queue::of(command).type_name().into());
+    let mut reader = Overlay::new(context.reader);
+    for key in awaited_keys(command) {
+        let args = ["TYPE".into(), key.clone()];
+        let found = lookups::uncounted(|| generic::type_of(&args, context, batch));
+        if crate::error::settle(found)? != wanted {
+            let key = context.database.value_key(key);
+            reader.apply(&[Op::Delete { key }]);
+        }
+    }
+    let context = Context {
+        reader: &reader,
+        ..*context
+    };
+    let before = batch.len();
+    let reply = execute(command, &context, batch)?;
+    // Even a write that only marks a consumer as seen would wake this client again.
+    if is_nothing(&reply) {
+        batch.truncate(before);
+    }
+    Ok(reply)
+}
+
+/// Returns the positions of the ids `$` among the arguments of XREAD, each with its key.
+pub fn last_id_markers<'a>(command: &Command<'a>) -> Vec<(usize, &'a Bytes)> {
+    if command.name() != "XREAD" {
+        return Vec::new();
+    }
+    let first_id = command.args.len() - command.keys().count();
+    let ids = (first_id..).zip(command.keys());
+    ids.filter(|&(at, _)| command.args[at] == "$").collect()
+}
+
+/// Returns an array with the id that each of the [`last_id_markers`] stands for now.
+///
+/// # Errors
+/// As [`execute`].
+pub fn last_ids(command: &Command<'_>, context: &Context<'_>) -> Result<Reply> {
+    if let Some(Err(refusal)) = context.user.map(|user| user.check(command)) {
+        return Ok(refusal);
+    }
+    let context = Context {
+        user: None,
+        ..*context
+    };
+    let last_id = |(_, key): (usize, &Bytes)| {
+        let mut args = ["XREVRANGE", "", "+", "-", "COUNT", "1"].map(Bytes::from);
+        args[1] = key.clone();
+        let command = Command::parse(&args).expect("XREVRANGE takes these arguments");
+        let mut reply = execute(&command, &context, &mut Batch::new())?;
+        // The id is the first string in the reply. XREAD itself reports a wrong type.
+        while let Reply::Array(items) = reply {
+            reply = items.into_iter().next().unwrap_or(Reply::Null);
+        }
+        Ok(match reply {
+            id @ Reply::Bulk(_) => id,
+            _ => Reply::bulk("0-0"),
+        })
+    };
+    let ids = last_id_markers(command).into_iter().map(last_id);
+    ids.collect::<Result<_>>().map(Reply::Array)
+}
