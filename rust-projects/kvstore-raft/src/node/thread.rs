@@ -366,6 +366,9 @@ impl Node {
             if let Ok(limit) = clients.settings().stored_memory_limit(stored) {
                 self.replica.memory_limit = limit;
             }
+            if let Ok(events) = clients.settings().stored_keyspace_events(stored) {
+                self.replica.keyspace_events = events;
+            }
             self.replica.pauses_long_reads = clients.is_budget_exceeded();
         }
         while let Some(finished) = self.workers.finished() {

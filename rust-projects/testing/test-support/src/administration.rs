@@ -103,7 +103,7 @@ pub fn check_memory_limit(ports: [u16; 2]) {
     play(
         ports,
         "
-        0 CONFIG SET maxmemory 1 notify-keyspace-events Ex => ERR
+        0 CONFIG SET maxmemory 1 notify-keyspace-events ? => ERR
         0 CONFIG SET appendonly no => ERR
         0 CONFIG SET appendonly yes
         1 SET a 1

@@ -59,7 +59,9 @@ impl<'a> Turn<'a> {
     pub(super) fn new(store: &'a Store) -> Self {
         let mut state = lock(&store.state);
         state.pending.get_mut().clear();
-        let memory_limit = store.host.clients.settings().memory_limit();
+        let settings = store.host.clients.settings();
+        store.local.set_keyspace_events(settings.keyspace_events());
+        let memory_limit = settings.memory_limit();
         store.local.limit_memory(memory_limit);
         Self {
             store,

@@ -72,6 +72,7 @@ impl Data for Store {
     fn open(config: &Config, clients: &Arc<Clients>) -> Result<Arc<Self>, ServerError> {
         let address = config.store.as_ref().expect("the server has --store");
         clients.settings().forbid_memory_limit();
+        clients.settings().replicate();
         let engine = connect(address, config.store_timeout)?;
         let max_running = (config.clients.client_memory_bytes() / TRANSACTION_BYTES).clamp(8, 128);
         let own = Arc::clone(clients);

@@ -142,6 +142,8 @@ impl Attempt {
 
 fn attempt(store: &Store, view: &View, jobs: &[&[Request]]) -> Result<Attempt> {
     store.attempts.inc();
+    let events = store.clients.settings().keyspace_events();
+    store.local.set_keyspace_events(events);
     let keys_of = |job: usize| jobs[job].iter().flat_map(Request::keys);
     let reader = &TransactionReader::new(view, (0..jobs.len()).flat_map(keys_of), store.timeout);
     let mut transaction = Transaction {

@@ -4,8 +4,8 @@ use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 use std::time::Duration;
 
-use commands::LocalState;
 use commands::eviction::MemoryLimit;
+use commands::{KeyspaceEvents, LocalState};
 use executor::{Budget, Executor, MAX_WAIT, Request, View};
 use raft::{Refused, Time};
 use replica::{
@@ -75,6 +75,8 @@ pub struct RedisReplica {
     replica: Replica,
     /// The limit on the size of the data. That of the leader applies to the whole cluster.
     pub memory_limit: Option<MemoryLimit>,
+    /// The keyspace notifications that this server publishes as the leader.
+    pub keyspace_events: KeyspaceEvents,
     /// While this is true, no long read begins, for example because earlier replies fill the
     /// memory.
     pub pauses_long_reads: bool,
@@ -121,6 +123,7 @@ impl RedisReplica {
             local: load_local_state(&replica)?,
             replica,
             memory_limit: None,
+            keyspace_events: KeyspaceEvents::default(),
             pauses_long_reads: false,
             budget,
             executor: None,
@@ -296,6 +299,7 @@ impl RedisReplica {
             Executor::new(Arc::clone(&self.local), self.epoch, self.budget.clock)
         });
         self.local.limit_memory(self.memory_limit);
+        self.local.set_keyspace_events(self.keyspace_events);
         let mut writer = Writer {
             executor,
             local: Arc::clone(&self.local),

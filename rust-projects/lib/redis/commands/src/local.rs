@@ -1,6 +1,6 @@
 //! The state that a server keeps in memory for the commands of all connections.
 
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU16, AtomicU64, Ordering};
 use std::sync::{Mutex, MutexGuard, OnceLock, PoisonError};
 
 use bytes::Bytes;
@@ -13,7 +13,7 @@ use crate::hash::hash;
 use crate::keyspace::{Column, KEY_OVERHEAD_BYTES};
 use crate::messages::Message;
 use crate::recency::Recency;
-use crate::{Database, Result};
+use crate::{Database, KeyspaceEvents, Result};
 
 /// Size of the filter for keys with extra records, in bytes. With one million such keys, its false
 /// positive rate is 6 %.
@@ -39,6 +39,7 @@ pub struct LocalState {
     /// True if there is an evictor. Without one, commands need not take its lock.
     has_limit: AtomicBool,
     receivers: Option<Receivers>,
+    keyspace_events: AtomicU16,
 }
 
 /// A function that counts the subscribers of a message.
@@ -82,6 +83,19 @@ impl LocalState {
 
     pub(crate) fn receivers(&self, message: &Message) -> i64 {
         self.receivers.as_ref().map_or(0, |count| count.0(message))
+    }
+
+    /// Chooses the keyspace notifications that commands publish from now on.
+    #[inline]
+    pub fn set_keyspace_events(&self, events: KeyspaceEvents) {
+        if self.keyspace_events() != events {
+            self.keyspace_events.store(events.0, Ordering::Relaxed);
+        }
+    }
+
+    #[inline]
+    pub(crate) fn keyspace_events(&self) -> KeyspaceEvents {
+        KeyspaceEvents(self.keyspace_events.load(Ordering::Relaxed))
     }
 
     /// Records changes of the data. The server must call it before the next command, for all

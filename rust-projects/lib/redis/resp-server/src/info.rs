@@ -173,7 +173,6 @@ impl Clients {
                 "maxmemory-clients",
                 self.options.client_memory_bytes().to_string(),
             ),
-            ("notify-keyspace-events", String::new()),
             ("port", self.port().to_string()),
         ];
         let changeable =

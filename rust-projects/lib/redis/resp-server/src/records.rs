@@ -46,7 +46,7 @@ impl Client {
                 load_settings(settings, records).await;
             } else if !session.executes_at_once() {
                 session.refuse_next(Reply::error(
-                    "ERR the memory limit of a cluster cannot be set after MULTI or SUBSCRIBE",
+                    "ERR a setting of the whole cluster cannot be changed after MULTI or SUBSCRIBE",
                 ));
             } else if let Err(reply) = store_settings(settings, rest, records).await {
                 session.refuse_next(reply);
@@ -127,8 +127,8 @@ impl Clients {
 /// Returns true if the argument `name` of `CONFIG verb` can mean a replicated setting.
 fn may_be_replicated(verb: &[u8], name: &[u8]) -> bool {
     let is_pattern = name.iter().any(|byte| b"*?[".contains(byte));
-    name.to_ascii_lowercase().starts_with(b"maxmemory")
-        || is_pattern && verb.eq_ignore_ascii_case(b"GET")
+    let is_named = |setting: &Setting| name.eq_ignore_ascii_case(setting.name().as_bytes());
+    Setting::REPLICATED.iter().any(is_named) || is_pattern && verb.eq_ignore_ascii_case(b"GET")
 }
 
 fn record(reply: Reply) -> Result<Option<Bytes>, Reply> {

@@ -5,6 +5,7 @@ use std::sync::atomic::{AtomicBool, AtomicI64, AtomicUsize, Ordering::Relaxed};
 use std::time::Duration;
 
 use bytes::Bytes;
+use commands::KeyspaceEvents;
 use commands::eviction::{MemoryLimit, Policy};
 use resp::Reply;
 
@@ -20,19 +21,22 @@ pub(crate) enum Setting {
     SlowlogMicros,
     SlowlogEntries,
     IdleSeconds,
+    KeyspaceEvents,
 }
 
 impl Setting {
-    pub(crate) const ALL: [Self; 6] = [
+    pub(crate) const ALL: [Self; 7] = [
         Self::MaxClients,
         Self::MaxMemory,
         Self::MaxMemoryPolicy,
         Self::SlowlogMicros,
         Self::SlowlogEntries,
         Self::IdleSeconds,
+        Self::KeyspaceEvents,
     ];
     /// The settings about the data, which must be the same on all nodes of a cluster.
-    pub(crate) const REPLICATED: [Self; 2] = [Self::MaxMemory, Self::MaxMemoryPolicy];
+    pub(crate) const REPLICATED: [Self; 3] =
+        [Self::MaxMemory, Self::MaxMemoryPolicy, Self::KeyspaceEvents];
 
     pub(crate) fn name(self) -> &'static str {
         match self {
@@ -42,6 +46,7 @@ impl Setting {
             Self::SlowlogMicros => "slowlog-log-slower-than",
             Self::SlowlogEntries => "slowlog-max-len",
             Self::IdleSeconds => "timeout",
+            Self::KeyspaceEvents => "notify-keyspace-events",
         }
     }
 
@@ -53,11 +58,12 @@ impl Setting {
             Self::SlowlogMicros => i64::from(options.slowlog_ms) * 1000,
             Self::SlowlogEntries => 128,
             Self::IdleSeconds => options.idle_timeout_s.into(),
+            Self::KeyspaceEvents => 0,
         }
     }
 
     fn parse(self, text: &[u8]) -> Result<i64, String> {
-        let text = str::from_utf8(text).unwrap_or_default();
+        let text = &*String::from_utf8_lossy(text);
         let number = |range: RangeInclusive<i64>| {
             let number = text.parse().ok().filter(|number| range.contains(number));
             number.ok_or_else(|| {
@@ -80,6 +86,7 @@ impl Setting {
             }
             Self::SlowlogMicros => number(-1..=i64::MAX),
             Self::SlowlogEntries | Self::IdleSeconds => number(0..=u32::MAX.into()),
+            Self::KeyspaceEvents => Ok(text.parse::<KeyspaceEvents>()?.0.into()),
         }
     }
 
@@ -87,6 +94,7 @@ impl Setting {
         match self {
             Self::MaxMemoryPolicy => Policy::ALL[value as usize].name().to_owned(),
             Self::MaxMemory => value.cast_unsigned().to_string(),
+            Self::KeyspaceEvents => KeyspaceEvents(value as u16).to_string(),
             _ => value.to_string(),
         }
     }
@@ -120,7 +128,9 @@ impl Settings {
     /// Returns the limit on the size of the data, or `None` if there is none.
     #[inline]
     pub fn memory_limit(&self) -> Option<MemoryLimit> {
-        memory_limit(Setting::REPLICATED.map(|setting| self.get(setting)))
+        memory_limit(
+            [Setting::MaxMemory, Setting::MaxMemoryPolicy].map(|setting| self.get(setting)),
+        )
     }
 
     /// Returns the memory limit of a cluster. `read` returns the
@@ -142,12 +152,33 @@ impl Settings {
         ]))
     }
 
+    /// Returns the keyspace notifications that the server publishes.
+    #[inline]
+    pub fn keyspace_events(&self) -> KeyspaceEvents {
+        KeyspaceEvents(self.get(Setting::KeyspaceEvents) as u16)
+    }
+
+    /// Works like [`Settings::stored_memory_limit`], for the keyspace notifications.
+    ///
+    /// # Errors
+    /// The error of `read`.
+    pub fn stored_keyspace_events<E>(
+        &self,
+        read: impl Fn(&[u8]) -> Result<Option<Bytes>, E>,
+    ) -> Result<KeyspaceEvents, E> {
+        let setting = Setting::KeyspaceEvents;
+        let stored = read(setting.name().as_bytes())?;
+        Ok(KeyspaceEvents(
+            self.with_stored(setting, stored.as_deref()) as u16
+        ))
+    }
+
     /// Lets CONFIG SET refuse a memory limit, because the backend cannot enforce one.
     pub fn forbid_memory_limit(&self) {
         self.can_evict.store(false, Relaxed);
     }
 
-    /// Lets CONFIG SET store the memory limit in the data, so that it applies to all nodes.
+    /// Lets CONFIG SET store the settings about the data with it, so that they apply to all servers.
     pub fn replicate(&self) {
         self.is_replicated.store(true, Relaxed);
     }
