@@ -7,7 +7,8 @@ use bytes::Bytes;
 use resp::Reply;
 use storage::{Batch, Op};
 
-use crate::{Command, Context, Overlay, Result, execute, generic, lookups};
+use crate::keyspace::Kind;
+use crate::{Command, Context, Overlay, Result, execute};
 
 /// The clients of a key that compete for the same elements.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
@@ -37,11 +38,11 @@ impl Queue {
         }
     }
 
-    fn type_name(&self) -> &'static str {
+    fn kind(&self) -> Kind {
         match self {
-            Self::List => "list",
-            Self::SortedSet => "zset",
-            Self::Group(_) | Self::Stream => "stream",
+            Self::List => Kind::List,
+            Self::SortedSet => Kind::SortedSet,
+            Self::Group(_) | Self::Stream => Kind::Stream,
         }
     }
 }
@@ -63,12 +64,10 @@ pub fn is_nothing(reply: &Reply) -> bool {
 /// # Errors
 /// As [`execute`].
 pub fn retry(command: &Command<'_>, context: &Context<'_>, batch: &mut Batch) -> Result<Reply> {
-    let wanted = Reply::Simple(Queue::of(command).type_name().into());
+    let wanted = Queue::of(command).kind().name();
     let mut reader = Overlay::new(context.reader);
     for key in awaited_keys(command) {
-        let args = ["TYPE".into(), key.clone()];
-        let found = lookups::uncounted(|| generic::type_of(&args, context, batch));
-        if crate::error::settle(found)? != wanted {
+        if context.get(key)?.is_some_and(|it| it.type_name() != wanted) {
             let key = context.database.value_key(key);
             reader.apply(&[Op::Delete { key }]);
         }

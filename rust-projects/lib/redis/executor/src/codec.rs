@@ -36,11 +36,12 @@ impl Request {
             }
             Body::Watch(keys) => put_all(keys, tagged(2, out)),
             Body::Blocking(call, stage) => {
-                put_all(&call.args, tagged(*stage as u8, tagged(16, out)))
+                put_all(&call.args, tagged(*stage as u8, tagged(7, out)))
             }
             Body::Expire => out.push(3),
             Body::ExpireEntries(entries) => put_all(entries, tagged(4, out)),
             Body::Evict => out.push(5),
+            Body::Reclaim => out.push(6),
         }
     }
 
@@ -59,13 +60,14 @@ impl Request {
             0 => Body::Command(get_call(input)?),
             1 => Body::Transaction(get_list(input, get_call)?, get_list(input, get_watch)?),
             2 => Body::Watch(get_list(input, get_bytes)?),
-            16 => {
+            7 => {
                 let stage = *Stage::ALL.get(usize::from(input.try_get_u8().ok()?))?;
                 Body::Blocking(get_call(input)?, stage)
             }
             3 => Body::Expire,
             4 => Body::ExpireEntries(get_list(input, get_bytes)?),
             5 => Body::Evict,
+            6 => Body::Reclaim,
             _ => return None,
         };
         Some(Self {
@@ -91,6 +93,8 @@ pub fn encode_reply(reply: &Reply, out: &mut Vec<u8>) {
         Reply::NullArray => out.push(b'n'),
         Reply::Array(items) => put_list(items, encode_reply, tagged(b'*', out)),
         Reply::Map(pairs) => put_list(pairs, put_pair, tagged(b'%', out)),
+        Reply::Pairs(pairs) => put_list(pairs, put_pair, tagged(b'p', out)),
+        Reply::NestedMap(pairs) => put_list(pairs, put_pair, tagged(b'm', out)),
         Reply::Set(items) => put_list(items, encode_reply, tagged(b'~', out)),
         Reply::Push(items) => put_list(items, encode_reply, tagged(b'>', out)),
         Reply::Several(items) => put_list(items, encode_reply, tagged(b's', out)),
@@ -111,6 +115,7 @@ pub fn decode_reply(input: &mut Bytes) -> Option<Reply> {
 
 fn get_reply(input: &mut Bytes, depth: usize) -> Option<Reply> {
     let item = |input: &mut Bytes| get_reply(input, depth.checked_sub(1)?);
+    let pair = |input: &mut Bytes| Some((item(input)?, item(input)?));
     let text = |input: &mut Bytes| String::from_utf8(get_bytes(input)?.to_vec()).ok();
     Some(match input.try_get_u8().ok()? {
         b'k' => Reply::OK,
@@ -121,7 +126,9 @@ fn get_reply(input: &mut Bytes, depth: usize) -> Option<Reply> {
         b'_' => Reply::Null,
         b'n' => Reply::NullArray,
         b'*' => Reply::Array(get_list(input, item)?),
-        b'%' => Reply::Map(get_list(input, |input| Some((item(input)?, item(input)?)))?),
+        b'%' => Reply::Map(get_list(input, pair)?),
+        b'p' => Reply::Pairs(get_list(input, pair)?),
+        b'm' => Reply::NestedMap(get_list(input, pair)?),
         b'~' => Reply::Set(get_list(input, item)?),
         b'>' => Reply::Push(get_list(input, item)?),
         b's' => Reply::Several(get_list(input, item)?),

@@ -133,8 +133,9 @@ pub fn execute(
         budget.check_size(0, written_bytes)?;
         effects.written_bytes += written_bytes;
         commands::messages::extract(&mut effects.batch, before, &mut effects.messages);
+        let grows = |op: &Op| matches!(op, Op::Put { key, .. } if !keyspace::is_garbage(key));
         let changes = &effects.batch.ops()[before..];
-        effects.needs_space |= changes.iter().any(|op| matches!(op, Op::Put { .. }));
+        effects.needs_space |= changes.iter().any(grows) && !request.frees_space();
         Ok(reply)
     });
     if let Some(scripts) = view.scripts {
@@ -184,6 +185,7 @@ fn run(
     effects: &mut Effects,
 ) -> Result<Reply> {
     let (reader, now, batch) = (context.reader, context.now, &mut effects.batch);
+    let start = batch.len();
     match body {
         Body::Command(call) => commands::execute(&call.command(), context, batch),
         Body::Transaction(_, watches) if watch::any_changed(watches, context, watcher)? => {
@@ -193,17 +195,22 @@ fn run(
         Body::Blocking(call, stage) => stage.run(call, context, batch),
         Body::Watch(keys) => watch::start(keys, context, watcher),
         Body::Expire => {
-            let swept =
+            let mut swept =
                 keyspace::expire_due(reader, now, EXPIRY_STEP_KEYS, EXPIRY_STEP_BYTES, batch)?;
+            context.notify_expired(batch, start);
+            swept.has_more |= keyspace::reclaim(reader, batch)?;
             Ok(effects.count_expired(swept))
         }
         Body::ExpireEntries(entries) => {
             let swept = keyspace::expire_entries(reader, now, entries.iter(), batch)?;
+            context.notify_expired(batch, start);
             Ok(effects.count_expired(swept))
         }
+        Body::Reclaim => keyspace::reclaim(reader, batch).map(Reply::Boolean),
         Body::Evict => {
             let eviction = context.local.plan_eviction(reader, now)?;
             effects.evicted_keys += eviction.apply(reader, batch)?;
+            context.notify_evicted(batch, start);
             effects.has_more = eviction.is_full && !eviction.victims.is_empty();
             Ok(Reply::OK)
         }
