@@ -15,3 +15,4 @@ mod operation;
 mod programs;
 mod session;
 mod tour;
+mod waiting;

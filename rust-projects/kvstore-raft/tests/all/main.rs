@@ -17,4 +17,5 @@ mod stale;
 mod status_page;
 mod support;
 mod tls;
+mod waiting;
 mod watch;

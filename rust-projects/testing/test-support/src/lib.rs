@@ -19,6 +19,7 @@ mod process;
 mod rpc_proxy;
 mod scenarios;
 mod server;
+pub mod waiting;
 
 use std::fs;
 use std::io;

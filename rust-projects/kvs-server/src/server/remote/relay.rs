@@ -135,7 +135,7 @@ fn read_records(view: &View, numbers: Range<u64>) -> Result<Option<Vec<u8>>> {
     if !numbers.is_empty() {
         let range = KeyRange::half_open(record_key(numbers.start), record_key(numbers.end));
         for record in view.scan(&range, Direction::Forward) {
-            messages.extend(record?.1);
+            messages.extend_from_slice(&record?.1);
             next += 1;
             if messages.len() > MAX_UNREAD_BYTES {
                 return Ok(None);

@@ -32,8 +32,8 @@ const ALLOW_OOM: u8 = 2;
 const IGNORES_VALUES: u8 = 4;
 /// Flag of a read that needs neither the data nor the time.
 const NO_DATA: u8 = 8;
-/// Flag of a command that removes or moves elements. It is allowed above the memory limit and on a
-/// full disk, so that a queue can be drained.
+/// Flag of a command that only removes or moves elements, or publishes. It is allowed above the
+/// memory limit and on a full disk, so that a queue can be drained.
 const FREES_SPACE: u8 = 16;
 
 /// A function that returns how long a call may wait; `None` if it never waits or is invalid.
@@ -525,7 +525,7 @@ impl<'a> Command<'a> {
         self.spec.flow == CommandKind::Write && self.spec.flags & (ALLOW_OOM | FREES_SPACE) == 0
     }
 
-    /// Returns true for the commands that only remove or move elements of collections.
+    /// Returns true for the commands that only remove or move elements of collections, or publish.
     pub fn frees_space(&self) -> bool {
         self.spec.flags & FREES_SPACE != 0
     }

@@ -61,7 +61,7 @@ impl Table {
         let patterns = self.0[SubscriptionKind::Pattern as usize]
             .iter()
             .take_while(move |_| with_patterns)
-            .filter(|(_, audience)| audience.pattern.iter().any(|it| it.matches(channel)))
+            .filter(move |(_, audience)| audience.pattern.iter().any(|it| it.matches(channel)))
             .map(|(name, audience)| (SubscriptionKind::Pattern, name, audience));
         let named = named.map(|(name, audience)| (exact, name, audience));
         named.into_iter().chain(patterns)

@@ -4,7 +4,6 @@
 mod any_tikv;
 mod imitation;
 mod scenarios;
-mod waiting;
 
 use std::net::TcpStream;
 use std::process::{Command, Stdio};

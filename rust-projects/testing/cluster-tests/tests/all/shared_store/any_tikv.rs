@@ -178,3 +178,10 @@ fn users_apply_on_all_servers() {
     let servers = [server(&cluster), server(&cluster)];
     test_support::administration::check_users(servers.each_ref().map(|(_, port)| *port));
 }
+
+#[test]
+fn clients_wait_and_receive_on_all_servers() {
+    let cluster = Cluster::any_tikv(Vec::new());
+    let servers = [server(&cluster), server(&cluster)];
+    test_support::waiting::check_waiting_clients(servers.each_ref().map(|(_, port)| *port));
+}

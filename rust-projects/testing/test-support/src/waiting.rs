@@ -1,20 +1,15 @@
-//! Tests of blocking commands, and of publish and subscribe, on every backend. Each check takes the
-//! ports of two servers with the same data, or the same port twice.
+//! Checks of blocking commands, and of publish and subscribe, which all servers must pass. Each
+//! check takes the ports of two servers with the same data, or the same port twice.
 
 use std::collections::HashMap;
 use std::net::TcpStream;
-use std::process::{Command, Stdio};
 
 use resp::{Client, Protocol, Reply};
-use test_support::{
-    Process, ask, call, connect, free_ports, info_number, leader, show_reply, until,
-};
 
-use super::{cluster, server};
-use crate::support::Cluster;
+use crate::{ask, call, connect, show_reply, until};
 
 /// Clients that play scripts. Their connections stay open from one script to the next.
-struct Players {
+pub struct Players {
     ports: [u16; 2],
     /// Each connection with its id, by name.
     clients: HashMap<String, (Client<TcpStream>, String)>,
@@ -22,7 +17,7 @@ struct Players {
 
 impl Players {
     /// Connections whose name begins with `a` go to the first port, all others to the second one.
-    fn new(ports: [u16; 2]) -> Self {
+    pub fn new(ports: [u16; 2]) -> Self {
         Self {
             ports,
             clients: HashMap::new(),
@@ -41,7 +36,7 @@ impl Players {
     /// ```
     ///
     /// In a request, `#a1` stands for the id of that connection.
-    fn play(&mut self, script: &str) {
+    pub fn play(&mut self, script: &str) {
         for line in script.lines().map(str::trim).filter(|it| !it.is_empty()) {
             let (action, expected) = line.split_once(" => ").unwrap_or((line, "+OK"));
             let (name, requests) = action.split_once(' ').unwrap_or((action, ""));
@@ -253,88 +248,22 @@ fn check_workers(ports: [u16; 2]) {
                 &["LPUSH", "jobs", &job.to_string()],
             );
         }
-        Vec::from_iter(workers.into_iter().flat_map(|it| it.join().unwrap()))
+        Vec::from_iter(
+            workers
+                .into_iter()
+                .flat_map(|it| it.join().expect("a worker")),
+        )
     });
     jobs.sort();
     jobs.dedup();
     assert_eq!(jobs.len(), WORKERS * JOBS_EACH);
 }
 
-fn check_all(ports: [u16; 2]) {
+/// Runs all checks of this module.
+pub fn check_waiting_clients(ports: [u16; 2]) {
     check_blocking_pops(ports);
     check_blocking_reads(ports);
     check_workers(ports);
     check_messages(ports);
     check_notifications(ports);
-}
-
-fn local_server() -> (Process, u16, Cluster) {
-    let (files, port) = (Cluster::place(1), free_ports(1).start);
-    let mut command = Command::new(env!("CARGO_BIN_EXE_test-server"));
-    command
-        .arg(format!("--addr=127.0.0.1:{port}"))
-        .arg(format!("--data-dir={}", files.place.data_dir(1).display()))
-        .stdin(Stdio::piped());
-    (Process::start(command).unwrap(), port, files)
-}
-
-/// Returns the number of the leader, and the ports of the two followers.
-fn followers(cluster: &Cluster) -> (usize, [u16; 2]) {
-    let id = leader(cluster.place.port(1));
-    (id, [id, id + 1].map(|it| cluster.place.port(it % 3 + 1)))
-}
-
-#[test]
-fn clients_wait_and_receive_on_a_single_server() {
-    let (_server, port, _files) = local_server();
-    check_all([port; 2]);
-}
-
-#[test]
-fn clients_wait_and_receive_on_the_nodes_of_a_cluster() {
-    let cluster = Cluster::start(3);
-    check_all(followers(&cluster).1);
-}
-
-#[test]
-fn clients_wait_and_receive_on_servers_that_share_a_store() {
-    let cluster = cluster(1);
-    let servers = [server(&cluster), server(&cluster)];
-    check_all(servers.each_ref().map(|(_, port)| *port));
-}
-
-#[test]
-fn waiting_clients_survive_the_death_of_the_leader() {
-    let mut cluster = Cluster::start(3);
-    let (leader, ports) = followers(&cluster);
-    let mut players = Players::new(ports);
-    players.play("a1 BLPOP q 0 => waits\n a2 SUBSCRIBE news => *3 subscribe news :1");
-    cluster.kill(leader);
-    ask(ports[1], &["SET", "has", "a leader"]);
-    players.play(
-        "
-        b1 RPUSH q x => :1
-        b1 PUBLISH news x => :0
-        a1 => *2 q x
-        a2 => *3 message news x
-        ",
-    );
-}
-
-#[test]
-fn waiting_for_an_empty_list_adds_no_log_entries() {
-    const CALLS: u64 = 200;
-    let cluster = Cluster::start(1);
-    let port = cluster.place.port(leader(cluster.place.port(1)));
-    let (mut players, before) = (Players::new([port; 2]), info_number(port, "raft_applied"));
-    players.play(&"a1 BLPOP q 0.001 => *-1\n".repeat(CALLS as usize));
-    assert!(info_number(port, "raft_applied") < before + CALLS / 2);
-}
-
-#[test]
-fn idle_timeout_spares_a_waiting_client() {
-    let (_server, port, _files) = local_server();
-    let mut players = Players::new([port; 2]);
-    players.play("a1 BLPOP q 0 => waits\n a2 CONFIG SET timeout 1\n a2 => is closed");
-    assert_eq!(info_number(port, "blocked_clients"), 1);
 }
