@@ -362,11 +362,12 @@ impl Node {
         if let Some(clients) = self.inbox.redis_clients().get() {
             let reader = self.replica.machine().engine().latest();
             let stored = |name: &[u8]| commands::stored_settings::read(reader, name);
+            let events = clients.settings().stored_keyspace_events(stored);
             // The Redis service reads these records too, and so reports their damage.
             if let Ok(limit) = clients.settings().stored_memory_limit(stored) {
                 self.replica.memory_limit = limit;
             }
-            if let Ok(events) = clients.settings().stored_keyspace_events(stored) {
+            if let Ok(events) = events {
                 self.replica.keyspace_events = events;
             }
             self.replica.pauses_long_reads = clients.is_budget_exceeded();
