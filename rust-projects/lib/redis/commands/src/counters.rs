@@ -7,6 +7,7 @@ use storage::Batch;
 use crate::Context;
 use crate::arguments::integer;
 use crate::error::{NOT_A_FLOAT, NOT_AN_INTEGER, Outcome, refuse};
+use crate::events::Class;
 use crate::key_entry::KeyEntry;
 use crate::keyspace::Metadata;
 use crate::number::{Decimal, NotDecimal, parse_i64};
@@ -52,6 +53,7 @@ pub(crate) fn incrbyfloat(args: &[Bytes], context: &Context<'_>, batch: &mut Bat
     };
     let text = sum.to_string();
     entry.set_inline(batch, text.as_bytes())?;
+    context.notify(batch, Class::String, "incrbyfloat", key);
     Ok(Reply::bulk(text))
 }
 
@@ -70,6 +72,7 @@ fn add(key: &[u8], increment: i64, context: &Context<'_>, batch: &mut Batch) -> 
     };
     let text = sum.to_string();
     entry.set_inline(batch, text.as_bytes())?;
+    context.notify(batch, Class::String, "incrby", key);
     Ok(Reply::Integer(sum))
 }
 

@@ -7,6 +7,7 @@ use storage::Batch;
 use crate::Context;
 use crate::arguments::integer;
 use crate::error::Outcome;
+use crate::events::Class;
 use crate::key_entry::KeyEntry;
 use crate::options::TimeUnit::{self, Milliseconds, Seconds};
 use crate::options::{ExpireOptions, invalid_expire_time};
@@ -47,6 +48,7 @@ pub(crate) fn persist(args: &[Bytes], context: &Context<'_>, batch: &mut Batch) 
         return Ok(Reply::Integer(0));
     }
     entry.set_expiry(batch, None)?;
+    context.notify(batch, Class::Generic, "persist", &args[1]);
     Ok(Reply::Integer(1))
 }
 
@@ -98,8 +100,10 @@ fn change(
     }
     if remaining_ms(at) > 0 {
         entry.set_expiry(batch, Some(at))?;
+        context.notify(batch, Class::Generic, "expire", key);
     } else {
         entry.remove(batch)?;
+        context.notify(batch, Class::Generic, "del", key);
     }
     Ok(Reply::Integer(1))
 }
