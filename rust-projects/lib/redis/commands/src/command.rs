@@ -11,8 +11,9 @@ use crate::error::{OUT_OF_MEMORY, Outcome, Stop, settle};
 use crate::number::parse_i64;
 use crate::syntax::Syntax;
 use crate::{
-    Context, Database, Result, acl, counters, expiry, generic, hashes, inspect, lists, scan, sets,
-    sorted_sets, stored_settings, strings, subcommand,
+    Context, Database, Result, acl, bitmaps, counters, expiry, generic, geo, hashes, hyperloglog,
+    inspect, lcs, lists, scan, sets, sort, sorted_sets, stored_settings, strings, subcommand,
+    unsupported,
 };
 
 /// A function that executes one command and adds its changes to the batch. The arguments begin with
@@ -23,7 +24,7 @@ type Run = fn(&[Bytes], &Context<'_>, &mut Batch) -> Outcome;
 /// invalid.
 type FindKeys = fn(&[Bytes]) -> Option<Range<usize>>;
 
-/// Flag of a command that runs a script or works on all keys.
+/// Flag of a command that runs a script, works on all keys, or takes quadratic time.
 const SLOW: u8 = 1;
 /// Flag of a write that is allowed above the memory limit.
 const ALLOW_OOM: u8 = 2;
@@ -83,6 +84,10 @@ pub(crate) struct Spec {
 }
 
 impl Spec {
+    pub(crate) fn may_add_data(&self) -> bool {
+        self.flow == CommandKind::Write && self.flags & (ALLOW_OOM | FREES_SPACE) == 0
+    }
+
     const fn with(self, flags: u8) -> Self {
         Self { flags, ..self }
     }
@@ -399,9 +404,32 @@ pub(crate) static COMMANDS: &[Spec] = &[
     // Streams
 
     // Bitmaps, HyperLogLog and geo
-
+    read("BITCOUNT", -2, ONE_KEY, bitmaps::bitcount),
+    write("BITFIELD", -2, ONE_KEY, bitmaps::bitfield),
+    read("BITFIELD_RO", -2, ONE_KEY, bitmaps::bitfield_ro),
+    write("BITOP", -4, (2, -1, 1), bitmaps::bitop),
+    read("BITPOS", -3, ONE_KEY, bitmaps::bitpos),
+    write("GEOADD", -5, ONE_KEY, geo::geoadd),
+    read("GEODIST", -4, ONE_KEY, geo::geodist),
+    read("GEOHASH", -2, ONE_KEY, geo::geohash),
+    read("GEOPOS", -2, ONE_KEY, geo::geopos),
+    write("GEORADIUS", -6, ONE_KEY, geo::georadius).with_keys(geo::target_key),
+    write("GEORADIUSBYMEMBER", -5, ONE_KEY, geo::by_member).with_keys(geo::target_key),
+    read("GEORADIUSBYMEMBER_RO", -5, ONE_KEY, geo::by_member_ro),
+    read("GEORADIUS_RO", -6, ONE_KEY, geo::georadius_ro),
+    read("GEOSEARCH", -7, ONE_KEY, geo::geosearch),
+    write("GEOSEARCHSTORE", -8, TWO_KEYS, geo::geosearchstore),
+    write("PFADD", -2, ONE_KEY, hyperloglog::pfadd),
+    read("PFCOUNT", -2, ALL_KEYS, hyperloglog::pfcount),
+    write("PFMERGE", -2, ALL_KEYS, hyperloglog::pfmerge),
     // More commands for keys, strings and the server
-
+    connection("FUNCTION", -2, NO_KEYS).with_subcommands(),
+    read("LCS", -3, TWO_KEYS, lcs::lcs).with(SLOW),
+    connection("LOLWUT", -1, NO_KEYS),
+    write("MOVE", 3, ONE_KEY, generic::move_key).with(ALLOW_OOM),
+    write("SORT", -2, ONE_KEY, sort::sort).with_keys(sort::target_key),
+    read("SORT_RO", -2, ONE_KEY, sort::sort_ro),
+    read("SUBSTR", 4, ONE_KEY, strings::getrange),
     // Serialised values
 ];
 
@@ -453,7 +481,7 @@ impl<'a> Command<'a> {
     pub fn parse(args: &'a [Bytes]) -> std::result::Result<Self, Reply> {
         let name = args.first().map_or(&b""[..], |name| &name[..]);
         let Some(spec) = find(name) else {
-            return Err(unknown_command(args));
+            return Err(unsupported::refusal(name).unwrap_or_else(|| unknown_command(args)));
         };
         let wanted = usize::from(spec.arity.unsigned_abs());
         let fits = if spec.arity < 0 {
@@ -515,7 +543,7 @@ impl<'a> Command<'a> {
         if matches!(self.name(), "RENAME" | "RENAMENX") {
             return self.args[2].len() > self.args[1].len();
         }
-        self.spec.flow == CommandKind::Write && self.spec.flags & (ALLOW_OOM | FREES_SPACE) == 0
+        self.spec.may_add_data()
     }
 
     /// Returns true for the commands that only remove or move elements of collections.
@@ -529,7 +557,7 @@ impl<'a> Command<'a> {
         self.spec.wait?(self.args)
     }
 
-    /// Returns true if the command runs a script, or works on all keys.
+    /// Returns true if the command runs a script, works on all keys, or takes quadratic time.
     pub fn can_be_slow(&self) -> bool {
         self.spec.flags & SLOW != 0
     }

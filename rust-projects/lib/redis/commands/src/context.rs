@@ -124,6 +124,17 @@ impl Context<'_> {
         Ok(())
     }
 
+    /// Fails if changes of `bytes` bytes are too large for one request.
+    pub(crate) fn check_written(&self, bytes: usize) -> Result<()> {
+        let max = self.limits.batch_bytes;
+        if bytes > max {
+            return Err(crate::Error::OverBudget(format!(
+                "the result would take more than {max} bytes; nothing was done"
+            )));
+        }
+        Ok(())
+    }
+
     /// Refuses the command if `key` or `value` is too long for the engine.
     pub(crate) fn check(&self, key: &[u8], value: &[u8]) -> Outcome<()> {
         self.check_key(key)?;

@@ -8,6 +8,7 @@ use storage::Batch;
 
 use crate::arguments::{database, wrong_arity};
 use crate::error::{Outcome, SYNTAX, Stop, refuse};
+use crate::events::Class;
 use crate::key_entry::KeyEntry;
 use crate::keyspace::{self, Column, Metadata};
 use crate::options::upper;
@@ -131,6 +132,26 @@ fn rename_key(
         target.take_from(batch, &source)?;
     }
     Ok(renames)
+}
+
+/// `MOVE key index`: moves a key to another database, unless it exists there. Returns 1 if it was
+/// moved, otherwise 0.
+pub(crate) fn move_key(args: &[Bytes], context: &Context<'_>, batch: &mut Batch) -> Outcome {
+    let key = &args[1];
+    let destination = context.in_database(database(&args[2]).map_err(Stop::Refuse)?);
+    if destination.database == context.database {
+        return refuse("ERR source and destination objects are the same");
+    }
+    let source = KeyEntry::read(context, key)?;
+    let target = KeyEntry::read(&destination, key)?;
+    let (Some(metadata), None) = (source.metadata(), target.metadata()) else {
+        return Ok(Reply::Integer(0));
+    };
+    target.copy_from(batch, metadata)?;
+    source.remove(batch)?;
+    context.notify(batch, Class::Generic, "move_from", key);
+    destination.notify(batch, Class::Generic, "move_to", key);
+    Ok(Reply::Integer(1))
 }
 
 /// `COPY source destination [DB index] [REPLACE]`: copies the value and the expiry. Returns 1 if

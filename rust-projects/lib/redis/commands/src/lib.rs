@@ -42,6 +42,7 @@
 
 pub mod acl;
 mod arguments;
+mod bitmaps;
 mod command;
 mod context;
 mod counters;
@@ -51,18 +52,23 @@ mod events;
 pub mod eviction;
 mod expiry;
 mod generic;
+mod geo;
 mod glob;
 mod hash;
 mod hashes;
+mod hyperloglog;
 mod inspect;
 mod items;
 mod key_entry;
 pub mod keyspace;
+mod lcs;
 mod lists;
 mod local;
 pub mod lookups;
 mod number;
 mod options;
+#[cfg(test)]
+mod page;
 pub mod pairs;
 pub mod plain;
 mod recency;
@@ -70,12 +76,14 @@ mod scan;
 mod scripts;
 mod session;
 mod sets;
+mod sort;
 mod sorted_sets;
 pub mod stored_settings;
 mod strings;
 mod subcommand;
 mod syntax;
 mod types;
+mod unsupported;
 
 pub use command::{Blocking, Command, CommandId, CommandKind, execute};
 pub use context::{Context, Scripts};

@@ -204,7 +204,7 @@ pub(crate) fn getrange(args: &[Bytes], context: &Context<'_>, _: &mut Batch) -> 
 
 /// Returns the positions from `start` to `end` that are below `len`, or `None` if there are none.
 /// Both ends are inclusive, and negative ones count from `len`.
-fn range_within(len: usize, start: i64, end: i64) -> Option<Range<usize>> {
+pub(crate) fn range_within(len: usize, start: i64, end: i64) -> Option<Range<usize>> {
     let len = i64::try_from(len).unwrap_or(i64::MAX);
     if start < 0 && end < 0 && start > end {
         return None;

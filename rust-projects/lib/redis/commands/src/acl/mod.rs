@@ -20,7 +20,7 @@ use crate::error::{Outcome, SYNTAX, Stop, refuse};
 use crate::keyspace::USER_COLUMN;
 use crate::{Command, CommandKind, Context, Error, Result};
 
-pub(crate) use permissions::{categories, list_category};
+pub(crate) use permissions::{all_commands, categories, is_in, key_flags, list_category};
 pub use user::{DEFAULT_USER, User};
 
 /// The engine key of the last [`User::generation`] that was handed out.

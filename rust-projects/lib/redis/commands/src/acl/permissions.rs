@@ -35,7 +35,7 @@ const CATEGORIES: [&str; 21] = [
 ];
 
 /// Returns true if `syntax`, which describes `spec` or one of its subcommands, is in `category`.
-fn is_in(category: &str, spec: &Spec, syntax: &Syntax) -> bool {
+pub(crate) fn is_in(category: &str, spec: &Spec, syntax: &Syntax) -> bool {
     let has_tag = |tag| syntax.categories.contains(&tag);
     has_tag(category)
         || match category {
@@ -47,7 +47,7 @@ fn is_in(category: &str, spec: &Spec, syntax: &Syntax) -> bool {
                 spec.flow == CommandKind::Read
                     && !matches!(syntax.name, "ECHO" | "HELP" | "PING" | "TIME")
             }
-            "keyspace" => syntax.group == "generic" && !has_tag("connection"),
+            "keyspace" => syntax.group == "generic" && !has_tag("connection") && !has_tag("list"),
             "blocking" => spec.wait.is_some(),
             "sortedset" => syntax.group == "sorted-set",
             "transaction" => syntax.group == "transactions",
@@ -67,7 +67,7 @@ pub(crate) fn categories(spec: &Spec, syntax: &Syntax) -> Reply {
 }
 
 /// Returns all commands and subcommands, with names such as `get` and `client|kill`.
-fn all_commands() -> impl Iterator<Item = (String, &'static Spec, &'static Syntax)> {
+pub(crate) fn all_commands() -> impl Iterator<Item = (String, &'static Spec, &'static Syntax)> {
     COMMANDS
         .iter()
         .zip(SYNTAX.iter())
@@ -126,6 +126,11 @@ impl User {
         })
     }
 
+    pub(crate) fn may_read_all_keys(&self) -> bool {
+        let covers_all = |grant: &Grant| grant.text == "*" && grant.access & READ != 0;
+        self.keys.iter().any(covers_all)
+    }
+
     /// Describes the first thing in `command` that this user may not do.
     pub(super) fn denied(&self, command: &Command<'_>) -> Option<String> {
         let subcommand = command.subcommand().ok().flatten();
@@ -171,6 +176,16 @@ impl User {
     }
 }
 
+/// Returns the flags of COMMAND GETKEYSANDFLAGS for the key number `position` of `command`.
+pub(crate) fn key_flags(command: &Command<'_>, position: usize) -> &'static [&'static str] {
+    match needed_access(command, position) {
+        0 => &["RO"],
+        READ => &["RO", "access"],
+        WRITE => &["RW", "update"],
+        _ => &["RW", "access", "update"],
+    }
+}
+
 /// Returns the access that `command` needs to its key number `position`. As in Redis, reading means
 /// learning or copying the value; its existence and its size need any access at all.
 fn needed_access(command: &Command<'_>, position: usize) -> u8 {
@@ -194,6 +209,10 @@ fn needed_access(command: &Command<'_>, position: usize) -> u8 {
         {
             WRITE
         }
+        ("GEOADD" | "PFADD", _)
+        | ("BITOP", 0)
+        | ("GEORADIUS" | "GEORADIUSBYMEMBER" | "SORT", 1) => WRITE,
+        ("BITOP" | "GEORADIUS" | "GEORADIUSBYMEMBER" | "SORT", _) | ("PFMERGE", 1..) => READ,
         (name, 0) if name.ends_with("STORE") => WRITE,
         (name, _) if name.ends_with("STORE") => READ,
         ("ATTEST" | "EVAL_RO" | "EVALSHA_RO", _) | ("COPY", 0) => READ,

@@ -24,7 +24,7 @@ pub(super) const NEXT_ID_KEY: &[u8] = &[0xc0];
 /// Maximum length of a chunk, in bytes.
 pub(crate) const CHUNK_BYTES: usize = 64 << 10;
 /// The unit in which chunks are changed, in bytes.
-const PAGE_BYTES: usize = 8 << 10;
+pub(crate) const PAGE_BYTES: usize = 8 << 10;
 
 /// The location and size of a large value.
 #[derive(Debug, Clone, Copy)]

@@ -47,7 +47,7 @@ mod sweep;
 use storage::{Batch, KeyRange, Reader};
 
 use chunks::NEXT_ID_KEY;
-pub(crate) use chunks::{CHUNK_BYTES, Chunks};
+pub(crate) use chunks::{CHUNK_BYTES, Chunks, PAGE_BYTES};
 pub(crate) use database::Column;
 pub use database::Database;
 pub(crate) use descriptor::{

@@ -7,10 +7,9 @@ use resp::Reply;
 use super::replies::map;
 use crate::arguments::capitals;
 use crate::command::{COMMANDS, Spec, find};
-
-use crate::subcommand;
+use crate::glob::{Case, Pattern};
 use crate::syntax::{Argument, Kind, SYNTAX, Syntax};
-use crate::{Command, CommandKind};
+use crate::{Command, CommandKind, acl, subcommand};
 
 /// Maximum number of names for COMMAND INFO and COMMAND DOCS. A description takes much more memory
 /// than its name.
@@ -22,8 +21,13 @@ pub(super) fn execute(args: &[Bytes]) -> Reply {
     let rest = args.get(2..).unwrap_or_default();
     match subcommand.as_deref() {
         Some("COUNT") => Reply::Integer(COMMANDS.len().try_into().unwrap_or(i64::MAX)),
-        Some("LIST") => Reply::Array(COMMANDS.iter().map(|spec| lowercase(spec.name)).collect()),
-        Some("GETKEYS") => get_keys(rest),
+        Some("LIST") => list(rest),
+        Some("GETKEYS") => get_keys(rest, |_, _, key| key),
+        Some("GETKEYSANDFLAGS") => get_keys(rest, |command, position, key| {
+            let flags = acl::key_flags(command, position).iter();
+            let flags = flags.map(|&flag| Reply::Simple(flag.into()));
+            Reply::Array(vec![key, Reply::Set(flags.collect())])
+        }),
         _ if rest.len() > MAX_NAMES => Reply::error(format!(
             "ERR too many names: ask for at most {MAX_NAMES} commands at a time"
         )),
@@ -50,6 +54,30 @@ pub(super) fn execute(args: &[Bytes]) -> Reply {
     }
 }
 
+/// `COMMAND LIST [FILTERBY kind value]`: returns names of commands and subcommands.
+fn list(args: &[Bytes]) -> Reply {
+    let (kind, value) = match args {
+        [] => ("PATTERN".to_owned(), "*".to_owned()),
+        [option, kind, value] if option.eq_ignore_ascii_case(b"FILTERBY") => {
+            (capitals(kind), capitals(value).to_ascii_lowercase())
+        }
+        _ => return Reply::error(crate::error::SYNTAX),
+    };
+    let pattern = Pattern::new(value.as_bytes(), Case::Sensitive);
+    let mut all = Vec::from_iter(acl::all_commands());
+    match &kind[..] {
+        "ACLCAT" => all.retain(|(_, spec, syntax)| acl::is_in(&value, spec, syntax)),
+        "MODULE" => all.clear(),
+        "PATTERN" => all.retain(|(name, ..)| pattern.matches(name.as_bytes())),
+        _ => return Reply::error(crate::error::SYNTAX),
+    }
+    Reply::Array(
+        all.into_iter()
+            .map(|(name, ..)| Reply::bulk(name))
+            .collect(),
+    )
+}
+
 fn lowercase(name: &str) -> Reply {
     Reply::bulk(name.to_ascii_lowercase())
 }
@@ -64,28 +92,33 @@ fn flags(all: &[(&'static str, bool)]) -> Reply {
     Reply::Set(set.map(|&(name, _)| Reply::Simple(name.into())).collect())
 }
 
-fn get_keys(request: &[Bytes]) -> Reply {
+/// Returns one item for each key of `request`, given its position among the keys.
+fn get_keys(request: &[Bytes], item: fn(&Command<'_>, usize, Reply) -> Reply) -> Reply {
     // Client libraries compare these errors with the texts of Redis.
     if find(&request[0]).is_none() {
         return Reply::error("ERR Invalid command specified");
     }
     match keys(request) {
         None => Reply::error("ERR Invalid arguments specified for command"),
-        Some(keys) if keys.is_empty() => Reply::error("ERR The command has no key arguments"),
-        Some(keys) => Reply::Array(keys.into_iter().map(Reply::Bulk).collect()),
+        Some((_, keys)) if keys.is_empty() => Reply::error("ERR The command has no key arguments"),
+        Some((command, keys)) => {
+            let keys = keys.into_iter().map(Reply::Bulk).enumerate();
+            Reply::Array(keys.map(|(at, key)| item(&command, at, key)).collect())
+        }
     }
 }
 
-/// Returns the keys of a request, or `None` if its arguments are invalid.
-fn keys(request: &[Bytes]) -> Option<Vec<Bytes>> {
+/// Parses a request and returns its keys, or `None` if its arguments are invalid.
+fn keys(request: &[Bytes]) -> Option<(Command<'_>, Vec<Bytes>)> {
     let command = Command::parse(request).ok()?;
     if let Some(find) = command.spec.movable_keys {
         find(request)?;
     }
-    Some(match command.subcommand().ok()? {
+    let keys = match command.subcommand().ok()? {
         Some(subcommand) if subcommand.begins_with_key() => vec![request[2].clone()],
         _ => command.keys().cloned().collect(),
-    })
+    };
+    Some((command, keys))
 }
 
 /// Returns the entry of a command in COMMAND INFO.
@@ -94,15 +127,20 @@ fn info(spec: &Spec) -> Reply {
         let flags = flags(&[
             ("readonly", spec.flow == CommandKind::Read),
             ("write", spec.flow == CommandKind::Write),
+            ("denyoom", spec.may_add_data()),
+            ("admin", acl::is_in("admin", spec, syntax)),
+            ("pubsub", acl::is_in("pubsub", spec, syntax)),
             (
                 "noscript",
                 matches!(spec.flow, CommandKind::Connection | CommandKind::Script),
             ),
+            ("blocking", spec.wait.is_some()),
+            ("fast", acl::is_in("fast", spec, syntax)),
             ("movablekeys", spec.movable_keys.is_some()),
         ]);
         let mut entry = vec![name, Reply::Integer(arity.into()), flags];
         entry.extend(keys.map(|position| Reply::Integer(position.into())));
-        entry.push(crate::acl::categories(spec, syntax));
+        entry.push(acl::categories(spec, syntax));
         // The two empty lists: hints and key specifications.
         entry.extend((0..2).map(|_| Reply::Set(Vec::new())));
         entry.push(Reply::Array(subcommands));

@@ -218,13 +218,7 @@ impl<'a> Collection<'a> {
     /// Fails if the changes are too large for one request. A command that can add far more than its
     /// arguments calls this as it goes, so that they do not fill the memory.
     pub(crate) fn check_size(&self) -> Result<()> {
-        let max = self.context.limits.batch_bytes;
-        if self.inserted_bytes > max as u64 {
-            return Err(Error::OverBudget(format!(
-                "the result would take more than {max} bytes; nothing was done"
-            )));
-        }
-        Ok(())
+        self.context.check_written(self.inserted_bytes as usize)
     }
 
     /// Saves the result of a command such as SUNIONSTORE, and replies with its length.

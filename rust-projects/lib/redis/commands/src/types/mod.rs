@@ -1,4 +1,5 @@
-//! The data structures behind the commands. Each is a layout of the records of a [`Collection`].
+//! The data structures behind the commands. A [`Sketch`] is stored as a string. Each of the
+//! others is a layout of the records of a [`Collection`].
 //!
 //! ```text
 //!   type         record key                   record value
@@ -13,11 +14,13 @@
 mod collection;
 mod list;
 mod ranks;
+mod sketch;
 mod sorted_set;
 mod table;
 
 pub(crate) use collection::Collection;
 pub(crate) use list::{End, List};
+pub(crate) use sketch::Sketch;
 pub(crate) use sorted_set::{Cut, Entry, SortedSet, decode_score};
 pub(crate) use table::{Operation, Table};
 

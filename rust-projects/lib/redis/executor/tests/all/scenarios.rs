@@ -22,6 +22,7 @@ fn every_command_occurs_in_a_test_scenario() {
     let names: Vec<&str> = table
         .lines()
         .filter_map(|line| line.trim().strip_prefix('"'))
+        .filter(|name| !name.contains('|'))
         .collect();
     assert!(names.len() > 50);
     for name in names {

@@ -1,0 +1,47 @@
+//! The commands of Redis 7.0 that this server does not have, and what to use instead.
+
+use resp::Reply;
+
+pub(crate) const USE_SCRIPTS: &str = "use `EVAL` or `SCRIPT LOAD` instead of stored functions";
+
+/// Names of commands, separated by spaces, and the advice for them.
+pub(crate) const UNSUPPORTED: [(&str, &str); 11] = [
+    (
+        "PSYNC REPLCONF REPLICAOF SLAVEOF SYNC",
+        "use `kvs-node` for replication, and `kvs-admin copy` to copy data",
+    ),
+    ("FAILOVER", "use `kvs-admin cluster transfer`"),
+    (
+        "ASKING MIGRATE RESTORE-ASKING",
+        "slots never move; use `DUMP` and `RESTORE`, or `kvs-admin copy`",
+    ),
+    ("FCALL FCALL_RO", USE_SCRIPTS),
+    ("MODULE", "use `EVAL` for your own operations"),
+    (
+        "SAVE",
+        "writes go to the disk anyway; use `BGSAVE` or `kvs-admin cluster backup` for a backup",
+    ),
+    ("BGREWRITEAOF", "the server compacts its files by itself"),
+    ("SHUTDOWN", "send SIGTERM to the server"),
+    (
+        "SWAPDB",
+        "use `SELECT` to change the database, or `RENAME` to replace keys",
+    ),
+    ("LATENCY", "use `SLOWLOG` or the Prometheus metrics"),
+    (
+        "DEBUG PFDEBUG PFSELFTEST",
+        "it serves the tests of Redis; use `INFO`, `OBJECT` or `kvs-admin verify`",
+    ),
+];
+
+/// Returns the error for the command `name` if it is one of these.
+pub(crate) fn refusal(name: &[u8]) -> Option<Reply> {
+    UNSUPPORTED.iter().find_map(|(names, advice)| {
+        let mut names = names.split(' ');
+        let name = names.find(|known| name.eq_ignore_ascii_case(known.as_bytes()))?;
+        // Client libraries recognise a missing command by the first words.
+        Some(Reply::error(format!(
+            "ERR unknown command '{name}': {advice}"
+        )))
+    })
+}
