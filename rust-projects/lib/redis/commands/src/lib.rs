@@ -53,7 +53,7 @@ pub mod eviction;
 mod expiry;
 mod generic;
 mod geo;
-mod glob;
+pub mod glob;
 mod hash;
 mod hashes;
 mod hyperloglog;
@@ -65,6 +65,7 @@ mod lcs;
 mod lists;
 mod local;
 pub mod lookups;
+pub mod messages;
 mod number;
 mod options;
 #[cfg(test)]
@@ -84,13 +85,18 @@ mod subcommand;
 mod syntax;
 mod types;
 mod unsupported;
+pub mod waiting;
 
 pub use command::{Blocking, Command, CommandId, CommandKind, execute};
 pub use context::{Context, Scripts};
 pub use error::{Error, OUT_OF_MEMORY, Result};
+pub use events::KeyspaceEvents;
 pub use keyspace::Database;
 pub use local::LocalState;
-pub use session::{Admitted, Connections, Endpoint, ServerInfo, Session, SessionSummary, Topology};
+pub use session::{
+    Admitted, Connections, Endpoint, ServerInfo, Session, SessionSummary, SubscriptionKind,
+    Topology,
+};
 pub use storage::{Overlay, clock};
 
 /// The Redis version that clients and scripts see. Some clients choose their commands according to

@@ -9,6 +9,7 @@ use storage::Batch;
 
 use crate::arguments::{integer, wrong_arity};
 use crate::error::{Outcome, Stop, refuse};
+use crate::events::Class;
 use crate::items::Items;
 use crate::key_entry::KeyEntry;
 use crate::keyspace::{CHUNK_BYTES, Metadata};
@@ -73,13 +74,18 @@ pub(crate) fn getex(args: &[Bytes], context: &Context<'_>, batch: &mut Batch) ->
         // The key has no expiry. Write nothing, because EXEC would treat a write as a change of the
         // key.
         GetexOptions::Persist if old.expires_at_ms.is_none() => {}
-        GetexOptions::Persist => entry.set_expiry(batch, None)?,
+        GetexOptions::Persist => {
+            entry.set_expiry(batch, None)?;
+            context.notify(batch, Class::Generic, "persist", key);
+        }
         GetexOptions::Expire(expiry) => {
             let at = expiry.deadline_ms(context, "getex")?;
             if expiry.is_absolute() && context.now.remaining_ms(at) <= 0 {
                 entry.remove(batch)?;
+                context.notify(batch, Class::Generic, "del", key);
             } else {
                 entry.set_expiry(batch, Some(at))?;
+                context.notify(batch, Class::Generic, "expire", key);
             }
         }
     }
@@ -89,7 +95,9 @@ pub(crate) fn getex(args: &[Bytes], context: &Context<'_>, batch: &mut Batch) ->
 /// `GETDEL key`: returns the value and removes the key.
 pub(crate) fn getdel(args: &[Bytes], context: &Context<'_>, batch: &mut Batch) -> Outcome {
     let entry = KeyEntry::read_string(context, &args[1])?;
-    entry.remove(batch)?;
+    if entry.remove(batch)? {
+        context.notify(batch, Class::Generic, "del", &args[1]);
+    }
     value_reply(context, &args[1], entry.metadata().cloned())
 }
 
@@ -125,6 +133,7 @@ fn remove_if(
     let removes = entry.metadata().is_some() && holds(condition, context, key, entry.metadata())?;
     if removes {
         entry.remove(batch)?;
+        context.notify(batch, Class::Generic, "del", key);
     }
     Ok(Reply::Integer(removes.into()))
 }
@@ -182,6 +191,7 @@ pub(crate) fn append(args: &[Bytes], context: &Context<'_>, batch: &mut Batch) -
     context.check_key(key)?;
     let entry = KeyEntry::read_string(context, key)?;
     context.check_len((entry.len() + suffix.len()) as u64)?;
+    context.notify(batch, Class::String, "append", key);
     Ok(length(entry.write_at(batch, entry.len(), suffix)?))
 }
 
@@ -227,6 +237,7 @@ pub(crate) fn setrange(args: &[Bytes], context: &Context<'_>, batch: &mut Batch)
         return Ok(length(entry.len()));
     }
     context.check_len(offset.saturating_add(patch.len() as u64))?;
+    context.notify(batch, Class::String, "setrange", key);
     // The offset is below the limit on the length of values, which is a usize.
     Ok(length(entry.write_at(batch, offset as usize, patch)?))
 }
@@ -258,6 +269,7 @@ pub(crate) fn setbit(args: &[Bytes], context: &Context<'_>, batch: &mut Batch) -
     let old = byte_at(context, key, entry.metadata(), index)?;
     if old & mask != bit || index >= entry.len() {
         entry.write_at(batch, index, &[old & !mask | bit])?;
+        context.notify(batch, Class::String, "setbit", key);
     }
     Ok(Reply::Integer(i64::from(old & mask != 0)))
 }
@@ -313,6 +325,10 @@ fn store(
     if holds {
         let kept = entry.expires_at_ms().filter(|_| options.keeps_expiry);
         entry.set(batch, payload, deadline_ms.or(kept))?;
+        context.notify(batch, Class::String, "set", key);
+        if deadline_ms.is_some() {
+            context.notify(batch, Class::Generic, "expire", key);
+        }
     }
     Ok(if options.returns_old {
         value_reply(context, key, old.cloned())?
@@ -390,6 +406,7 @@ fn set_all(pairs: &[[Bytes; 2]], context: &Context<'_>, batch: &mut Batch) -> Re
         };
         let entry = KeyEntry::blind(&context, key)?;
         entry.set(batch, payload, None)?;
+        context.notify(batch, Class::String, "set", key);
         // Later pairs must see the new chunks, and a repeated key must not read the old value
         // again.
         if payload.len() > CHUNK_BYTES || entry.was_found() {

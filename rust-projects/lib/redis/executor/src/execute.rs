@@ -51,9 +51,11 @@ impl<'a> View<'a> {
 pub struct Effects {
     /// The changes of the data.
     pub batch: Batch,
+    /// The encoded [messages](commands::messages), for the subscribers of all servers.
+    pub messages: Vec<u8>,
     /// False if `batch` only frees space, so that it may be committed on a full disk.
     pub needs_space: bool,
-    /// Size of the keys and values in `batch`, in bytes.
+    /// Size of the keys and values in `batch`, and of the messages, in bytes.
     pub written_bytes: usize,
     /// Number of bytes read, as [`Budget::read_bytes`] counts them. Includes failed requests.
     pub read_bytes: usize,
@@ -126,12 +128,13 @@ pub fn execute(
     };
     let before = effects.batch.len();
     let result = run(&request.body, &context, view.watcher, budget, effects).and_then(|reply| {
-        let changes = &effects.batch.ops()[before..];
-        let written_bytes = size(changes);
+        let written_bytes = size(&effects.batch.ops()[before..]);
         // A single command checks the size of its reply itself, before it builds the reply.
         budget.check_size(0, written_bytes)?;
         effects.written_bytes += written_bytes;
+        commands::messages::extract(&mut effects.batch, before, &mut effects.messages);
         let grows = |op: &Op| matches!(op, Op::Put { key, .. } if !keyspace::is_garbage(key));
+        let changes = &effects.batch.ops()[before..];
         effects.needs_space |= changes.iter().any(grows) && !request.frees_space();
         Ok(reply)
     });
@@ -182,27 +185,32 @@ fn run(
     effects: &mut Effects,
 ) -> Result<Reply> {
     let (reader, now, batch) = (context.reader, context.now, &mut effects.batch);
+    let start = batch.len();
     match body {
         Body::Command(call) => commands::execute(&call.command(), context, batch),
         Body::Transaction(_, watches) if watch::any_changed(watches, context, watcher)? => {
             Ok(Reply::NullArray)
         }
         Body::Transaction(calls, _) => run_transaction(calls, context, budget, batch),
+        Body::Blocking(call, stage) => stage.run(call, context, batch),
         Body::Watch(keys) => watch::start(keys, context, watcher),
         Body::Expire => {
             let mut swept =
                 keyspace::expire_due(reader, now, EXPIRY_STEP_KEYS, EXPIRY_STEP_BYTES, batch)?;
+            context.notify_expired(batch, start);
             swept.has_more |= keyspace::reclaim(reader, batch)?;
             Ok(effects.count_expired(swept))
         }
         Body::ExpireEntries(entries) => {
             let swept = keyspace::expire_entries(reader, now, entries.iter(), batch)?;
+            context.notify_expired(batch, start);
             Ok(effects.count_expired(swept))
         }
         Body::Reclaim => keyspace::reclaim(reader, batch).map(Reply::Boolean),
         Body::Evict => {
             let eviction = context.local.plan_eviction(reader, now)?;
             effects.evicted_keys += eviction.apply(reader, batch)?;
+            context.notify_evicted(batch, start);
             effects.has_more = eviction.is_full && !eviction.victims.is_empty();
             Ok(Reply::OK)
         }

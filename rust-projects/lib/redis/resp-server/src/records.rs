@@ -46,7 +46,7 @@ impl Client {
                 load_settings(settings, records).await;
             } else if !session.executes_at_once() {
                 session.refuse_next(Reply::error(
-                    "ERR the memory limit of a cluster cannot be set after MULTI or SUBSCRIBE",
+                    "ERR a setting of the whole cluster cannot be changed after MULTI or SUBSCRIBE",
                 ));
             } else if let Err(reply) = store_settings(settings, rest, records).await {
                 session.refuse_next(reply);
@@ -65,21 +65,47 @@ impl Clients {
         ))
     }
 
-    /// Once per second, reads the replicated settings, and closes the connections of deleted and
-    /// disabled users. `records` may read this server's own copy of the data. Never completes.
+    /// Once per second, reads the replicated settings and checks the logins. In between, answers
+    /// the questions of other servers. `records` may read this server's own copy of the data. Never
+    /// completes.
     pub async fn follow_records(&self, records: &mut impl Records) {
         loop {
             if self.settings().is_replicated() {
                 load_settings(self.settings(), records).await;
             }
-            for ((name, generation), ids) in self.logins() {
-                if let Ok(found) = user(records.run(acl::load_command(name.as_bytes())).await)
-                    && found.is_none_or(|found| found.generation() > generation)
-                {
-                    ids.into_iter().for_each(|id| self.close(id));
+            self.check_logins(records).await;
+            let next = tokio::time::Instant::now() + FOLLOW_INTERVAL;
+            self.surveys.send_answers(records, next).await;
+        }
+    }
+
+    /// Closes the connections of deleted and disabled users, and those with a subscription that
+    /// their user may no longer have.
+    async fn check_logins(&self, records: &mut impl Records) {
+        let (logins, mut subscriptions) = (self.logins(), BTreeMap::<_, Vec<_>>::new());
+        // Look at the subscriptions first, so that the users are at least as new.
+        if !logins.is_empty() {
+            for (id, kind, name) in lock(&self.subscribers.table).subscriptions() {
+                subscriptions
+                    .entry(id)
+                    .or_default()
+                    .push((kind, name.clone()));
+            }
+        }
+        for ((name, generation), ids) in logins {
+            let Ok(found) = user(records.run(acl::load_command(name.as_bytes())).await) else {
+                continue;
+            };
+            for id in ids {
+                let mut own = subscriptions.get(&id).into_iter().flatten();
+                let is_allowed = found.as_ref().is_some_and(|user| {
+                    user.generation() <= generation
+                        && own.all(|(kind, name)| user.may_use(*kind, name))
+                });
+                if !is_allowed {
+                    self.close(id);
                 }
             }
-            tokio::time::sleep(FOLLOW_INTERVAL).await;
         }
     }
 
@@ -101,8 +127,8 @@ impl Clients {
 /// Returns true if the argument `name` of `CONFIG verb` can mean a replicated setting.
 fn may_be_replicated(verb: &[u8], name: &[u8]) -> bool {
     let is_pattern = name.iter().any(|byte| b"*?[".contains(byte));
-    name.to_ascii_lowercase().starts_with(b"maxmemory")
-        || is_pattern && verb.eq_ignore_ascii_case(b"GET")
+    let is_named = |setting: &Setting| name.eq_ignore_ascii_case(setting.name().as_bytes());
+    Setting::REPLICATED.iter().any(is_named) || is_pattern && verb.eq_ignore_ascii_case(b"GET")
 }
 
 fn record(reply: Reply) -> Result<Option<Bytes>, Reply> {
