@@ -13,7 +13,6 @@ use crate::events::Class;
 use crate::items::Items;
 use crate::key_entry::KeyEntry;
 use crate::keyspace::{CHUNK_BYTES, Metadata};
-use crate::number::parse_i64;
 use crate::options::{Condition, Expiry, GetexOptions, SetOptions, TimeUnit};
 use crate::{Context, Overlay, Result};
 
@@ -240,59 +239,6 @@ pub(crate) fn setrange(args: &[Bytes], context: &Context<'_>, batch: &mut Batch)
     context.notify(batch, Class::String, "setrange", key);
     // The offset is below the limit on the length of values, which is a usize.
     Ok(length(entry.write_at(batch, offset as usize, patch)?))
-}
-
-/// `GETBIT key offset`: returns one bit of the value. Bits after the end of the value are 0.
-pub(crate) fn getbit(args: &[Bytes], context: &Context<'_>, _: &mut Batch) -> Outcome {
-    let (index, mask) = bit_position(&args[2])?;
-    let byte = byte_at(
-        context,
-        &args[1],
-        context.use_string(&args[1])?.as_ref(),
-        index,
-    )?;
-    Ok(Reply::Integer(i64::from(byte & mask != 0)))
-}
-
-/// `SETBIT key offset 0|1`: changes one bit of the value, and returns the old bit.
-pub(crate) fn setbit(args: &[Bytes], context: &Context<'_>, batch: &mut Batch) -> Outcome {
-    let key = &args[1];
-    let (index, mask) = bit_position(&args[2])?;
-    let bit = match &args[3][..] {
-        b"0" => 0,
-        b"1" => mask,
-        _ => return refuse("ERR bit is not an integer or out of range"),
-    };
-    context.check_key(key)?;
-    context.check_len(index as u64 + 1)?;
-    let entry = KeyEntry::read_string(context, key)?;
-    let old = byte_at(context, key, entry.metadata(), index)?;
-    if old & mask != bit || index >= entry.len() {
-        entry.write_at(batch, index, &[old & !mask | bit])?;
-        context.notify(batch, Class::String, "setbit", key);
-    }
-    Ok(Reply::Integer(i64::from(old & mask != 0)))
-}
-
-/// Parses the offset of a bit. Returns the index of its byte, and its mask. Bit 0 is the highest
-/// bit of the first byte.
-fn bit_position(offset: &[u8]) -> Outcome<(usize, u8)> {
-    match parse_i64(offset).map(u32::try_from) {
-        Some(Ok(offset)) => Ok((offset as usize / 8, 0x80 >> (offset % 8))),
-        _ => refuse("ERR bit offset is not an integer or out of range"),
-    }
-}
-
-fn byte_at(
-    context: &Context<'_>,
-    key: &[u8],
-    metadata: Option<&Metadata>,
-    index: usize,
-) -> Result<u8> {
-    match metadata.filter(|metadata| index < metadata.len()) {
-        Some(metadata) => Ok(metadata.part(context.reader, key, index..index + 1)?[0]),
-        None => Ok(0),
-    }
 }
 
 /// Implements SET and related commands. Reads the old value only if an option needs it.

@@ -47,6 +47,7 @@ pub(crate) fn is_in(category: &str, spec: &Spec, syntax: &Syntax) -> bool {
                 spec.flow == CommandKind::Read
                     && !matches!(syntax.name, "ECHO" | "HELP" | "PING" | "TIME")
             }
+            // WAIT and SORT are in this group, but belong to other categories.
             "keyspace" => syntax.group == "generic" && !has_tag("connection") && !has_tag("list"),
             "blocking" => spec.wait.is_some(),
             "sortedset" => syntax.group == "sorted-set",

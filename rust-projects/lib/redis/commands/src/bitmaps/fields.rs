@@ -1,4 +1,4 @@
-//! BITFIELD: integers of 1 to 64 bits, at any position in a string.
+//! Commands for integers of 1 to 64 bits, at any position in a string.
 
 use std::collections::BTreeMap;
 use std::ops::{Range, RangeInclusive};
@@ -39,6 +39,8 @@ enum Action {
     Add(i64, Overflow),
 }
 
+type Step = (Field, Action);
+
 impl Field {
     /// Parses a type such as `u8`, and an offset in bits or, after `#`, in fields of this type.
     fn parse(name: &[u8], offset: &[u8]) -> Outcome<Self> {
@@ -51,13 +53,22 @@ impl Field {
             [b'#', index @ ..] => parse_i64(index).and_then(|index| index.checked_mul(bits)),
             _ => parse_i64(offset),
         };
+        Ok(Self {
+            bits: bits as usize,
+            is_signed,
+            ..Self::bit(offset)?
+        })
+    }
+
+    /// Returns the field of one bit. `offset` is `None` if the argument is not an integer.
+    fn bit(offset: Option<i64>) -> Outcome<Self> {
         let Some(Ok(offset)) = offset.map(u32::try_from) else {
             return refuse("ERR bit offset is not an integer or out of range");
         };
         Ok(Self {
             offset: offset as usize,
-            bits: bits as usize,
-            is_signed,
+            bits: 1,
+            is_signed: false,
         })
     }
 
@@ -98,7 +109,7 @@ impl Field {
 
 const INVALID_TYPE: &str = "ERR Invalid bitfield type. Use something like i16 u8. Note that u64 is not supported but i64 is.";
 
-fn parse(mut args: &[Bytes]) -> Outcome<Vec<(Field, Action)>> {
+fn parse(mut args: &[Bytes]) -> Outcome<Vec<Step>> {
     let (mut steps, mut overflow) = (Vec::new(), Overflow::Wrap);
     while let Some(name) = args.split_off_first() {
         args = match (&upper(name)[..], args) {
@@ -198,21 +209,54 @@ impl Editor<'_> {
     }
 }
 
+pub(crate) fn getbit(args: &[Bytes], context: &Context<'_>, batch: &mut Batch) -> Outcome {
+    let step = (Field::bit(parse_i64(&args[2]))?, Action::Get);
+    Ok(run(&args[1], &[step], context, batch)?.remove(0))
+}
+
+pub(crate) fn setbit(args: &[Bytes], context: &Context<'_>, batch: &mut Batch) -> Outcome {
+    let field = Field::bit(parse_i64(&args[2]))?;
+    let Some(bit @ (0 | 1)) = parse_i64(&args[3]) else {
+        return refuse("ERR bit is not an integer or out of range");
+    };
+    let step = (field, Action::Set(bit, Overflow::Wrap));
+    Ok(run(&args[1], &[step], context, batch)?.remove(0))
+}
+
 pub(crate) fn bitfield(args: &[Bytes], context: &Context<'_>, batch: &mut Batch) -> Outcome {
-    run(&args[1], &parse(&args[2..])?, context, batch)
+    run(&args[1], &parse(&args[2..])?, context, batch).map(Reply::Array)
 }
 
 pub(crate) fn bitfield_ro(args: &[Bytes], context: &Context<'_>, batch: &mut Batch) -> Outcome {
     let steps = parse(&args[2..])?;
-    if steps.iter().any(|step| !matches!(step, (_, Action::Get))) {
+    if !only_read(&steps) {
         return refuse("ERR BITFIELD_RO only supports the GET subcommand");
     }
-    run(&args[1], &steps, context, batch)
+    run(&args[1], &steps, context, batch).map(Reply::Array)
 }
 
-fn run(key: &[u8], steps: &[(Field, Action)], context: &Context<'_>, batch: &mut Batch) -> Outcome {
+fn only_read(steps: &[Step]) -> bool {
+    steps.iter().all(|step| matches!(step, (_, Action::Get)))
+}
+
+/// Returns one reply for each step.
+fn run(
+    key: &[u8],
+    steps: &[Step],
+    context: &Context<'_>,
+    batch: &mut Batch,
+) -> Outcome<Vec<Reply>> {
+    let metadata = if only_read(steps) {
+        context.use_string(key)?
+    } else {
+        KeyEntry::read_string(context, key)?.metadata().cloned()
+    };
     let mut editor = Editor {
-        bitmap: Bitmap::read(context, key)?,
+        bitmap: Bitmap {
+            context,
+            key,
+            metadata,
+        },
         changes: BTreeMap::new(),
     };
     let replies = steps
@@ -220,5 +264,5 @@ fn run(key: &[u8], steps: &[(Field, Action)], context: &Context<'_>, batch: &mut
         .map(|(field, action)| editor.apply(field, action));
     let replies = replies.collect::<Result<_>>()?;
     editor.save(batch)?;
-    Ok(Reply::Array(replies))
+    Ok(replies)
 }

@@ -18,7 +18,7 @@ use crate::options::upper;
 use crate::strings::range_within;
 use crate::{Context, Result};
 
-pub(crate) use fields::{bitfield, bitfield_ro};
+pub(crate) use fields::{bitfield, bitfield_ro, getbit, setbit};
 
 /// Number of bytes of a value that are read at a time.
 const BLOCK_BYTES: usize = 4 * CHUNK_BYTES;

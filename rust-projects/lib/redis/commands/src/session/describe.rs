@@ -126,10 +126,7 @@ fn info(spec: &Spec) -> Reply {
     let entry = |name, syntax: &Syntax, arity: i8, keys: [i8; 3], subcommands| {
         let flags = flags(&[
             ("readonly", spec.flow == CommandKind::Read),
-            (
-                "write",
-                spec.flow == CommandKind::Write && syntax.group != "pubsub",
-            ),
+            ("write", acl::is_in("write", spec, syntax)),
             ("denyoom", spec.may_add_data()),
             ("admin", acl::is_in("admin", spec, syntax)),
             ("pubsub", acl::is_in("pubsub", spec, syntax)),
