@@ -44,6 +44,27 @@ fn users_are_enforced_and_survive_a_crash_but_settings_do_not() {
 }
 
 #[test]
+fn sort_and_georadius_reach_only_the_keys_of_their_user() {
+    let (server, _dir) = Server::in_memory(&[]);
+    play(
+        [server.addr.port(); 2],
+        "
+        0 ACL SETUSER app on >password ~own %R~shared +@all
+        0 ACL SETUSER reader on >password %R~* +@all
+        0 AUTH app password
+        0 SORT own BY secret:* => denied
+        0 SORT own GET secret:* => denied
+        0 SORT shared BY nothing STORE own => :0
+        0 SORT own STORE own STORE shared => NOPERM
+        0 GEORADIUS shared 0 0 1 m STORE own => :0
+        0 GEORADIUS own 0 0 1 m STORE own STOREDIST shared => NOPERM
+        0 AUTH reader password
+        0 SORT own BY secret:* GET secret:* => *0
+    ",
+    );
+}
+
+#[test]
 fn changed_settings_take_effect() {
     let (server, _dir) = Server::in_memory(&[]);
     let mut idle = server.raw();

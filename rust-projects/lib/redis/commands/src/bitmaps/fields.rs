@@ -152,8 +152,13 @@ struct Editor<'a> {
 
 impl Editor<'_> {
     fn bytes(&self, range: Range<usize>) -> Result<Vec<u8>> {
-        let mut bytes = self.bitmap.bytes(range.clone())?;
-        for (index, &byte) in self.changes.range(range.clone()) {
+        let changes = self.changes.range(range.clone());
+        let mut bytes = if changes.clone().count() < range.len() {
+            self.bitmap.bytes(range.clone())?
+        } else {
+            vec![0; range.len()]
+        };
+        for (index, &byte) in changes {
             bytes[index - range.start] = byte;
         }
         Ok(bytes)

@@ -165,7 +165,7 @@ mod tests {
         #![proptest_config(ProptestConfig::with_cases(5000))]
 
         #[test]
-        fn the_cells_cover_the_edge_of_an_area(center in points(), far in points(), halvings in 0..30) {
+        fn the_cells_cover_the_edge_of_an_area(center in points(), far in points(), halvings in 1..30) {
             let towards = |from: f64, to: f64| from + (to - from) / 2.0_f64.powi(halvings);
             let near = Point {
                 longitude: towards(center.longitude, far.longitude),

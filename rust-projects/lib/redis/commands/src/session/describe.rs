@@ -124,18 +124,19 @@ fn keys(request: &[Bytes]) -> Option<(Command<'_>, Vec<Bytes>)> {
 /// Returns the entry of a command in COMMAND INFO.
 fn info(spec: &Spec) -> Reply {
     let entry = |name, syntax: &Syntax, arity: i8, keys: [i8; 3], subcommands| {
+        let is_in = |category| acl::is_in(category, spec, syntax);
         let flags = flags(&[
-            ("readonly", spec.flow == CommandKind::Read),
-            ("write", acl::is_in("write", spec, syntax)),
+            ("readonly", is_in("read") || spec.name.ends_with("_RO")),
+            ("write", is_in("write")),
             ("denyoom", spec.may_add_data()),
-            ("admin", acl::is_in("admin", spec, syntax)),
-            ("pubsub", acl::is_in("pubsub", spec, syntax)),
+            ("admin", is_in("admin")),
+            ("pubsub", is_in("pubsub")),
             (
                 "noscript",
                 matches!(spec.flow, CommandKind::Connection | CommandKind::Script),
             ),
             ("blocking", spec.wait.is_some()),
-            ("fast", acl::is_in("fast", spec, syntax)),
+            ("fast", is_in("fast")),
             ("movablekeys", spec.movable_keys.is_some()),
         ]);
         let mut entry = vec![name, Reply::Integer(arity.into()), flags];
