@@ -19,7 +19,9 @@ const TABLE: &[(&str, &str)] = &[
     ("resp", ""),
     ("secrets", ""),
     ("command-line", ""),
-    ("commands", "storage resp"),
+    ("rdb", ""),
+    ("commands", "storage resp rdb"),
+    ("transfer", "resp rdb commands"),
     ("scripting", "storage resp commands"),
     ("resp-server", "resp secrets command-line commands"),
     ("executor", "storage resp commands scripting resp-server"),
@@ -46,7 +48,7 @@ const TABLE: &[(&str, &str)] = &[
     ("storage-tikv", "storage percolator proto"),
     (
         "kvs-server",
-        "storage storage-tikv resp secrets command-line resp-server commands executor scripting",
+        "storage storage-tikv resp secrets command-line resp-server commands executor scripting transfer",
     ),
     (
         "kvstore-raft",
@@ -59,7 +61,7 @@ const TABLE: &[(&str, &str)] = &[
     ("raft-model", "raft"),
     (
         "kvs-admin",
-        "storage storage-tikv resp secrets command-line commands executor kvstore-raft",
+        "storage storage-tikv resp secrets command-line rdb commands transfer executor kvstore-raft",
     ),
     ("gadgets", ""),
     ("bn254", ""),

@@ -15,6 +15,7 @@ Examples:
   kvs-admin dump /var/lib/kvs > pairs.jsonl && kvs-client import pairs.jsonl
   kvs-admin backup /var/lib/kvs /backup/monday
   kvs-admin restore /backup/monday /var/lib/kvs
+  kvs-admin copy --from dump.rdb --to /var/lib/kvs
   kvs-admin copy --from /var/lib/kvs --to tikv://127.0.0.1:2379/shop
   kvs-admin cluster status --addr 127.0.0.1:2379 --token-file /var/lib/node-1/TOKEN
 
@@ -90,7 +91,7 @@ pub(crate) enum Action {
         /// New data directory; must be empty or not exist
         dir: PathBuf,
     },
-    /// Copy all keys between directories, servers and TiKV clusters, and compare the result
+    /// Copy all keys from a dump.rdb, or between directories, servers and TiKV; compare the result
     Copy(crate::copy::Options),
     /// Administer a replicated store: members, leader, backups
     #[command(subcommand)]
@@ -103,7 +104,7 @@ impl Arguments {
     pub(crate) fn check(&self) {
         match &self.action {
             Action::Restore { from, .. } if from.is_file() => misuse(format!(
-                "{} is a file: use `kvs-admin cluster restore` for the backup of a cluster, and `kvs-client import` for an export",
+                "{} is a file: use `kvs-admin cluster restore` for the backup of a cluster, `kvs-admin copy` for a dump.rdb, and `kvs-client import` for an export",
                 from.display()
             )),
             Action::Cluster(Verb::Restore { file, .. }) if file.is_dir() => misuse(format!(

@@ -5,9 +5,10 @@ use std::path::Path;
 use std::time::{SystemTime, UNIX_EPOCH};
 
 use commands::clock::StoreTime;
-use commands::pairs::Pair;
-use commands::{Database, keyspace};
+use commands::{Database, Pair, keyspace};
+use rdb::Value;
 use storage::{Direction, KeyRange, Reader};
+use transfer::json;
 
 use crate::failure::Failure;
 use crate::run::open;
@@ -20,16 +21,25 @@ pub(crate) fn dump(dir: &Path, raw: bool) -> Result<(), Failure> {
     let now = StoreTime::load(&engine)?.resume(now_ms);
     let mut foreign = 0;
     let mut print = |line: String| writeln!(out, "{line}").map_err(Failure::Output);
-    for entry in engine.scan(&KeyRange::all(), Direction::Forward) {
-        let (key, value) = entry.map_err(Failure::of(dir))?;
-        if raw {
-            print(pair(Database::default(), &key, &value, None).to_base64_json())?;
-        } else if !keyspace::owns(&key) {
-            foreign += 1;
-        } else if let Some((database, key)) = Database::of_value_key(&key)
-            && let Some(value) = keyspace::get(&engine, database, key, now)?
-        {
-            print(pair(database, key, &value.payload, value.expires_at_ms).to_json())?;
+    if raw {
+        for entry in engine.scan(&KeyRange::all(), Direction::Forward) {
+            let (key, value) = entry.map_err(Failure::of(dir))?;
+            print(json::base64_line(&Pair {
+                database: Database::default(),
+                key,
+                value: Value::String(value),
+                expires_at_ms: None,
+            }))?;
+        }
+    } else {
+        for pair in commands::stored_pairs(&engine, now) {
+            print(json::line(&pair.map_err(|error| match error {
+                commands::Error::Storage(error) => Failure::of(dir)(error),
+                error => error.into(),
+            })?))?;
+        }
+        for key in engine.scan_keys(&KeyRange::all(), Direction::Forward) {
+            foreign += u64::from(!keyspace::owns(&key.map_err(Failure::of(dir))?));
         }
     }
     out.flush().map_err(Failure::Output)?;
@@ -37,14 +47,5 @@ pub(crate) fn dump(dir: &Path, raw: bool) -> Result<(), Failure> {
     match foreign {
         0 => Ok(()),
         keys => Err(Failure::ForeignKeys(keys)),
-    }
-}
-
-fn pair(database: Database, key: &[u8], value: &[u8], expires_at_ms: Option<u64>) -> Pair {
-    Pair {
-        database,
-        key: key.to_vec(),
-        value: value.to_vec(),
-        expires_at_ms,
     }
 }

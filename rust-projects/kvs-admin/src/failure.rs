@@ -46,6 +46,10 @@ pub(crate) enum Failure {
     #[error("{0}")]
     Copy(String),
     #[error("{0}")]
+    Transfer(#[from] transfer::Error),
+    #[error("cannot read {}: {}", .0.display(), .1)]
+    Rdb(PathBuf, rdb::Error),
+    #[error("{0}")]
     Password(#[from] secrets::SecretError),
     #[error("cannot {op} {}: {source}", path.display())]
     Io {

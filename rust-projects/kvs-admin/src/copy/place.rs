@@ -1,25 +1,22 @@
 //! The source or target of a copy.
 
-use std::collections::VecDeque;
 use std::fmt;
 use std::net::TcpStream;
-use std::ops::Bound;
+use std::path::{Path, PathBuf};
 use std::str::FromStr;
 use std::time::{Duration, Instant, UNIX_EPOCH};
 
-use bytes::Bytes;
 use commands::clock::StoreTime;
-use commands::pairs::Pair;
-use commands::{Database, LocalState, keyspace};
-use executor::{Budget, Effects, Request};
+use commands::{Database, LocalState, Pair, keyspace};
+use executor::{Budget, Effects};
 use resp::{Client, Reply};
 use secrets::Secret;
 use storage::file::RealFs;
 use storage::kvs::{self, LogEngine};
-use storage::{Direction, Engine, Identity, KeyRange, Limits, Op, Overlay, Reader};
+use storage::{Engine, Identity, Limits, Reader};
 use storage_tikv::{Location, TikvEngine, Timestamp, View};
+use transfer::{Request, Source};
 
-use super::{BATCH_BYTES, Position};
 use crate::failure::Failure;
 use crate::run;
 
@@ -29,8 +26,8 @@ const KEEP_S: u32 = 3600;
 /// Time after which a running copy asks the cluster again to keep them.
 const KEEP_INTERVAL: Duration = Duration::from_secs(60);
 
-type KeyGroups = VecDeque<Vec<Bytes>>;
-type Pairs<'a> = Box<dyn Iterator<Item = Result<Pair, Failure>> + 'a>;
+/// A function that gets the pairs of a place. An error stops the reading.
+type Take<'a> = &'a mut dyn FnMut(Pair) -> Result<(), Failure>;
 
 /// The value of `--from` or `--to`.
 #[derive(Clone, Debug)]
@@ -38,6 +35,8 @@ pub(super) enum Place {
     /// HOST:PORT of a server's port for Redis clients.
     Server(String),
     Store(Location),
+    /// An RDB file.
+    File(PathBuf),
 }
 
 impl FromStr for Place {
@@ -52,6 +51,9 @@ impl FromStr for Place {
                 Err("expected redis://HOST:PORT; pass a password with --password-file".into())
             }
             Some(addr) => Ok(Self::Server(addr.to_owned())),
+            None if text.ends_with(".rdb") || Path::new(text).is_file() => {
+                Ok(Self::File(text.into()))
+            }
             None if is_address(text) => Err(format!(
                 "this looks like an address: write redis://{text} for a server, or ./{text} for a directory"
             )),
@@ -74,6 +76,7 @@ impl fmt::Display for Place {
         match self {
             Self::Server(addr) => write!(f, "redis://{addr}"),
             Self::Store(location) => location.fmt(f),
+            Self::File(path) => path.display().fmt(f),
         }
     }
 }
@@ -87,10 +90,10 @@ impl Place {
     /// Returns a name that does not depend on the current directory.
     pub(super) fn identity(&self) -> String {
         match self {
-            Self::Store(Location::Directory(dir)) => dir
+            Self::Store(Location::Directory(path)) | Self::File(path) => path
                 .canonicalize()
                 .as_ref()
-                .unwrap_or(dir)
+                .unwrap_or(path)
                 .display()
                 .to_string(),
             other => other.to_string(),
@@ -100,6 +103,7 @@ impl Place {
 
 pub(super) enum Opened {
     Server(Server),
+    File(PathBuf),
     Directory(LogEngine, LocalState),
     /// The view is the content that a source shows for the whole copy.
     Cluster(TikvEngine, LocalState, Option<View>),
@@ -125,6 +129,7 @@ impl Opened {
     pub(super) fn source(place: &Place, password: Option<&Secret>) -> Result<Self, Failure> {
         Ok(match place {
             Place::Server(addr) => Self::Server(Server::connect(addr, password)?),
+            Place::File(path) => Self::File(path.clone()),
             Place::Store(Location::Directory(dir)) => {
                 run::refuse_node_state(dir)?;
                 Self::Directory(run::open(dir)?, LocalState::default())
@@ -137,7 +142,7 @@ impl Opened {
 
     pub(super) fn target(place: &Place, password: Option<&Secret>) -> Result<Self, Failure> {
         Ok(match place {
-            Place::Server(_) => Self::source(place, password)?,
+            Place::Server(_) | Place::File(_) => Self::source(place, password)?,
             Place::Store(Location::Directory(dir)) => {
                 run::refuse_node_state(dir)?;
                 RealFs.create_own_dir(dir)?;
@@ -184,9 +189,9 @@ impl Opened {
     /// Returns the Unix time by which the keys of this place expire, in milliseconds.
     pub(super) fn now_ms(&mut self) -> Result<u64, Failure> {
         match self {
-            Self::Server(server) => server.now_ms(),
+            Self::Server(server) => Ok(Source(&mut server.client).now_ms()?),
             Self::Cluster(engine, ..) => Ok(time_of(&engine.view()?).unix_ms()),
-            Self::Directory(..) => Ok(wall_ms()),
+            Self::Directory(..) | Self::File(_) => Ok(wall_ms()),
         }
     }
 
@@ -198,75 +203,96 @@ impl Opened {
         }
     }
 
-    /// Returns the pairs after the position `after`, in sorted order.
-    pub(super) fn pairs(&mut self, after: Option<Position>) -> Pairs<'_> {
+    /// Passes all pairs that have not expired to `take`, in any order. A server can return a key
+    /// more than once.
+    pub(super) fn read(&mut self, take: Take<'_>) -> Result<(), Failure> {
         match self {
-            Self::Server(server) => server.pairs(after),
-            Self::Directory(engine, _) => directory_pairs(engine, after),
-            Self::Cluster(engine, _, None) => match engine.view() {
-                Ok(view) => stored_pairs(engine, time_of(&view), after),
-                Err(error) => Box::new(std::iter::once(Err(error.into()))),
-            },
+            Self::Server(server) => Source(&mut server.client).read_all(None, take),
+            Self::File(path) => read_file(path, take),
+            Self::Directory(engine, _) => {
+                read_store(engine, StoreTime::load(engine)?.resume(wall_ms()), take)
+            }
+            Self::Cluster(engine, _, None) => read_store(engine, time_of(&engine.view()?), take),
             Self::Cluster(_, _, Some(view)) => {
-                let (view, mut kept) = (&*view, Instant::now());
-                let pairs = stored_pairs(view, time_of(view), after);
-                Box::new(pairs.map(move |pair| {
-                    if kept.elapsed() > KEEP_INTERVAL {
+                let mut kept = None::<Instant>;
+                read_store(view, time_of(view), &mut |pair| {
+                    if kept.is_none_or(|kept| kept.elapsed() > KEEP_INTERVAL) {
                         if !keep(view, KEEP_S)? {
                             return Err(no_data(view));
                         }
-                        kept = Instant::now();
+                        kept = Some(Instant::now());
                     }
-                    pair
-                }))
+                    take(pair)
+                })
             }
         }
     }
 
     /// Executes `requests` as one transaction, beginning in database 0. Fails if one of them gets
     /// an error reply.
-    pub(super) fn execute(&mut self, requests: &[Vec<Bytes>]) -> Result<Vec<Reply>, Failure> {
-        let (now, engine, local): (_, &dyn Engine, _) = match self {
-            Self::Server(server) => return server.transaction(requests),
-            Self::Directory(engine, local) => (StoreTime::at(wall_ms()), engine, &*local),
-            Self::Cluster(engine, local, _) => (time_of(&engine.view()?), engine, &*local),
-        };
-        let limits = engine.limits();
-        // A long value is stored in chunks, so only the size of a batch limits it.
-        let limits = Limits {
-            value_bytes: limits
-                .value_bytes
-                .max(limits.batch_bytes / 8 * 7 + keyspace::VALUE_OVERHEAD_BYTES),
-            ..limits
-        };
-        let budget = Budget {
-            limits,
-            clock: || Duration::ZERO,
-            ..Budget::default()
-        };
-        let (view, mut effects) = (executor::View::new(engine, now, local), Effects::default());
-        let reply = match Request::transaction(Database::default(), requests.to_vec(), Vec::new()) {
-            Ok(request) => executor::execute(&request, &view, &budget, &mut effects)?,
-            Err(refusal) => refusal,
+    pub(super) fn execute(&mut self, requests: &[Request]) -> Result<Vec<Reply>, Failure> {
+        let reply = match self {
+            Self::Server(server) => server.transaction(requests)?,
+            Self::Directory(engine, local) => {
+                execute(engine, StoreTime::at(wall_ms()), local, requests)?
+            }
+            Self::Cluster(engine, local, _) => {
+                execute(engine, time_of(&engine.view()?), local, requests)?
+            }
+            Self::File(path) => {
+                return Err(Failure::Copy(format!(
+                    "{} cannot be a target: to get an RDB file, copy to a running Redis, and send it SAVE",
+                    path.display()
+                )));
+            }
         };
         let Reply::Array(replies) = reply else {
-            return Err(Failure::Copy(format!(
-                "the target refuses a transaction: {reply:?}"
-            )));
+            let why = transfer::Error::of(&reply);
+            return Err(Failure::Copy(format!("cannot write to the target: {why}")));
         };
         for (args, reply) in requests.iter().zip(&replies) {
-            if let ([_, key, ..], Reply::Error(text)) = (&args[..], reply) {
-                let key = key.escape_ascii();
+            if let ([command, key, ..], Reply::Error(text)) = (&args[..], reply) {
+                let (command, key) = (command.escape_ascii(), key.escape_ascii());
                 return Err(Failure::Copy(format!(
-                    "the target refuses the key \"{key}\": {text}"
+                    "the target refuses {command} \"{key}\": {text}"
                 )));
             }
         }
-        if !effects.batch.is_empty() {
-            engine.write(&effects.batch)?;
-        }
         Ok(replies)
     }
+}
+
+/// Does the work of a server for one transaction.
+fn execute(
+    engine: &dyn Engine,
+    now: StoreTime,
+    local: &LocalState,
+    requests: &[Request],
+) -> Result<Reply, Failure> {
+    let limits = engine.limits();
+    // A long string is stored in chunks, so the engine's limit on values does not apply.
+    let limits = Limits {
+        value_bytes: limits
+            .value_bytes
+            .max(limits.batch_bytes / 8 * 7 + keyspace::VALUE_OVERHEAD_BYTES),
+        ..limits
+    };
+    let budget = Budget {
+        limits,
+        clock: || Duration::ZERO,
+        ..Budget::default()
+    };
+    let (view, mut effects) = (executor::View::new(engine, now, local), Effects::default());
+    let request =
+        executor::Request::transaction(Database::default(), requests.to_vec(), Vec::new());
+    let reply = match request {
+        Ok(request) => executor::execute(&request, &view, &budget, &mut effects)?,
+        Err(refusal) => refusal,
+    };
+    if !effects.batch.is_empty() {
+        engine.write(&effects.batch)?;
+    }
+    Ok(reply)
 }
 
 /// Returns the time at which `kvs-server --store` would read `view`.
@@ -277,46 +303,37 @@ fn time_of(view: &View) -> StoreTime {
     }
 }
 
-fn directory_pairs(reader: &dyn Reader, after: Option<Position>) -> Pairs<'_> {
-    match StoreTime::load(reader) {
-        Ok(saved) => stored_pairs(reader, saved.resume(wall_ms()), after),
-        Err(error) => Box::new(std::iter::once(Err(error.into()))),
+fn read_store(reader: &dyn Reader, now: StoreTime, take: Take<'_>) -> Result<(), Failure> {
+    commands::stored_pairs(reader, now).try_for_each(|pair| take(pair?))
+}
+
+fn read_file(path: &Path, take: Take<'_>) -> Result<(), Failure> {
+    let failure = |error| Failure::Rdb(path.to_owned(), error);
+    let file = std::fs::File::open(path).map_err(Failure::io("open", path))?;
+    let (mut file, now_ms) = (rdb::File::open(file).map_err(failure)?, wall_ms());
+    while let Some(record) = file.read().map_err(failure)? {
+        if record.expires_at_ms.is_none_or(|at| at >= now_ms) {
+            take(Pair {
+                database: database(record.database, &path.display())?,
+                key: record.key,
+                value: record.value,
+                expires_at_ms: record.expires_at_ms,
+            })?;
+        }
     }
+    Ok(())
 }
 
-fn stored_pairs(reader: &dyn Reader, now: StoreTime, after: Option<Position>) -> Pairs<'_> {
-    let first = after
-        .as_ref()
-        .map(|(database, _)| *database)
-        .unwrap_or_default();
-    let heads = Database::all()
-        .filter(move |&database| database >= first)
-        .flat_map(move |database| {
-            let mut range = KeyRange::prefix(&database.value_key(b""));
-            if let Some((_, key)) = after.as_ref().filter(|_| database == first) {
-                range.start = Bound::Excluded(database.value_key(key));
-            }
-            reader
-                .scan(&range, Direction::Forward)
-                .map(move |head| (database, head))
-        });
-    let read = move |(database, head): (Database, storage::Result<(Bytes, Bytes)>)| {
-        let (key, value) = head?;
-        // With the head in the overlay, a short value needs no further read.
-        let (mut overlay, name) = (Overlay::new(reader), key[1..].to_vec());
-        overlay.apply(&[Op::Put { key, value }]);
-        let value = keyspace::get(&overlay, database, &name, now)?;
-        Ok(value.map(|value| Pair {
-            database,
-            key: name,
-            value: value.payload.into(),
-            expires_at_ms: value.expires_at_ms,
-        }))
-    };
-    Box::new(heads.map(read).filter_map(Result::transpose))
+/// Returns the database with this number, in which `place` has keys.
+fn database(number: u64, place: &dyn fmt::Display) -> Result<Database, Failure> {
+    u8::try_from(number).ok().and_then(Database::new).ok_or_else(|| {
+        Failure::Copy(format!(
+            "{place} has keys in database {number}, but keyproof has only the databases 0 to 15: move them with SWAPDB"
+        ))
+    })
 }
 
-/// A connection to `kvs-server` or `kvs-node`.
+/// A connection to a server of keyproof, Redis or Valkey.
 pub(super) struct Server {
     addr: String,
     client: Client<TcpStream>,
@@ -330,179 +347,53 @@ impl Server {
             addr: addr.to_owned(),
             client,
         };
-        let mut info = server.client.call(&[b"INFO"]);
-        if let (Ok(Reply::Error(_)), Some(password)) = (&info, password) {
-            server.pipeline(&[vec!["AUTH".into(), password.as_bytes().to_vec().into()]])?;
-            info = server.client.call(&[b"INFO"]);
+        let ask = [vec!["INFO".into(), "keyspace".into()]];
+        let mut info = server.pipeline(&ask)?;
+        if let (Reply::Error(_), Some(password)) = (&info, password) {
+            let auth = vec!["AUTH".into(), password.as_bytes().to_vec().into()];
+            info = server.pipeline(&[auth, ask[0].clone()])?;
         }
-        match info.map_err(|error| server.failure(&error))? {
-            Reply::Bulk(text) if ["kvs_server_version:", "raft_applied:"].iter().any(|field| String::from_utf8_lossy(&text).contains(field)) => Ok(server),
-            Reply::Error(text) => Err(server.failure(&format!("{text} Pass --password-file"))),
-            // Redis does not scan its keys in sorted order.
-            _ => Err(server.failure(&"it is neither kvs-server nor kvs-node; use `kvs-client export` and `kvs-client import`")),
+        let text = match info {
+            Reply::Bulk(text) => text,
+            Reply::Error(text) if text.starts_with("NOAUTH") => {
+                return Err(server.failure(&format!("{text} Pass --password-file")));
+            }
+            other => return Err(server.failure(&transfer::Error::of(&other))),
+        };
+        // The line of a database begins like `db3:`.
+        let number = |line: &str| line.strip_prefix("db")?.split_once(':')?.0.parse().ok();
+        for number in String::from_utf8_lossy(&text).lines().filter_map(number) {
+            database(number, &addr)?;
         }
+        Ok(server)
     }
 
     fn failure(&self, why: &dyn fmt::Display) -> Failure {
         Failure::Copy(format!("the server at {} failed: {why}", self.addr))
     }
 
-    /// Sends requests, and returns their replies. Fails if one of them is an error.
-    fn pipeline(&mut self, requests: &[Vec<Bytes>]) -> Result<Vec<Reply>, Failure> {
+    /// Sends requests. Returns the first error reply, or else the last reply.
+    fn pipeline(&mut self, requests: &[Request]) -> Result<Reply, Failure> {
         let mut exchange = || {
             for request in requests {
                 self.client
                     .send(&request.iter().map(AsRef::as_ref).collect::<Vec<_>>())?;
             }
-            requests
-                .iter()
-                .map(|_| self.client.receive())
-                .collect::<Result<_, _>>()
-        };
-        let replies = exchange().map_err(|error| self.failure(&error))?;
-        self.checked(replies)
-    }
-
-    fn checked(&self, replies: Vec<Reply>) -> Result<Vec<Reply>, Failure> {
-        match replies
-            .iter()
-            .find(|reply| matches!(reply, Reply::Error(_)))
-        {
-            Some(Reply::Error(text)) => Err(self.failure(text)),
-            _ => Ok(replies),
-        }
-    }
-
-    fn now_ms(&mut self) -> Result<u64, Failure> {
-        let number = |text: &Bytes| {
-            str::from_utf8(text)
-                .ok()?
-                .parse::<u32>()
-                .ok()
-                .map(u64::from)
-        };
-        if let [Reply::Array(parts)] = &self.pipeline(&[vec!["TIME".into()]])?[..]
-            && let [Reply::Bulk(seconds), Reply::Bulk(micros)] = &parts[..]
-            && let Some((seconds, micros)) = number(seconds).zip(number(micros))
-        {
-            return Ok(seconds * 1000 + micros / 1000);
-        }
-        Err(self.failure(&"unexpected reply to TIME"))
-    }
-
-    fn transaction(&mut self, requests: &[Vec<Bytes>]) -> Result<Vec<Reply>, Failure> {
-        let all = [
-            &[vec!["SELECT".into(), "0".into()], vec!["MULTI".into()]],
-            requests,
-            &[vec!["EXEC".into()]],
-        ]
-        .concat();
-        match self.pipeline(&all)?.pop() {
-            Some(Reply::Array(replies)) => self.checked(replies),
-            _ => Err(self.failure(&"unexpected reply to EXEC")),
-        }
-    }
-
-    /// Returns the next cursor, and the keys of one page of SCAN that come after `after`.
-    fn page(
-        &mut self,
-        database: Database,
-        cursor: Bytes,
-        after: Option<&Position>,
-    ) -> Result<(Bytes, KeyGroups), Failure> {
-        let scan = [
-            vec!["SELECT".into(), database.to_string().into()],
-            vec!["SCAN".into(), cursor, "COUNT".into(), "100".into()],
-        ];
-        let replies = self.pipeline(&scan)?;
-        let [_, Reply::Array(parts)] = &replies[..] else {
-            return Err(self.failure(&"unexpected reply to SCAN"));
-        };
-        let [Reply::Bulk(next), Reply::Array(keys)] = &parts[..] else {
-            return Err(self.failure(&"unexpected reply to SCAN"));
-        };
-        let keys = keys.iter().filter_map(|key| {
-            if let Reply::Bulk(key) = key {
-                Some(key)
-            } else {
-                None
-            }
-        });
-        let keys = keys
-            .filter(|key| after.is_none_or(|after| (database, &key[..]) > (after.0, &after.1[..])));
-        Ok((next.clone(), self.group(keys.collect())?))
-    }
-
-    /// Divides `keys` into groups whose values take about [`BATCH_BYTES`].
-    fn group(&mut self, keys: Vec<&Bytes>) -> Result<KeyGroups, Failure> {
-        let lengths = keys.iter().map(|&key| vec!["STRLEN".into(), key.clone()]);
-        let lengths = self.pipeline(&lengths.collect::<Vec<_>>())?;
-        let (mut groups, mut bytes) = (KeyGroups::new(), 0);
-        for (key, length) in keys.into_iter().zip(lengths) {
-            match groups.back_mut() {
-                Some(group) if bytes < BATCH_BYTES => group.push(key.clone()),
-                _ => {
-                    groups.push_back(vec![key.clone()]);
-                    bytes = 0;
+            let mut reply = Reply::Null;
+            for _ in requests {
+                let next = self.client.receive();
+                if !matches!(reply, Reply::Error(_)) {
+                    reply = next?;
                 }
             }
-            if let Reply::Integer(length) = length {
-                bytes = bytes.saturating_add(length as usize);
-            }
-        }
-        Ok(groups)
-    }
-
-    /// Returns the pairs of the `keys` that exist. `database` must be selected.
-    fn read(&mut self, database: Database, keys: &[Bytes]) -> Result<Vec<Pair>, Failure> {
-        let reads = keys
-            .iter()
-            .flat_map(|key| ["GET", "PEXPIRETIME"].map(|name| vec![name.into(), key.clone()]));
-        let replies = self.pipeline(&reads.collect::<Vec<_>>())?;
-        let pair = |(key, replies): (&Bytes, &[Reply])| match replies {
-            // -2 means that the key has expired after GET.
-            [Reply::Bulk(value), Reply::Integer(at @ -1..)] => Some(Pair {
-                database,
-                key: key.to_vec(),
-                value: value.to_vec(),
-                expires_at_ms: (*at).try_into().ok(),
-            }),
-            _ => None,
+            Ok(reply)
         };
-        Ok(keys
-            .iter()
-            .zip(replies.chunks(2))
-            .filter_map(pair)
-            .collect())
+        exchange().map_err(|error: resp::ClientError| self.failure(&error))
     }
 
-    fn pairs(&mut self, mut after: Option<Position>) -> Pairs<'_> {
-        let mut database = Some(after.as_ref().map(|after| after.0).unwrap_or_default());
-        let (mut cursor, mut keys) = (Bytes::from("0"), KeyGroups::new());
-        let pages = std::iter::from_fn(move || {
-            let current = database.take()?;
-            let mut read = || {
-                if keys.is_empty() {
-                    (cursor, keys) = self.page(current, cursor.clone(), after.as_ref())?;
-                    // SCAN begins again if the key of its cursor was deleted, so skip the keys that
-                    // were already returned.
-                    after = keys
-                        .iter()
-                        .flatten()
-                        .next_back()
-                        .map(|key| (current, key.to_vec()))
-                        .or(after.take());
-                }
-                self.read(current, &keys.pop_front().unwrap_or_default())
-            };
-            let pairs = match read() {
-                Ok(pairs) => pairs,
-                Err(failure) => return Some(vec![Err(failure)]),
-            };
-            database = Database::new(current.number() + u8::from(cursor == "0" && keys.is_empty()));
-            Some(pairs.into_iter().map(Ok).collect())
-        });
-        Box::new(pages.flatten())
+    fn transaction(&mut self, requests: &[Request]) -> Result<Reply, Failure> {
+        let begin = [vec!["SELECT".into(), "0".into()], vec!["MULTI".into()]];
+        self.pipeline(&[&begin, requests, &[vec!["EXEC".into()]]].concat())
     }
 }
 

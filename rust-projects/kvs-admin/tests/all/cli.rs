@@ -92,14 +92,11 @@ fn data() -> Data {
 
 /// Returns the string that a server would show for a key.
 fn get(engine: &LogEngine, key: &str) -> Option<String> {
-    let value = keyspace::get(
-        engine,
-        commands::Database::default(),
-        key.as_bytes(),
-        Default::default(),
-    )
-    .unwrap()?;
-    Some(String::from_utf8(value.payload.into()).unwrap())
+    let mut pairs = commands::stored_pairs(engine, Default::default()).map(Result::unwrap);
+    match pairs.find(|pair| pair.key == key)?.value {
+        rdb::Value::String(string) => Some(String::from_utf8(string.into()).unwrap()),
+        other => panic!("{other:?}"),
+    }
 }
 
 #[test]

@@ -74,11 +74,12 @@ pub enum Action {
         /// The value.
         value: OsString,
     },
-    /// Print the value of a key, or `Key not found`
+    /// Print the value of a string, or `Key not found`
     #[command(after_help = "Example:
   kvs-client get greeting
 
-If the key does not exist, `Key not found` is printed, and the exit code is 0.")]
+If the key does not exist, `Key not found` is printed, and the exit code is 0.
+For the other types, use `kvs-client scan KEY --json` or redis-cli.")]
     Get {
         /// The key.
         key: OsString,
@@ -112,7 +113,8 @@ If the key does not exist, `Key not found` goes to standard error, and the exit 
     ///
     /// Each line is {"db": N, "key": "...", "value": "...", "expires_at_ms": N}, where db and
     /// expires_at_ms are optional. Bytes that are not UTF-8 are written as key_base64 and
-    /// value_base64. The whole file is checked before anything is stored.
+    /// value_base64. A value that is not a string is written as dump_base64, the reply of DUMP.
+    /// The whole file is checked before anything is stored.
     #[command(after_help = "Examples:
   kvs-client import pairs.jsonl
   kvs-client export - --addr 10.0.0.1:4000 | kvs-client import -")]

@@ -2,7 +2,7 @@
 
 mod args;
 mod connect;
-mod transfer;
+mod files;
 
 use std::ffi::OsString;
 use std::io::{self, Write};
@@ -10,12 +10,10 @@ use std::os::unix::ffi::OsStringExt;
 
 use bytes::Bytes;
 use resp::Reply;
+use transfer::{Cursor, Source, json};
 
 pub use args::{Action, Args};
 use connect::{Server, connect};
-
-/// Number of keys requested per SCAN.
-const SCAN_COUNT: &[u8] = b"512";
 
 /// Reasons why a command of the client fails. The messages are written for the terminal.
 #[derive(Debug, thiserror::Error)]
@@ -50,6 +48,15 @@ impl From<resp::ClientError> for Failure {
     }
 }
 
+impl From<transfer::Error> for Failure {
+    fn from(error: transfer::Error) -> Self {
+        match error {
+            transfer::Error::Connection(error) => error.into(),
+            error => Self::Other(error.to_string()),
+        }
+    }
+}
+
 /// Runs the command in `args` and prints its results to `out`.
 ///
 /// # Errors
@@ -72,10 +79,10 @@ pub fn run(args: Args, out: &mut dyn Write) -> Result<(), Failure> {
             limit,
             json,
         } => scan(server, pattern, limit.unwrap_or(usize::MAX), json, out),
-        Action::Import { file } => transfer::import(server, &file),
+        Action::Import { file } => files::import(server, &file),
         Action::Export { file, pattern } => {
             let pattern = pattern.map(OsString::into_vec);
-            transfer::export(server, &file, pattern.as_deref(), out)
+            files::export(server, &file, pattern.as_deref(), out)
         }
     }
 }
@@ -97,15 +104,16 @@ fn scan(
     out: &mut dyn Write,
 ) -> Result<(), Failure> {
     let pattern = pattern.map(OsString::into_vec);
-    let mut cursor = Cursor::new(pattern);
+    let (mut source, mut cursor) = (Source(server), Cursor::new(pattern.as_deref()));
     let mut left = limit;
     while left > 0
-        && let Some(mut keys) = cursor.next(server)?
+        && let Some(mut keys) = source.scan(&mut cursor)?
     {
         keys.truncate(left);
         if json {
-            left -= transfer::fetch(server, commands::Database::default(), &keys, |pair| {
-                print(out, pair.to_json().as_bytes())
+            source.read(commands::Database::default(), &keys, |pair| {
+                left -= 1;
+                print(out, json::line(&pair).as_bytes())
             })?;
         } else {
             for key in &keys {
@@ -117,47 +125,6 @@ fn scan(
     out.flush().map_err(Failure::Output)
 }
 
-/// A running SCAN.
-struct Cursor {
-    pattern: Vec<u8>,
-    /// Cursor for the next SCAN request; `None` at the end.
-    at: Option<Bytes>,
-}
-
-impl Cursor {
-    fn new(pattern: Option<Vec<u8>>) -> Self {
-        Self {
-            pattern: pattern.unwrap_or_else(|| b"*".to_vec()),
-            at: Some(Bytes::from_static(b"0")),
-        }
-    }
-
-    /// Returns the next keys, which can be an empty list; `None` at the end.
-    fn next(&mut self, server: &mut Server) -> Result<Option<Vec<Bytes>>, Failure> {
-        let Some(at) = self.at.take() else {
-            return Ok(None);
-        };
-        let reply = server.call(&[b"SCAN", &at, b"MATCH", &self.pattern, b"COUNT", SCAN_COUNT])?;
-        let reply = checked(reply)?;
-        let Reply::Array(parts) = &reply else {
-            return Err(unexpected(&reply));
-        };
-        let [Reply::Bulk(next), Reply::Array(keys)] = &parts[..] else {
-            return Err(unexpected(&reply));
-        };
-        if &next[..] != b"0" {
-            self.at = Some(next.clone());
-        }
-        keys.iter()
-            .map(|key| match key {
-                Reply::Bulk(key) => Ok(key.clone()),
-                other => Err(unexpected(other)),
-            })
-            .collect::<Result<_, _>>()
-            .map(Some)
-    }
-}
-
 fn print(out: &mut dyn Write, line: &[u8]) -> Result<(), Failure> {
     out.write_all(line)
         .and_then(|()| out.write_all(b"\n"))
@@ -167,17 +134,11 @@ fn print(out: &mut dyn Write, line: &[u8]) -> Result<(), Failure> {
 /// Converts an error reply to a failure.
 fn checked(reply: Reply) -> Result<Reply, Failure> {
     match reply {
-        Reply::Error(message) => Err(Failure::Other(format!("the server answered: {message}"))),
+        Reply::Error(_) => Err(unexpected(&reply)),
         other => Ok(other),
     }
 }
 
 fn unexpected(reply: &Reply) -> Failure {
-    const LONGEST: usize = 200;
-    let mut text = format!("{reply:?}");
-    if text.len() > LONGEST {
-        text.truncate(text.floor_char_boundary(LONGEST));
-        text.push_str(" ...");
-    }
-    Failure::Other(format!("unexpected reply from the server: {text}"))
+    transfer::Error::of(reply).into()
 }

@@ -403,6 +403,8 @@ pub(crate) static COMMANDS: &[Spec] = &[
     // More commands for keys, strings and the server
 
     // Serialised values
+    read("DUMP", 2, ONE_KEY, crate::serialised::dump),
+    write("RESTORE", -4, ONE_KEY, crate::serialised::restore),
 ];
 
 /// The position of a command in the table of all commands. It may change between releases.

@@ -37,8 +37,8 @@
 //!   keyspace clock error                         the storage format
 //! ```
 //!
-//! [`keyspace`] describes the storage format, [`pairs`] the exchange format. `docs/commands.md`
-//! lists the commands and the differences from Redis.
+//! [`keyspace`] describes the storage format. `docs/commands.md` lists the commands and the
+//! differences from Redis.
 
 pub mod acl;
 mod arguments;
@@ -63,11 +63,11 @@ mod local;
 pub mod lookups;
 mod number;
 mod options;
-pub mod pairs;
 pub mod plain;
 mod recency;
 mod scan;
 mod scripts;
+mod serialised;
 mod session;
 mod sets;
 mod sorted_sets;
@@ -82,6 +82,7 @@ pub use context::{Context, Scripts};
 pub use error::{Error, OUT_OF_MEMORY, Result};
 pub use keyspace::Database;
 pub use local::LocalState;
+pub use serialised::{Pair, stored_pairs};
 pub use session::{Admitted, Connections, Endpoint, ServerInfo, Session, SessionSummary, Topology};
 pub use storage::{Overlay, clock};
 

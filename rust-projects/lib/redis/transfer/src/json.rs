@@ -5,30 +5,21 @@
 //! {"key":"greeting","value":"hello","expires_at_ms":1893456000000}
 //! {"key_base64":"/w==","value":"a key that is not UTF-8"}
 //! {"db":1,"key":"page","value":"a key in database 1"}
+//! {"key":"jobs","type":"list","dump_base64":"AQEBYQoA9bBSk43A5GI="}
 //! ```
+//!
+//! A value that is not a string is the reply of DUMP. The field `type` is only for the reader.
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD as BASE64;
+use bytes::Bytes;
+use commands::{Database, Pair};
+use rdb::Value;
 use serde::{Deserialize, Serialize};
-
-use crate::Database;
 
 /// Maximum length of a value that is written as text, in bytes. JSON needs six bytes for a zero
 /// byte, so a large bitmap could not be imported.
 const MAX_TEXT_BYTES: usize = 16 << 20;
-
-/// A key and its value.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Pair {
-    /// The database of the key. The field `db` is left out for database 0.
-    pub database: Database,
-    /// The key.
-    pub key: Vec<u8>,
-    /// The value.
-    pub value: Vec<u8>,
-    /// Expiry time in milliseconds since 1970; `None` if the key does not expire.
-    pub expires_at_ms: Option<u64>,
-}
 
 /// Reasons why a line is not a pair.
 #[derive(Debug, thiserror::Error)]
@@ -45,6 +36,12 @@ pub enum PairError {
     /// A field is not valid base64.
     #[error("the value of field `{0}_base64` is not valid base64")]
     Base64(&'static str),
+    /// The line has two values.
+    #[error("a line with the field `dump_base64` must not have a field `value` or `value_base64`")]
+    TwoValues,
+    /// The reply of DUMP is invalid.
+    #[error("cannot decode the field `dump_base64`: {0}")]
+    Dump(#[from] rdb::Error),
 }
 
 /// Formats the error without its line number, which is always 1; the caller adds the number of the
@@ -69,52 +66,60 @@ struct Line {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     value_base64: Option<String>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
+    r#type: Option<String>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    dump_base64: Option<String>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
     expires_at_ms: Option<u64>,
 }
 
-impl Pair {
-    /// Parses one line of JSON.
-    ///
-    /// # Errors
-    /// [`PairError`] if the line is not a valid pair.
-    pub fn from_json(line: &[u8]) -> Result<Self, PairError> {
-        let line: Line = serde_json::from_slice(line)?;
-        let number = line.db.unwrap_or(0);
-        Ok(Self {
-            database: Database::new(number).ok_or(PairError::Database(number))?,
-            key: either("key", line.key, line.key_base64)?,
-            value: either("value", line.value, line.value_base64)?,
-            expires_at_ms: line.expires_at_ms,
-        })
-    }
+/// Parses one line.
+///
+/// # Errors
+/// [`PairError`] if the line is not a valid pair.
+pub fn parse(line: &[u8]) -> Result<Pair, PairError> {
+    let line: Line = serde_json::from_slice(line)?;
+    let number = line.db.unwrap_or(0);
+    Ok(Pair {
+        database: Database::new(number).ok_or(PairError::Database(number))?,
+        key: either("key", line.key, line.key_base64)?,
+        value: match (line.value, line.value_base64, line.dump_base64) {
+            (text, base64, None) => Value::String(either("value", text, base64)?),
+            (None, None, dump) => Value::from_payload(&either("dump", None, dump)?, usize::MAX)?,
+            _ => return Err(PairError::TwoValues),
+        },
+        expires_at_ms: line.expires_at_ms,
+    })
+}
 
-    /// Returns the pair as a JSON line, without the line break. Key and value are in base64 only if
-    /// they are not UTF-8, or are longer than 16 MiB.
-    pub fn to_json(&self) -> String {
-        self.line(|bytes| match str::from_utf8(bytes) {
-            Ok(text) if text.len() <= MAX_TEXT_BYTES => (Some(text.to_owned()), None),
-            _ => in_base64(bytes),
-        })
-    }
+/// Returns `pair` as a line, without the line break. A key or a string is in base64 only if it is
+/// not UTF-8, or is longer than 16 MiB.
+pub fn line(pair: &Pair) -> String {
+    format(pair, |bytes| match str::from_utf8(bytes) {
+        Ok(text) if text.len() <= MAX_TEXT_BYTES => (Some(text.to_owned()), None),
+        _ => in_base64(bytes),
+    })
+}
 
-    /// Returns the pair as a JSON line, without the line break. Key and value are always in base64.
-    pub fn to_base64_json(&self) -> String {
-        self.line(in_base64)
-    }
+/// Works like [`line()`], but always uses base64.
+pub fn base64_line(pair: &Pair) -> String {
+    format(pair, in_base64)
+}
 
-    fn line(&self, form: impl Fn(&[u8]) -> (Option<String>, Option<String>)) -> String {
-        let (key, key_base64) = form(&self.key);
-        let (value, value_base64) = form(&self.value);
-        let line = Line {
-            db: Some(self.database.number()).filter(|&number| number != 0),
-            key,
-            key_base64,
-            value,
-            value_base64,
-            expires_at_ms: self.expires_at_ms,
-        };
-        serde_json::to_string(&line).expect("strings and numbers are always valid JSON")
+fn format(pair: &Pair, form: impl Fn(&[u8]) -> (Option<String>, Option<String>)) -> String {
+    let mut line = Line {
+        db: Some(pair.database.number()).filter(|&number| number != 0),
+        expires_at_ms: pair.expires_at_ms,
+        ..Line::default()
+    };
+    (line.key, line.key_base64) = form(&pair.key);
+    if let Value::String(string) = &pair.value {
+        (line.value, line.value_base64) = form(string);
+    } else {
+        line.r#type = Some(pair.value.type_name().to_owned());
+        line.dump_base64 = Some(BASE64.encode(pair.value.to_payload()));
     }
+    serde_json::to_string(&line).expect("strings and numbers are always valid JSON")
 }
 
 fn in_base64(bytes: &[u8]) -> (Option<String>, Option<String>) {
@@ -125,10 +130,13 @@ fn either(
     name: &'static str,
     text: Option<String>,
     base64: Option<String>,
-) -> Result<Vec<u8>, PairError> {
+) -> Result<Bytes, PairError> {
     match (text, base64) {
-        (Some(text), None) => Ok(text.into_bytes()),
-        (None, Some(base64)) => BASE64.decode(base64).map_err(|_| PairError::Base64(name)),
+        (Some(text), None) => Ok(text.into()),
+        (None, Some(base64)) => BASE64
+            .decode(base64)
+            .map(Bytes::from)
+            .or(Err(PairError::Base64(name))),
         _ => Err(PairError::EitherOr(name)),
     }
 }
@@ -140,10 +148,10 @@ mod tests {
     #[test]
     fn noncanonical_base64_is_refused() {
         let value = |text: &str| {
-            Pair::from_json(format!(r#"{{"key":"k","value_base64":"{text}"}}"#).as_bytes())
+            parse(format!(r#"{{"key":"k","value_base64":"{text}"}}"#).as_bytes())
                 .map(|pair| pair.value)
         };
-        assert_eq!(value("Zm9vYg==").unwrap(), b"foob");
+        assert_eq!(value("Zm9vYg==").unwrap(), Value::String("foob".into()));
         for wrong in [
             "Z", "Zg", "Zg=", "Zh==", "Z===", "====", "Zg==Zg==", "Z g=", "Zm9=",
         ] {
@@ -161,16 +169,16 @@ mod tests {
         ] {
             let pair = Pair {
                 database: Database::new(key.len() as u8).unwrap(),
-                key: key.to_vec(),
-                value: value.to_vec(),
+                key: key.into(),
+                value: Value::String(value.into()),
                 expires_at_ms,
             };
-            let line = pair.to_json();
+            let line = line(&pair);
             assert!(!line.contains('\n'));
-            assert_eq!(Pair::from_json(line.as_bytes()).unwrap(), pair);
-            let line = pair.to_base64_json();
+            assert_eq!(parse(line.as_bytes()).unwrap(), pair);
+            let line = base64_line(&pair);
             assert!(!line.contains(r#""key":"#) && !line.contains(r#""value":"#));
-            assert_eq!(Pair::from_json(line.as_bytes()).unwrap(), pair);
+            assert_eq!(parse(line.as_bytes()).unwrap(), pair);
         }
     }
 
@@ -178,16 +186,16 @@ mod tests {
     fn long_bitmap_is_written_in_base64() {
         let pair = Pair {
             database: Database::default(),
-            key: b"k".to_vec(),
-            value: vec![0; (16 << 20) + 1],
+            key: "k".into(),
+            value: Value::String(vec![0; (16 << 20) + 1].into()),
             expires_at_ms: None,
         };
-        assert!(pair.to_json().starts_with(r#"{"key":"k","value_base64":"#));
+        assert!(line(&pair).starts_with(r#"{"key":"k","value_base64":"#));
     }
 
     #[test]
     fn invalid_json_is_reported_with_column_but_without_line() {
-        let error = Pair::from_json(br#"{"key":"a","value":1}"#).unwrap_err();
+        let error = parse(br#"{"key":"a","value":1}"#).unwrap_err();
         assert_eq!(
             error.to_string(),
             "invalid type: integer `1`, expected a string at column 20"
@@ -207,9 +215,11 @@ mod tests {
             r#"{"key":"a","value":"b","expires":1}"#,
             r#"{"key":"a","value":"b","expires_at_ms":-1}"#,
             r#"{"key":"a","value_base64":"b"}"#,
+            r#"{"key":"a","dump_base64":"YQ=="}"#,
+            r#"{"key":"a","value":"b","dump_base64":"AQEBYQoA9bBSk43A5GI="}"#,
             r#"{"key":"a","value":"b"} {"key":"c","value":"d"}"#,
         ] {
-            assert!(Pair::from_json(line.as_bytes()).is_err(), "{line}");
+            assert!(parse(line.as_bytes()).is_err(), "{line}");
         }
     }
 }

@@ -9,21 +9,17 @@ use std::io::{self, BufRead, BufReader, BufWriter, IsTerminal, Read, Write};
 use std::os::unix::fs::OpenOptionsExt;
 use std::path::Path;
 
-use bytes::Bytes;
-use commands::Database;
-use commands::pairs::Pair;
+use commands::{Database, Pair};
 use indicatif::{ProgressBar, ProgressStyle};
 use resp::Reply;
+use transfer::{Source, json};
 
-use super::{Cursor, Failure, Server, checked, print, unexpected};
+use super::{Failure, Server, checked, print};
 
 /// Maximum number of pairs that an import sends before it reads the replies. It reads them earlier
 /// if it has sent [`GROUP_BYTES`].
 const GROUP_PAIRS: usize = 1000;
 const GROUP_BYTES: usize = 1 << 20;
-/// Maximum size of the requests that an export writes before it reads replies, in bytes. The
-/// requests must fit into the socket's buffers.
-const FETCH_REQUEST_BYTES: usize = 32 << 10;
 /// Maximum length of a line in an import, in bytes. The largest key and value in base64 need less.
 const MAX_LINE_BYTES: u64 = 1 << 30;
 /// The bytes with which some programs on Windows begin a UTF-8 file.
@@ -71,7 +67,7 @@ pub(super) fn import(server: &mut Server, path: &Path) -> Result<(), Failure> {
 fn check(path: &Path, input: &mut dyn BufRead) -> Result<(), Failure> {
     let mut lines = Lines::new(path);
     while let Some(line) = lines.next(input)? {
-        if let Err(error) = Pair::from_json(line) {
+        if let Err(error) = json::parse(line) {
             return Err(line_error(path, lines.number, &error, 0));
         }
     }
@@ -82,7 +78,7 @@ fn check(path: &Path, input: &mut dyn BufRead) -> Result<(), Failure> {
 fn is_export(path: &Path, file: File) -> bool {
     let (mut lines, mut input) = (Lines::new(path), BufReader::new(file));
     let first = lines.next(&mut input);
-    first.is_ok_and(|line| line.is_none_or(|line| Pair::from_json(line).is_ok()))
+    first.is_ok_and(|line| line.is_none_or(|line| json::parse(line).is_ok()))
 }
 
 /// The non-blank lines of a file, with their numbers.
@@ -136,9 +132,9 @@ struct Import<'a> {
     stored: u64,
     /// The database that the connection has selected.
     database: Database,
-    /// Numbers of the lines that were sent to the server, but whose replies have not been read
-    /// yet.
-    group: Vec<u64>,
+    /// The requests whose replies have not been read yet: the number of the line, and whether it is
+    /// the last request of this line.
+    group: Vec<(u64, bool)>,
     group_bytes: usize,
 }
 
@@ -159,7 +155,7 @@ impl<'a> Import<'a> {
         let mut lines = Lines::new(self.path);
         while let Some(line) = lines.next(input)? {
             let len = line.len();
-            match Pair::from_json(line) {
+            match json::parse(line) {
                 Ok(pair) => self.send(&pair, lines.number)?,
                 Err(error) => {
                     // First read the replies to the requests that were already sent, so that the
@@ -187,32 +183,39 @@ impl<'a> Import<'a> {
             // Wait for the reply, so that the pair is not stored in the wrong database if the
             // server refuses SELECT.
             self.finish_group()?;
-            let reply = select(self.server, pair.database).map_err(|error| self.cut(&error))?;
+            let number = pair.database.to_string();
+            let reply = self.server.call(&[b"SELECT", number.as_bytes()]);
+            let reply = reply.map_err(|error| self.cut(&error))?;
             checked(reply).map_err(|error| line_error(self.path, line, &error, self.stored))?;
             self.database = pair.database;
         }
-        let sent = match pair.expires_at_ms {
-            None => self.server.send(&[b"SET", &pair.key, &pair.value]),
-            Some(at) => {
-                let at = at.to_string();
-                self.server
-                    .send(&[b"SET", &pair.key, &pair.value, b"PXAT", at.as_bytes()])
+        for (index, part) in transfer::parts(pair).iter().enumerate() {
+            if index > 0 {
+                self.finish_group()?;
             }
-        };
-        sent.map_err(|error| self.cut(&error))?;
-        self.group.push(line);
+            for request in &part.requests {
+                let sent = self
+                    .server
+                    .send(&Vec::from_iter(request.iter().map(AsRef::as_ref)));
+                sent.map_err(|error| self.cut(&error))?;
+                self.group.push((line, false));
+            }
+        }
+        if let Some((_, is_last)) = self.group.last_mut() {
+            *is_last = true;
+        }
         Ok(())
     }
 
     /// Reads the replies to all sent requests. Returns the first refusal as the error.
     fn finish_group(&mut self) -> Result<(), Failure> {
         let mut refused = None;
-        for line in std::mem::take(&mut self.group) {
+        for (line, is_last) in std::mem::take(&mut self.group) {
             match self.server.receive() {
                 Ok(Reply::Error(message)) => {
                     refused.get_or_insert((line, message.into_owned()));
                 }
-                Ok(_) => self.stored += 1,
+                Ok(_) => self.stored += u64::from(is_last),
                 Err(error) => return Err(self.cut(&error)),
             }
         }
@@ -232,10 +235,6 @@ impl<'a> Import<'a> {
             "{error}; {stored}; importing the file again is safe"
         ))
     }
-}
-
-fn select(server: &mut Server, database: Database) -> Result<Reply, resp::ClientError> {
-    server.call(&[b"SELECT", database.to_string().as_bytes()])
 }
 
 /// Exports the key-value pairs of all databases whose key matches the pattern to the file `path`.
@@ -297,104 +296,12 @@ fn export_to(
     out: &mut dyn Write,
 ) -> Result<(), Failure> {
     let bar = counter();
-    for database in Database::all() {
-        match select(server, database)? {
-            // A Redis server can be configured with fewer databases.
-            Reply::Error(message) if message.starts_with("ERR DB index is out of range") => break,
-            reply => checked(reply)?,
-        };
-        let mut cursor = Cursor::new(pattern.map(<[u8]>::to_vec));
-        while let Some(keys) = cursor.next(server)? {
-            fetch(server, database, &keys, |pair| {
-                bar.inc(1);
-                print(out, pair.to_json().as_bytes())
-            })?;
-        }
-    }
+    Source(server).read_all(pattern, |pair| {
+        bar.inc(1);
+        print(out, json::line(&pair).as_bytes())
+    })?;
     bar.finish_and_clear();
     out.flush().map_err(Failure::Output)
-}
-
-/// Returns the number of keys, from the start of `keys`, whose requests together take at most
-/// [`FETCH_REQUEST_BYTES`].
-fn fetch_group(keys: &[Bytes]) -> usize {
-    const OVERHEAD_BYTES: usize = 100;
-    let mut bytes = 0;
-    let fit = keys
-        .iter()
-        .take_while(|key| {
-            bytes += 2 * key.len() + OVERHEAD_BYTES;
-            bytes <= FETCH_REQUEST_BYTES
-        })
-        .count();
-    fit.max(1)
-}
-
-/// Passes the pairs of `keys` to `take` and returns their number. Skips keys that no longer exist.
-/// The value and the expiry of a pair are read together.
-pub(super) fn fetch(
-    server: &mut Server,
-    database: Database,
-    keys: &[Bytes],
-    mut take: impl FnMut(&Pair) -> Result<(), Failure>,
-) -> Result<usize, Failure> {
-    let mut taken = 0;
-    let mut rest = keys;
-    while !rest.is_empty() {
-        let (group, later) = rest.split_at(fetch_group(rest));
-        rest = later;
-        for key in group {
-            server.send(&[b"MULTI"])?;
-            // GET comes last, because a node refuses the commands that follow a very long reply.
-            server.send(&[b"PEXPIRETIME", key])?;
-            server.send(&[b"GET", key])?;
-            server.send(&[b"EXEC"])?;
-        }
-        for key in group {
-            if let Some(pair) = receive_pair(server, database, key)? {
-                take(&pair)?;
-                taken += 1;
-            }
-        }
-    }
-    Ok(taken)
-}
-
-/// Reads the replies to the four requests that were sent for `key`. Returns `None` if the key no
-/// longer exists.
-fn receive_pair(
-    server: &mut Server,
-    database: Database,
-    key: &[u8],
-) -> Result<Option<Pair>, Failure> {
-    for _ in 0..3 {
-        checked(server.receive()?)?;
-    }
-    let unreadable = |message| {
-        let key = key.escape_ascii();
-        Failure::Other(format!(
-            "cannot read the key \"{key}\" in database {database}: {message}"
-        ))
-    };
-    let reply = server.receive()?;
-    if let Reply::Error(message) = &reply {
-        return Err(unreadable(message));
-    }
-    let Reply::Array(parts) = &reply else {
-        return Err(unexpected(&reply));
-    };
-    match &parts[..] {
-        [Reply::Integer(at), Reply::Bulk(value)] => Ok(Some(Pair {
-            database,
-            key: key.to_vec(),
-            value: value.to_vec(),
-            // The reply -1 means that the key has no expiry.
-            expires_at_ms: u64::try_from(*at).ok(),
-        })),
-        [Reply::Integer(_), Reply::Null] => Ok(None),
-        [_, Reply::Error(message)] => Err(unreadable(message)),
-        _ => Err(unexpected(&reply)),
-    }
 }
 
 /// Creates a progress bar over the bytes of a file, or a byte counter. Shows nothing if standard

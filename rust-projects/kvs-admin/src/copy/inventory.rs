@@ -1,0 +1,161 @@
+//! The comparison of source and target. Redis and its files list keys in no particular order, so
+//! the names and checksums of the source's keys are kept in memory.
+
+use std::collections::BTreeMap;
+
+use commands::{Database, Pair};
+use rdb::Value;
+use serde::Serialize;
+
+use super::place::Opened;
+use super::{CLOCK_TOLERANCE, MARKER_KEY};
+use crate::failure::Failure;
+use crate::progress::Line;
+
+/// Number of keys in a range for which the comparison reports a checksum.
+const RANGE_KEYS: u64 = 100_000;
+const TOLERANCE_MS: u64 = CLOCK_TOLERANCE.as_millis() as u64;
+
+type Name = (Database, Box<[u8]>);
+
+/// The keys of the source, and their state in the target.
+pub(super) struct Inventory(BTreeMap<Name, Summary>);
+
+pub(super) struct Summary {
+    /// The CRC-64 of the value; `None` if only the target has the key.
+    checksum: Option<[u8; 8]>,
+    expires_at_ms: Option<u64>,
+    /// Size of the key and of the reply of DUMP.
+    pub(super) bytes: u64,
+    /// True if the target has the key with the same value and expiry.
+    pub(super) is_in_target: bool,
+}
+
+/// Consecutive keys that are equal on both sides.
+#[derive(Default, Serialize)]
+pub(super) struct Range {
+    pub(super) first_key: String,
+    pub(super) keys: u64,
+    pub(super) bytes: u64,
+    /// The sum of the CRC-32 of each key with its database and the checksum of its value.
+    pub(super) checksum: u64,
+}
+
+impl Inventory {
+    pub(super) fn of(source: &mut Opened) -> Result<Self, Failure> {
+        let mut keys = BTreeMap::new();
+        summarise(source, "read:", |name, summary| {
+            keys.insert(name, summary);
+        })?;
+        if keys.contains_key(&marker()) {
+            return Err(Failure::Copy(
+                "the source contains an unfinished copy: finish that one first".into(),
+            ));
+        }
+        Ok(Self(keys))
+    }
+
+    pub(super) fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+
+    pub(super) fn bytes(&self) -> u64 {
+        self.0.values().map(|summary| summary.bytes).sum()
+    }
+
+    pub(super) fn get(&self, pair: &Pair) -> Option<&Summary> {
+        self.0.get(&name(pair))
+    }
+
+    /// Reads all of `target`, and records which keys it has.
+    pub(super) fn look_up_in(&mut self, target: &mut Opened) -> Result<(), Failure> {
+        self.0.values_mut().for_each(|it| it.is_in_target = false);
+        summarise(target, "compare:", |name, copy| {
+            let original = self.0.entry(name).or_insert(Summary {
+                checksum: None,
+                ..copy
+            });
+            let [one, other] = [&*original, &copy].map(|it| it.expires_at_ms.unwrap_or(0));
+            original.is_in_target =
+                original.checksum == copy.checksum && one.abs_diff(other) <= TOLERANCE_MS;
+        })?;
+        self.0.remove(&marker());
+        Ok(())
+    }
+
+    /// Returns the checksums of the keys in sorted order. Fails at the first key that differs,
+    /// unless it has expired at `now_ms`.
+    pub(super) fn into_ranges(self, now_ms: u64) -> Result<Vec<Range>, Failure> {
+        let mut ranges = Vec::<Range>::new();
+        for ((database, key), summary) in self.0 {
+            let name = || format!("\"{}\" in database {database}", key.escape_ascii());
+            let Some(checksum) = summary.checksum.filter(|_| summary.is_in_target) else {
+                if summary
+                    .expires_at_ms
+                    .is_some_and(|at| at <= now_ms + TOLERANCE_MS)
+                {
+                    continue;
+                }
+                return Err(Failure::Copy(format!(
+                    "the key {} differs between source and target, probably because a client has written it: stop all clients, empty the target, and copy again",
+                    name()
+                )));
+            };
+            let mut range = ranges
+                .pop_if(|last| last.keys < RANGE_KEYS)
+                .unwrap_or_else(|| Range {
+                    first_key: name(),
+                    ..Range::default()
+                });
+            let hashed = [&[database.number()][..], &checksum, &key].concat();
+            range.checksum += u64::from(crc32fast::hash(&hashed));
+            range.keys += 1;
+            range.bytes += summary.bytes;
+            ranges.push(range);
+        }
+        Ok(ranges)
+    }
+}
+
+fn marker() -> Name {
+    (Database::default(), MARKER_KEY.as_bytes().into())
+}
+
+fn name(pair: &Pair) -> Name {
+    (pair.database, pair.key[..].into())
+}
+
+/// Passes the summary of each key of `place` to `take`, and shows the progress after `verb`.
+fn summarise(
+    place: &mut Opened,
+    verb: &'static str,
+    mut take: impl FnMut(Name, Summary),
+) -> Result<(), Failure> {
+    let (mut line, mut total) = (Line::new(verb), 0);
+    place.read(&mut |mut pair| {
+        forget_times(&mut pair.value);
+        let payload = pair.value.to_payload();
+        let summary = Summary {
+            checksum: payload.last_chunk().copied(),
+            expires_at_ms: pair.expires_at_ms,
+            bytes: (pair.key.len() + payload.len()) as u64,
+            is_in_target: false,
+        };
+        total += summary.bytes;
+        line.show_bytes(total);
+        take(name(&pair), summary);
+        Ok(())
+    })
+}
+
+/// Clears the times in consumer groups. For a large stream, a server reports them only as idle
+/// times, so they are not exact.
+fn forget_times(value: &mut Value) {
+    let Value::Stream(stream) = value else { return };
+    for group in stream.groups.values_mut() {
+        let deliveries = group.pending.values_mut().map(|it| &mut it.delivered_ms);
+        deliveries
+            .chain(group.consumers.values_mut())
+            .for_each(|ms| *ms = 0);
+    }
+}

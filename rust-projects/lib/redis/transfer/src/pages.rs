@@ -1,0 +1,212 @@
+//! Reads a value that is too large for DUMP with the commands of its type.
+
+use std::collections::BTreeMap;
+use std::io::{Read, Write};
+
+use bytes::Bytes;
+use rdb::{Group, Pending, Stream, StreamId, Value};
+use resp::Reply;
+
+use crate::Source;
+use crate::parts::text;
+use crate::source::{Error, Found, Result, items, optional, parse, string, strings, tuple};
+
+/// Number of elements in a page, unless the server refuses so many.
+const PAGE_ELEMENTS: usize = 1024;
+/// Length of a page of a string, in bytes.
+const PAGE_BYTES: usize = 4 << 20;
+
+impl<S: Read + Write> Source<'_, S> {
+    pub(crate) fn read_in_pages(&mut self, key: &Bytes) -> Result<Option<Found>> {
+        let mut pages = Pages {
+            source: self,
+            key,
+            count: PAGE_ELEMENTS,
+        };
+        let value = match &pages.call("TYPE", &[])? {
+            Reply::Simple(name) => match &**name {
+                "none" => return Ok(None),
+                "string" => Value::String(pages.string()?),
+                "list" => Value::List(pages.list()?),
+                "set" => Value::Set(pages.scan("SSCAN", |[member]| string(member))?),
+                "hash" => Value::Hash(pages.scan("HSCAN", |[field, value]| {
+                    Ok((string(field)?, string(value)?))
+                })?),
+                "zset" => Value::SortedSet(pages.scan("ZSCAN", |[member, score]| {
+                    Ok((string(member)?, parse(score, |text| text.parse().ok())?))
+                })?),
+                "stream" => Value::Stream(Box::new(pages.stream()?)),
+                _ => return Err(rdb::Error::Unsupported("values of modules").into()),
+            },
+            other => return Err(Error::of(other)),
+        };
+        Ok(match pages.call("PEXPIRETIME", &[])? {
+            // The key has expired or was deleted meanwhile.
+            Reply::Integer(-2) => None,
+            at => Some((value, optional(&at)?)).filter(|(value, _)| !value.is_void()),
+        })
+    }
+}
+
+struct Pages<'a, 'b, S> {
+    source: &'a mut Source<'b, S>,
+    key: &'a Bytes,
+    /// Number of elements to ask for.
+    count: usize,
+}
+
+impl<S: Read + Write> Pages<'_, '_, S> {
+    /// Sends the words of `command`, the key, and `args`.
+    fn call(&mut self, command: &str, args: &[Bytes]) -> Result<Reply> {
+        let mut request = Vec::from_iter(command.split(' ').map(str::as_bytes));
+        request.push(self.key);
+        request.extend(args.iter().map(|arg| &arg[..]));
+        Ok(self.source.0.call(&request)?)
+    }
+
+    /// Asks for a page with the arguments that `args` returns for a number of elements. Asks for
+    /// fewer elements while the server refuses.
+    fn page(&mut self, command: &str, args: impl Fn(usize) -> Vec<Bytes>) -> Result<Reply> {
+        loop {
+            match self.call(command, &args(self.count))? {
+                Reply::Error(_) if self.count > 1 => self.count /= 2,
+                reply => return Ok(reply),
+            }
+        }
+    }
+
+    fn string(&mut self) -> Result<Bytes> {
+        let mut all = Vec::new();
+        loop {
+            let range = [all.len(), all.len() + PAGE_BYTES - 1].map(text);
+            let page = string(&self.call("GETRANGE", &range)?)?;
+            all.extend_from_slice(&page);
+            if page.len() < PAGE_BYTES {
+                return Ok(all.into());
+            }
+        }
+    }
+
+    fn list(&mut self) -> Result<Vec<Bytes>> {
+        let mut all = Vec::new();
+        loop {
+            let range = |count| vec![text(all.len()), text(all.len() + count - 1)];
+            let page = strings(&self.page("LRANGE", range)?)?;
+            if page.is_empty() {
+                return Ok(all);
+            }
+            all.extend(page);
+        }
+    }
+
+    /// Reads a collection whose elements are `N` items of a reply.
+    fn scan<const N: usize, T, All: FromIterator<T>>(
+        &mut self,
+        command: &str,
+        element: impl Fn(&[Reply; N]) -> Result<T>,
+    ) -> Result<All> {
+        let (mut all, mut cursor) = (Vec::new(), Bytes::from("0"));
+        loop {
+            let args = |count| vec![cursor.clone(), "COUNT".into(), text(count)];
+            let reply = self.page(command, args)?;
+            let [next, page] = tuple(&reply)?;
+            for replies in items(page)?.as_chunks().0 {
+                all.push(element(replies)?);
+            }
+            cursor = string(next)?;
+            if cursor == "0" {
+                return Ok(all.into_iter().collect());
+            }
+        }
+    }
+
+    /// Reads elements that are an id and further items. `args` gets the start of a page and its
+    /// number of elements.
+    fn by_id<T>(
+        &mut self,
+        command: &str,
+        args: impl Fn(Bytes, Bytes) -> Vec<Bytes>,
+        element: impl Fn(&Reply) -> Result<(StreamId, T)>,
+    ) -> Result<BTreeMap<StreamId, T>> {
+        let mut all = BTreeMap::new();
+        loop {
+            let last = all.keys().next_back();
+            let start = last.map_or("-".into(), |id| text(format!("({id}")));
+            let reply = self.page(command, |count| args(start.clone(), text(count)))?;
+            let page = items(&reply)?;
+            for reply in page {
+                all.extend([element(reply)?]);
+            }
+            if page.len() < self.count {
+                return Ok(all);
+            }
+        }
+    }
+
+    fn stream(&mut self) -> Result<Stream> {
+        let args = |start, count| vec![start, "+".into(), "COUNT".into(), count];
+        let entries = self.by_id("XRANGE", args, |entry| {
+            let [entry_id, fields] = tuple(entry)?;
+            Ok((id(entry_id)?, strings(fields)?))
+        })?;
+        let info = self.call("XINFO STREAM", &[])?;
+        let mut stream = Stream {
+            entries,
+            last_id: id(field(&info, "last-generated-id")?)?,
+            max_deleted_id: id(field(&info, "max-deleted-entry-id")?)?,
+            entries_added: number(field(&info, "entries-added")?)?,
+            groups: BTreeMap::new(),
+        };
+        for info in items(&self.call("XINFO GROUPS", &[])?)? {
+            let name = string(field(info, "name")?)?;
+            let group = self.group(&name, info)?;
+            stream.groups.insert(name, group);
+        }
+        Ok(stream)
+    }
+
+    fn group(&mut self, name: &Bytes, info: &Reply) -> Result<Group> {
+        let now_ms = self.source.now_ms()?;
+        let ago = |idle_ms: &Reply| number(idle_ms).map(|ms| now_ms.saturating_sub(ms));
+        let args = |start, count| vec![name.clone(), start, "+".into(), count];
+        let pending = self.by_id("XPENDING", args, |entry| {
+            let [entry_id, consumer, idle_ms, deliveries] = tuple(entry)?;
+            let pending = Pending {
+                consumer: string(consumer)?,
+                delivered_ms: ago(idle_ms)?,
+                deliveries: number(deliveries)?,
+            };
+            Ok((id(entry_id)?, pending))
+        })?;
+        let consumers = self.call("XINFO CONSUMERS", std::slice::from_ref(name))?;
+        let consumer = |info| Ok((string(field(info, "name")?)?, ago(field(info, "idle")?)?));
+        Ok(Group {
+            last_id: id(field(info, "last-delivered-id")?)?,
+            entries_read: optional(field(info, "entries-read")?)?,
+            consumers: items(&consumers)?
+                .iter()
+                .map(consumer)
+                .collect::<Result<_>>()?,
+            pending,
+        })
+    }
+}
+
+/// Returns the item that follows `name` in a reply of XINFO.
+fn field<'a>(info: &'a Reply, name: &'static str) -> Result<&'a Reply> {
+    let mut fields = items(info)?.as_chunks().0.iter();
+    let found = fields.find(|[other, _]| *other == Reply::Bulk(name.into()));
+    found.map(|[_, value]| value).ok_or_else(|| Error::of(info))
+}
+
+fn number(reply: &Reply) -> Result<u64> {
+    optional(reply).map(Option::unwrap_or_default)
+}
+
+fn id(reply: &Reply) -> Result<StreamId> {
+    parse(reply, |text| {
+        let (ms, seq) = text.split_once('-')?;
+        let (ms, seq) = (ms.parse().ok()?, seq.parse().ok()?);
+        Some(StreamId { ms, seq })
+    })
+}

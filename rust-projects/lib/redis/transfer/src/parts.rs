@@ -1,0 +1,194 @@
+//! The requests that write a pair.
+
+use bytes::Bytes;
+use commands::Pair;
+use rdb::{Stream, StreamId, Value};
+
+/// The weight at which a part is full. The servers accept several times as much in one
+/// transaction; the lowest limit is that of TiKV, 16,384 records.
+pub const PART_WEIGHT: usize = 512 << 10;
+/// The weight of an element in addition to its bytes. So a part has at most 1,024 elements.
+const ELEMENT_WEIGHT: usize = 512;
+/// Length of the pieces of a string, in bytes.
+const PIECE_BYTES: usize = 4 << 20;
+
+/// The name of a command and its arguments.
+pub type Request = Vec<Bytes>;
+
+/// Requests that may be sent together.
+#[derive(Debug, Default)]
+pub struct Part {
+    /// The requests. All have the key as their first argument.
+    pub requests: Vec<Request>,
+    /// The work for the server: the number of bytes, plus a constant for each element.
+    pub weight: usize,
+}
+
+/// Returns the requests that replace a key by `pair`, in the selected database. The first part has
+/// one request. Send a further part only after the previous one has succeeded.
+pub fn parts(pair: &Pair) -> Vec<Part> {
+    let mut parts = Parts {
+        key: &pair.key,
+        all: Vec::new(),
+    };
+    // RESTORE and SET do not accept the time 0.
+    let expiry = pair.expires_at_ms.map(|at| text(at.max(1)));
+    let weight = weight(&pair.value);
+    match &pair.value {
+        Value::String(string) if string.len() <= PIECE_BYTES => {
+            let options = expiry.into_iter().flat_map(|at| ["PXAT".into(), at]);
+            parts.alone("SET", [string.clone()].into_iter().chain(options), weight);
+            return parts.all;
+        }
+        value if weight <= PART_WEIGHT => {
+            parts.restore(value, expiry);
+            return parts.all;
+        }
+        Value::String(string) => {
+            for (index, piece) in string.chunks(PIECE_BYTES).enumerate() {
+                let command = if index == 0 { "SET" } else { "APPEND" };
+                parts.alone(command, [string.slice_ref(piece)], piece.len());
+            }
+        }
+        Value::List(elements) => parts.fill("RPUSH", elements.iter().map(|it| [it.clone()])),
+        Value::Set(members) => parts.fill("SADD", members.iter().map(|it| [it.clone()])),
+        Value::Hash(fields) => parts.fill("HSET", fields.clone().into_iter().map(Into::into)),
+        Value::SortedSet(scores) => {
+            let entries = scores.iter();
+            let entries =
+                entries.map(|(member, score)| [text(format!("{score:e}")), member.clone()]);
+            parts.fill("ZADD", entries);
+        }
+        Value::Stream(stream) => parts.stream(stream),
+    }
+    // The expiry comes last, because the next part would create an expired key again.
+    if let Some(at) = expiry {
+        parts.alone("PEXPIREAT", [at], ELEMENT_WEIGHT);
+    }
+    parts.all
+}
+
+struct Parts<'a> {
+    key: &'a Bytes,
+    all: Vec<Part>,
+}
+
+impl Parts<'_> {
+    fn request(&self, command: &'static str, args: impl IntoIterator<Item = Bytes>) -> Request {
+        let head = [command.into(), self.key.clone()];
+        head.into_iter().chain(args).collect()
+    }
+
+    /// Adds a part with one request.
+    fn alone(
+        &mut self,
+        command: &'static str,
+        args: impl IntoIterator<Item = Bytes>,
+        weight: usize,
+    ) {
+        self.all.push(Part {
+            requests: vec![self.request(command, args)],
+            weight: self.key.len() + weight,
+        });
+    }
+
+    /// Returns the requests of a part that has room for `weight` more, and is not the first.
+    fn with_room(&mut self, weight: usize) -> &mut Vec<Request> {
+        if !matches!(&self.all[..], [_, .., last] if last.weight + weight <= PART_WEIGHT) {
+            self.all.push(Part::default());
+        }
+        let last = self.all.last_mut().expect("a part was added");
+        last.weight += weight;
+        &mut last.requests
+    }
+
+    fn add(&mut self, command: &'static str, args: impl IntoIterator<Item = Bytes>) {
+        let request = self.request(command, args);
+        self.with_room(element_weight(&request)).push(request);
+    }
+
+    fn restore(&mut self, value: &Value, expiry: Option<Bytes>) {
+        let (at, payload) = (expiry.unwrap_or("0".into()), value.to_payload().into());
+        let args = [at, payload, "REPLACE".into(), "ABSTTL".into()];
+        self.alone("RESTORE", args, weight(value));
+    }
+
+    /// Replaces the key by `elements`. `command` takes any number of them.
+    fn fill<const N: usize>(
+        &mut self,
+        command: &'static str,
+        elements: impl Iterator<Item = [Bytes; N]>,
+    ) {
+        self.alone("UNLINK", [], ELEMENT_WEIGHT);
+        let head = self.request(command, []);
+        for element in elements {
+            let requests = self.with_room(element_weight(&element));
+            if requests.is_empty() {
+                requests.push(head.clone());
+            }
+            requests[0].extend(element);
+        }
+    }
+
+    fn stream(&mut self, stream: &Stream) {
+        // RESTORE creates the groups, and the pending entries that XCLAIM cannot create because
+        // their entries are deleted.
+        let mut groups = stream.groups.clone();
+        let exists = |id: &StreamId| stream.entries.contains_key(id);
+        for group in groups.values_mut() {
+            group.pending.retain(|id, _| !exists(id));
+        }
+        let without_entries = Stream {
+            groups,
+            entries_added: stream.entries_added,
+            ..Stream::default()
+        };
+        self.restore(&Value::Stream(Box::new(without_entries)), None);
+        for (id, fields) in &stream.entries {
+            self.add("XADD", [text(id)].into_iter().chain(fields.clone()));
+        }
+        let (added, deleted) = (stream.entries_added, stream.max_deleted_id);
+        let last_id = stream.last_id;
+        let counters = format!("{last_id} ENTRIESADDED {added} MAXDELETEDID {deleted}");
+        self.add("XSETID", words(&counters));
+        for (name, group) in &stream.groups {
+            for (id, pending) in group.pending.iter().filter(|(id, _)| exists(id)) {
+                let (at, count) = (pending.delivered_ms, pending.deliveries);
+                let options = format!("0 {id} TIME {at} RETRYCOUNT {count} FORCE JUSTID");
+                let names = [name.clone(), pending.consumer.clone()];
+                self.add("XCLAIM", names.into_iter().chain(words(&options)));
+            }
+        }
+    }
+}
+
+pub(crate) fn text(value: impl ToString) -> Bytes {
+    value.to_string().into()
+}
+
+fn words(line: &str) -> impl Iterator<Item = Bytes> {
+    line.split(' ').map(text)
+}
+
+fn element_weight<'a>(strings: impl IntoIterator<Item = &'a Bytes>) -> usize {
+    ELEMENT_WEIGHT + strings.into_iter().map(Bytes::len).sum::<usize>()
+}
+
+fn weight(value: &Value) -> usize {
+    let single = |string| element_weight([string]);
+    match value {
+        Value::String(string) => single(string),
+        Value::List(elements) => elements.iter().map(single).sum(),
+        Value::Set(members) => members.iter().map(single).sum(),
+        Value::Hash(fields) => fields.iter().map(|(a, b)| element_weight([a, b])).sum(),
+        Value::SortedSet(scores) => scores.keys().map(single).sum(),
+        Value::Stream(stream) => {
+            let names = stream.groups.iter().flat_map(|(name, group)| {
+                let owners = group.pending.values().map(|pending| &pending.consumer);
+                owners.chain(group.consumers.keys()).chain([name])
+            });
+            let entries = stream.entries.values().map(element_weight);
+            ELEMENT_WEIGHT + entries.chain(names.map(single)).sum::<usize>()
+        }
+    }
+}
