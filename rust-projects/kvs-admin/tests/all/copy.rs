@@ -1,7 +1,8 @@
-//! Tests of `kvs-admin copy` between directories, the Redis port of a node, and namespaces of its
-//! TiKV keys.
+//! Tests of `kvs-admin copy` between directories, the Redis port of a node, namespaces of its TiKV
+//! keys, Redis, and RDB files.
 
 use std::net::SocketAddr;
+use std::path::Path;
 use std::process::{Command, Output, Stdio};
 
 use commands::keyspace;
@@ -9,7 +10,8 @@ use resp::Reply;
 use storage::kvs::{LogEngine, Options};
 use storage::{Batch, Engine, Reader};
 use storage_tikv::TikvEngine;
-use test_support::{FakeClock, ask, free_addrs, skip, stderr, stdout, until};
+use test_support::{FakeClock, Process, ask, call, free_addrs, free_ports};
+use test_support::{is_installed, skip, stderr, stdout, until};
 
 #[derive(clap::Parser)]
 struct Node {
@@ -94,8 +96,8 @@ fn copy_visits_all_kinds_of_places_and_resumes() {
         Reply::Integer(1 << 42)
     );
     let mut client = test_support::connect(addr.port());
-    test_support::call(&mut client, &["SELECT", "3"]);
-    test_support::call(&mut client, &["SET", "other", ""]);
+    call(&mut client, &["SELECT", "3"]);
+    call(&mut client, &["SET", "other", ""]);
 
     // Kill the copy after its first batch. If it is already complete by then, the next one must
     // refuse the target.
@@ -136,16 +138,18 @@ fn copy_visits_all_kinds_of_places_and_resumes() {
 fn refused_copy_creates_no_directory() {
     let dir = tempfile::tempdir().unwrap();
     let path = |name: &str| dir.path().join(name).display().to_string();
-    let progress = br#"{"from":"elsewhere","at":null,"last":[0,[]]}"#;
-    for (key, reason) in [("k", "--at needs"), ("keyproof:copy", "unfinished copy")] {
+    for (key, options, reason) in [
+        ("k", &["--at=1"][..], "--at needs"),
+        ("keyproof:copy", &[], "unfinished copy"),
+    ] {
         let mut batch = Batch::new();
-        keyspace::set(&mut batch, key.as_bytes(), progress, None);
+        keyspace::set(&mut batch, key.as_bytes(), b"", None);
         let source =
             LogEngine::open(dir.path().join("source").as_path(), Options::small()).unwrap();
         source.write(&batch).unwrap();
         source.close().unwrap();
         let refused = copy(&path("source"), &path("new/target"))
-            .arg("--at=1")
+            .args(options)
             .output()
             .unwrap();
         assert!(stderr(&refused).contains(reason), "{}", stderr(&refused));
@@ -167,27 +171,121 @@ fn refused_copy_does_not_upgrade_the_target() {
     assert_eq!(format(), "keyproof kvs 1\n");
 }
 
+/// Creates small and large keys of all types. The large sorted set has more records than one
+/// transaction on TiKV can write.
+const FILL: &str = "
+local call = redis.call
+for name, len in pairs({small = 3, large = 1500}) do
+    call('XGROUP', 'CREATE', name .. ':stream', 'group', '0', 'MKSTREAM')
+    for n = 1, len do
+        call('RPUSH', name .. ':list', n)
+        call('SADD', name .. ':set', n)
+        call('HSET', name .. ':hash', n, 'value')
+        call('XADD', name .. ':stream', n .. '-1', 'job', n)
+    end
+    for n = 1, 6 * len do call('ZADD', name .. ':zset', n / 7, n) end
+    call('XREADGROUP', 'GROUP', 'group', 'worker', 'COUNT', len - 1, 'STREAMS', name .. ':stream', '>')
+    call('XDEL', name .. ':stream', '2-1', len .. '-1')
+    call('SETRANGE', name .. ':string', 3000 * len, 'x')
+    call('PEXPIREAT', name .. ':hash', '4398046511104')
+    call('SELECT', 5)
+end
+return 'done'";
+
+fn start_redis(dir: &Path) -> (Process, u16) {
+    let port = free_ports(1).start;
+    let options = format!("--bind 127.0.0.1 --port {port} --logfile {port}.log");
+    let mut command = Command::new("redis-server");
+    command.current_dir(dir).args(options.split(' '));
+    command.args(["--save", "", "--enable-debug-command", "yes"]);
+    (Process::start(command).unwrap(), port)
+}
+
+/// Returns the digest of all data, and what it leaves out: the state of streams.
+fn content(port: u16) -> Vec<Reply> {
+    let mut client = test_support::connect(port);
+    let mut replies = vec![call(&mut client, &["DEBUG", "DIGEST"])];
+    for database in ["0", "5"] {
+        call(&mut client, &["SELECT", database]);
+        for key in ["small:stream", "large:stream"] {
+            replies.push(call(&mut client, &["XINFO", "GROUPS", key]));
+            replies.push(call(&mut client, &["XPENDING", key, "group"]));
+        }
+    }
+    replies
+}
+
 #[test]
-fn copy_reads_large_values_one_at_a_time() {
+fn all_types_travel_from_redis_and_back() {
+    if !is_installed("redis-server") {
+        return skip("redis-server is not installed");
+    }
     let dir = tempfile::tempdir().unwrap();
     let path = |name: &str| dir.path().join(name).display().to_string();
-    let (runtime, [addr, _]) = start_node(&path("node"));
-    for key in ["a", "b", "c"] {
-        ask(addr.port(), &["SETRANGE", key, "600000", "x"]);
+    let (runtime, [addr, peer_addr]) = start_node(&path("node"));
+    let [(_first, first), (_last, last)] = [(); 2].map(|()| start_redis(dir.path()));
+    let filled = call(&mut test_support::connect(first), &["EVAL", FILL, "0"]);
+    assert_eq!(filled, Reply::bulk("done"));
+    // The second server must have started before the file exists.
+    ask(last, &["DBSIZE"]);
+    ask(first, &["SAVE"]);
+
+    let redis = |port| format!("redis://127.0.0.1:{port}");
+    let direct = report(&copy(&redis(first), &path("direct")).output().unwrap());
+    assert_eq!(direct["keys"], 12);
+    let tikv = format!("tikv://{peer_addr}/shop");
+    for places in [path("dump.rdb"), tikv, redis(addr.port()), redis(last)].windows(2) {
+        let copied = report(&copy(&places[0], &places[1]).output().unwrap());
+        assert_eq!(copied["ranges"], direct["ranges"]);
     }
-    let mut monitor = test_support::connect(addr.port());
-    test_support::call(&mut monitor, &["MONITOR"]);
-    let output = copy(&format!("redis://{addr}"), &path("target")).output();
-    assert_eq!(report(&output.unwrap())["keys"], 3);
-    // The copy first reads one pair to check that the source has keys, and then begins again.
-    let lines = std::iter::repeat_with(|| format!("{:?}", monitor.receive().unwrap()));
-    let reads: Vec<_> = lines
-        .filter(|line| line.contains("PEXPIRETIME"))
-        .take(2)
-        .collect();
-    assert!(
-        reads.iter().all(|line| line.contains(r#"\"a\""#)),
-        "{reads:?}"
+    assert_eq!(content(last), content(first));
+    runtime.shutdown_background();
+}
+
+/// Returns the path of a file that Valkey has written.
+fn rdb_file() -> String {
+    let path = "rust-projects/lib/redis/rdb/tests/files/valkey-9.1.rdb";
+    let path = test_support::root().join(path).canonicalize().unwrap();
+    path.display().to_string()
+}
+
+#[test]
+fn damaged_rdb_file_is_refused_before_the_first_write() {
+    let dir = tempfile::tempdir().unwrap();
+    let path = |name: &str| dir.path().join(name).display().to_string();
+    let whole = std::fs::read(rdb_file()).unwrap();
+    let start = &whole[..whole.len() - 10];
+    let without_checksum = [start, &[0; 8]].concat();
+    for (content, reason) in [
+        (start, "checksum is wrong"),
+        (&without_checksum, "ends too early"),
+        (b"{}", "not an RDB file"),
+    ] {
+        std::fs::write(path("dump.rdb"), content).unwrap();
+        let refused = copy(&path("dump.rdb"), &path("target")).output().unwrap();
+        assert!(stderr(&refused).contains(reason), "{}", stderr(&refused));
+        assert!(!dir.path().join("target").exists());
+    }
+}
+
+#[test]
+fn resumed_copy_replaces_partial_keys_and_finds_extra_ones() {
+    let dir = tempfile::tempdir().unwrap();
+    let (runtime, [addr, _]) = start_node(&dir.path().display().to_string());
+    let marker = serde_json::json!({ "from": rdb_file() }).to_string();
+    ask(
+        addr.port(),
+        &["MSET", "keyproof:copy", &marker, "extra", ""],
     );
+    ask(addr.port(), &["RPUSH", "list", ""]);
+    let resume = || {
+        copy(&rdb_file(), &format!("redis://{addr}"))
+            .output()
+            .unwrap()
+    };
+    assert!(stderr(&resume()).contains(r#""extra" in database 0 differs"#));
+    ask(addr.port(), &["DEL", "extra"]);
+    assert_eq!(report(&resume())["was_resumed"], true);
+    assert_eq!(ask(addr.port(), &["LLEN", "list"]), Reply::Integer(16));
     runtime.shutdown_background();
 }

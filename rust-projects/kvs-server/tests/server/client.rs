@@ -55,6 +55,58 @@ fn exported_data_can_be_imported_into_another_server() {
     assert_eq!(sorted(&from), sorted(&to));
 }
 
+/// Returns the replies that show the content of the keys of the following test.
+fn collections(server: &Server) -> [resp::Reply; 6] {
+    let mut client = test_support::connect(server.addr.port());
+    [
+        "LRANGE list 0 -1",
+        "HGETALL hash",
+        "ZRANGE zset 0 -1 WITHSCORES",
+        "XRANGE stream - +",
+        "XINFO GROUPS stream",
+        "XPENDING stream group",
+    ]
+    .map(|request| test_support::call(&mut client, &Vec::from_iter(request.split(' '))))
+}
+
+#[test]
+fn collections_larger_than_one_reply_are_exported() {
+    // With this option, a request or a reply may have 9 MiB.
+    let (from, dir) = Server::in_memory(&["--max-client-memory-mib=16"]);
+    let [(expected, _first), (to, _second)] = [(); 2].map(|()| Server::in_memory(&[]));
+    for server in [&from, &expected] {
+        let mut client = test_support::connect(server.addr.port());
+        let mut call = |request: &[&str]| test_support::call(&mut client, request);
+        for n in 1..=40 {
+            let (n, long) = (&n.to_string(), &format!("{n}{}", "x".repeat(250_000)));
+            call(&["RPUSH", "list", long]);
+            call(&["HSET", "hash", n, long]);
+            call(&["ZADD", "zset", &format!("0.{n}"), &long[..130_000]]);
+            call(&["XADD", "stream", n, "job", long]);
+        }
+        call(&["XGROUP", "CREATE", "stream", "group", "38"]);
+        call(&[
+            "XREADGROUP",
+            "GROUP",
+            "group",
+            "a",
+            "STREAMS",
+            "stream",
+            ">",
+        ]);
+        call(&["XDEL", "stream", "40"]);
+    }
+    let refusal = redis::cmd("DUMP").arg("list").exec(&mut from.connect());
+    assert!(refusal.unwrap_err().to_string().contains("in parts"));
+    let file = dir.path().join("pairs.jsonl");
+    for (server, action) in [(&from, "export"), (&to, "import")] {
+        let output = client(server, &[action, file.to_str().unwrap()]);
+        assert!(output.status.success(), "{}", stderr(&output));
+    }
+    // `assert_eq` would print 80 MB.
+    assert!(collections(&to) == collections(&expected));
+}
+
 /// Returns a line of an import file that sets `key`.
 fn line(key: &str) -> String {
     format!("{{\"key\":\"{key}\",\"value\":\"v\"}}\n")

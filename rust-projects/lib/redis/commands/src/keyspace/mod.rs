@@ -71,26 +71,6 @@ use crate::clock::StoreTime;
 /// if many keys expire at once.
 const MAX_EXPIRED_IN_COUNT: usize = 100;
 
-/// Returns the value of `key` unless it has expired at `now`.
-///
-/// # Errors
-/// Reading failed, or the value has an unknown format.
-pub fn get(
-    reader: &dyn Reader,
-    database: Database,
-    key: &[u8],
-    now: StoreTime,
-) -> Result<Option<Value>> {
-    let metadata = Metadata::read(reader, database, key)?;
-    let Some(metadata) = metadata.filter(|metadata| !metadata.is_expired(now)) else {
-        return Ok(None);
-    };
-    Ok(Some(Value {
-        expires_at_ms: metadata.expires_at_ms.map(|at| now.expiry_unix_ms(at)),
-        payload: metadata.into_payload(reader, key)?,
-    }))
-}
-
 /// Sets `key` in database 0 to `payload`, as one record. Does not remove the extra records of the
 /// old value.
 pub fn set(batch: &mut Batch, key: &[u8], payload: &[u8], expires_at_ms: Option<u64>) {

@@ -118,6 +118,11 @@ impl<'a> Collection<'a> {
         self.entry.metadata().is_some()
     }
 
+    /// Returns the size of the records that are not in the metadata, in bytes.
+    pub(crate) fn stored_bytes(&self) -> u64 {
+        self.large.map_or(0, |large| large.usage.bytes)
+    }
+
     /// Sets the stored expiry time of a collection from [`Collection::replacing`].
     pub(crate) fn expire_at(&mut self, expires_at_ms: Option<u64>) {
         self.expires_at_ms = expires_at_ms;

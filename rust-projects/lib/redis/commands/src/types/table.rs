@@ -20,6 +20,8 @@ const DIGEST_BYTES: usize = 16;
 const CURSOR_SHIFT: u32 = 64 - 53;
 /// Maximum length of a table that is listed in one step and in the order of its names.
 const SMALL_LEN: u64 = 128;
+/// Maximum size of a table that a scan returns in one step, in bytes.
+const SMALL_BYTES: u64 = 1 << 20;
 /// Number of neighbours among which a random member is chosen. The gaps between digests differ,
 /// so the first member after a random digest alone would be an uneven choice.
 const NEIGHBOURS: usize = 16;
@@ -98,7 +100,7 @@ impl Table<'_> {
         cursor: u64,
         mut is_full: impl FnMut(&Field) -> bool,
     ) -> Result<(u64, Vec<Field>)> {
-        if cursor == 0 && self.len() <= SMALL_LEN {
+        if cursor == 0 && self.len() <= SMALL_LEN && self.0.stored_bytes() <= SMALL_BYTES {
             return Ok((0, self.fields()?.collect::<Result<_>>()?));
         }
         let (mut fields, mut last) = (Vec::new(), None);
