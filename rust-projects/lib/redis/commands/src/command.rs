@@ -8,6 +8,7 @@ use storage::Batch;
 
 use crate::arguments::{self, one_line, unknown_command, wrong_arity};
 use crate::error::{OUT_OF_MEMORY, Outcome, Stop, settle};
+use crate::messages;
 use crate::number::parse_i64;
 use crate::syntax::Syntax;
 use crate::{
@@ -31,8 +32,8 @@ const ALLOW_OOM: u8 = 2;
 const IGNORES_VALUES: u8 = 4;
 /// Flag of a read that needs neither the data nor the time.
 const NO_DATA: u8 = 8;
-/// Flag of a command that removes or moves elements. It is allowed above the memory limit and on a
-/// full disk, so that a queue can be drained.
+/// Flag of a command that only removes or moves elements, or publishes. It is allowed above the
+/// memory limit and on a full disk, so that a queue can be drained.
 const FREES_SPACE: u8 = 16;
 
 /// A function that returns how long a call may wait; `None` if it never waits or is invalid.
@@ -234,9 +235,7 @@ pub(crate) static COMMANDS: &[Spec] = &[
     read("PEXPIRETIME", 2, ONE_KEY, expiry::pexpiretime),
     read("PING", -1, NO_KEYS, generic::ping).with(NO_DATA),
     write("PSETEX", 4, ONE_KEY, strings::psetex).with(IGNORES_VALUES),
-    connection("PSUBSCRIBE", -2, NO_KEYS),
     read("PTTL", 2, ONE_KEY, expiry::pttl),
-    connection("PUNSUBSCRIBE", -1, NO_KEYS),
     connection("QUIT", -1, NO_KEYS),
     read("RANDOMKEY", 1, NO_KEYS, inspect::randomkey).with(SLOW),
     connection("READONLY", 1, NO_KEYS),
@@ -259,16 +258,24 @@ pub(crate) static COMMANDS: &[Spec] = &[
     write("SETRANGE", 4, ONE_KEY, strings::setrange),
     connection("SLOWLOG", -2, NO_KEYS).with_subcommands(),
     read("STRLEN", 2, ONE_KEY, strings::strlen),
-    connection("SUBSCRIBE", -2, NO_KEYS),
     read("TIME", 1, NO_KEYS, inspect::time),
     read("TOUCH", -2, ALL_KEYS, generic::touch),
     read("TTL", 2, ONE_KEY, expiry::ttl),
     read("TYPE", 2, ONE_KEY, generic::type_of),
     write("UNLINK", -2, ALL_KEYS, generic::del).with(ALLOW_OOM | IGNORES_VALUES),
-    connection("UNSUBSCRIBE", -1, NO_KEYS),
     connection("UNWATCH", 1, NO_KEYS),
     connection("WAIT", 3, NO_KEYS),
     connection("WATCH", -2, ALL_KEYS),
+    // Publish and subscribe
+    connection("PSUBSCRIBE", -2, NO_KEYS),
+    write("PUBLISH", 3, NO_KEYS, messages::publish).with(FREES_SPACE),
+    server("PUBSUB", messages::kind, messages::run),
+    connection("PUNSUBSCRIBE", -1, NO_KEYS),
+    write("SPUBLISH", 3, NO_KEYS, messages::spublish).with(FREES_SPACE),
+    connection("SSUBSCRIBE", -2, NO_KEYS),
+    connection("SUBSCRIBE", -2, NO_KEYS),
+    connection("SUNSUBSCRIBE", -1, NO_KEYS),
+    connection("UNSUBSCRIBE", -1, NO_KEYS),
     // Hashes
     write("HDEL", -3, ONE_KEY, hashes::hdel).with(FREES_SPACE),
     read("HEXISTS", 3, ONE_KEY, hashes::hexists),
@@ -492,7 +499,7 @@ impl<'a> Command<'a> {
             .map_or(self.spec.flow, |flow_of| flow_of(self.args))
     }
 
-    /// Returns true for ACL and CONFIG. They can use the data, but scripts must not call them.
+    /// Returns true for ACL, CONFIG and PUBSUB. They can use the data, but scripts must not call them.
     pub fn is_about_server(&self) -> bool {
         self.spec.flow_of.is_some()
     }
@@ -520,7 +527,7 @@ impl<'a> Command<'a> {
         self.spec.flow == CommandKind::Write && self.spec.flags & (ALLOW_OOM | FREES_SPACE) == 0
     }
 
-    /// Returns true for the commands that only remove or move elements of collections.
+    /// Returns true for the commands that only remove or move elements of collections, or publish.
     pub fn frees_space(&self) -> bool {
         self.spec.flags & FREES_SPACE != 0
     }

@@ -93,7 +93,10 @@ fn info(spec: &Spec) -> Reply {
     let entry = |name, syntax: &Syntax, arity: i8, keys: [i8; 3], subcommands| {
         let flags = flags(&[
             ("readonly", spec.flow == CommandKind::Read),
-            ("write", spec.flow == CommandKind::Write),
+            (
+                "write",
+                spec.flow == CommandKind::Write && syntax.group != "pubsub",
+            ),
             (
                 "noscript",
                 matches!(spec.flow, CommandKind::Connection | CommandKind::Script),
