@@ -13,7 +13,7 @@ use crate::number::parse_i64;
 use crate::syntax::Syntax;
 use crate::{
     Context, Database, Result, acl, counters, expiry, generic, hashes, inspect, lists, scan, sets,
-    sorted_sets, stored_settings, strings, subcommand,
+    sorted_sets, stored_settings, streams, strings, subcommand,
 };
 
 /// A function that executes one command and adds its changes to the batch. The arguments begin with
@@ -121,6 +121,14 @@ const KEY_VALUE_PAIRS: (i8, i8, i8) = (1, -1, 2);
 fn counted_keys<const AT: usize>(args: &[Bytes]) -> Option<Range<usize>> {
     let count = usize::try_from(parse_i64(&args[AT])?).ok()?;
     (count < args.len() - AT).then(|| AT + 1..AT + 1 + count)
+}
+
+fn stream_keys(args: &[Bytes]) -> Option<Range<usize>> {
+    Some(streams::Read::parse(args).ok()?.keys)
+}
+
+fn block_option(args: &[Bytes]) -> Option<Blocking> {
+    streams::Read::parse(args).ok()?.blocking
 }
 
 fn first_timeout(args: &[Bytes]) -> Option<Blocking> {
@@ -404,7 +412,26 @@ pub(crate) static COMMANDS: &[Spec] = &[
     read("ZUNION", -3, NO_KEYS, sorted_sets::zunion).with_keys(counted_keys::<1>),
     write("ZUNIONSTORE", -4, ONE_KEY, sorted_sets::zunionstore).with_keys(counted_keys::<2>),
     // Streams
-
+    write("XACK", -4, ONE_KEY, streams::xack).with(FREES_SPACE),
+    write("XADD", -5, ONE_KEY, streams::xadd),
+    write("XAUTOCLAIM", -6, ONE_KEY, streams::xautoclaim).with(FREES_SPACE),
+    write("XCLAIM", -6, ONE_KEY, streams::xclaim).with(FREES_SPACE),
+    write("XDEL", -3, ONE_KEY, streams::xdel).with(FREES_SPACE),
+    write("XGROUP", -2, NO_KEYS, streams::xgroup).with_subcommands(),
+    read("XINFO", -2, NO_KEYS, streams::xinfo).with_subcommands(),
+    read("XLEN", 2, ONE_KEY, streams::xlen),
+    read("XPENDING", -3, ONE_KEY, streams::xpending),
+    read("XRANGE", -4, ONE_KEY, streams::xrange),
+    read("XREAD", -4, NO_KEYS, streams::xread)
+        .with_keys(stream_keys)
+        .blocks(block_option),
+    write("XREADGROUP", -7, NO_KEYS, streams::xread)
+        .with_keys(stream_keys)
+        .with(FREES_SPACE)
+        .blocks(block_option),
+    read("XREVRANGE", -4, ONE_KEY, streams::xrevrange),
+    write("XSETID", -3, ONE_KEY, streams::xsetid),
+    write("XTRIM", -4, ONE_KEY, streams::xtrim).with(FREES_SPACE),
     // Bitmaps, HyperLogLog and geo
 
     // More commands for keys, strings and the server
@@ -589,11 +616,14 @@ impl<'a> Command<'a> {
         };
         let (first, step) = (usize::from(first.unsigned_abs()), step.unsigned_abs());
         let movable = self.spec.movable_keys.and_then(|find| find(self.args));
+        let subcommand = self.subcommand().ok().flatten();
+        let of_subcommand = subcommand.filter(|subcommand| subcommand.begins_with_key());
         self.args[..end]
             .iter()
             .skip(first)
             .step_by(usize::from(step).max(1))
             .chain(&self.args[movable.unwrap_or_default()])
+            .chain(of_subcommand.and(self.args.get(2)))
     }
 }
 

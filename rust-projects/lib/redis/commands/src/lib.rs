@@ -73,6 +73,7 @@ mod session;
 mod sets;
 mod sorted_sets;
 pub mod stored_settings;
+mod streams;
 mod strings;
 mod subcommand;
 mod syntax;

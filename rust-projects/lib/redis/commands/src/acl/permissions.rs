@@ -135,10 +135,7 @@ impl User {
                 full_name(command.spec, subcommand)
             ));
         }
-        let key_of_subcommand = subcommand
-            .filter(|sub| sub.begins_with_key())
-            .and(command.args.get(2));
-        for (position, key) in command.keys().chain(key_of_subcommand).enumerate() {
+        for (position, key) in command.keys().enumerate() {
             let needed = needed_access(command, position);
             let covers =
                 |grant: &Grant| grant.access & needed == needed && grant.pattern.matches(key);
@@ -193,6 +190,8 @@ fn needed_access(command: &Command<'_>, position: usize) -> u8 {
         | ("LINSERT" | "LPUSH" | "LPUSHX" | "LREM" | "LSET" | "LTRIM" | "RPUSH" | "RPUSHX", _)
         | ("ZREM" | "ZREMRANGEBYLEX" | "ZREMRANGEBYRANK" | "ZREMRANGEBYSCORE", _)
         | ("BLMOVE" | "BRPOPLPUSH" | "LMOVE" | "RPOPLPUSH" | "SMOVE", 1) => WRITE,
+        ("XLEN", _) => 0,
+        ("XACK" | "XADD" | "XDEL" | "XGROUP" | "XSETID" | "XTRIM", _) => WRITE,
         ("ZADD", _)
             if !command
                 .args

@@ -82,10 +82,8 @@ fn keys(request: &[Bytes]) -> Option<Vec<Bytes>> {
     if let Some(find) = command.spec.movable_keys {
         find(request)?;
     }
-    Some(match command.subcommand().ok()? {
-        Some(subcommand) if subcommand.begins_with_key() => vec![request[2].clone()],
-        _ => command.keys().cloned().collect(),
-    })
+    command.subcommand().ok()?;
+    Some(command.keys().cloned().collect())
 }
 
 /// Returns the entry of a command in COMMAND INFO.

@@ -25,7 +25,7 @@ mod access;
 mod connection;
 mod describe;
 mod queue;
-mod replies;
+pub(crate) mod replies;
 mod server;
 mod state;
 mod subscriptions;

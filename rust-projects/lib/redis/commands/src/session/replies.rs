@@ -11,7 +11,7 @@ pub(super) fn text(text: String) -> Reply {
 }
 
 /// Returns named fields as a map.
-pub(super) fn map(fields: impl IntoIterator<Item = (&'static str, Reply)>) -> Reply {
+pub(crate) fn map(fields: impl IntoIterator<Item = (&'static str, Reply)>) -> Reply {
     let pairs = fields.into_iter();
     Reply::Map(
         pairs

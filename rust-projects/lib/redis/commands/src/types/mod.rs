@@ -8,17 +8,29 @@
 //!                s score member               (empty)
 //!                r level lower-bound          number of members from this bound to the next
 //!   list         position                     element
+//!   stream       e id                         fields and values
+//!                g group                      last delivered id, counters, name
+//!                n group consumer             time of last activity, pending entries, name
+//!                o group consumer id          (empty)
+//!                p group id                   time of delivery, deliveries, consumer's name
+//!                x                            greatest deleted id
 //! ```
+//!
+//! In a key, `group` and `consumer` are the digests of the names.
 
 mod collection;
+mod groups;
 mod list;
 mod ranks;
 mod sorted_set;
+mod stream;
 mod table;
 
 pub(crate) use collection::Collection;
+pub(crate) use groups::{Group, Pending};
 pub(crate) use list::{End, List};
 pub(crate) use sorted_set::{Cut, Entry, SortedSet, decode_score};
+pub(crate) use stream::{Id, SMALL_TRIM, Stream, Threshold};
 pub(crate) use table::{Operation, Table};
 
 /// An iterator over stored items.
