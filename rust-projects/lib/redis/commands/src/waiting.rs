@@ -7,7 +7,9 @@ use bytes::Bytes;
 use resp::Reply;
 use storage::{Batch, Op};
 
+use crate::error::Stop;
 use crate::keyspace::Kind;
+use crate::types::{Collection, Id, Stream};
 use crate::{Command, Context, Overlay, Result, execute};
 
 /// The clients of a key that compete for the same elements.
@@ -103,23 +105,14 @@ pub fn last_ids(command: &Command<'_>, context: &Context<'_>) -> Result<Reply> {
     if let Some(Err(refusal)) = context.user.map(|user| user.check(command)) {
         return Ok(refusal);
     }
-    let context = Context {
-        user: None,
-        ..*context
-    };
     let last_id = |(_, key): (usize, &Bytes)| {
-        let mut args = ["XREVRANGE", "", "+", "-", "COUNT", "1"].map(Bytes::from);
-        args[1] = key.clone();
-        let command = Command::parse(&args).expect("XREVRANGE takes these arguments");
-        let mut reply = execute(&command, &context, &mut Batch::new())?;
-        // The id is the first string in the reply. XREAD itself reports a wrong type.
-        while let Reply::Array(items) = reply {
-            reply = items.into_iter().next().unwrap_or(Reply::Null);
-        }
-        Ok(match reply {
-            id @ Reply::Bulk(_) => id,
-            _ => Reply::bulk("0-0"),
-        })
+        let id = match Collection::open(context, key, Kind::Stream) {
+            Ok(stream) => Stream(stream).last_id(),
+            // XREAD itself reports a wrong type.
+            Err(Stop::Refuse(_)) => Id::MIN,
+            Err(Stop::Fail(error)) => return Err(error),
+        };
+        Ok(Reply::bulk(id.to_string()))
     };
     let ids = last_id_markers(command).into_iter().map(last_id);
     ids.collect::<Result<_>>().map(Reply::Array)

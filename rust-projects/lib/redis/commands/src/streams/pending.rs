@@ -47,19 +47,19 @@ pub(crate) fn xack(args: &[Bytes], context: &Context<'_>, batch: &mut Batch) -> 
 pub(crate) fn xpending(args: &[Bytes], context: &Context<'_>, _: &mut Batch) -> Outcome {
     let (min_idle_ms, rest) = match &args[3..] {
         [] => return summary(&read(context, &args[1])?, &args[2]),
+        rest if rest.len() > 6 => return refuse(SYNTAX),
         [name, ms, rest @ ..] if name.eq_ignore_ascii_case(b"IDLE") && !rest.is_empty() => {
             (parse_count(ms)? as u64, rest)
         }
         rest => (0, rest),
     };
-    let ([start, end, max], consumer) = match rest.split_first_chunk() {
-        Some((range, consumer)) if args.len() <= 9 => (range, consumer.first()),
-        _ => return refuse(SYNTAX),
+    let [start, end, max, consumer @ ..] = rest else {
+        return refuse(SYNTAX);
     };
     let (max, ids) = (parse_count(max)?, parse_range(start, end)?);
     let stream = read(context, &args[1])?;
     let group = find_group(&stream, &args[2])?;
-    let pending = stream.pending(&group, consumer.map(AsRef::as_ref), ids);
+    let pending = stream.pending(&group, consumer.first().map(AsRef::as_ref), ids);
     let idle = pending.filter(|it| !matches!(it, Ok(it) if idle_ms(it, context) < min_idle_ms));
     let items = Items::of(context, idle.take(max), |pending| {
         let idle = count(idle_ms(&pending, context));

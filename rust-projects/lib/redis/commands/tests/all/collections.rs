@@ -20,13 +20,13 @@ fn fill(store: &mut Store, command: &str, pairs: bool, len: usize) {
     assert_eq!(reply, Reply::Integer(len as i64));
 }
 
-fn records(store: &Store) -> usize {
+pub(crate) fn records(store: &Store) -> usize {
     let all = store.data.scan_keys(&KeyRange::all(), Direction::Forward);
     all.count()
 }
 
 /// Removes the records of deleted collections. Returns the number of steps.
-fn reclaim(store: &Store) -> usize {
+pub(crate) fn reclaim(store: &Store) -> usize {
     let step = || {
         let mut batch = Batch::new();
         let has_more = keyspace::reclaim(&store.data, &mut batch).unwrap();
@@ -68,7 +68,7 @@ fn command_on_one_element_touches_few_records() {
 }
 
 #[test]
-fn records_of_a_replaced_collection_are_removed_in_steps() {
+pub(crate) fn records_of_a_replaced_collection_are_removed_in_steps() {
     for removal in [
         "DEL k",
         "SET k x",

@@ -9,4 +9,5 @@ mod expiry;
 mod large_values;
 mod model;
 mod repair;
+mod streams;
 mod support;

@@ -1,0 +1,140 @@
+//! The cost of commands on large streams, and the replies that depend on the time.
+
+use resp::Reply;
+
+use crate::collections::{reclaim, records};
+use crate::support::store::{Metered, Store};
+use crate::support::words;
+
+/// Returns a store whose stream `s` has the entries `1-0` to `len-0`, and the group `g`.
+fn stream(len: usize) -> Store {
+    let mut store = Store::new();
+    for ms in 1..=len {
+        store.call(&format!("XADD s {ms} job {ms}"));
+    }
+    store.call("XGROUP CREATE s g 0");
+    store
+}
+
+/// Returns the strings and numbers in the reply to `line`, separated by spaces.
+fn text(store: &mut Store, line: &str) -> String {
+    fn flatten(reply: Reply) -> Vec<String> {
+        match reply {
+            Reply::Bulk(bytes) => vec![bytes.escape_ascii().to_string()],
+            Reply::Integer(number) => vec![number.to_string()],
+            Reply::Array(items) => items.into_iter().flat_map(flatten).collect(),
+            Reply::Map(pairs) => flatten(Reply::Array(pairs.into_iter().map(|it| it.1).collect())),
+            other => panic!("{other:?}"),
+        }
+    }
+    flatten(store.call(line)).join(" ")
+}
+
+/// Returns how many records `line` would read, and how many it would change.
+fn cost(store: &Store, line: &str) -> (u64, usize) {
+    let reader = Metered::new(&store.data);
+    let (reply, batch) = store.effects(&reader, &words(line));
+    assert!(!matches!(reply, Reply::Error(_)), "{line}: {reply:?}");
+    (reader.read().keys, batch.len())
+}
+
+#[test]
+fn command_on_one_entry_touches_few_records() {
+    let store = &mut stream(3000);
+    store.call("XREADGROUP GROUP g busy COUNT 2000 STREAMS s >");
+    store.call("XREADGROUP GROUP g other COUNT 1 STREAMS s >");
+    let lines = "XADD s MAXLEN 3000 * a b, XDEL s 1, XTRIM s MINID 3, XRANGE s 900 + COUNT 2, \
+        XREVRANGE s + - COUNT 2, XREAD STREAMS s 2999, XSETID s 4000, XACK s g 1, XPENDING s g, \
+        XPENDING s g - + 9 other, XREADGROUP GROUP g a COUNT 1 STREAMS s >, XCLAIM s g a 0 900, \
+        XREADGROUP GROUP g other STREAMS s 0, XAUTOCLAIM s g a 0 900 COUNT 1, XINFO GROUPS s, \
+        XINFO STREAM s, XINFO STREAM s FULL COUNT 1, XGROUP DELCONSUMER s g other";
+    for line in lines.split(", ") {
+        let (reads, changes) = cost(store, line);
+        assert!(reads <= 30 && changes <= 10, "{line}: {reads}, {changes}");
+    }
+}
+
+#[test]
+fn command_without_an_effect_writes_nothing() {
+    let store = &mut stream(0);
+    let lines = "XREADGROUP GROUP g a STREAMS s >, XAUTOCLAIM s g a 0 0, XCLAIM s g a 0 1, \
+        XACK s g 1, XDEL s 1, XTRIM s MAXLEN 0, XGROUP DELCONSUMER s g a";
+    for line in lines.split(", ") {
+        assert_eq!(cost(store, line).1, 0, "{line}");
+    }
+}
+
+#[test]
+fn approximate_trim_works_in_bounded_steps() {
+    let store = &mut stream(1550);
+    // It reads only the metadata.
+    assert_eq!(cost(store, "XADD s MAXLEN ~ 1500 * a b"), (1, 2));
+    for (options, removed) in [
+        ("MINID ~ 100", "0"),
+        ("MINID ~ 151", "100"),
+        ("MAXLEN ~ 0 LIMIT 30", "30"),
+        ("MAXLEN ~ 0", "1000"),
+        ("MAXLEN ~ 250 LIMIT 0", "100"),
+        ("MAXLEN ~ 0", "320"),
+    ] {
+        assert_eq!(text(store, &format!("XTRIM s {options}")), removed);
+    }
+}
+
+#[test]
+fn trim_of_most_entries_deletes_them_in_the_background() {
+    for line in ["XTRIM s MAXLEN 50", "XTRIM s MINID 4951"] {
+        let store = &mut stream(5000);
+        store.call("XREADGROUP GROUP g a COUNT 2 STREAMS s >");
+        let (reads, changes) = cost(store, line);
+        assert!(reads < 1200 && changes < 70, "{line}: {reads}, {changes}");
+        assert_eq!(text(store, line), "4950");
+        reclaim(store);
+        assert!(records(store) < 70);
+        assert_eq!(text(store, "XRANGE s - + COUNT 1"), "4951-0 job 4951");
+        assert_eq!(text(store, "XPENDING s g"), "2 1-0 2-0 a 2");
+        assert_eq!(text(store, "XADD s 5000-* a b"), "5000-1");
+    }
+}
+
+#[test]
+fn finished_jobs_and_groups_leave_no_records() {
+    let store = &mut stream(100);
+    let before = records(store);
+    store.call("XGROUP CREATE s other 0");
+    for job in 1..=300 {
+        store.call(&format!("XADD s {} job x", job + 100));
+        store.call("XREADGROUP GROUP g a COUNT 1 STREAMS s >");
+        store.call("XREADGROUP GROUP other a COUNT 1 STREAMS s >");
+        store.call(&format!("XCLAIM s g b 0 {job}"));
+        store.call(&format!("XACK s g {job}"));
+        store.call("XTRIM s MAXLEN 100");
+    }
+    store.call("XGROUP DESTROY s other");
+    // The consumers `a` and `b` remain.
+    assert_eq!(records(store), before + 2);
+}
+
+#[test]
+fn new_ids_increase_even_if_the_clock_is_behind() {
+    let store = &mut Store::new();
+    assert_eq!(text(store, "XADD s * a b"), "1000000-0");
+    assert_eq!(text(store, "XADD s * a b"), "1000000-1");
+    store.call(&format!("XSETID s 2000000-{}", u64::MAX));
+    assert_eq!(text(store, "XADD s * a b"), "2000001-0");
+}
+
+#[test]
+fn only_idle_entries_are_claimed() {
+    let store = &mut stream(2);
+    for wait_ms in [70, 30] {
+        store.call("XREADGROUP GROUP g a COUNT 1 STREAMS s >");
+        store.now_ms += wait_ms;
+    }
+    assert_eq!(text(store, "XPENDING s g IDLE 31 - + 9"), "1-0 a 100 1");
+    assert_eq!(text(store, "XCLAIM s g b 101 1 2"), "");
+    assert_eq!(text(store, "XAUTOCLAIM s g b 100 -"), "0-0 1-0 job 1");
+    store.call("XCLAIM s g b 30 2 IDLE 500 RETRYCOUNT 7");
+    assert_eq!(text(store, "XPENDING s g - + 9"), "1-0 b 0 2 2-0 b 500 7");
+    assert_eq!(text(store, "XINFO CONSUMERS s g"), "a 0 30 b 2 0");
+}
