@@ -127,6 +127,27 @@ fn check_blocking_pops(ports: [u16; 2]) {
     );
 }
 
+/// Checks XREAD and XREADGROUP with the option BLOCK.
+fn check_blocking_reads(ports: [u16; 2]) {
+    Players::new(ports).play(
+        "
+        b1 XADD s 1-1 f old => 1-1
+        b1 XGROUP CREATE s g $
+        a1 XREAD BLOCK 10 STREAMS s $ => *-1
+        a1 XREAD BLOCK 0 STREAMS missing s $ $ => waits
+        a2 XREAD BLOCK 0 STREAMS s 1-1 => waits
+        a3 XREADGROUP GROUP g first BLOCK 0 STREAMS s > => waits
+        a4 XREADGROUP GROUP g second BLOCK 0 STREAMS s > => waits
+        b1 XADD s 2-1 f new => 2-1
+        a1 => *1 *2 s *1 *2 2-1 *2 f new
+        a2 => *1 *2 s *1 *2 2-1 *2 f new
+        a3 => *1 *2 s *1 *2 2-1 *2 f new
+        b1 DEL s => :1
+        a4 => -NOGROUP
+        ",
+    );
+}
+
 /// Checks the delivery of messages, and PUBSUB.
 fn check_messages(ports: [u16; 2]) {
     let (mut players, local) = (Players::new(ports), u8::from(ports[0] == ports[1]));
@@ -241,6 +262,7 @@ fn check_workers(ports: [u16; 2]) {
 /// Runs all checks of this module.
 pub fn check_waiting_clients(ports: [u16; 2]) {
     check_blocking_pops(ports);
+    check_blocking_reads(ports);
     check_workers(ports);
     check_messages(ports);
     check_notifications(ports);
