@@ -206,6 +206,7 @@ fn needed_access(command: &Command<'_>, position: usize) -> u8 {
         ("SET", _) if !command.args[3..].iter().any(reveals_value) => WRITE,
         ("APPEND" | "MSET" | "MSETNX" | "PSETEX" | "SETEX" | "SETNX" | "SETRANGE", _)
         | ("DEL" | "EXPIRE" | "EXPIREAT" | "PERSIST" | "PEXPIRE" | "PEXPIREAT" | "UNLINK", _)
+        | ("RESTORE", _)
         | ("COPY" | "RENAME" | "RENAMENX", 1) => WRITE,
         _ if command.flow() == CommandKind::Read => READ,
         _ => READ | WRITE,
