@@ -171,22 +171,23 @@ fn refused_copy_does_not_upgrade_the_target() {
     assert_eq!(format(), "keyproof kvs 1\n");
 }
 
-/// Creates small and large keys of all types. The large sorted set has more records than one
-/// transaction on TiKV can write.
+/// Creates small and large keys of all types. The large ones are written in parts, and the list has
+/// more records than one transaction on TiKV can write.
 const FILL: &str = "
 local call = redis.call
-for name, len in pairs({small = 3, large = 1500}) do
+for name, len in pairs({small = 3, large = 50}) do
     call('XGROUP', 'CREATE', name .. ':stream', 'group', '0', 'MKSTREAM')
     for n = 1, len do
-        call('RPUSH', name .. ':list', n)
-        call('SADD', name .. ':set', n)
-        call('HSET', name .. ':hash', n, 'value')
-        call('XADD', name .. ':stream', n .. '-1', 'job', n)
+        local element = n .. string.rep('x', 250 * len)
+        call('SADD', name .. ':set', element)
+        call('HSET', name .. ':hash', n, element)
+        call('ZADD', name .. ':zset', n / 7, element)
+        call('XADD', name .. ':stream', n .. '-1', 'job', element)
     end
-    for n = 1, 6 * len do call('ZADD', name .. ':zset', n / 7, n) end
+    for n = 1, 7 * len * len do call('RPUSH', name .. ':list', n) end
     call('XREADGROUP', 'GROUP', 'group', 'worker', 'COUNT', len - 1, 'STREAMS', name .. ':stream', '>')
     call('XDEL', name .. ':stream', '2-1', len .. '-1')
-    call('SETRANGE', name .. ':string', 3000 * len, 'x')
+    call('SETRANGE', name .. ':string', 90000 * len, 'x')
     call('PEXPIREAT', name .. ':hash', '4398046511104')
     call('SELECT', 5)
 end
