@@ -12,7 +12,7 @@ fn stream(len: usize) -> Store {
     for ms in 1..=len {
         store.call(&format!("XADD s {ms} job {ms}"));
     }
-    store.call("XGROUP CREATE s g 0");
+    store.call("XGROUP CREATE s g 0 MKSTREAM");
     store
 }
 
