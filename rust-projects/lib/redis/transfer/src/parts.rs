@@ -40,7 +40,7 @@ pub fn parts(pair: &Pair) -> Vec<Part> {
             parts.alone("SET", [string.clone()].into_iter().chain(options), weight);
             return parts.all;
         }
-        value if weight <= PART_WEIGHT => {
+        value if weight <= PART_WEIGHT && is_portable(value) => {
             parts.restore(value, expiry);
             return parts.all;
         }
@@ -162,6 +162,16 @@ impl Parts<'_> {
     }
 }
 
+/// Returns false for a stream with a string of 16,378 bytes. Redis 7.0 and Valkey 9.1 encode its
+/// size differently, and Valkey crashes when it reads the payload for Redis.
+fn is_portable(value: &Value) -> bool {
+    let Value::Stream(stream) = value else {
+        return true;
+    };
+    let mut strings = stream.entries.values().flatten();
+    strings.all(|string| string.len() != 16_378)
+}
+
 pub(crate) fn text(value: impl ToString) -> Bytes {
     value.to_string().into()
 }
@@ -189,6 +199,27 @@ fn weight(value: &Value) -> usize {
             });
             let entries = stream.entries.values().map(element_weight);
             ELEMENT_WEIGHT + entries.chain(names.map(single)).sum::<usize>()
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn stream_that_would_crash_valkey_is_written_with_xadd() {
+        for (len, uses_xadd) in [(16_377, false), (16_378, true)] {
+            let (mut stream, id) = (Stream::default(), StreamId { ms: 1, seq: 0 });
+            stream.entries = [(id, vec!["field".into(), vec![0; len].into()])].into();
+            let parts = parts(&Pair {
+                database: commands::Database::default(),
+                key: "key".into(),
+                value: Value::Stream(stream.into()),
+                expires_at_ms: None,
+            });
+            let mut requests = parts.iter().flat_map(|part| &part.requests);
+            assert_eq!(requests.any(|request| request[0] == "XADD"), uses_xadd);
         }
     }
 }
