@@ -37,8 +37,8 @@
 //!   keyspace clock error                         the storage format
 //! ```
 //!
-//! [`keyspace`] describes the storage format, [`pairs`] the exchange format. `docs/commands.md`
-//! lists the commands and the differences from Redis.
+//! [`keyspace`] describes the storage format. `docs/commands.md` lists the commands and the
+//! differences from Redis.
 
 pub mod acl;
 mod arguments;
@@ -70,16 +70,17 @@ mod number;
 mod options;
 #[cfg(test)]
 mod page;
-pub mod pairs;
 pub mod plain;
 mod recency;
 mod scan;
 mod scripts;
+mod serialised;
 mod session;
 mod sets;
 mod sort;
 mod sorted_sets;
 pub mod stored_settings;
+mod streams;
 mod strings;
 mod subcommand;
 mod syntax;
@@ -93,6 +94,7 @@ pub use error::{Error, OUT_OF_MEMORY, Result};
 pub use events::KeyspaceEvents;
 pub use keyspace::Database;
 pub use local::LocalState;
+pub use serialised::{Pair, stored_pairs};
 pub use session::{
     Admitted, Connections, Endpoint, ServerInfo, Session, SessionSummary, SubscriptionKind,
     Topology,

@@ -50,6 +50,7 @@ pub(crate) fn is_in(category: &str, spec: &Spec, syntax: &Syntax) -> bool {
             // WAIT and SORT are in this group, but belong to other categories.
             "keyspace" => syntax.group == "generic" && !has_tag("connection") && !has_tag("list"),
             "blocking" => spec.wait.is_some(),
+            "pubsub" => syntax.group == "pubsub" && syntax.name != "HELP",
             "sortedset" => syntax.group == "sorted-set",
             "transaction" => syntax.group == "transactions",
             _ => syntax.group == category,
@@ -141,10 +142,7 @@ impl User {
                 full_name(command.spec, subcommand)
             ));
         }
-        let key_of_subcommand = subcommand
-            .filter(|sub| sub.begins_with_key())
-            .and(command.args.get(2));
-        for (position, key) in command.keys().chain(key_of_subcommand).enumerate() {
+        for (position, key) in command.keys().enumerate() {
             let needed = needed_access(command, position);
             let covers =
                 |grant: &Grant| grant.access & needed == needed && grant.pattern.matches(key);
@@ -209,6 +207,8 @@ fn needed_access(command: &Command<'_>, position: usize) -> u8 {
         | ("LINSERT" | "LPUSH" | "LPUSHX" | "LREM" | "LSET" | "LTRIM" | "RPUSH" | "RPUSHX", _)
         | ("ZREM" | "ZREMRANGEBYLEX" | "ZREMRANGEBYRANK" | "ZREMRANGEBYSCORE", _)
         | ("BLMOVE" | "BRPOPLPUSH" | "LMOVE" | "RPOPLPUSH" | "SMOVE", 1) => WRITE,
+        ("XLEN", _) => 0,
+        ("XACK" | "XADD" | "XDEL" | "XGROUP" | "XSETID" | "XTRIM", _) => WRITE,
         ("ZADD", _)
             if !command
                 .args
@@ -227,6 +227,7 @@ fn needed_access(command: &Command<'_>, position: usize) -> u8 {
         ("SET", _) if !command.args[3..].iter().any(reveals_value) => WRITE,
         ("APPEND" | "MSET" | "MSETNX" | "PSETEX" | "SETEX" | "SETNX" | "SETRANGE", _)
         | ("DEL" | "EXPIRE" | "EXPIREAT" | "PERSIST" | "PEXPIRE" | "PEXPIREAT" | "UNLINK", _)
+        | ("RESTORE", _)
         | ("COPY" | "RENAME" | "RENAMENX", 1) => WRITE,
         _ if command.flow() == CommandKind::Read => READ,
         _ => READ | WRITE,

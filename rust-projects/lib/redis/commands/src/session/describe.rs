@@ -114,11 +114,8 @@ fn keys(request: &[Bytes]) -> Option<(Command<'_>, Vec<Bytes>)> {
     if let Some(find) = command.spec.movable_keys {
         find(request)?;
     }
-    let keys = match command.subcommand().ok()? {
-        Some(subcommand) if subcommand.begins_with_key() => vec![request[2].clone()],
-        _ => command.keys().cloned().collect(),
-    };
-    Some((command, keys))
+    command.subcommand().ok()?;
+    Some((command, command.keys().cloned().collect()))
 }
 
 /// Returns the entry of a command in COMMAND INFO.
