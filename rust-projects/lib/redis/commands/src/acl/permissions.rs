@@ -42,7 +42,9 @@ pub(crate) fn is_in(category: &str, spec: &Spec, syntax: &Syntax) -> bool {
             "all" => true,
             "slow" => !has_tag("fast"),
             "dangerous" => has_tag("admin"),
-            "write" => spec.flow == CommandKind::Write && syntax.group != "pubsub",
+            "write" => {
+                spec.flow == CommandKind::Write && syntax.group != "pubsub" && syntax.name != "HELP"
+            }
             "read" => {
                 spec.flow == CommandKind::Read
                     && !matches!(syntax.name, "ECHO" | "HELP" | "PING" | "TIME")
