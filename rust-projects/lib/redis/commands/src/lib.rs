@@ -37,11 +37,12 @@
 //!   keyspace clock error                         the storage format
 //! ```
 //!
-//! [`keyspace`] describes the storage format, [`pairs`] the exchange format. `docs/commands.md`
-//! lists the commands and the differences from Redis.
+//! [`keyspace`] describes the storage format. `docs/commands.md` lists the commands and the
+//! differences from Redis.
 
 pub mod acl;
 mod arguments;
+mod bitmaps;
 mod command;
 mod context;
 mod counters;
@@ -51,32 +52,40 @@ mod events;
 pub mod eviction;
 mod expiry;
 mod generic;
+mod geo;
 pub mod glob;
 mod hash;
 mod hashes;
+mod hyperloglog;
 mod inspect;
 mod items;
 mod key_entry;
 pub mod keyspace;
+mod lcs;
 mod lists;
 mod local;
 pub mod lookups;
 pub mod messages;
 mod number;
 mod options;
-pub mod pairs;
+#[cfg(test)]
+mod page;
 pub mod plain;
 mod recency;
 mod scan;
 mod scripts;
+mod serialised;
 mod session;
 mod sets;
+mod sort;
 mod sorted_sets;
 pub mod stored_settings;
+mod streams;
 mod strings;
 mod subcommand;
 mod syntax;
 mod types;
+mod unsupported;
 pub mod waiting;
 
 pub use command::{Blocking, Command, CommandId, CommandKind, execute};
@@ -85,6 +94,7 @@ pub use error::{Error, OUT_OF_MEMORY, Result};
 pub use events::KeyspaceEvents;
 pub use keyspace::Database;
 pub use local::LocalState;
+pub use serialised::{Pair, stored_pairs};
 pub use session::{
     Admitted, Connections, Endpoint, ServerInfo, Session, SessionSummary, SubscriptionKind,
     Topology,

@@ -47,7 +47,7 @@ mod sweep;
 use storage::{Batch, KeyRange, Reader};
 
 use chunks::NEXT_ID_KEY;
-pub(crate) use chunks::{CHUNK_BYTES, Chunks};
+pub(crate) use chunks::{CHUNK_BYTES, Chunks, PAGE_BYTES};
 pub(crate) use database::Column;
 pub use database::Database;
 pub(crate) use descriptor::{
@@ -70,26 +70,6 @@ use crate::clock::StoreTime;
 /// Maximum number of expired keys to examine when keys are counted, so that counting is fast even
 /// if many keys expire at once.
 const MAX_EXPIRED_IN_COUNT: usize = 100;
-
-/// Returns the value of `key` unless it has expired at `now`.
-///
-/// # Errors
-/// Reading failed, or the value has an unknown format.
-pub fn get(
-    reader: &dyn Reader,
-    database: Database,
-    key: &[u8],
-    now: StoreTime,
-) -> Result<Option<Value>> {
-    let metadata = Metadata::read(reader, database, key)?;
-    let Some(metadata) = metadata.filter(|metadata| !metadata.is_expired(now)) else {
-        return Ok(None);
-    };
-    Ok(Some(Value {
-        expires_at_ms: metadata.expires_at_ms.map(|at| now.expiry_unix_ms(at)),
-        payload: metadata.into_payload(reader, key)?,
-    }))
-}
 
 /// Sets `key` in database 0 to `payload`, as one record. Does not remove the extra records of the
 /// old value.
