@@ -24,6 +24,8 @@ pub enum Fault {
     Status(u16),
     /// The proxy answers with a JSON-RPC error that has this message.
     Error(String),
+    /// The proxy answers with this result.
+    Result(Value),
 }
 
 type Rule = Box<dyn FnMut(&Value) -> Option<Fault> + Send>;
@@ -112,6 +114,35 @@ impl RpcProxy {
         });
     }
 
+    /// Imitates an anvil that has executed its latest block, but has not announced it: for this
+    /// many requests, the previous block counts as the latest one, and has the new state.
+    ///
+    /// # Panics
+    /// Panics if the node does not answer.
+    pub fn hide_latest_block(&self, requests: usize) {
+        let node = self.shared.node.clone();
+        let ask = move |method: &str, params: Value| {
+            let request = json!({"jsonrpc": "2.0", "id": 1, "method": method, "params": params});
+            let reply = post(&node, &request).expect("the node answers");
+            serde_json::from_slice::<Value>(&reply).expect("the reply is JSON")["result"].take()
+        };
+        let previous = format!("{:#x}", quantity(&ask("eth_blockNumber", json!([]))) - 1);
+        let mut remaining = 0..requests;
+        self.inject(move |request| {
+            remaining.next()?;
+            let (method, params) = (request["method"].as_str()?, &request["params"]);
+            Some(Fault::Result(match method {
+                "eth_blockNumber" => json!(previous),
+                "eth_getBlockByNumber" if params[0] == "latest" => {
+                    ask(method, json!([previous, false]))
+                }
+                "eth_call" => ask(method, json!([params[0], "latest"])),
+                "eth_getStorageAt" => ask(method, json!([params[0], params[1], "latest"])),
+                _ => return None,
+            }))
+        });
+    }
+
     /// Returns whether a request or a reply is being held.
     pub fn is_holding(&self) -> bool {
         self.shared.state().is_holding
@@ -146,6 +177,10 @@ impl Shared {
             Some(Fault::Error(message)) => {
                 let error = json!({"code": -32000, "message": message});
                 let reply = json!({"jsonrpc": "2.0", "id": request["id"], "error": error});
+                (200, reply.to_string().into_bytes())
+            }
+            Some(Fault::Result(result)) => {
+                let reply = json!({"jsonrpc": "2.0", "id": request["id"], "result": result});
                 (200, reply.to_string().into_bytes())
             }
             Some(loss) => return self.lose(&request, &loss),

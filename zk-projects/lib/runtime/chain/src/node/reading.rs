@@ -4,7 +4,7 @@ use std::collections::HashMap;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
-use alloy_primitives::{Address, Bytes, U64, U128, U256};
+use alloy_primitives::{Address, B256, Bytes, U64, U128, U256, address};
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 
@@ -16,13 +16,50 @@ use crate::{Block, Contract, Error, Event, Finality, Result, Snapshot};
 
 /// Time without a new block after which a local node seems to mine only on demand.
 const LOCAL_PATIENCE: Duration = Duration::from_secs(15);
+/// The contract in which each block stores the hash of its parent (EIP-2935).
+const HISTORY: Address = address!("0x0000F90827F1C53a10cb7A02335B175320002935");
+const HISTORY_SLOTS: u64 = 8191;
 
 pub(super) fn snapshot(node: &Node, finality: Finality) -> Result<Snapshot> {
+    let mut header = node.rpc.head(finality)?;
+    // A call that anvil has just refused may already have seen the next block.
+    if finality == Finality::Latest && is_behind_local_node(node, &header)? {
+        header = node.rpc.head(finality)?;
+    }
     Ok(Snapshot(Arc::new(NodeAtBlock {
-        header: node.rpc.head(finality)?,
+        header,
         node: node.clone(),
         events: Mutex::default(),
     })))
+}
+
+/// Returns whether a local node has gone beyond a block, and waits if it is just doing that.
+///
+/// anvil changes its state first, and the number of its latest block afterwards. In between, it
+/// answers questions about the old block with the new state.
+fn is_behind_local_node(node: &Node, block: &Header) -> Result<bool> {
+    if !node.network.is_local() {
+        return Ok(false);
+    }
+    let (started, mut has_waited) = (Instant::now(), false);
+    while shows_later_state(node, block)? {
+        if started.elapsed() > LOCAL_PATIENCE {
+            return Err(Error::Reorganised);
+        }
+        node.pause(started.elapsed());
+        has_waited = true;
+    }
+    Ok(has_waited || node.rpc.number("eth_blockNumber", json!([]))? > block.number)
+}
+
+/// Returns whether the state of a block contains its own hash, which only the next block stores.
+fn shows_later_state(node: &Node, block: &Header) -> Result<bool> {
+    let slot = B256::from(U256::from(block.number % HISTORY_SLOTS));
+    let params = json!([HISTORY, slot, {"blockHash": block.hash}]);
+    match node.rpc.read::<B256>("eth_getStorageAt", params) {
+        Err(Error::Refused { .. }) => Ok(false),
+        stored => Ok(stored? == block.hash),
+    }
 }
 
 #[derive(Debug)]
@@ -45,15 +82,13 @@ impl NodeAtBlock {
                 rpc.require_canonical(self.header.id())?;
                 read()
             }
-            // A request that reaches anvil while it mines gets the state of the new block.
-            Ok(_) | Err(Error::Reverted { .. }) if self.is_behind_local_node()? => read(),
+            Ok(_) | Err(Error::Reverted { .. })
+                if is_behind_local_node(&self.node, &self.header)? =>
+            {
+                read()
+            }
             other => other,
         }
-    }
-
-    fn is_behind_local_node(&self) -> Result<bool> {
-        let Node { network, rpc, .. } = &self.node;
-        Ok(network.is_local() && rpc.number("eth_blockNumber", json!([]))? > self.header.number)
     }
 }
 

@@ -3,9 +3,10 @@
 use std::fs;
 
 use chain::{Chain, Error, Event, Finality};
+use smart_contracts::abi::DemoToken::balanceOfCall;
 use test_support::{Fault, until};
 
-use crate::{NodeOptions, Scene};
+use crate::{HOLDER, NodeOptions, Scene, minted};
 
 /// With these options, a block is final after two more.
 const FAST: &[&str] = &["--slots-in-an-epoch", "1"];
@@ -95,6 +96,23 @@ fn reorganisation_during_a_read_is_noticed() {
         assert!(matches!(reading.join().unwrap(), Err(Error::Reorganised)));
     });
     assert_eq!(scene.events().unwrap(), []);
+}
+
+#[test]
+fn snapshot_is_exact_while_anvil_mines() {
+    let Some(scene) = Scene::start(&[]) else {
+        return;
+    };
+    let node = scene.node();
+    let before = node.snapshot(Finality::Latest).unwrap();
+    scene.mint(5).unwrap();
+    for requests in 1..8 {
+        scene.proxy.hide_latest_block(requests);
+        let old = before.view(scene.token.address, &balanceOfCall(HOLDER));
+        assert_eq!(old.unwrap().to::<u64>(), 0, "{requests}");
+        scene.proxy.hide_latest_block(requests);
+        assert_eq!(minted(&node, scene.token), 5, "{requests}");
+    }
 }
 
 #[test]
