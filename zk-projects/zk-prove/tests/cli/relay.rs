@@ -219,7 +219,16 @@ fn relayed_call_is_recovered_after_a_reorganisation() {
     let (running, url) = world.relayer("--fee 0.01");
     world.expect(0, &withdraw("a", &url), &["Paid 0.99 ether"]);
     world.anvil.reorg(1);
-    world.wait_for_balance(ETHER / 100 * 99);
+    // anvil shows a new balance before it has finished the block, which is too early for `reorg`.
+    until("the call is in a block again", || {
+        let params = json!(["latest"]);
+        (world
+            .anvil
+            .rpc("eth_getBlockTransactionCountByNumber", params)
+            == "0x1")
+            .then_some(())
+    });
+    assert_eq!(world.anvil.balance(RECIPIENT), ETHER / 100 * 99);
 
     drop(running);
     world.anvil.reorg(1);
