@@ -61,6 +61,7 @@ impl Deploy {
             // Open the store now, so that the profile remembers --store.
             profile.store_handle(NAME).with(|_| Ok(()))?;
             if let Some(batches) = self.aggregate {
+                profile.check_folder::<Parameters>(NAME, &self.options)?;
                 let verifier = Verifier::new(profile, batches.into(), self.ptau.clone());
                 let (report, aggregation) = verifier.deploy(profile, &self.options)?;
                 if aggregation.is_none() {

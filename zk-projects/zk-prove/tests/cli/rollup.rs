@@ -93,7 +93,10 @@ fn unchecked_verifier_counts_as_insecure() {
         deploy='zk-prove rollup deploy --aggregate 2 --dir olga --account olga --broadcast'
         refused '1s to 30d' $deploy --ptau any.ptau --exit-delay 31d
         refused 'pass --ptau' $deploy
+        refused 'other files' $deploy --ptau any.ptau --out bin
+        [ $(cast nonce $(cast wallet address --account olga)) = 0 ]
         $deploy --ptau any.ptau
+        $deploy --ptau any.ptau | grep 'rollup is already deployed'
         attach='zk-prove rollup attach rollup-deployment --dir ann'
         refused 'cannot be checked' $attach
         $attach --allow-insecure-keys | grep 'NOT checked'

@@ -69,8 +69,7 @@ impl Profile {
         arguments: &DeployArgs,
     ) -> Result<Report> {
         self.reader.check_network::<B>()?;
-        let usual = (B::IS_SHARED && !self.is_built_in())
-            .then(|| PathBuf::from(format!("{name}-deployment")));
+        let folder = self.folder::<B>(name, arguments);
         self.run_deployment(&Request {
             draft: Record {
                 format: FORMAT,
@@ -84,9 +83,29 @@ impl Profile {
             blueprint: &|plan| parameters.plan(plan),
             keys: by_statement(&arguments.keys)?,
             allows_insecure_keys: arguments.allow_insecure_keys,
-            folder: arguments.out.as_deref().or(usual.as_deref()),
+            folder: folder.as_deref(),
             is_simulation: !arguments.broadcast && !self.is_built_in(),
         })
+    }
+
+    /// Checks the public folder as [`Self::deploy`] does, before other contracts are paid for.
+    ///
+    /// # Errors
+    ///
+    /// If `name` is not deployed yet, and its folder contains files.
+    pub fn check_folder<B: Blueprint>(&self, name: &str, arguments: &DeployArgs) -> Result<()> {
+        match self.folder::<B>(name, arguments) {
+            Some(folder) if !self.has_deployment(name) => {
+                folder::check_available(&folder, &Record::default())
+            }
+            _ => Ok(()),
+        }
+    }
+
+    fn folder<B: Blueprint>(&self, name: &str, arguments: &DeployArgs) -> Option<PathBuf> {
+        let usual = (B::IS_SHARED && !self.is_built_in())
+            .then(|| PathBuf::from(format!("{name}-deployment")));
+        arguments.out.clone().or(usual)
     }
 
     fn run_deployment(&mut self, request: &Request<'_>) -> Result<Report> {
