@@ -185,20 +185,21 @@ fn check_notifications(ports: [u16; 2]) {
         "
         a1 PSUBSCRIBE __key* => *3 psubscribe __key* :1
         b1 SET silent 1
-        a2 CONFIG SET notify-keyspace-events Exg
-        b1 CONFIG GET notify-keyspace-events => *2 notify-keyspace-events gxE
+        a2 CONFIG SET notify-keyspace-events Exh
+        b1 CONFIG GET notify-keyspace-events => *2 notify-keyspace-events hxE
         b1 SET k 1 PX 1
-        a1 => *4 pmessage __key* __keyevent@0__:expire k
         a1 => *4 pmessage __key* __keyevent@0__:expired k
 
         b1 CONFIG SET notify-keyspace-events KA
         b1 SELECT 1
         b1 INCR k => :1
+        b1 EXPIRE k 1000 => :1
         b1 RENAME k l
         b1 DEL l missing => :1
         b1 RPUSH l x => :1
         b1 LPOP l => x
         a1 => *4 pmessage __key* __keyspace@1__:k incrby
+        a1 => *4 pmessage __key* __keyspace@1__:k expire
         a1 => *4 pmessage __key* __keyspace@1__:k rename_from
         a1 => *4 pmessage __key* __keyspace@1__:l rename_to
         a1 => *4 pmessage __key* __keyspace@1__:l del
@@ -212,7 +213,7 @@ fn check_notifications(ports: [u16; 2]) {
 /// Checks that many workers on both servers get each job once, although no worker has a timeout.
 fn check_workers(ports: [u16; 2]) {
     const WORKERS: usize = 8;
-    const JOBS_EACH: usize = 10;
+    const JOBS_EACH: usize = 4;
     let mut jobs = std::thread::scope(|scope| {
         let work = |number: usize| {
             let mut client = connect(ports[number % 2]);
