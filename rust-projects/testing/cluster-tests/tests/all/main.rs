@@ -7,6 +7,7 @@ mod bank;
 mod engine;
 mod examples;
 mod first;
+mod frameworks;
 mod lost;
 mod metrics;
 mod protocol;
