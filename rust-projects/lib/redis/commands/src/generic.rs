@@ -8,6 +8,7 @@ use storage::Batch;
 
 use crate::arguments::{database, wrong_arity};
 use crate::error::{Outcome, SYNTAX, Stop, refuse};
+use crate::events::Class;
 use crate::key_entry::KeyEntry;
 use crate::keyspace::{self, Column, Metadata};
 use crate::options::upper;
@@ -31,7 +32,10 @@ pub(crate) fn echo(args: &[Bytes], _: &Context<'_>, _: &mut Batch) -> Outcome {
 pub(crate) fn del(args: &[Bytes], context: &Context<'_>, batch: &mut Batch) -> Outcome {
     let mut removed = 0;
     for key in args[1..].iter().collect::<BTreeSet<_>>() {
-        removed += i64::from(KeyEntry::read(context, key)?.remove(batch)?);
+        if KeyEntry::read(context, key)?.remove(batch)? {
+            context.notify(batch, Class::Generic, "del", key);
+            removed += 1;
+        }
     }
     Ok(Reply::Integer(removed))
 }
@@ -129,6 +133,8 @@ fn rename_key(
     let renames = args[1] != args[2] && (replaces || target.metadata().is_none());
     if renames {
         target.take_from(batch, &source)?;
+        context.notify(batch, Class::Generic, "rename_from", &args[1]);
+        context.notify(batch, Class::Generic, "rename_to", &args[2]);
     }
     Ok(renames)
 }
@@ -158,6 +164,7 @@ pub(crate) fn copy(args: &[Bytes], context: &Context<'_>, batch: &mut Batch) -> 
     match context.get(&args[1])? {
         Some(source) if replaces || target.metadata().is_none() => {
             target.copy_from(batch, &source)?;
+            destination.notify(batch, Class::Generic, "copy_to", &args[2]);
             Ok(Reply::Integer(1))
         }
         _ => Ok(Reply::Integer(0)),

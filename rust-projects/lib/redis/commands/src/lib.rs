@@ -51,7 +51,7 @@ mod events;
 pub mod eviction;
 mod expiry;
 mod generic;
-mod glob;
+pub mod glob;
 mod hash;
 mod hashes;
 mod inspect;
@@ -61,6 +61,7 @@ pub mod keyspace;
 mod lists;
 mod local;
 pub mod lookups;
+pub mod messages;
 mod number;
 mod options;
 pub mod pairs;
@@ -76,13 +77,18 @@ mod strings;
 mod subcommand;
 mod syntax;
 mod types;
+pub mod waiting;
 
 pub use command::{Blocking, Command, CommandId, CommandKind, execute};
 pub use context::{Context, Scripts};
 pub use error::{Error, OUT_OF_MEMORY, Result};
+pub use events::KeyspaceEvents;
 pub use keyspace::Database;
 pub use local::LocalState;
-pub use session::{Admitted, Connections, Endpoint, ServerInfo, Session, SessionSummary, Topology};
+pub use session::{
+    Admitted, Connections, Endpoint, ServerInfo, Session, SessionSummary, SubscriptionKind,
+    Topology,
+};
 pub use storage::{Overlay, clock};
 
 /// The Redis version that clients and scripts see. Some clients choose their commands according to
