@@ -86,7 +86,7 @@ class Frameworks(unittest.TestCase):
 
     def test_rate_limiter_refuses_the_fourth_request(self):
         storage = limits.storage.RedisStorage(URL, password=PASSWORD)
-        for strategy in ("fixed-window", "sliding-window-counter"):
+        for strategy in ("fixed-window", "moving-window", "sliding-window-counter"):
             limiter = limits.strategies.STRATEGIES[strategy](storage)
             allowed = [limiter.hit(limits.parse("3/hour"), strategy) for _ in range(4)]
             self.assertEqual(allowed, [True, True, True, False], strategy)
