@@ -41,6 +41,11 @@ pub(crate) enum Action {
         /// Data directory, its backup, or the backup file of a cluster
         path: PathBuf,
     },
+    /// Check the lengths, indexes and records of all keys; exit code 1 if any are wrong
+    Check {
+        /// Data directory, or the directory `state` of a node
+        dir: PathBuf,
+    },
     /// Recover all intact data of a damaged directory and report what was lost
     ///
     /// Damaged files are kept with the extension `.damaged`. A directory without damage is not

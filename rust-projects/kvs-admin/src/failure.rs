@@ -73,6 +73,8 @@ pub(crate) enum Failure {
     BackupRuns(PathBuf),
     #[error("the backup was interrupted ({0}) and its file removed; try again")]
     BrokenOff(String),
+    #[error("the keys cannot be checked: {0}")]
+    KeysNotChecked(commands::Error),
     #[error("the repair is incomplete: {0}; run it again before you start the server")]
     KeysNotRepaired(commands::Error),
     #[error("{0}; use `--raw` to see the bytes")]

@@ -5,6 +5,7 @@ use std::fmt;
 use std::io::Write;
 use std::path::{Path, PathBuf};
 
+use commands::integrity;
 use serde::Serialize;
 use storage::kvs::format::SegmentKind;
 use storage::kvs::{self, Action, FindingKind, HintState, Recovery, RepairReport, Stats};
@@ -165,6 +166,62 @@ impl fmt::Display for Verified {
 }
 
 #[derive(Debug, Serialize)]
+struct KeyFinding {
+    database: u8,
+    /// The key, with escape sequences for bytes that are not printable ASCII.
+    key: Option<String>,
+    what: String,
+}
+
+impl From<&integrity::Finding> for KeyFinding {
+    fn from(finding: &integrity::Finding) -> Self {
+        Self {
+            database: finding.database.number(),
+            key: finding
+                .key
+                .as_ref()
+                .map(|key| key.escape_ascii().to_string()),
+            what: finding.to_string(),
+        }
+    }
+}
+
+/// The result of `check`.
+#[derive(Debug, Serialize)]
+pub(crate) struct Checked {
+    dir: String,
+    key_findings: Vec<KeyFinding>,
+}
+
+impl Checked {
+    pub(crate) fn new(dir: &Path, findings: &[integrity::Finding]) -> Self {
+        Self {
+            dir: text(dir),
+            key_findings: findings.iter().map(KeyFinding::from).collect(),
+        }
+    }
+}
+
+impl fmt::Display for Checked {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        for finding in &self.key_findings {
+            writeln!(f, "{}", finding.what)?;
+        }
+        if self.key_findings.is_empty() {
+            writeln!(f, "{}: all keys are consistent", self.dir)
+        } else if storage::belongs_to_node(Path::new(&self.dir)) {
+            writeln!(f, "inconsistent: replace this node")
+        } else {
+            writeln!(
+                f,
+                "inconsistent: restore a backup, or run `kvs-admin repair {}`",
+                self.dir
+            )
+        }
+    }
+}
+
+#[derive(Debug, Serialize)]
 struct Step {
     action: &'static str,
     path: String,
@@ -236,25 +293,11 @@ pub(crate) struct Repaired {
     findings: Vec<Finding>,
     actions: Vec<Step>,
     dropped: Vec<Finding>,
-    restored_records: u64,
-    removed_keys: Vec<RemovedKey>,
-}
-
-#[derive(Debug, Serialize)]
-struct RemovedKey {
-    database: u8,
-    /// The key, with escape sequences for bytes that are not printable ASCII.
-    key: String,
-    /// The new key that has the value.
-    saved_as: String,
+    key_findings: Vec<KeyFinding>,
 }
 
 impl Repaired {
-    pub(crate) fn new(
-        report: &RepairReport,
-        keys: &commands::keyspace::Repair,
-        dry_run: bool,
-    ) -> Self {
+    pub(crate) fn new(report: &RepairReport, keys: &[integrity::Finding], dry_run: bool) -> Self {
         Self {
             dir: text(&report.before.dir),
             dry_run,
@@ -262,14 +305,7 @@ impl Repaired {
             findings: report.before.findings.iter().map(Finding::from).collect(),
             actions: report.actions.iter().map(Step::from).collect(),
             dropped: report.dropped().map(Finding::from).collect(),
-            restored_records: keys.restored_records,
-            removed_keys: Vec::from_iter(keys.removed_keys.iter().map(
-                |(database, key, saved_as)| RemovedKey {
-                    database: database.number(),
-                    key: key.escape_ascii().to_string(),
-                    saved_as: saved_as.escape_ascii().to_string(),
-                },
-            )),
+            key_findings: keys.iter().map(KeyFinding::from).collect(),
         }
     }
 }
@@ -282,22 +318,11 @@ impl fmt::Display for Repaired {
         for action in &self.actions {
             writeln!(f, "{action}")?;
         }
-        if self.restored_records > 0 {
-            writeln!(f, "restored internal records: {}", self.restored_records)?;
-        }
-        for RemovedKey {
-            database,
-            key,
-            saved_as,
-        } in &self.removed_keys
-        {
-            writeln!(
-                f,
-                "removed  key \"{key}\" of database {database}: it shared its value with another key; the value is now in key \"{saved_as}\""
-            )?;
+        for finding in &self.key_findings {
+            writeln!(f, "fixed  {}", finding.what)?;
         }
         let verb = if self.dry_run { "would be" } else { "was" };
-        if self.actions.is_empty() && self.restored_records == 0 && self.removed_keys.is_empty() {
+        if self.actions.is_empty() && self.key_findings.is_empty() {
             return writeln!(f, "{}: nothing to do", self.dir);
         }
         for dropped in &self.dropped {

@@ -5,14 +5,14 @@ use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 use std::sync::Arc;
 
-use commands::keyspace;
+use commands::integrity;
 use storage::file::{FileSystem, RealFs};
 use storage::kvs::{self, LogEngine, Options};
 
 use crate::args::{Action, Arguments};
 use crate::failure::Failure;
 use crate::progress::Line;
-use crate::report::{self, Figures, Repaired, Verified};
+use crate::report::{self, Checked, Figures, Repaired, Verified};
 use crate::{backup, cluster, copy, dump, online};
 
 /// Executes a command. Returns failure if the directory is damaged and was not repaired.
@@ -23,6 +23,7 @@ pub(crate) fn run(arguments: &Arguments) -> Result<ExitCode, Failure> {
             report::print(&cluster::backup::verify(path)?, json)?;
         }
         Action::Verify { path: dir } => return verify(dir, json),
+        Action::Check { dir } => return check(dir, json),
         Action::Repair { dir, dry_run } => return repair(dir, *dry_run, json),
         Action::Stats { dir } => stats(dir, json)?,
         Action::Dump { dir, raw } => dump::dump(dir, *raw)?,
@@ -97,6 +98,14 @@ fn verify(dir: &Path, json: bool) -> Result<ExitCode, Failure> {
     Ok(exit_code(found.is_sound()))
 }
 
+fn check(dir: &Path, json: bool) -> Result<ExitCode, Failure> {
+    let engine = open(dir)?;
+    let findings = integrity::check(&engine).map_err(Failure::KeysNotChecked)?;
+    engine.close()?;
+    report::print(&Checked::new(dir, &findings), json)?;
+    Ok(exit_code(findings.is_empty()))
+}
+
 fn repair(dir: &Path, plan: bool, json: bool) -> Result<ExitCode, Failure> {
     refuse_node_state(dir)?;
     if !plan {
@@ -114,7 +123,7 @@ fn repair(dir: &Path, plan: bool, json: bool) -> Result<ExitCode, Failure> {
     // Also check the keys of a sound directory, because an earlier repair may have been interrupted
     // here.
     let keys = if plan {
-        keyspace::Repair::default()
+        Vec::new()
     } else {
         repair_keys(dir).map_err(Failure::KeysNotRepaired)?
     };
@@ -122,9 +131,9 @@ fn repair(dir: &Path, plan: bool, json: bool) -> Result<ExitCode, Failure> {
     Ok(exit_code(!plan || done.before.is_sound()))
 }
 
-fn repair_keys(dir: &Path) -> commands::Result<keyspace::Repair> {
+fn repair_keys(dir: &Path) -> commands::Result<Vec<integrity::Finding>> {
     let engine = LogEngine::open(dir, options())?;
-    let repair = keyspace::repair(&engine)?;
+    let repair = integrity::repair(&engine)?;
     engine.close()?;
     Ok(repair)
 }

@@ -160,8 +160,13 @@ fn repair_restores_a_lost_internal_record() {
     let engine = LogEngine::open(Path::new(&data.dir), options()).unwrap();
     engine.write(Batch::new().delete(entry.clone())).unwrap();
     engine.close().unwrap();
+    let output = run(&["check", "--json", &data.dir]);
+    assert_code(&output, 1);
+    let findings = &json(&output)["key_findings"];
+    assert_eq!(findings[0]["key"], "past");
     let output = run(&["repair", "--json", &data.dir]);
-    assert_eq!(json(&output)["restored_records"], 1);
+    assert_eq!(&json(&output)["key_findings"], findings);
+    assert_code(&run(&["check", &data.dir]), 0);
     let engine = LogEngine::open(Path::new(&data.dir), options()).unwrap();
     assert!(engine.contains(&entry).unwrap());
 }

@@ -8,6 +8,7 @@ mod client;
 mod clock;
 mod command_line;
 mod data_set;
+mod differential;
 mod durability;
 mod harness;
 mod monitoring;

@@ -10,6 +10,7 @@ mod clock;
 #[cfg(feature = "async")]
 mod connection;
 mod console;
+pub mod differential;
 mod disk;
 mod libraries;
 pub mod monitoring;

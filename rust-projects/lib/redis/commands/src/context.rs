@@ -131,10 +131,9 @@ impl Context<'_> {
     }
 }
 
-#[cfg(test)]
 impl<'a> Context<'a> {
     /// Creates a context for database 0 at time 0, without limits on replies.
-    pub(crate) fn for_tests(reader: &'a dyn Reader, local: &'a LocalState) -> Self {
+    pub(crate) fn unlimited(reader: &'a dyn Reader, local: &'a LocalState) -> Self {
         Self {
             reader,
             now: StoreTime::default(),

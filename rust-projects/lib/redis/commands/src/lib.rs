@@ -55,6 +55,7 @@ mod glob;
 mod hash;
 mod hashes;
 mod inspect;
+pub mod integrity;
 mod items;
 mod key_entry;
 pub mod keyspace;

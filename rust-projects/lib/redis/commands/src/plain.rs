@@ -230,7 +230,7 @@ mod tests {
         let local = LocalState::default();
         let execute = |words: &[&'static str]| {
             let args = args(words);
-            let context = Context::for_tests(&engine, &local);
+            let context = Context::unlimited(&engine, &local);
             let mut batch = Batch::new();
             let reply = crate::execute(&Command::parse(&args).unwrap(), &context, &mut batch);
             engine.write(&batch).unwrap();

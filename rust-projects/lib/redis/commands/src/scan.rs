@@ -215,7 +215,7 @@ mod tests {
         engine.write(&batch).unwrap();
         let local = LocalState::default();
         let execute = |words: Vec<Bytes>| {
-            let context = Context::for_tests(&engine, &local);
+            let context = Context::unlimited(&engine, &local);
             let command = Command::parse(&words).unwrap();
             crate::execute(&command, &context, &mut Batch::new()).unwrap()
         };

@@ -2,6 +2,7 @@
 //! split and merge.
 
 mod any_tikv;
+mod differential;
 mod imitation;
 mod scenarios;
 

@@ -30,7 +30,7 @@ impl Large {
         Ok(())
     }
 
-    fn put_garbage(&self, first_key: &[u8], batch: &mut Batch) {
+    pub(super) fn put_garbage(&self, first_key: &[u8], batch: &mut Batch) {
         let mut value = Vec::new();
         put_number(self.usage.keys, &mut value);
         put_number(self.usage.bytes, &mut value);

@@ -35,17 +35,19 @@
 //! [`set`], which the milestones use, leaves the old expiry entry of a key. Such an outdated entry
 //! stays until its time has come.
 
+mod audit;
 mod chunks;
 mod database;
 mod descriptor;
 mod garbage;
 mod metadata;
-mod repair;
 mod sizes;
 mod sweep;
 
 use storage::{Batch, KeyRange, Reader};
 
+pub(crate) use audit::Audit;
+pub use audit::{Fault, Finding};
 use chunks::NEXT_ID_KEY;
 pub(crate) use chunks::{CHUNK_BYTES, Chunks};
 pub(crate) use database::Column;
@@ -57,7 +59,6 @@ pub(crate) use descriptor::{
 pub use garbage::{is_garbage, reclaim};
 pub(crate) use metadata::{Content, Metadata};
 pub use metadata::{PREFETCH_KEYS, Value, encode, expiry_in, prefetch};
-pub use repair::{Repair, repair};
 use sizes::TIME_BYTES;
 pub(crate) use sizes::counted_bytes;
 pub use sizes::{KEY_OVERHEAD_BYTES, VALUE_OVERHEAD_BYTES, op_bytes};

@@ -2,11 +2,15 @@
 
 use std::ops::Range;
 
-use bytes::Bytes;
+use bytes::{Buf, Bytes};
 use storage::{Direction, KeyRange};
 
 use super::Collection;
 use crate::Result;
+use crate::keyspace::Fault;
+
+/// Size of the elements after which [`List::mend`] stops moving more, in bytes.
+const MEND_STEP_BYTES: usize = 64 << 20;
 
 /// An end of a list.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -145,6 +149,30 @@ impl List<'_> {
             self.pop(End::Left, indexes.start)?;
         }
         Ok(())
+    }
+
+    /// Makes the list consist of all its records, if it does not. To close the gaps in a long list,
+    /// save it and call this again.
+    pub(crate) fn mend(&mut self) -> Result<Option<Fault>> {
+        let keys: Vec<_> =
+            Result::from_iter(self.0.scan_keys(&KeyRange::all(), Direction::Forward))?;
+        let expected = (0..self.len()).map(|index| self.key(index));
+        if expected.eq(keys.iter().cloned()) {
+            return Ok(None);
+        }
+        self.0.len = keys.len() as u64;
+        if let Some(mut first) = keys.first().cloned() {
+            self.0.numbers[0] = first.try_get_u64().map_err(|_| self.0.damaged())? ^ 1 << 63;
+        }
+        let mut moved_bytes = 0;
+        for (index, key) in (0..).zip(keys) {
+            if key != self.key(index) && moved_bytes < MEND_STEP_BYTES {
+                let element = self.0.remove(key)?.ok_or_else(|| self.0.damaged())?;
+                moved_bytes += size_of::<Bytes>() + element.len();
+                self.0.insert(self.key(index), element);
+            }
+        }
+        Ok(Some(Fault::Positions))
     }
 
     /// Returns the key of an element. With the sign bit flipped, negative positions come first.

@@ -96,6 +96,58 @@ pub(super) fn key_at(set: &Collection<'_>, mut rank: u64) -> Result<Bytes> {
     Ok(from)
 }
 
+/// Builds all buckets again if one is wrong. Returns true in this case.
+pub(super) fn mend(set: &mut Collection<'_>) -> Result<bool> {
+    let records = set.scan_keys(&KeyRange::prefix(&[TAG]), Direction::Forward);
+    let records: Vec<_> = records.collect::<Result<_>>()?;
+    let mut is_sound = records.iter().all(|key| key.get(1) <= Some(&levels(set)));
+    for level in 1..=levels(set) {
+        is_sound &= agrees_with_level_below(set, level)?;
+    }
+    if is_sound {
+        return Ok(false);
+    }
+    for key in records {
+        set.remove(key)?;
+    }
+    set.numbers[0] = 0;
+    while set.len > capacity(levels(set) + 1) {
+        set.numbers[0] += 1;
+        // Each step is a multiple of the one below, so the levels share their bounds.
+        let (level, step) = (levels(set), capacity(levels(set)) / 2);
+        let keys = whole_level(set, 0).step_by(step as usize);
+        let mut firsts: Vec<_> = keys.collect::<Result<_>>()?;
+        if let Some(first) = firsts.first_mut() {
+            first.bound = Bytes::from_static(INDEX);
+        }
+        for (index, first) in (0..).zip(firsts) {
+            let size = step.min(set.len.saturating_sub(index * step));
+            set.insert(record_key(level, &first.bound), encode(size));
+        }
+    }
+    Ok(true)
+}
+
+fn agrees_with_level_below(set: &Collection<'_>, level: u8) -> Result<bool> {
+    let upper: Vec<_> = whole_level(set, level).collect::<Result<_>>()?;
+    if upper.first().is_none_or(|first| first.bound != INDEX) {
+        return Ok(false);
+    }
+    let (mut sizes, mut shared_bounds) = (vec![0; upper.len()], 0);
+    for lower in whole_level(set, level - 1) {
+        let lower = lower?;
+        let index = upper.partition_point(|bucket| bucket.bound <= lower.bound) - 1;
+        sizes[index] += lower.size;
+        shared_bounds += usize::from(upper[index].bound == lower.bound);
+    }
+    let has_right_sizes = upper.iter().map(|bucket| bucket.size).eq(sizes);
+    Ok(has_right_sizes && (level == 1 || shared_bounds == upper.len()))
+}
+
+fn whole_level<'a>(set: &'a Collection<'_>, level: u8) -> Stored<'a, Bucket> {
+    buckets(set, level, INDEX, Bound::Unbounded, Direction::Forward)
+}
+
 /// Finds the bucket with the key that comes `rank` keys after the bound `from`. Returns its bound,
 /// and the rank of the key within it.
 fn find(set: &Collection<'_>, level: u8, from: &[u8], mut rank: u64) -> Result<(Bytes, u64)> {

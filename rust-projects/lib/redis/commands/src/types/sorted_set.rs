@@ -14,6 +14,7 @@ use super::ranks::{self, INDEX};
 use super::table::digest;
 use super::{Collection, Stored, Table};
 use crate::Result;
+use crate::keyspace::Fault;
 
 /// Length from which a member counts as long, in bytes.
 const LONG_MEMBER_BYTES: usize = 256;
@@ -194,6 +195,41 @@ impl<'a> SortedSet<'a> {
         Ok(Box::new(self.between(cuts, direction).take(count)))
     }
 
+    /// Corrects the first of these that is wrong: the length, the index, the buckets for ranks.
+    pub(crate) fn mend(&mut self) -> Result<Option<Fault>> {
+        if let Some(fault) = self.0.mend()? {
+            return Ok(Some(fault));
+        }
+        let (mut missing, mut outdated) = (Vec::new(), Vec::new());
+        for field in self.0.fields()? {
+            let (member, score) = field?;
+            let (key, value) = Cut::at_member(decode_score(&score), &member, false).record();
+            if self.records().get(&key)?.is_none() {
+                missing.push((key, value));
+            }
+        }
+        for key in self
+            .records()
+            .scan_keys(&KeyRange::prefix(INDEX), Direction::Forward)
+        {
+            let key = key?;
+            let entry = self.decode(&key)?;
+            if self.score(&entry.member)? != Some(entry.score) {
+                outdated.push(key);
+            }
+        }
+        if missing.is_empty() && outdated.is_empty() {
+            return Ok(ranks::mend(&mut self.0.0)?.then_some(Fault::Ranks));
+        }
+        for key in outdated {
+            self.0.0.remove(key)?;
+        }
+        for (key, value) in missing {
+            self.0.0.insert(key, value);
+        }
+        Ok(Some(Fault::ScoreIndex))
+    }
+
     /// Returns a point with `rank` entries before it.
     fn cut_at(&self, rank: u64) -> Result<Cut> {
         if rank == 0 {
@@ -324,7 +360,7 @@ mod tests {
             steps in prop::collection::vec((0..700_u16, -9..9_i8, 0..10_usize), 3200)
         ) {
             let (engine, local) = (MemoryEngine::new(), LocalState::default());
-            let context = Context::for_tests(&engine, &local);
+            let context = Context::unlimited(&engine, &local);
             let mut model = BTreeMap::new();
             for (round, steps) in steps.chunks(200).enumerate() {
                 let collection = Collection::open(&context, b"z", Kind::SortedSet);
@@ -337,6 +373,12 @@ mod tests {
                     } else {
                         assert_eq!(set.remove(&member).unwrap(), model.remove(&member).is_some());
                     }
+                }
+                assert_eq!(set.mend().unwrap(), None);
+                // Sometimes go on with buckets that a repair has built.
+                if round % 5 == 3 {
+                    set.0.0.numbers[0] += 1;
+                    assert_eq!(set.mend().unwrap(), Some(Fault::Ranks));
                 }
                 check_ranks(&set, &model);
                 let mut batch = Batch::new();

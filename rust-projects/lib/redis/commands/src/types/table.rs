@@ -11,7 +11,7 @@ use sha2::{Digest, Sha256};
 use storage::{Direction, KeyRange};
 
 use super::{Collection, Stored};
-use crate::keyspace::{put_bytes, take_bytes};
+use crate::keyspace::{Fault, put_bytes, take_bytes};
 use crate::{Error, Result};
 
 const TAG: u8 = b'm';
@@ -174,6 +174,13 @@ impl Table<'_> {
             Ok(Some((name, values)))
         };
         Ok(Box::new(fields.map(look_up).filter_map(Result::transpose)))
+    }
+
+    /// Corrects the length if it is wrong.
+    pub(crate) fn mend(&mut self) -> Result<Option<Fault>> {
+        let names = self.0.scan_keys(&range_from(0), Direction::Forward);
+        let len = names.map(|name| name.map(|_| 1)).sum::<Result<u64>>()?;
+        Ok((std::mem::replace(&mut self.0.len, len) != len).then_some(Fault::Length))
     }
 
     fn union(tables: &[Self], order: Vec<usize>) -> Result<Stored<'_, Combined>> {

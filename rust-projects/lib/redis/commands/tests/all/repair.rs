@@ -1,11 +1,17 @@
-//! Tests of `keyspace::repair` on data that has lost records.
+//! Tests of `integrity::check` and `integrity::repair` on data that has lost records.
 
-use commands::{Database, keyspace};
+use bytes::Bytes;
+use commands::integrity::{self, Fault};
+use commands::keyspace;
+use proptest::prelude::*;
 use resp::Reply;
-use storage::{Batch, Engine, KeyRange};
+use storage::{Batch, Engine, KeyRange, Op};
 
 use crate::support::store::Store;
-use crate::support::stored;
+use crate::support::{stored, words};
+
+/// The first byte of the records of collections in database 0.
+const RECORDS: u8 = 0xd0;
 
 /// Removes all records whose first byte is in `columns`.
 fn lose(store: &Store, columns: &[u8]) {
@@ -14,6 +20,60 @@ fn lose(store: &Store, columns: &[u8]) {
         batch.delete_range(KeyRange::prefix(&[column]));
         store.data.write(&batch).unwrap();
     }
+}
+
+/// Repairs the data, and returns the faults. Asserts that a check notices the damage without
+/// changing anything, and finds nothing afterwards.
+fn repair(store: &Store) -> Vec<Fault> {
+    let before = stored(&store.data);
+    let found = integrity::check(&store.data).unwrap();
+    assert!(stored(&store.data) == before);
+    let repaired = integrity::repair(&store.data).unwrap();
+    assert_eq!(found.first(), repaired.first());
+    assert_eq!(integrity::check(&store.data).unwrap(), []);
+    repaired.into_iter().map(|finding| finding.fault).collect()
+}
+
+/// Executes a command, but does not write its changes of the engine keys that `is_lost` selects.
+fn lose_changes(store: &Store, command: &str, is_lost: impl Fn(&[u8]) -> bool) {
+    let (_, batch) = store.effects(&store.data, &words(command));
+    let mut kept = Batch::new();
+    for op in batch.ops() {
+        match op {
+            Op::Put { key, value } if !is_lost(key) => kept.put(key.clone(), value.clone()),
+            Op::Delete { key } if !is_lost(key) => kept.delete(key.clone()),
+            _ => continue,
+        };
+    }
+    store.data.write(&kept).unwrap();
+}
+
+/// Returns true for the records of collections whose own key begins with `tag`.
+fn is_record(engine_key: &[u8], tag: &[u8]) -> bool {
+    engine_key[0] == RECORDS && engine_key[9..].starts_with(tag)
+}
+
+/// Returns a store in which the key `k` is a large collection of the numbers 0 to 599.
+fn large(command: &str) -> Store {
+    let mut store = Store::new();
+    let copies = if ["HSET", "ZADD"].contains(&command) {
+        2
+    } else {
+        1
+    };
+    let items: Vec<_> = (0..600)
+        .map(|number| format!(" {number}").repeat(copies))
+        .collect();
+    store.call(&format!("{command} k{}", items.concat()));
+    assert_eq!(repair(&store), []);
+    store
+}
+
+fn reclaim_step(store: &Store) -> bool {
+    let mut batch = Batch::new();
+    let has_more = keyspace::reclaim(&store.data, &mut batch).unwrap();
+    store.data.write(&batch).unwrap();
+    has_more
 }
 
 #[test]
@@ -25,10 +85,12 @@ fn repair_restores_the_next_id_and_the_lists_of_keys() {
     store.call("SETRANGE both 70000 b");
     store.call("EXPIRE both 100");
     let before = stored(&store.data);
-    let repair = |store: &Store| keyspace::repair(&store.data).unwrap();
-    assert_eq!(repair(&store), keyspace::Repair::default());
+    assert_eq!(repair(&store), []);
     lose(&store, &[b'e', 0x93, 0xb0, 0xb3, 0xc0]);
-    assert_eq!(repair(&store).restored_records, 5);
+    assert_eq!(
+        repair(&store),
+        [vec![Fault::Unlisted; 3], vec![Fault::NextId]].concat()
+    );
     assert!(stored(&store.data) == before);
 }
 
@@ -37,7 +99,7 @@ fn new_value_does_not_get_the_id_of_lost_chunks() {
     let mut store = Store::new();
     store.call("SETRANGE old 70000 a");
     lose(&store, &[0xa0, 0xb0, 0xc0]);
-    keyspace::repair(&store.data).unwrap();
+    repair(&store);
     store.call("SETRANGE new 70000 b");
     let reply = store.call("GETRANGE old 70000 70000");
     assert_ne!(reply, Reply::bulk("b"));
@@ -48,7 +110,7 @@ fn new_value_does_not_get_the_chunks_of_a_lost_key() {
     let mut store = Store::new();
     store.call("SETRANGE old 70000 a");
     lose(&store, &[b'r', 0xb0, 0xc0]);
-    keyspace::repair(&store.data).unwrap();
+    repair(&store);
     store.call("SETRANGE new 700000 b");
     assert_eq!(store.call("GETRANGE new 70000 70000"), Reply::bulk("\0"));
 }
@@ -66,10 +128,8 @@ fn repair_removes_keys_that_share_their_chunks() {
     // The old records return if the engine loses the batch of FLUSHALL.
     store.data.write(&old_records).unwrap();
     store.call("SETRANGE other 70000 c");
-    let removed = keyspace::repair(&store.data).unwrap().removed_keys;
-    let saved_as = "kvs-admin-recovered:0";
-    let expected = ["new", "old"].map(|key| (Database::default(), key.into(), saved_as.into()));
-    assert_eq!(removed, expected);
+    let shared = Fault::SharedValue("kvs-admin-recovered:0".into());
+    assert_eq!(repair(&store), vec![shared; 2]);
     assert_eq!(store.call("EXISTS old new"), Reply::Integer(0));
     assert_eq!(store.call("GETRANGE other 70000 70000"), Reply::bulk("c"));
 }
@@ -88,10 +148,142 @@ fn repair_keeps_the_value_of_a_lost_rename() {
     store.call("APPEND live b");
     let value = store.call("GET live");
     store.data.write(&old_records).unwrap();
-    keyspace::repair(&store.data).unwrap();
-    let again = keyspace::repair(&store.data).unwrap();
-    assert_eq!(again, keyspace::Repair::default());
+    repair(&store);
     assert_eq!(store.call("RENAME kvs-admin-recovered:0 live"), Reply::OK);
     assert!(store.call("GET live") == value);
     assert_eq!(store.call("DBSIZE"), Reply::Integer(1));
+}
+
+#[test]
+fn hash_keeps_the_fields_that_are_left() {
+    let mut store = large("HSET");
+    lose_changes(&store, "HSET k new value", |key| is_record(key, b""));
+    assert_eq!(repair(&store), [Fault::Size, Fault::Length]);
+    assert_eq!(store.call("HLEN k"), Reply::Integer(600));
+    lose_changes(&store, "HSET k 7 longer", |key| key == b"rk");
+    assert_eq!(repair(&store), [Fault::Size]);
+    assert_eq!(store.call("HGET k 7"), Reply::bulk("longer"));
+}
+
+#[test]
+fn key_without_any_records_is_removed() {
+    for command in ["HSET", "SADD", "RPUSH", "ZADD"] {
+        let store = large(command);
+        lose(&store, &[RECORDS]);
+        repair(&store);
+        assert!(stored(&store.data).is_empty(), "{command}");
+    }
+}
+
+#[test]
+fn list_keeps_its_order_when_the_gaps_are_closed() {
+    let mut store = large("RPUSH");
+    lose_changes(&store, "LPOP k", |key| is_record(key, b""));
+    store.call("LPOP k");
+    lose_changes(&store, "RPUSH k lost", |key| is_record(key, b""));
+    store.call("RPUSH k last");
+    assert_eq!(repair(&store), [Fault::Size, Fault::Positions]);
+    let numbers = [0].into_iter().chain(2..600).map(|it| it.to_string());
+    let expected = numbers.chain(["last".into()]).map(Reply::bulk);
+    assert!(store.call("LRANGE k 0 -1") == Reply::Array(expected.collect()));
+}
+
+#[test]
+fn score_index_follows_the_members() {
+    let mut store = large("ZADD");
+    lose_changes(&store, "ZADD k 1000 0", |key| is_record(key, b"s"));
+    assert_eq!(repair(&store), [Fault::ScoreIndex]);
+    assert_eq!(store.call("ZRANK k 0"), Reply::Integer(599));
+}
+
+#[test]
+fn buckets_for_ranks_are_built_again() {
+    let mut store = large("ZADD");
+    lose_changes(&store, "ZADD k -1 first", |key| is_record(key, b"r"));
+    assert_eq!(repair(&store), [Fault::Ranks]);
+    assert_eq!(store.call("ZRANK k 599"), Reply::Integer(600));
+}
+
+#[test]
+fn orphaned_records_become_garbage() {
+    let store = large("SADD");
+    lose_changes(&store, "DEL k", |key| key != b"rk");
+    assert_eq!(repair(&store), [Fault::WronglyListed, Fault::Orphans(600)]);
+    while reclaim_step(&store) {}
+    assert!(stored(&store.data).is_empty());
+}
+
+#[test]
+fn records_that_a_deletion_has_passed_are_orphans() {
+    let mut store = large("ZADD");
+    let mut records = stored(&store.data).into_iter();
+    let (key, value) = records.find(|(key, _)| is_record(key, b"")).unwrap();
+    store.call("DEL k");
+    assert!(reclaim_step(&store));
+    assert_eq!(repair(&store), []);
+    store.data.put(&key, &value).unwrap();
+    assert!(matches!(repair(&store)[..], [Fault::Orphans(_)]));
+    while reclaim_step(&store) {}
+    assert!(stored(&store.data).is_empty());
+}
+
+#[test]
+fn existing_key_is_not_deleted_in_the_background() {
+    let mut store = large("SADD");
+    lose_changes(&store, "DEL k", |key| !keyspace::is_garbage(key));
+    assert_eq!(repair(&store), [Fault::MarkedAsGarbage]);
+    while reclaim_step(&store) {}
+    assert_eq!(store.call("SISMEMBER k 7"), Reply::Integer(1));
+}
+
+#[test]
+fn repair_never_leaves_two_keys_on_one_collection() {
+    let mut store = large("RPUSH");
+    lose_changes(&store, "RENAME k new", |key| key.ends_with(b"k"));
+    store.call("RPUSH new last");
+    let [Fault::SharedValue(saved_as), Fault::SharedValue(_)] = &repair(&store)[..] else {
+        panic!("both keys must be reported");
+    };
+    assert_eq!(store.call("DBSIZE"), Reply::Integer(1));
+    let (last, _) = store.run(&[Bytes::from("RPOP"), saved_as.clone()]);
+    assert_eq!(last, Reply::bulk("last"));
+}
+
+/// Commands that change the keys `a` and `b`. `#` stands for a number, and `*` for many.
+const CHANGES: [&str; 14] = [
+    "ZADD a *",
+    "ZADD a # #",
+    "ZPOPMIN a #",
+    "RPUSH b *",
+    "LPOP b #",
+    "LREM b 0 #",
+    "HSET a *",
+    "SADD b *",
+    "SPOP b #",
+    "RENAME a b",
+    "RENAME b a",
+    "COPY a b REPLACE",
+    "DEL a",
+    "DEL b",
+];
+
+proptest! {
+    #![proptest_config(ProptestConfig::with_cases(64))]
+
+    #[test]
+    fn repair_succeeds_after_any_lost_batches(
+        steps in prop::collection::vec((prop::sample::select(&CHANGES[..]), 0..300, 0..4), 1..30)
+    ) {
+        let (mut store, damaged) = (Store::new(), Store::new());
+        for (change, number, chance) in steps {
+            let many: Vec<_> = (0..2 * number + 2).map(|it| (it + number).to_string()).collect();
+            let command = change.replace('#', &number.to_string()).replace('*', &many.join(" "));
+            let (_, batch) = store.run(&words(&command));
+            if chance > 0 {
+                damaged.data.write(&batch).unwrap();
+            }
+        }
+        prop_assert_eq!(repair(&store), []);
+        repair(&damaged);
+    }
 }

@@ -1,0 +1,86 @@
+//! Checks that the records of all keys agree with each other, and makes them agree again after the
+//! engine has lost some.
+//!
+//! Both do the same work: each [`Finding`] comes with the changes that remove it, and only
+//! [`repair`] writes them. It keeps each element that still exists, and recomputes what is derived
+//! from the elements.
+
+use bytes::Bytes;
+use storage::{Engine, Reader};
+
+use crate::error::{Outcome, Stop};
+use crate::keyspace::{Audit, Kind};
+pub use crate::keyspace::{Fault, Finding};
+use crate::types::{Collection, List, SortedSet, Table};
+use crate::{Context, Database, LocalState, Result};
+
+/// Returns the contradictions in the data, which must not change meanwhile. Reads all of it except
+/// for the chunks of large strings. One fault of a key can hide others.
+///
+/// # Errors
+/// Reading failed, or a record of a collection has an unknown format.
+pub fn check(reader: &dyn Reader) -> Result<Vec<Finding>> {
+    examine(Audit::new(reader, None))
+}
+
+/// Removes all contradictions, and returns them. Nothing else may write to `engine` meanwhile.
+///
+/// # Errors
+/// Like [`check`], or writing failed. The repair can then be repeated.
+pub fn repair(engine: &dyn Engine) -> Result<Vec<Finding>> {
+    examine(Audit::new(engine, Some(engine)))
+}
+
+fn examine(mut audit: Audit<'_>) -> Result<Vec<Finding>> {
+    audit.examine_keys()?;
+    let local = LocalState::default();
+    for (database, key, kind) in std::mem::take(&mut audit.collections) {
+        // A refusal would mean that the stored data exceeds a limit. Such a key stays as it is.
+        if let Err(Stop::Fail(error)) = examine_collection(&mut audit, &local, database, &key, kind)
+        {
+            return Err(error);
+        }
+    }
+    Ok(audit.findings)
+}
+
+fn examine_collection(
+    audit: &mut Audit<'_>,
+    local: &LocalState,
+    database: Database,
+    key: &Bytes,
+    kind: Kind,
+) -> Outcome<()> {
+    // At time 0, no key has expired.
+    let context = Context::unlimited(audit.reader, local).in_database(database);
+    loop {
+        let (Some(fault), mut collection) = mend(Collection::open(&context, key, kind)?)? else {
+            return Ok(());
+        };
+        audit.report(database, Some(key), fault);
+        collection.touch();
+        collection.save(&mut audit.fixes, &[])?;
+        if !audit.flush()? {
+            return Ok(());
+        }
+    }
+}
+
+/// Returns the first fault of `collection`, and the collection with unsaved changes that fix it.
+fn mend(collection: Collection<'_>) -> Result<(Option<Fault>, Collection<'_>)> {
+    Ok(match collection.kind {
+        Kind::Hash | Kind::Set => {
+            let mut table = Table(collection);
+            (table.mend()?, table.0)
+        }
+        Kind::List => {
+            let mut list = List(collection);
+            (list.mend()?, list.0)
+        }
+        Kind::SortedSet => {
+            let mut set = SortedSet::new(collection);
+            (set.mend()?, set.into_collection())
+        }
+        Kind::Stream => (None, collection),
+    })
+}

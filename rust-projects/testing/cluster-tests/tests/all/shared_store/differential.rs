@@ -1,0 +1,41 @@
+//! Compares the replies to random commands with those of Redis, and then checks the stored data.
+//! The crate `kvs-server` has the same test for its own engine.
+
+use commands::{integrity, keyspace};
+use storage::Reader;
+use storage::kvs::{LogEngine, Options};
+use test_support::differential::{play_round, seeds};
+
+use super::server;
+use crate::support::Cluster;
+
+const FULL_COMMANDS: usize = 100_000;
+
+fn assert_consistent(data: &dyn Reader, seed: u64) {
+    assert!(keyspace::used_bytes(data).unwrap() > 0);
+    assert_eq!(integrity::check(data).unwrap(), [], "seed {seed}");
+}
+
+#[test]
+fn raft_backend_gives_the_replies_of_redis() {
+    for seed in seeds(FULL_COMMANDS) {
+        let mut cluster = Cluster::start(1);
+        cluster.place.ask(1, &["DBSIZE"]);
+        play_round(cluster.place.port(1), seed);
+        cluster.kill(1);
+        let state = cluster.place.data_dir(1).join("state");
+        assert_consistent(&LogEngine::open(&state, Options::small()).unwrap(), seed);
+    }
+}
+
+#[test]
+fn tikv_backend_gives_the_replies_of_redis() {
+    for seed in seeds(FULL_COMMANDS) {
+        let cluster = Cluster::start(1);
+        let engine = cluster.engine("shop");
+        let (_server, port) = server(&cluster);
+        test_support::ask(port, &["DBSIZE"]);
+        play_round(port, seed);
+        assert_consistent(&engine.view().unwrap(), seed);
+    }
+}

@@ -1,0 +1,226 @@
+//! Sends the same random commands to a server and to `redis-server`, and compares the replies.
+//!
+//! A *round* is 5,000 commands on an empty server, and a comparison of all keys. Its seed decides
+//! everything: the commands, which come from `templates.txt`, the protocol version, and which
+//! commands are made invalid, or run in a pipeline, a transaction or a script.
+
+mod replies;
+mod templates;
+
+use std::net::TcpStream;
+use std::ops::Range;
+use std::process::{Command, Stdio};
+
+use fastrand::Rng;
+use resp::{Client, Reply};
+
+use crate::{Process, call, connect, free_ports, is_installed, skip};
+use replies::{is_over_time, normalize, show_difference};
+use templates::{Request, Templates};
+
+const ROUND_COMMANDS: usize = 5000;
+/// Arguments that make a command invalid.
+const JUNK: [&str; 4] = ["junk", "", "-1", "nan"];
+const SCRIPT: &str = "return redis.pcall(unpack(ARGV))";
+
+/// Returns the seeds of the rounds to play: one round, or `full_commands` commands with
+/// `KEYPROOF_FULL_TESTS=1`. The variable `KEYPROOF_SEEDS` selects others, for example `7..8`.
+/// Reports the test as skipped if `redis-server` is not installed.
+///
+/// # Panics
+/// Panics if `KEYPROOF_SEEDS` is not a range.
+pub fn seeds(full_commands: usize) -> Range<u64> {
+    if !is_installed("redis-server") {
+        skip("redis-server is not installed");
+        return 0..0;
+    }
+    let parse = |text: &str| {
+        let (start, end) = text.split_once("..")?;
+        Some(start.parse().ok()?..end.parse().ok()?)
+    };
+    match std::env::var("KEYPROOF_SEEDS") {
+        Ok(text) => parse(&text).expect("KEYPROOF_SEEDS is a range, such as 7..8"),
+        Err(_) if std::env::var_os("KEYPROOF_FULL_TESTS").is_some() => {
+            0..(full_commands / ROUND_COMMANDS) as u64
+        }
+        Err(_) => 0..1,
+    }
+}
+
+/// Plays one round against the server on `port`, which must have no keys.
+///
+/// # Panics
+/// Panics with the seed, the commands and both replies if any replies differ.
+pub fn play_round(port: u16, seed: u64) {
+    let (_redis, _dir, redis_port) = start_redis();
+    let mut round = Round {
+        random: Rng::with_seed(seed),
+        ours: connect(port),
+        redis: connect(redis_port),
+        protocol: "2",
+        compared: 0,
+        differences: Vec::new(),
+    };
+    let templates = Templates::read();
+    let played = round.play(&templates);
+    // `None` only says that the round ended early. The differences have the reason.
+    let _ = played.and_then(|()| round.compare_keys(&templates));
+    assert!(
+        round.differences.is_empty(),
+        "replies differ from Redis; repeat with KEYPROOF_SEEDS={seed}..{}\n{}",
+        seed + 1,
+        round.differences.concat()
+    );
+    println!("seed {seed}: {} equal replies", round.compared);
+}
+
+fn start_redis() -> (Process, tempfile::TempDir, u16) {
+    let dir = tempfile::tempdir().expect("a temporary directory can be created");
+    let port = free_ports(1).start;
+    let mut command = Command::new("redis-server");
+    // Redis notices the timeout of a blocking command only at a tick of its timer.
+    command
+        .args(["--bind", "127.0.0.1", "--save", "", "--hz", "500"])
+        .args(["--port", &port.to_string()])
+        .current_dir(dir.path())
+        .stdout(Stdio::null());
+    let process = Process::start(command).expect("redis-server starts");
+    (process, dir, port)
+}
+
+struct Round {
+    random: Rng,
+    ours: Client<TcpStream>,
+    redis: Client<TcpStream>,
+    protocol: &'static str,
+    compared: usize,
+    differences: Vec<String>,
+}
+
+impl Round {
+    fn play(&mut self, templates: &Templates) -> Option<()> {
+        while self.compared < ROUND_COMMANDS {
+            if self.random.u8(..20) == 0 {
+                self.protocol = if self.random.bool() { "2" } else { "3" };
+                self.tell_both(&["HELLO", self.protocol]);
+            }
+            let lines = 0..self.random.usize(1..8);
+            let requests: Vec<_> = lines.flat_map(|_| self.next_line(templates)).collect();
+            let is_transaction = self.random.u8(..5) == 0;
+            self.compare(requests, is_transaction)?;
+        }
+        Some(())
+    }
+
+    /// Returns the requests of a random template. Sometimes makes a single request invalid, or puts
+    /// it into a script.
+    fn next_line(&mut self, templates: &Templates) -> Vec<Request> {
+        let mut requests = templates.random_line(&mut self.random);
+        let [request] = &mut requests[..] else {
+            return requests;
+        };
+        let is_spoiled = !request.has("intact") && self.random.u8(..10) == 0;
+        if is_spoiled {
+            spoil(&mut request.words, &mut self.random);
+        }
+        if request.words[0] != "EVAL" && !request.has("no-script") && self.random.u8(..8) == 0 {
+            let start = ["EVAL", SCRIPT, "0"].map(String::from);
+            request.words.splice(..0, start);
+        }
+        if is_spoiled {
+            // The junk may have become a key, with a type that later templates do not expect.
+            requests.push(Request::plain(["DEL"].into_iter().chain(JUNK)));
+        }
+        requests
+    }
+
+    fn compare_keys(&mut self, templates: &Templates) -> Option<()> {
+        for database in ["0", "1"] {
+            self.tell_both(&["SELECT", database]);
+            let Reply::Array(keys) = call(&mut self.redis, &["KEYS", "*"]) else {
+                panic!("KEYS returns an array");
+            };
+            self.compare(vec![Request::plain(["DBSIZE"])], false)?;
+            for key in keys {
+                let Reply::Bulk(key) = key else {
+                    panic!("a key is a string");
+                };
+                let reads = templates.reads_of(&String::from_utf8_lossy(&key), &mut self.random);
+                self.compare(reads, false)?;
+            }
+        }
+        Some(())
+    }
+
+    /// Sends `requests` to both servers, and records the differences. Returns `None` if the servers
+    /// may now have different data.
+    fn compare(&mut self, requests: Vec<Request>, is_transaction: bool) -> Option<()> {
+        let ours = exchange(&mut self.ours, &requests, is_transaction);
+        // On a slow machine, a request can exceed a time limit. It then changes nothing.
+        let executed = requests.into_iter().zip(ours);
+        let (requests, ours): (Vec<_>, Vec<_>) =
+            executed.filter(|(_, reply)| !is_over_time(reply)).unzip();
+        let redis = exchange(&mut self.redis, &requests, is_transaction);
+        for ((request, mut ours), mut redis) in requests.iter().zip(ours).zip(redis) {
+            self.compared += 1;
+            normalize(request, &mut ours, &mut redis);
+            if ours != redis {
+                let place = if is_transaction { " in MULTI" } else { "" };
+                let (number, protocol) = (self.compared, self.protocol);
+                let shown = show_difference(request, &ours, &redis);
+                let difference = format!("command {number}, RESP{protocol}{place}: {shown}");
+                self.differences.push(difference);
+                matches!((ours, redis), (Reply::Error(_), Reply::Error(_))).then_some(())?;
+            }
+        }
+        Some(())
+    }
+
+    fn tell_both(&mut self, request: &[&str]) {
+        call(&mut self.ours, request);
+        call(&mut self.redis, request);
+    }
+}
+
+/// Inserts, replaces or removes one argument.
+fn spoil(words: &mut Vec<String>, random: &mut Rng) {
+    let at = random.usize(1..=words.len());
+    let junk = JUNK[random.usize(..JUNK.len())].to_owned();
+    match random.u8(..3) {
+        0 if at < words.len() => words[at] = junk,
+        1 if at < words.len() => drop(words.remove(at)),
+        _ => words.insert(at, junk),
+    }
+}
+
+/// Sends `requests` as a pipeline, and returns a reply for each of them. If a transaction fails,
+/// this is the error for the command if there is one, and otherwise the error for EXEC.
+fn exchange(
+    client: &mut Client<TcpStream>,
+    requests: &[Request],
+    is_transaction: bool,
+) -> Vec<Reply> {
+    if is_transaction {
+        assert_eq!(call(client, &["MULTI"]), Reply::OK);
+    }
+    for request in requests {
+        let words = Vec::from_iter(request.words.iter().map(String::as_bytes));
+        client.send(&words).expect("the connection is open");
+    }
+    let receive = |request| {
+        let reply = client.receive();
+        reply.unwrap_or_else(|error| panic!("no reply to {request}: {error}"))
+    };
+    let replies = Vec::from_iter(requests.iter().map(receive));
+    match is_transaction.then(|| call(client, &["EXEC"])) {
+        None => replies,
+        Some(Reply::Array(executed)) => {
+            assert_eq!(executed.len(), requests.len(), "{replies:?}");
+            executed
+        }
+        Some(failure) => Vec::from_iter(replies.into_iter().map(|reply| match reply {
+            Reply::Error(_) => reply,
+            _ => failure.clone(),
+        })),
+    }
+}

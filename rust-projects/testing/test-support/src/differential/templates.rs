@@ -1,0 +1,167 @@
+//! Generates requests from `templates.txt`, which describes its own format.
+
+use std::collections::BTreeMap;
+use std::fmt;
+use std::rc::Rc;
+
+use fastrand::Rng;
+
+/// A command, and how its replies are compared.
+#[derive(Default)]
+pub(super) struct Request {
+    pub(super) words: Vec<String>,
+    marks: Vec<String>,
+    /// The beginnings of those errors of Redis for which our server has its own text.
+    pub(super) reworded: Rc<[String]>,
+}
+
+impl Request {
+    pub(super) fn plain<'a>(words: impl IntoIterator<Item = &'a str>) -> Self {
+        Self {
+            words: words.into_iter().map(String::from).collect(),
+            ..Self::default()
+        }
+    }
+
+    pub(super) fn has(&self, mark: &str) -> bool {
+        self.marks.iter().any(|own| own == mark)
+    }
+}
+
+impl fmt::Display for Request {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        for word in self.words.iter().take(20) {
+            match word.len() {
+                ..50 => write!(f, "{word:?} ")?,
+                len => write!(
+                    f,
+                    "({len} bytes, the last {:?}) ",
+                    word.get(len - 8..).unwrap_or_default()
+                )?,
+            }
+        }
+        write!(f, "({} words)", self.words.len())
+    }
+}
+
+#[derive(Default)]
+pub(super) struct Templates {
+    definitions: BTreeMap<String, String>,
+    lines: Vec<String>,
+    /// Templates that read the key `KEY`.
+    reads: Vec<String>,
+    reworded: Rc<[String]>,
+}
+
+impl Templates {
+    /// Reads the file when the test runs, so that a change of it needs no build.
+    pub(super) fn read() -> Self {
+        let path = crate::root().join("rust-projects/testing/test-support/templates.txt");
+        let text = std::fs::read_to_string(path).expect("the templates are readable");
+        let (mut templates, mut reworded) = (Self::default(), Vec::new());
+        for line in text.lines() {
+            match line.split_once(' ').unwrap_or((line, "")) {
+                ("" | "#", _) => {}
+                ("let", definition) => {
+                    let (name, text) = definition.split_once(" = ").expect("let name = text");
+                    let old = templates.definitions.insert(name.into(), text.into());
+                    assert!(old.is_none(), "{name} is defined twice");
+                }
+                ("reworded", start) => reworded.push(start.into()),
+                ("finally", template) => templates.reads.push(template.into()),
+                _ => templates.lines.push(line.into()),
+            }
+        }
+        templates.reworded = reworded.into();
+        templates
+    }
+
+    pub(super) fn random_line(&self, random: &mut Rng) -> Vec<Request> {
+        self.requests(&self.lines[random.usize(..self.lines.len())], random)
+    }
+
+    /// Returns requests that read all of `key`, whatever its type.
+    pub(super) fn reads_of(&self, key: &str, random: &mut Rng) -> Vec<Request> {
+        let line = self.reads.join(" ; ").replace("KEY", &format!("'{key}'"));
+        self.requests(&line, random)
+    }
+
+    fn requests(&self, line: &str, random: &mut Rng) -> Vec<Request> {
+        let mut text = String::new();
+        self.expand(line, random, &mut text);
+        let parse = |command: &str| {
+            let (command, marks) = command.split_once(" -- ").unwrap_or((command, ""));
+            let mut words = Vec::new();
+            for (index, part) in unescape(command).split('\'').enumerate() {
+                if index % 2 == 1 {
+                    words.push(part.to_owned());
+                } else {
+                    words.extend(part.split_ascii_whitespace().map(String::from));
+                }
+            }
+            Request {
+                words,
+                marks: marks.split_whitespace().map(String::from).collect(),
+                reworded: Rc::clone(&self.reworded),
+            }
+        };
+        text.split(" ; ").map(parse).collect()
+    }
+
+    /// Appends `template` to `out`, with all placeholders replaced.
+    fn expand(&self, mut template: &str, random: &mut Rng, out: &mut String) {
+        while let Some(start) = template.find(['<', '{']) {
+            out.push_str(&template[..start]);
+            let (choices, rest) = split_placeholder(&template[start + 1..]);
+            let choice = choices[random.usize(..choices.len())];
+            if template[start..].starts_with('{') {
+                let (count, text) = choice.split_once(':').expect("{count:text}");
+                let count = number_in(count, random).or(count.parse().ok());
+                for _ in 0..count.expect("a number or a range before the colon") {
+                    self.expand(text, random, out);
+                }
+            } else if choices.len() > 1 {
+                self.expand(choice, random, out);
+            } else if let Some(number) = number_in(choice, random) {
+                out.push_str(&number.to_string());
+            } else {
+                let text = self.definitions.get(choice);
+                let text = text.unwrap_or_else(|| panic!("<{choice}> is not defined"));
+                self.expand(text, random, out);
+            }
+            template = rest;
+        }
+        out.push_str(template);
+    }
+}
+
+/// Splits the text after an opening bracket. Returns the alternatives up to the closing bracket,
+/// and the text after it.
+fn split_placeholder(text: &str) -> (Vec<&str>, &str) {
+    let (mut choices, mut start, mut depth) = (Vec::new(), 0, 0);
+    for (at, byte) in text.bytes().enumerate() {
+        match byte {
+            b'|' | b'>' | b'}' if depth == 0 => {
+                choices.push(&text[start..at]);
+                start = at + 1;
+                if byte != b'|' {
+                    return (choices, &text[start..]);
+                }
+            }
+            b'<' | b'{' => depth += 1,
+            b'>' | b'}' => depth -= 1,
+            _ => {}
+        }
+    }
+    panic!("a bracket is not closed: {text}");
+}
+
+/// Returns a random number if `range` has the form `low..high`.
+fn number_in(range: &str, random: &mut Rng) -> Option<i64> {
+    let (low, high) = range.split_once("..")?;
+    Some(random.i64(low.parse().ok()?..=high.parse().ok()?))
+}
+
+fn unescape(text: &str) -> String {
+    text.replace("\\0", "\0").replace("\\gt", ">")
+}
