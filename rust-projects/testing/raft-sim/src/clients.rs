@@ -20,6 +20,8 @@ use crate::invariants::{ExactlyOnce, MonotonicReads, Violation, broken};
 const MAX_OPERATIONS: usize = 48;
 /// Maximum number of states that the linearizability check of one key's history visits.
 const MAX_STATES: usize = 50_000;
+/// Length of the elements of collections. A few of them need records outside of the metadata.
+const ELEMENT_BYTES: usize = 200;
 
 /// Increments a counter by a read and a write, so that a script that sees an outdated value loses
 /// an increment.
@@ -90,6 +92,16 @@ fn is_counter(slot: usize) -> bool {
     slot % 2 == 1
 }
 
+/// Returns the request that reads a key. The name of a key ends with its type, except for a string.
+/// A list is a counter whose value is its length. A register can also be a field of the key `hash`.
+pub(crate) fn read_request(name: &str) -> Vec<Request> {
+    match name.rsplit_once(':') {
+        Some((_, "list")) => request(&["LLEN", name]),
+        Some((_, "field")) => request(&["HGET", "hash", name]),
+        _ => request(&["GET", name]),
+    }
+}
+
 impl Clients {
     pub(crate) fn new(mut random: Random) -> Self {
         let clients = random.between(2, 6);
@@ -125,7 +137,12 @@ impl Clients {
 
     fn new_key(&mut self, slot: usize) -> usize {
         let kind = if is_counter(slot) { 'c' } else { 'r' };
-        let name = format!("{kind}{slot}.{}", self.keys.len());
+        let suffix = match (self.keys.len() % 3, is_counter(slot)) {
+            (0, true) => ":list",
+            (0, false) => ":field",
+            _ => "",
+        };
+        let name = format!("{kind}{slot}.{}{suffix}", self.keys.len());
         self.keys.push(Key {
             name,
             ..Key::default()
@@ -191,6 +208,7 @@ impl Clients {
         let key = &self.keys[parts[0].key];
         if requests.len() == 1
             && key.calls[parts[0].call].operation == Operation::Increment
+            && !key.name.ends_with(":list")
             && self.random.chance(250)
         {
             requests[0] = Request::watch(Default::default(), &[key.name.clone().into()]);
@@ -279,7 +297,13 @@ impl Clients {
         };
         let name = &self.keys[key].name;
         let request = match operation {
-            Operation::Get => request(&["GET", name]),
+            Operation::Get => read_request(name),
+            Operation::Increment if name.ends_with(":list") => {
+                request(&["RPUSH", name, &"x".repeat(ELEMENT_BYTES)])
+            }
+            Operation::Set(value) if name.ends_with(":field") => {
+                request(&["HSET", "hash", name, &format!("{value:0ELEMENT_BYTES$}")])
+            }
             Operation::Increment if self.random.chance(300) => {
                 request(&["EVAL", INCREMENT_SCRIPT, "1", name])
             }

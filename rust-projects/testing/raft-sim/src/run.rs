@@ -12,7 +12,7 @@ use redis_replica::Answer;
 use replica::Settings;
 use simulation::{Line, Network, Random, TRUE_RATE};
 
-use crate::clients::Clients;
+use crate::clients::{Clients, read_request};
 use crate::cluster::{Cluster, Notification, Setup, Stepped, request};
 use crate::counters::Counters;
 use crate::disk::MemoryDisk;
@@ -369,7 +369,7 @@ impl Run {
         if let Some(replica) = self.cluster.replica(member) {
             self.proposers.ended(replica.machine().engine().latest())?;
         }
-        let gets = names.iter().flat_map(|name| request(&["GET", name]));
+        let gets = names.iter().flat_map(|name| read_request(name));
         let client = self.cluster.read(member, gets.collect())?;
         let Some(Answer::Replies(replies)) = self.cluster.wait(client, RECOVERY)? else {
             return broken("liveness", "counters could not be read");

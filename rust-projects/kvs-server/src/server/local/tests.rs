@@ -19,6 +19,7 @@ use crate::server::{Args, runtime};
 
 mod damage;
 mod pipelines;
+mod power_cuts;
 mod wakeups;
 
 /// Number of keys in one step of expiry.

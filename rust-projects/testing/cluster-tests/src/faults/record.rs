@@ -1,8 +1,9 @@
 //! Records the history of each key during a run, and the times of acknowledged writes.
 //!
 //! There are two kinds of keys: registers (SET with unique values, GET, DEL) and counters (INCR,
-//! GET). A few keys are in use at a time. After a fixed number of operations, a key is replaced by
-//! a new one, and its history is checked once all its operations have ended.
+//! GET). Not all of them are strings: see [`words`]. A few keys are in use at a time. After a fixed
+//! number of operations, a key is replaced by a new one, and its history is checked once all its
+//! operations have ended.
 
 use std::collections::BTreeMap;
 use std::sync::{Mutex, MutexGuard};
@@ -98,6 +99,26 @@ pub(crate) fn name(key: usize) -> String {
 /// Returns whether a key is a counter. Otherwise it is a register.
 fn is_counter(key: usize) -> bool {
     key % KEYS < COUNTERS
+}
+
+/// Returns the request for an operation. A counter is a string, the length of a list, or a score in
+/// the key `scores`. A register is a string, or a field of the key `fields`.
+fn words(key: usize, operation: Operation) -> Vec<Vec<u8>> {
+    let name = name(key);
+    let request = match (key % KEYS, operation) {
+        (1, Operation::Get) => format!("LLEN {name}"),
+        (1, Operation::Increment) => format!("RPUSH {name} element"),
+        (2, Operation::Get) => format!("ZSCORE scores {name}"),
+        (2, Operation::Increment) => format!("ZINCRBY scores 1 {name}"),
+        (3..6, Operation::Get) => format!("HGET fields {name}"),
+        (3..6, Operation::Delete) => format!("HDEL fields {name}"),
+        (3..6, Operation::Set(value)) => format!("HSET fields {name} {value:0VALUE_BYTES$}"),
+        (_, Operation::Get) => format!("GET {name}"),
+        (_, Operation::Delete) => format!("DEL {name}"),
+        (_, Operation::Increment) => format!("INCR {name}"),
+        (_, Operation::Set(value)) => format!("SET {name} {value:0VALUE_BYTES$}"),
+    };
+    request.split(' ').map(Vec::from).collect()
 }
 
 impl Recorder {
@@ -220,21 +241,11 @@ impl Inner {
                 .resize_with(self.keys.len().max(next + 1), Key::default);
             self.in_use[slot] = next;
         }
-        let name = name(key).into_bytes();
-        let words = match operation {
-            Operation::Get => vec![b"GET".to_vec(), name],
-            Operation::Delete => vec![b"DEL".to_vec(), name],
-            Operation::Increment => vec![b"INCR".to_vec(), name],
-            Operation::Set(value) => {
-                let value = format!("{value:0VALUE_BYTES$}").into_bytes();
-                vec![b"SET".to_vec(), name, value]
-            }
-        };
         Ticket {
             key,
             call,
             operation,
-            words,
+            words: words(key, operation),
         }
     }
 
@@ -270,7 +281,10 @@ pub(crate) fn outcome(operation: Operation, reply: &Reply) -> Result<Outcome, St
             return Ok(Outcome::NotDone);
         }
         (Operation::Set(_), Reply::Simple(text)) if text == "OK" => Some(Told::Done),
-        (Operation::Get, Reply::Null) => Some(Told::Value(None)),
+        (Operation::Set(_), Reply::Integer(0 | 1)) => Some(Told::Done),
+        (Operation::Get, Reply::Null | Reply::Integer(0)) => Some(Told::Value(None)),
+        (Operation::Get, Reply::Integer(len)) => Some(Told::Value(Some(*len))),
+        (Operation::Increment, Reply::Bulk(score)) => number(score).map(Told::Number),
         (Operation::Get, Reply::Bulk(text)) => number(text).map(|value| Told::Value(Some(value))),
         (Operation::Delete | Operation::Increment, Reply::Integer(number)) => {
             Some(Told::Number(*number))
@@ -329,20 +343,24 @@ mod tests {
 
     impl Store {
         fn answer(&mut self, words: &[Vec<u8>]) -> Reply {
-            let key = words[1].clone();
+            let (key, value) = match words[0].as_slice() {
+                b"ZSCORE" | b"ZINCRBY" | b"HGET" | b"HDEL" => (words[words.len() - 1].clone(), 0),
+                b"HSET" => (words[2].clone(), 3),
+                _ => (words[1].clone(), 2),
+            };
             match words[0].as_slice() {
-                b"GET" => match self.0.get(&key) {
+                b"GET" | b"LLEN" | b"ZSCORE" | b"HGET" => match self.0.get(&key) {
                     Some(value) => Reply::bulk(value.to_string()),
                     None => Reply::Null,
                 },
-                b"DEL" => Reply::Integer(i64::from(self.0.remove(&key).is_some())),
-                b"INCR" => {
+                b"DEL" | b"HDEL" => Reply::Integer(i64::from(self.0.remove(&key).is_some())),
+                b"INCR" | b"RPUSH" | b"ZINCRBY" => {
                     let count = self.0.entry(key).or_default();
                     *count += 1;
                     Reply::Integer(*count)
                 }
                 _ => {
-                    let value = String::from_utf8(words[2].clone()).unwrap();
+                    let value = String::from_utf8(words[value].clone()).unwrap();
                     self.0.insert(key, value.parse().unwrap());
                     Reply::OK
                 }

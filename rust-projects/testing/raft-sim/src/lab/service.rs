@@ -10,7 +10,7 @@ use resp::Reply;
 use simulation::Random;
 
 use super::{Lab, expect, fail, settings};
-use crate::clients::Clients;
+use crate::clients::{Clients, read_request};
 use crate::cluster::{Cluster, Notification, Stepped, request};
 use crate::node::Stop;
 use crate::{Fault, Network};
@@ -303,7 +303,7 @@ impl Service {
     }
 
     fn value(&mut self, leader: NodeId, key: &str) -> Stepped<Option<Reply>> {
-        let client = self.lab.cluster.read(leader, request(&["GET", key]))?;
+        let client = self.lab.cluster.read(leader, read_request(key))?;
         match self.lab.cluster.wait(client, SETTLING)? {
             Some(Answer::Replies(replies)) => Ok(replies.into_iter().next()),
             other => fail(format!("reading {key} returned {other:?}")),

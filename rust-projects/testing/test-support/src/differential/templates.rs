@@ -159,7 +159,7 @@ fn split_placeholder(text: &str) -> (Vec<&str>, &str) {
 /// Returns a random number if `range` has the form `low..high`.
 fn number_in(range: &str, random: &mut Rng) -> Option<i64> {
     let (low, high) = range.split_once("..")?;
-    Some(random.i64(low.parse().ok()?..=high.parse().ok()?))
+    Some(random.i64(low.parse::<i64>().ok()?..=high.parse().ok()?))
 }
 
 fn unescape(text: &str) -> String {

@@ -1,9 +1,9 @@
 //! Compares the replies to random commands with those of Redis, and then checks the stored data.
 //! The crate `kvs-server` has the same test for its own engine.
 
-use commands::{integrity, keyspace};
-use storage::Reader;
+use commands::integrity;
 use storage::kvs::{LogEngine, Options};
+use storage::{Direction, KeyRange, Reader};
 use test_support::differential::{play_round, seeds};
 
 use super::server;
@@ -12,7 +12,8 @@ use crate::support::Cluster;
 const FULL_COMMANDS: usize = 100_000;
 
 fn assert_consistent(data: &dyn Reader, seed: u64) {
-    assert!(keyspace::used_bytes(data).unwrap() > 0);
+    let mut keys = data.scan_keys(&KeyRange::prefix(b"r"), Direction::Forward);
+    assert!(keys.next().is_some(), "database 0 has no keys to check");
     assert_eq!(integrity::check(data).unwrap(), [], "seed {seed}");
 }
 
