@@ -16,3 +16,4 @@ mod operation;
 mod programs;
 mod session;
 mod tour;
+mod waiting;
