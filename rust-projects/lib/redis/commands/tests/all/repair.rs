@@ -272,7 +272,7 @@ proptest! {
 
     #[test]
     fn repair_succeeds_after_any_lost_batches(
-        steps in prop::collection::vec((prop::sample::select(&CHANGES[..]), 0..300, 0..4), 1..30)
+        steps in prop::collection::vec((prop::sample::select(&CHANGES[..]), 0..300_u32, 0..4_u8), 1..30)
     ) {
         let (mut store, damaged) = (Store::new(), Store::new());
         for (change, number, chance) in steps {
