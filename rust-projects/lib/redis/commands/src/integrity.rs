@@ -11,7 +11,7 @@ use storage::{Engine, Reader};
 use crate::error::{Outcome, Stop};
 use crate::keyspace::{Audit, Kind};
 pub use crate::keyspace::{Fault, Finding};
-use crate::types::{Collection, List, SortedSet, Table};
+use crate::types::{Collection, List, SortedSet, Stream, Table};
 use crate::{Context, Database, LocalState, Result};
 
 /// Returns the contradictions in the data, which must not change meanwhile. Reads all of it except
@@ -81,6 +81,9 @@ fn mend(collection: Collection<'_>) -> Result<(Option<Fault>, Collection<'_>)> {
             let mut set = SortedSet::new(collection);
             (set.mend()?, set.into_collection())
         }
-        Kind::Stream => (None, collection),
+        Kind::Stream => {
+            let mut stream = Stream(collection);
+            (stream.mend()?, stream.0)
+        }
     })
 }

@@ -51,8 +51,8 @@ pub enum Fault {
     /// The records are counted again.
     #[error("the stored number or size of its records is wrong")]
     Size,
-    /// The elements are counted again. A key without elements is removed.
-    #[error("its stored length is wrong")]
+    /// The elements are counted again. A key without elements is removed, unless it is a stream.
+    #[error("its stored length does not match its elements")]
     Length,
     /// All elements that exist get consecutive positions, in their order.
     #[error("its elements are not at the expected positions")]
@@ -63,6 +63,9 @@ pub enum Fault {
     /// The buckets are built again.
     #[error("its counts for ranks are wrong")]
     Ranks,
+    /// The counts and the owners are made to agree with the pending entries.
+    #[error("its consumer groups do not match their pending entries")]
+    Groups,
 }
 
 impl fmt::Display for Finding {

@@ -1,6 +1,7 @@
 //! The consumer groups of a stream. An entry is *pending* from its delivery to a consumer until the
 //! consumer acknowledges it.
 
+use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
 
 use bytes::Bytes;
@@ -280,6 +281,67 @@ impl Stream<'_> {
         group.has_lost_first |= id == group.first_pending;
         self.count_pending(group, &consumer, -1)?;
         Ok(true)
+    }
+
+    /// Derives the counts and the owners from the pending entries, and deletes the records of lost
+    /// groups. Returns true if this has changed anything.
+    pub(super) fn mend_groups(&mut self) -> Result<bool> {
+        let (mut expected, mut is_changed) = (BTreeMap::new(), false);
+        for mut group in self.groups()? {
+            let before = (group.consumers, group.pending, group.first_pending);
+            self.recount(&mut group, &mut expected)?;
+            is_changed |= before != (group.consumers, group.pending, group.first_pending);
+            self.put_group(group)?;
+        }
+        let keys = KeyRange::half_open(vec![CONSUMER], vec![PENDING + 1]);
+        let stored: Vec<_> = Result::from_iter(self.0.scan(&keys, Direction::Forward))?;
+        for (key, value) in stored {
+            if expected.get(&key) == Some(&value) {
+                expected.remove(&key);
+            } else {
+                self.0.delete(key, &value);
+                is_changed = true;
+            }
+        }
+        is_changed |= !expected.is_empty();
+        for (key, value) in expected {
+            self.0.insert(key, value);
+        }
+        Ok(is_changed)
+    }
+
+    /// Sets the counts of `group`, and adds the records that it should have to `records`.
+    fn recount(&self, group: &mut Group, records: &mut BTreeMap<Bytes, Bytes>) -> Result<()> {
+        let consumers = self.consumers(group)?.into_iter();
+        let mut consumers = BTreeMap::from_iter(consumers.map(|it| (it.name, (it.seen_ms, 0))));
+        group.pending = 0;
+        for record in self
+            .0
+            .scan(&KeyRange::prefix(&group.key(PENDING)), Direction::Forward)
+        {
+            let (key, value) = record?;
+            let pending = self.decode_pending(self.id_in(&key)?, value.clone())?;
+            if group.pending == 0 {
+                group.first_pending = pending.id;
+            }
+            group.pending += 1;
+            let owner_key = pending
+                .id
+                .key(&group.consumer_key(OWNER, &pending.consumer));
+            records.extend([(key, value), (owner_key, Bytes::new())]);
+            let (_, count) = consumers
+                .entry(pending.consumer)
+                .or_insert((pending.delivered_ms, 0));
+            *count += 1;
+        }
+        group.consumers = consumers.len() as u64;
+        for (name, (seen_ms, count)) in consumers {
+            records.insert(
+                group.consumer_key(CONSUMER, &name),
+                encode([seen_ms, count], &name),
+            );
+        }
+        Ok(())
     }
 
     fn count_pending(&mut self, group: &mut Group, name: &[u8], change: i64) -> Result<()> {

@@ -8,7 +8,7 @@ use storage::{Direction, KeyRange};
 
 use super::Collection;
 use crate::Result;
-use crate::keyspace::{put_bytes, take_bytes};
+use crate::keyspace::{Fault, put_bytes, take_bytes};
 
 pub(super) const ENTRY: &[u8] = b"e";
 /// Key of the record with the greatest id that XDEL has deleted.
@@ -197,6 +197,27 @@ impl Stream<'_> {
             return self.remove_first(excess);
         }
         self.remove_first(limit.min(excess - excess % TRIM_STEP))
+    }
+
+    /// Corrects the first of these that is wrong: the length and the ends, or the groups.
+    pub(crate) fn mend(&mut self) -> Result<Option<Fault>> {
+        let (mut len, mut first, mut last) = (0, None, self.last_id());
+        for key in self
+            .0
+            .scan_keys(&KeyRange::prefix(ENTRY), Direction::Forward)
+        {
+            let id = self.id_in(&key?)?;
+            (len, first, last) = (len + 1, first.or(Some(id)), last.max(id));
+        }
+        let first = first.unwrap_or(Id::MIN);
+        if (len, first, last) == (self.len(), self.first_id(), self.last_id()) {
+            return Ok(self.mend_groups()?.then_some(Fault::Groups));
+        }
+        self.0.len = len;
+        self.set_id_at(FIRST_ID, first);
+        self.set_last_id(last);
+        self.set_entries_added(self.entries_added().max(len));
+        Ok(Some(Fault::Length))
     }
 
     /// Returns the number of entries beyond `threshold`, but at most `max`.

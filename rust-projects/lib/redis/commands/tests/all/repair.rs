@@ -205,6 +205,25 @@ fn buckets_for_ranks_are_built_again() {
 }
 
 #[test]
+fn stream_keeps_its_entries_and_their_owners() {
+    let mut store = Store::new();
+    for id in 1..=9 {
+        store.call(&format!("XADD k {id} field {}", "x".repeat(200)));
+    }
+    store.call("XGROUP CREATE k group 0");
+    lose_changes(&store, "XDEL k 1", |key| is_record(key, b"e"));
+    assert_eq!(repair(&store), [Fault::Size, Fault::Length]);
+    let read = "XREADGROUP GROUP group ann COUNT 3 STREAMS k >";
+    lose_changes(&store, read, |key| !is_record(key, b"p"));
+    assert_eq!(repair(&store), [Fault::Size, Fault::Groups]);
+    assert_eq!(store.call("XLEN k"), Reply::Integer(9));
+    assert_eq!(
+        store.call("XGROUP DELCONSUMER k group ann"),
+        Reply::Integer(3)
+    );
+}
+
+#[test]
 fn orphaned_records_become_garbage() {
     let store = large("SADD");
     lose_changes(&store, "DEL k", |key| key != b"rk");
@@ -250,7 +269,12 @@ fn repair_never_leaves_two_keys_on_one_collection() {
 }
 
 /// Commands that change the keys `a` and `b`. `#` stands for a number, and `*` for many.
-const CHANGES: [&str; 14] = [
+const CHANGES: [&str; 19] = [
+    "XADD a #-1 *",
+    "XGROUP CREATE a g 0 MKSTREAM",
+    "XREADGROUP GROUP g # COUNT 2 STREAMS a >",
+    "XAUTOCLAIM a g # 0 0 COUNT 1",
+    "XTRIM a MAXLEN 1",
     "ZADD a *",
     "ZADD a # #",
     "ZPOPMIN a #",
