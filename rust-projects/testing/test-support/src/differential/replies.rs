@@ -24,10 +24,7 @@ pub(super) fn normalize(request: &Request, ours: &mut Reply, redis: &mut Reply) 
         return;
     }
     if let (Reply::Error(ours), Reply::Error(redis)) = (&mut *ours, &mut *redis)
-        && request
-            .reworded
-            .iter()
-            .any(|start| redis.starts_with(start))
+        && (request.has("any-error") || request.reworded.iter().any(|it| redis.starts_with(it)))
         && ours.split(' ').next() == redis.split(' ').next()
     {
         ours.clone_from(redis);
