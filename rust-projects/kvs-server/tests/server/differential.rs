@@ -8,10 +8,10 @@ use crate::harness::Server;
 
 #[test]
 fn random_commands_give_the_replies_of_redis() {
-    for seed in seeds(1_000_000) {
+    for seed in seeds(200) {
         let dir = tempfile::tempdir().unwrap();
         let server = Server::start(dir.path(), &[]);
-        play_round(server.addr.port(), seed);
+        play_round(server.addr.port(), seed, 5000);
         server.kill();
         let engine = LogEngine::open(dir.path(), Options::small()).unwrap();
         assert_eq!(integrity::check(&engine).unwrap(), [], "seed {seed}");

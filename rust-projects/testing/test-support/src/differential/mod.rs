@@ -1,6 +1,6 @@
 //! Sends the same random commands to a server and to `redis-server`, and compares the replies.
 //!
-//! A *round* is 5,000 commands on an empty server, and a comparison of all keys. Its seed decides
+//! A *round* is a number of commands on an empty server, and a comparison of all keys. Its seed decides
 //! everything: the commands, which come from `templates.txt`, the protocol version, and which
 //! commands are made invalid, or run in a pipeline, a transaction or a script.
 
@@ -18,18 +18,17 @@ use crate::{Process, call, connect, free_ports, is_installed, skip};
 use replies::{is_over_time, normalize, show_difference};
 use templates::{Request, Templates};
 
-const ROUND_COMMANDS: usize = 5000;
 /// Arguments that make a command invalid.
 const JUNK: [&str; 4] = ["junk", "", "-1", "nan"];
 const SCRIPT: &str = "return redis.pcall(unpack(ARGV))";
 
-/// Returns the seeds of the rounds to play: one round, or `full_commands` commands with
+/// Returns the seeds of the rounds to play: one round, or `full_rounds` with
 /// `KEYPROOF_FULL_TESTS=1`. The variable `KEYPROOF_SEEDS` selects others, for example `7..8`.
 /// Reports the test as skipped if `redis-server` is not installed.
 ///
 /// # Panics
 /// Panics if `KEYPROOF_SEEDS` is not a range.
-pub fn seeds(full_commands: usize) -> Range<u64> {
+pub fn seeds(full_rounds: u64) -> Range<u64> {
     if !is_installed("redis-server") {
         skip("redis-server is not installed");
         return 0..0;
@@ -40,18 +39,16 @@ pub fn seeds(full_commands: usize) -> Range<u64> {
     };
     match std::env::var("KEYPROOF_SEEDS") {
         Ok(text) => parse(&text).expect("KEYPROOF_SEEDS is a range, such as 7..8"),
-        Err(_) if std::env::var_os("KEYPROOF_FULL_TESTS").is_some() => {
-            0..(full_commands / ROUND_COMMANDS) as u64
-        }
+        Err(_) if std::env::var_os("KEYPROOF_FULL_TESTS").is_some() => 0..full_rounds,
         Err(_) => 0..1,
     }
 }
 
-/// Plays one round against the server on `port`, which must have no keys.
+/// Plays a round of `commands` against the server on `port`, which must have no keys.
 ///
 /// # Panics
 /// Panics with the seed, the commands and both replies if any replies differ.
-pub fn play_round(port: u16, seed: u64) {
+pub fn play_round(port: u16, seed: u64, commands: usize) {
     let (_redis, _dir, redis_port) = start_redis();
     let mut round = Round {
         random: Rng::with_seed(seed),
@@ -62,7 +59,7 @@ pub fn play_round(port: u16, seed: u64) {
         differences: Vec::new(),
     };
     let templates = Templates::read();
-    let played = round.play(&templates);
+    let played = round.play(&templates, commands);
     // `None` only says that the round ended early. The differences have the reason.
     let _ = played.and_then(|()| round.compare_keys(&templates));
     assert!(
@@ -98,8 +95,8 @@ struct Round {
 }
 
 impl Round {
-    fn play(&mut self, templates: &Templates) -> Option<()> {
-        while self.compared < ROUND_COMMANDS {
+    fn play(&mut self, templates: &Templates, commands: usize) -> Option<()> {
+        while self.compared < commands {
             if self.random.u8(..20) == 0 {
                 self.protocol = if self.random.bool() { "2" } else { "3" };
                 self.tell_both(&["HELLO", self.protocol]);

@@ -9,8 +9,6 @@ use test_support::differential::{play_round, seeds};
 use super::server;
 use crate::support::Cluster;
 
-const FULL_COMMANDS: usize = 100_000;
-
 fn assert_consistent(data: &dyn Reader, seed: u64) {
     let mut keys = data.scan_keys(&KeyRange::prefix(b"r"), Direction::Forward);
     assert!(keys.next().is_some(), "database 0 has no keys to check");
@@ -19,10 +17,10 @@ fn assert_consistent(data: &dyn Reader, seed: u64) {
 
 #[test]
 fn raft_backend_gives_the_replies_of_redis() {
-    for seed in seeds(FULL_COMMANDS) {
+    for seed in seeds(50) {
         let mut cluster = Cluster::start(1);
         cluster.place.ask(1, &["DBSIZE"]);
-        play_round(cluster.place.port(1), seed);
+        play_round(cluster.place.port(1), seed, 2000);
         cluster.kill(1);
         let state = cluster.place.data_dir(1).join("state");
         assert_consistent(&LogEngine::open(&state, Options::small()).unwrap(), seed);
@@ -31,12 +29,13 @@ fn raft_backend_gives_the_replies_of_redis() {
 
 #[test]
 fn tikv_backend_gives_the_replies_of_redis() {
-    for seed in seeds(FULL_COMMANDS) {
+    for seed in seeds(200) {
         let cluster = Cluster::start(1);
         let engine = cluster.engine("shop");
         let (_server, port) = server(&cluster);
         test_support::ask(port, &["DBSIZE"]);
-        play_round(port, seed);
+        // Each read of a record is a request to the cluster, so the rounds are shorter.
+        play_round(port, seed, 500);
         assert_consistent(&engine.view().unwrap(), seed);
     }
 }
