@@ -22,10 +22,12 @@ pub(crate) enum Setting {
     SlowlogEntries,
     IdleSeconds,
     KeyspaceEvents,
+    /// Has no effect. It only tunes the memory of Redis, but test suites must be able to set it.
+    ListNodeSize,
 }
 
 impl Setting {
-    pub(crate) const ALL: [Self; 7] = [
+    pub(crate) const ALL: [Self; 8] = [
         Self::MaxClients,
         Self::MaxMemory,
         Self::MaxMemoryPolicy,
@@ -33,6 +35,7 @@ impl Setting {
         Self::SlowlogEntries,
         Self::IdleSeconds,
         Self::KeyspaceEvents,
+        Self::ListNodeSize,
     ];
     /// The settings about the data, which must be the same on all nodes of a cluster.
     pub(crate) const REPLICATED: [Self; 3] =
@@ -47,6 +50,7 @@ impl Setting {
             Self::SlowlogEntries => "slowlog-max-len",
             Self::IdleSeconds => "timeout",
             Self::KeyspaceEvents => "notify-keyspace-events",
+            Self::ListNodeSize => "list-max-ziplist-size",
         }
     }
 
@@ -59,6 +63,7 @@ impl Setting {
             Self::SlowlogEntries => 128,
             Self::IdleSeconds => options.idle_timeout_s.into(),
             Self::KeyspaceEvents => 0,
+            Self::ListNodeSize => -2,
         }
     }
 
@@ -84,6 +89,7 @@ impl Setting {
                     .position(|name| text.eq_ignore_ascii_case(name));
                 Ok(position.ok_or_else(|| format!("expected one of {}", names.join(", ")))? as i64)
             }
+            Self::ListNodeSize => number(i32::MIN.into()..=i32::MAX.into()),
             Self::SlowlogMicros => number(-1..=i64::MAX),
             Self::SlowlogEntries | Self::IdleSeconds => number(0..=u32::MAX.into()),
             Self::KeyspaceEvents => Ok(text.parse::<KeyspaceEvents>()?.0.into()),

@@ -49,7 +49,7 @@ use storage::{Batch, KeyRange, Reader};
 pub(crate) use audit::Audit;
 pub use audit::{Fault, Finding};
 use chunks::NEXT_ID_KEY;
-pub(crate) use chunks::{CHUNK_BYTES, Chunks};
+pub(crate) use chunks::{CHUNK_BYTES, Chunks, PAGE_BYTES};
 pub(crate) use database::Column;
 pub use database::Database;
 pub(crate) use descriptor::{

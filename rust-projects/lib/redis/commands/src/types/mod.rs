@@ -1,4 +1,5 @@
-//! The data structures behind the commands. Each is a layout of the records of a [`Collection`].
+//! The data structures behind the commands. A [`Sketch`] is stored as a string. Each of the
+//! others is a layout of the records of a [`Collection`].
 //!
 //! ```text
 //!   type         record key                   record value
@@ -22,6 +23,7 @@ mod collection;
 mod groups;
 mod list;
 mod ranks;
+mod sketch;
 mod sorted_set;
 mod stream;
 mod table;
@@ -29,6 +31,7 @@ mod table;
 pub(crate) use collection::Collection;
 pub(crate) use groups::{Group, Pending};
 pub(crate) use list::{End, List};
+pub(crate) use sketch::Sketch;
 pub(crate) use sorted_set::{Cut, Entry, SortedSet, decode_score};
 pub(crate) use stream::{Id, SMALL_TRIM, Stream, Threshold};
 pub(crate) use table::{Operation, Table};
