@@ -58,6 +58,7 @@ mod hash;
 mod hashes;
 mod hyperloglog;
 mod inspect;
+pub mod integrity;
 mod items;
 mod key_entry;
 pub mod keyspace;
