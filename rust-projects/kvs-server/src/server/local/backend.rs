@@ -57,11 +57,10 @@ impl LocalBackend {
             if index % PREFETCH_KEYS == 0 {
                 Request::prefetch(&requests[index..], self.store.host.engine.latest());
             }
-            let Some(reply) = turn.execute(index, request, reads) else {
+            if !turn.execute(request, reads, replies) {
                 break;
-            };
-            reply_bytes += reply.memory_bytes();
-            replies.push(reply);
+            }
+            reply_bytes += replies[index].memory_bytes();
             let ended = coarse_time();
             self.durations.push(ended - began);
             (began, reads) = (ended, Reads::CachedOnly);

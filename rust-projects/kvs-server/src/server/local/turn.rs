@@ -72,21 +72,22 @@ impl<'a> Turn<'a> {
         }
     }
 
-    /// Executes a client's request, whose reply will be at `index` for [`Turn::finish`]. Returns
-    /// `None` if it needs the disk.
+    /// Executes a client's request, and appends its reply to the `replies` for [`Turn::finish`].
+    /// Returns false if it needs the disk.
     #[inline]
     pub(super) fn execute(
         &mut self,
-        index: usize,
         request: &Request,
         reads: Reads,
-    ) -> Option<Reply> {
+        replies: &mut Vec<Reply>,
+    ) -> bool {
         let engine = &*self.store.host.engine;
         // Also refuse writes that would change nothing. DEL would confirm that a key is absent, but
         // a write with an unknown outcome may create it at the restart.
         if self.has_failed && request.writes() {
             let cause = engine.poisoned().unwrap_or_default();
-            return Some(Error::from(storage::Error::Poisoned { cause }).to_reply());
+            replies.push(Error::from(storage::Error::Poisoned { cause }).to_reply());
+            return true;
         }
         while let Some(step) = self.state.executor.next_maintenance()
             && self.maintain(&step, self.maintenance_reads).is_ok()
@@ -95,15 +96,14 @@ impl<'a> Turn<'a> {
         match self.run(request, reads) {
             Ok(reply) => {
                 let state = &mut *self.state;
-                state
-                    .pending
-                    .get_mut()
-                    .add(index, &mut state.effects, engine);
-                Some(reply)
+                let pending = state.pending.get_mut();
+                pending.add(replies.len(), &mut state.effects, engine);
+                replies.push(reply);
             }
-            Err(error) if matches!(reads, Reads::CachedOnly) && needs_disk(&error) => None,
-            Err(error) => Some(error.to_reply()),
+            Err(error) if matches!(reads, Reads::CachedOnly) && needs_disk(&error) => return false,
+            Err(error) => replies.push(error.to_reply()),
         }
+        true
     }
 
     /// Submits the pending changes, and replaces the replies to those that the engine has refused.
@@ -157,7 +157,7 @@ impl<'a> Turn<'a> {
         })
     }
 
-    #[inline]
+    #[inline(always)]
     fn run(&mut self, request: &Request, reads: Reads) -> Result<Reply> {
         let State {
             executor,

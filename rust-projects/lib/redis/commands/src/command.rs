@@ -304,6 +304,7 @@ impl<'a> Command<'a> {
     }
 
     /// Returns the position of the command in the table of all commands.
+    #[inline]
     pub fn id(&self) -> CommandId {
         let position = COMMANDS.element_offset(self.spec);
         CommandId(position.expect("every command comes from the table"))
@@ -315,6 +316,7 @@ impl<'a> Command<'a> {
     }
 
     /// Returns the command's effect on the data.
+    #[inline]
     pub fn flow(&self) -> CommandKind {
         self.spec
             .flow_of
@@ -332,6 +334,7 @@ impl<'a> Command<'a> {
     }
 
     /// Returns whether the command may write.
+    #[inline]
     pub fn is_write(&self) -> bool {
         matches!(self.flow(), CommandKind::Write | CommandKind::Script)
     }

@@ -72,12 +72,19 @@ impl Effects {
     /// Removes all effects, and keeps the allocated memory.
     #[inline]
     pub fn clear(&mut self) {
-        let mut batch = std::mem::take(&mut self.batch);
-        batch.clear();
-        *self = Self {
+        let Self {
             batch,
-            ..Self::default()
-        };
+            needs_space,
+            written_bytes,
+            read_bytes,
+            expired_from_ms,
+            expired_keys,
+            evicted_keys,
+            has_more,
+        } = self;
+        batch.clear();
+        (*needs_space, *has_more, *written_bytes, *read_bytes) = Default::default();
+        (*expired_from_ms, *expired_keys, *evicted_keys) = Default::default();
     }
 
     fn count_expired(&mut self, swept: Swept) -> Reply {

@@ -110,10 +110,11 @@ impl<B: Backend> Pipeline<B> {
                 let request =
                     Request::new(self.session.database(), Body::Command(Call { id, args }));
                 if needs_data || B::SUBMITS_PING {
-                    self.plan(request)
-                } else {
-                    Step::Reply(execute_without_data(&request))
+                    // The usual case has its own `push_back`, which saves copying the step.
+                    let step = self.plan(request);
+                    return self.steps.push_back((step, self.session.reply_protocol()));
                 }
+                Step::Reply(execute_without_data(&request))
             }
             Admitted::Exec(commands) => self.plan_transaction(commands),
             Admitted::Watch(keys) => self.plan_watch(keys),
@@ -185,7 +186,7 @@ impl<B: Backend> Pipeline<B> {
         self.report_memory();
     }
 
-    #[inline]
+    #[inline(always)]
     fn plan(&mut self, mut request: Request) -> Step {
         request.user = self.session.user().cloned();
         if request.access == Access::Read && self.session.reads_stale() {

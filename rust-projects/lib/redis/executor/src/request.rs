@@ -65,7 +65,7 @@ pub enum Access {
 }
 
 impl Request {
-    #[inline]
+    #[inline(always)]
     pub(crate) fn new(database: Database, body: Body) -> Self {
         let writes = |call: &Call| call.command().is_write();
         let access = match &body {

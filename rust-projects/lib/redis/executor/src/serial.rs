@@ -67,7 +67,7 @@ impl Executor {
     ///
     /// # Errors
     /// As [`execute`].
-    #[inline]
+    #[inline(always)]
     pub fn execute(
         &mut self,
         request: &Request,

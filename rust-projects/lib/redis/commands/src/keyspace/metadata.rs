@@ -119,7 +119,7 @@ pub(crate) enum Content {
 
 impl Metadata {
     /// Returns the metadata of `key`, even if the key has expired.
-    #[inline]
+    #[inline(always)]
     pub(crate) fn read(
         reader: &dyn Reader,
         database: Database,
