@@ -99,7 +99,7 @@ enum Target {
     Writers,
     /// Time to open a store, memory and disk space
     Open,
-    /// kvs-server, compared with Valkey, Redis and Kvrocks
+    /// kvs-server, compared with Valkey and Redis
     Server,
     /// Lua scripts, compared with Valkey and Redis
     Scripts,
@@ -176,8 +176,8 @@ impl Scale {
         segment_bytes: 64 << 20,
         syncs: 2000,
         rounds: 5,
-        requests: 200_000,
-        pipelined_requests: 2_000_000,
+        requests: 100_000,
+        pipelined_requests: 1_000_000,
     };
 
     const QUICK: Self = Self {

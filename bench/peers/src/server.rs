@@ -45,7 +45,7 @@ const SCRIPTS: [(&str, &str); 4] = [
 /// Measures SET and GET, with and without pipelines, for both sync policies.
 pub(crate) fn commands(bench: &Bench, section: &mut Section) -> Result<()> {
     let scale = bench.scale;
-    compare(bench, section, &[VALKEY, REDIS, KVROCKS], |program| {
+    compare(bench, section, &[VALKEY, REDIS], |program| {
         let mut figures = Figures::new();
         for sync in ["interval", "always"] {
             for (pipeline, requests) in [(1, scale.requests), (16, scale.pipelined_requests)] {
@@ -162,7 +162,7 @@ impl Server {
         let options = if program.ends_with(KVS) {
             format!(
                 "--addr 127.0.0.1:{port} --sync {sync} --cache-mib {cache_mib} \
-                --log-level warn --data-dir"
+                --log-level error --data-dir"
             )
         } else if program.ends_with(KVROCKS) {
             let sync = if sync == "always" { "yes" } else { "no" };
