@@ -133,10 +133,11 @@ impl<B: Backend> Pipeline<B> {
                 let request =
                     Request::new(self.session.database(), Body::Command(Call { id, args }));
                 if needs_data || B::SUBMITS_PING {
-                    self.plan(request)
-                } else {
-                    Step::Reply(execute_without_data(&request))
+                    // The usual case has its own `push_back`, which saves copying the step.
+                    let step = self.plan(request);
+                    return self.steps.push_back((step, self.session.reply_protocol()));
                 }
+                Step::Reply(execute_without_data(&request))
             }
             Admitted::Exec(commands) => self.plan_transaction(commands),
             Admitted::Watch(keys) => self.plan_watch(keys),
@@ -228,7 +229,7 @@ impl<B: Backend> Pipeline<B> {
         }
     }
 
-    #[inline]
+    #[inline(always)]
     fn plan(&mut self, request: Request) -> Step {
         self.requests.push(request.sent_by(&self.session));
         Step::Submit
