@@ -200,11 +200,15 @@ impl Worker {
     /// Receives and sends messages. Returns how many other servers listen.
     fn exchange(&mut self, messages: Bytes, listens: bool) -> Result<usize> {
         let decide = |view: &View, _| self.decide(view, &messages, listens);
+        let round = self.engine.transact(decide);
+        if round.is_err() && !messages.is_empty() {
+            self.clients.close_subscribers();
+        }
         let Round {
             head,
             now_ms,
             received,
-        } = self.engine.transact(decide)?;
+        } = round?;
         match received {
             Some(received) => self.clients.post(received.into()),
             None => self.clients.close_subscribers(),

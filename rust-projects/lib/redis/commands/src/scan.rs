@@ -97,7 +97,7 @@ pub(crate) fn scan_collection(args: &[Bytes], context: &Context<'_>, kind: Kind)
             match kind {
                 Kind::Hash => items.push(Reply::Bulk(value))?,
                 Kind::SortedSet => {
-                    items.push(Reply::bulk(resp::format_double(decode_score(&value))))?
+                    items.push(Reply::bulk(resp::format_double(decode_score(&value))))?;
                 }
                 _ => {}
             }

@@ -31,9 +31,9 @@ impl Queue {
         match command.name() {
             "XREAD" => Self::Stream,
             "XREADGROUP" => {
-                let mut args = command.args.iter();
-                args.find(|arg| arg.eq_ignore_ascii_case(b"GROUP"));
-                Self::Group(args.next().cloned().unwrap_or_default())
+                let read = crate::streams::Read::parse(command.args).ok();
+                let member = read.and_then(|read| read.member);
+                Self::Group(member.map(|(group, _)| group.clone()).unwrap_or_default())
             }
             name if name.starts_with("BZ") => Self::SortedSet,
             _ => Self::List,

@@ -83,8 +83,10 @@ impl Effects {
             expired_keys,
             evicted_keys,
             has_more,
+            messages,
         } = self;
         batch.clear();
+        messages.clear();
         (*needs_space, *has_more, *written_bytes, *read_bytes) = Default::default();
         (*expired_from_ms, *expired_keys, *evicted_keys) = Default::default();
     }

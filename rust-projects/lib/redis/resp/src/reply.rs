@@ -149,7 +149,7 @@ impl Reply {
                 }
             }
             (Self::Map(pairs) | Self::Pairs(pairs) | Self::NestedMap(pairs), _) => {
-                put_pairs(out, pairs, protocol)
+                put_pairs(out, pairs, protocol);
             }
             (Self::Double(value), Protocol::Resp3) => {
                 out.push(b',');

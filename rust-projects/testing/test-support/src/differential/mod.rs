@@ -23,7 +23,8 @@ const JUNK: [&str; 4] = ["junk", "", "-1", "nan"];
 const SCRIPT: &str = "return redis.pcall(unpack(ARGV))";
 
 /// Returns the seeds of the rounds to play: one round, or `full_rounds` with
-/// `KEYPROOF_FULL_TESTS=1`. The variable `KEYPROOF_SEEDS` selects others, for example `7..8`.
+/// `KEYPROOF_SEEDS=all`, which takes too long for CI. The variable can also be a range, such as
+/// `7..8`.
 /// Reports the test as skipped if `redis-server` is not installed.
 ///
 /// # Panics
@@ -38,8 +39,8 @@ pub fn seeds(full_rounds: u64) -> Range<u64> {
         Some(start.parse().ok()?..end.parse().ok()?)
     };
     match std::env::var("KEYPROOF_SEEDS") {
+        Ok(text) if text == "all" => 0..full_rounds,
         Ok(text) => parse(&text).expect("KEYPROOF_SEEDS is a range, such as 7..8"),
-        Err(_) if std::env::var_os("KEYPROOF_FULL_TESTS").is_some() => 0..full_rounds,
         Err(_) => 0..1,
     }
 }

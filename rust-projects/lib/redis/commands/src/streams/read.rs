@@ -25,7 +25,7 @@ pub(crate) struct Read<'a> {
     /// Maximum number of entries from each stream; 0 for all.
     count: usize,
     /// The names of the group and of the consumer.
-    member: Option<(&'a Bytes, &'a Bytes)>,
+    pub(crate) member: Option<(&'a Bytes, &'a Bytes)>,
     /// True if new entries do not become pending.
     no_ack: bool,
 }
