@@ -23,7 +23,7 @@ const TABLE: &[(&str, &str)] = &[
     ("commands", "storage resp rdb"),
     ("transfer", "resp rdb commands"),
     ("scripting", "storage resp commands"),
-    ("resp-server", "resp secrets command-line commands"),
+    ("resp-server", "storage resp secrets command-line commands"),
     ("executor", "storage resp commands scripting resp-server"),
     ("history", ""),
     ("simulation", ""),

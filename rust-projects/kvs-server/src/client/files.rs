@@ -132,8 +132,8 @@ struct Import<'a> {
     stored: u64,
     /// The database that the connection has selected.
     database: Database,
-    /// The requests whose replies have not been read yet: the number of the line, and whether it is
-    /// the last request of this line.
+    /// The requests whose replies have not been read yet: the number of the line, and whether it
+    /// is the last request of this line.
     group: Vec<(u64, bool)>,
     group_bytes: usize,
 }

@@ -56,8 +56,8 @@ pub(crate) fn timeout_seconds(text: &[u8]) -> Outcome<Option<u64>> {
     }
 }
 
-/// Returns the indexes from `first` to `last` that are below `len`. Both are inclusive, and negative
-/// ones count from `len`.
+/// Returns the indexes from `first` to `last` that are below `len`. Both are inclusive, and
+/// negative ones count from `len`.
 pub(crate) fn indexes(first: i64, last: i64, len: u64) -> Range<u64> {
     let len = len.cast_signed();
     let from_end = |index: i64| if index < 0 { index + len } else { index };

@@ -556,7 +556,8 @@ impl<'a> Command<'a> {
             .map_or(self.spec.flow, |flow_of| flow_of(self.args))
     }
 
-    /// Returns true for ACL, CONFIG and PUBSUB. They can use the data, but scripts must not call them.
+    /// Returns true for ACL, CONFIG and PUBSUB. They can use the data, but scripts must not call
+    /// them.
     pub fn is_about_server(&self) -> bool {
         self.spec.flow_of.is_some()
     }

@@ -4,8 +4,8 @@
 //!
 //! The part that `kvs-server` and `kvs-node` share: everything between the listening socket and the
 //! execution of a request. This includes TLS, the options and CONFIG SET, the commands about all
-//! connections (CLIENT LIST, MONITOR, SLOWLOG), the lists of subscribers and of blocked clients, and
-//! the common fields of INFO and `/metrics`.
+//! connections (CLIENT LIST, MONITOR, SLOWLOG), the lists of subscribers and of blocked clients,
+//! and the common fields of INFO and `/metrics`.
 //!
 //! # What it guarantees
 //!

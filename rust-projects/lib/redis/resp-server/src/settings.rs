@@ -184,7 +184,8 @@ impl Settings {
         self.can_evict.store(false, Relaxed);
     }
 
-    /// Lets CONFIG SET store the settings about the data with it, so that they apply to all servers.
+    /// Lets CONFIG SET store the settings about the data with it, so that they apply to all
+    /// servers.
     pub fn replicate(&self) {
         self.is_replicated.store(true, Relaxed);
     }

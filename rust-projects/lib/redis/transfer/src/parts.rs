@@ -172,7 +172,7 @@ fn is_portable(value: &Value) -> bool {
     strings.all(|string| string.len() != 16_378)
 }
 
-pub(crate) fn text(value: impl ToString) -> Bytes {
+pub(crate) fn text(value: impl std::fmt::Display) -> Bytes {
     value.to_string().into()
 }
 

@@ -1,8 +1,8 @@
 //! Sends the same random commands to a server and to `redis-server`, and compares the replies.
 //!
-//! A *round* is a number of commands on an empty server, and a comparison of all keys. Its seed decides
-//! everything: the commands, which come from `templates.txt`, the protocol version, and which
-//! commands are made invalid, or run in a pipeline, a transaction or a script.
+//! A *round* is a number of commands on an empty server, and a comparison of all keys. Its seed
+//! decides everything: the commands, which come from `templates.txt`, the protocol version, and
+//! which commands are made invalid, or run in a pipeline, a transaction or a script.
 
 mod replies;
 mod templates;

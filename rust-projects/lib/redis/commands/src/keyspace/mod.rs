@@ -26,9 +26,9 @@
 //! # What it guarantees
 //!
 //! Each change of a key writes or deletes its metadata. The *extra records* of a key, which are
-//! those in the other columns, change in the same batch, except for those that [`reclaim`] removes. Commands never see an expired value,
-//! so the time at which [`expire_due`] removes it does not matter. As in Redis, a value still
-//! exists during the millisecond of its expiry.
+//! those in the other columns, change in the same batch, except for those that [`reclaim`] removes.
+//! Commands never see an expired value, so the time at which [`expire_due`] removes it does not
+//! matter. As in Redis, a value still exists during the millisecond of its expiry.
 //!
 //! # Limits
 //!

@@ -147,8 +147,8 @@ fn read_after(stream: &Stream<'_>, id: &[u8], request: &Read<'_>) -> Outcome<Opt
     Ok((entries != Reply::Array(Vec::new())).then_some(entries))
 }
 
-/// Delivers the new entries if `id` is `>`, and otherwise the consumer's pending entries after `id`.
-/// Without new entries, it changes nothing: a change would wake the other waiting consumers.
+/// Delivers the new entries if `id` is `>`, and otherwise the consumer's pending entries after
+/// `id`. Without new entries, it changes nothing: a change would wake the other waiting consumers.
 fn read_in_group(
     stream: &mut Stream<'_>,
     id: &[u8],
