@@ -36,7 +36,7 @@ impl Request {
             }
             Body::Watch(keys) => put_all(keys, tagged(2, out)),
             Body::Blocking(call, stage) => {
-                put_all(&call.args, tagged(*stage as u8, tagged(7, out)))
+                put_all(&call.args, tagged(*stage as u8, tagged(7, out)));
             }
             Body::Expire => out.push(3),
             Body::ExpireEntries(entries) => put_all(entries, tagged(4, out)),
