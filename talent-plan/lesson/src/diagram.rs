@@ -21,7 +21,7 @@ pub(crate) struct Step {
     /// The node that handles the event; `None` for something that the simulator does.
     pub(crate) node: Option<String>,
     pub(crate) event: String,
-    /// What the node does because of the event.
+    /// The node's reaction to the event, such as a vote or a write.
     pub(crate) effects: String,
     /// True for a step that changes nothing, such as a heartbeat.
     pub(crate) is_routine: bool,

@@ -1,4 +1,4 @@
-//! What a blocking command waits for, and how it is tried again.
+//! Finds the keys for which a blocking command waits, and tries the command again.
 //!
 //! A blocking command such as BLPOP never waits here: it replies with a null if there is nothing
 //! to take. The crate `executor` then lets the client wait, and calls [`retry`].

@@ -15,7 +15,7 @@ use crate::options::upper;
 use crate::types::{Cut, Entry, SortedSet, Stored};
 use crate::{Context, Result};
 
-/// What the two bounds of a range are.
+/// The unit of the two bounds of a range.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum By {
     Rank,
