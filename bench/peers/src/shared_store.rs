@@ -27,7 +27,7 @@ const HOT_KEY: (&str, &str) = ("incr_hot_key", "increment --keys=1");
 pub(crate) fn section(bench: &Bench, section: &mut Section) -> Result<()> {
     let kvs_node = test_support::build("kvs-node")?;
     let kvs_server = test_support::build("kvs-server")?;
-    let load = test_support::build_example("load")?;
+    let load = test_support::build("load")?;
     let runtime = tokio::runtime::Runtime::new().map_err(doing("start tokio"))?;
     let keys = if bench.quick { 1000 } else { 100_000 };
     let mut options = vec!["--split-interval-ms=100".to_owned()];

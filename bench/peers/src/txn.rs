@@ -1,7 +1,7 @@
 //! `txn`: compares transactions with the store's raw keys, on three nodes on loopback. TiKV's
 //! published client generates the load for both.
 //!
-//! Each measurement runs in its own process (example `load` of crate `cluster-tests`). Within a
+//! Each measurement runs in its own process (the program `load` of this crate). Within a
 //! run, all measurements use the same cluster, in an order that changes from run to run. Limits of
 //! the comparison: the load shares the cores with the nodes, and a transaction costs the client
 //! itself more than a raw call.
@@ -43,7 +43,7 @@ fn cases() -> Vec<String> {
 /// Measures raw keys and transactions in each run of the benchmark.
 pub(crate) fn section(bench: &Bench, section: &mut Section) -> Result<()> {
     let kvs_node = test_support::build("kvs-node")?;
-    let load = test_support::build_example("load")?;
+    let load = test_support::build("load")?;
     let runtime = tokio::runtime::Runtime::new().map_err(doing("start tokio"))?;
     for run in 0..bench.runs {
         let dir = bench.temporary()?;
