@@ -55,6 +55,9 @@ pub(crate) struct Options {
     /// File with the password of the redis:// places
     #[arg(long, value_name = "FILE")]
     password_file: Option<PathBuf>,
+    /// File with the password of a redis:// target, if it has another one
+    #[arg(long, value_name = "FILE")]
+    to_password_file: Option<PathBuf>,
 }
 
 /// The value of [`MARKER_KEY`]: the source of the copy.
@@ -142,15 +145,13 @@ fn check_clocks(source: &mut Opened, target: Option<&mut Opened>) -> Result<(), 
 }
 
 pub(crate) fn copy(options: &Options) -> Result<Report, Failure> {
-    let password = options
-        .password_file
-        .as_deref()
-        .map(Secret::read)
-        .transpose()?;
+    let read = |file: &Option<PathBuf>| file.as_deref().map(Secret::read).transpose();
+    let password = read(&options.password_file)?;
+    let to_password = read(&options.to_password_file)?;
     let (from, to) = (options.from.identity(), &options.to);
     let mut source = Opened::source(&options.from, password.as_ref())?;
     // A new directory is created only after all checks.
-    let open_target = || Opened::target(to, password.as_ref());
+    let open_target = || Opened::target(to, to_password.as_ref().or(password.as_ref()));
     let mut target = to.exists().then(open_target).transpose()?;
     let earlier = target.as_mut().map_or(Ok(None), |it| read_marker(it, to))?;
     let at = match &earlier {

@@ -356,7 +356,9 @@ impl Server {
         let text = match info {
             Reply::Bulk(text) => text,
             Reply::Error(text) if text.starts_with("NOAUTH") => {
-                return Err(server.failure(&format!("{text} Pass --password-file")));
+                return Err(server.failure(&format!(
+                    "{text} Pass --password-file, or --to-password-file for the target"
+                )));
             }
             other => return Err(server.failure(&transfer::Error::of(&other))),
         };

@@ -186,7 +186,8 @@ for name, len in pairs({small = 3, large = 50}) do
     end
     for n = 1, 7 * len * len do call('RPUSH', name .. ':list', n) end
     call('XREADGROUP', 'GROUP', 'group', 'worker', 'COUNT', len - 1, 'STREAMS', name .. ':stream', '>')
-    call('XDEL', name .. ':stream', '2-1', len .. '-1')
+    call('XDEL', name .. ':stream', '2-1', '7-1', len .. '-1')
+    call('XTRIM', name .. ':stream', 'MINID', math.floor(len / 10))
     call('SETRANGE', name .. ':string', 90000 * len, 'x')
     call('PEXPIREAT', name .. ':hash', '4398046511104')
     call('SELECT', 5)
@@ -241,6 +242,25 @@ fn all_types_travel_from_redis_and_back() {
     }
     assert_eq!(content(last), content(first));
     runtime.shutdown_background();
+}
+
+#[test]
+fn source_and_target_can_have_different_passwords() {
+    if !is_installed("redis-server") {
+        return skip("redis-server is not installed");
+    }
+    let dir = tempfile::tempdir().unwrap();
+    let [(_from, from), (_to, to)] = [(); 2].map(|()| start_redis(dir.path()));
+    ask(from, &["SET", "key", "value"]);
+    let [source, target] = [from, to].map(|port| format!("redis://127.0.0.1:{port}"));
+    let mut command = copy(&source, &target);
+    for (port, option) in [(from, "--password-file"), (to, "--to-password-file")] {
+        let (file, password) = (dir.path().join(option), format!("the-password-of-{port}"));
+        ask(port, &["CONFIG", "SET", "requirepass", &password]);
+        test_support::private_file(&file, &password);
+        command.arg(option).arg(file);
+    }
+    assert_eq!(report(&command.output().unwrap())["keys"], 1);
 }
 
 /// Returns the path of a file that Valkey has written.

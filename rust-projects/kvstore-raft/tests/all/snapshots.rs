@@ -6,7 +6,8 @@ use std::path::Path;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 
 use resp::Reply;
-use test_support::{Place, Process, SmallDisk, call, connect, leader, memory_bytes, until};
+use test_support::waiting::Players;
+use test_support::{Place, Process, Signal, SmallDisk, call, connect, leader, memory_bytes, until};
 
 use crate::support::place;
 
@@ -104,6 +105,27 @@ fn lagging_node_catches_up_by_snapshot_after_crash() {
         let states = ["state", "state-1", "state-2"].map(|name| is_used(&dir.join(name)));
         (states.iter().filter(|&&used| used).count() == 1).then_some(())
     });
+}
+
+#[test]
+fn snapshot_wakes_the_clients_that_wait_on_the_node() {
+    let place = place(3, 3);
+    let nodes = [1, 2, 3].map(|id| start(&place, id));
+    let away = leader(place.port(1)) % 3 + 1;
+    let there = away % 3 + 1;
+    let in_use = || fs::read(place.data_dir(away).join("STATE")).ok();
+    place.ask(away, &["SET", "has", "started"]);
+    let mut players = Players::new([away, there].map(|id| place.port(id)));
+    players.play("a1 BLPOP q 0 => waits");
+    let before = in_use();
+    nodes[away - 1].signal(Signal::STOP);
+    // The sockets may still hold the first entries for the stopped node, but not the one with `q`.
+    (0..3).for_each(|round| fill(&place, there, round));
+    assert_eq!(place.ask(there, &["RPUSH", "q", "x"]), Reply::Integer(1));
+    (3..5).for_each(|round| fill(&place, there, round));
+    nodes[away - 1].signal(Signal::CONT);
+    players.play("a1 => *2 q x");
+    assert_ne!(in_use(), before, "the node has installed a snapshot");
 }
 
 #[test]

@@ -146,6 +146,19 @@ fn check_blocking_reads(ports: [u16; 2]) {
         a4 => -NOGROUP
         ",
     );
+    // The last option GROUP counts, so the first client does not stand in the way of the second.
+    Players::new(ports).play(
+        "
+        b1 XGROUP CREATE s g $ MKSTREAM
+        b1 XGROUP CREATE s ahead 9-9
+        a1 XREADGROUP GROUP g c GROUP ahead c BLOCK 0 STREAMS s > => waits
+        a2 XREADGROUP GROUP g c BLOCK 0 STREAMS s > => waits
+        b1 XADD s 1-1 f v => 1-1
+        a2 => *1 *2 s *1 *2 1-1 *2 f v
+        b1 DEL s => :1
+        a1 => -NOGROUP
+        ",
+    );
 }
 
 /// Checks the delivery of messages, and PUBSUB.

@@ -33,8 +33,8 @@ const ALLOW_OOM: u8 = 2;
 const IGNORES_VALUES: u8 = 4;
 /// Flag of a read that needs neither the data nor the time.
 const NO_DATA: u8 = 8;
-/// Flag of a command that only removes or moves elements, or publishes. It is allowed above the
-/// memory limit and on a full disk, so that a queue can be drained.
+/// Flag of a command that only removes or moves elements. It is allowed above the memory limit and
+/// on a full disk, so that a queue can be drained.
 const FREES_SPACE: u8 = 16;
 
 /// A function that returns how long a call may wait; `None` if it never waits or is invalid.
@@ -281,10 +281,10 @@ pub(crate) static COMMANDS: &[Spec] = &[
     connection("WATCH", -2, ALL_KEYS),
     // Publish and subscribe
     connection("PSUBSCRIBE", -2, NO_KEYS),
-    write("PUBLISH", 3, NO_KEYS, messages::publish).with(FREES_SPACE),
+    write("PUBLISH", 3, NO_KEYS, messages::publish).with(ALLOW_OOM),
     server("PUBSUB", messages::kind, messages::run),
     connection("PUNSUBSCRIBE", -1, NO_KEYS),
-    write("SPUBLISH", 3, NO_KEYS, messages::spublish).with(FREES_SPACE),
+    write("SPUBLISH", 3, NO_KEYS, messages::spublish).with(ALLOW_OOM),
     connection("SSUBSCRIBE", -2, NO_KEYS),
     connection("SUBSCRIBE", -2, NO_KEYS),
     connection("SUNSUBSCRIBE", -1, NO_KEYS),
@@ -586,11 +586,6 @@ impl<'a> Command<'a> {
         self.spec.may_add_data()
     }
 
-    /// Returns true for the commands that only remove or move elements of collections, or publish.
-    pub fn frees_space(&self) -> bool {
-        self.spec.flags & FREES_SPACE != 0
-    }
-
     /// Returns how long this call waits if it finds nothing; `None` if it does not wait.
     #[inline]
     pub fn blocking(&self) -> Option<Blocking> {
@@ -662,7 +657,8 @@ impl<'a> Command<'a> {
 }
 
 /// Executes `command`: returns the reply, and appends the changes to `batch`. An error such as a
-/// wrong syntax or an overflow is also a reply.
+/// wrong syntax or an overflow is also a reply. If the command removes or moves an element of a
+/// collection, it sets [`Batch::frees_space`].
 ///
 /// # Errors
 /// Reading failed, or the stored data has an unknown format. The batch is then unchanged.
@@ -679,6 +675,8 @@ pub fn execute(command: &Command<'_>, context: &Context<'_>, batch: &mut Batch) 
     let outcome = (command.spec.run)(command.args, context, batch);
     if outcome.is_err() {
         batch.truncate(before);
+    } else if command.spec.flags & FREES_SPACE != 0 && batch.len() > before {
+        batch.set_frees_space(true);
     }
     settle(outcome)
 }

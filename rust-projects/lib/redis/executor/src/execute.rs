@@ -53,7 +53,8 @@ pub struct Effects {
     pub batch: Batch,
     /// The encoded [messages](commands::messages), for the subscribers of all servers.
     pub messages: Vec<u8>,
-    /// False if `batch` only frees space, so that it may be committed on a full disk.
+    /// False if `batch` may be committed on a full disk: each request only deletes, or takes an
+    /// element out of a collection. A worker of a queue also writes a lock or an event then.
     pub needs_space: bool,
     /// Size of the keys and values in `batch`, and of the messages, in bytes.
     pub written_bytes: usize,
@@ -144,9 +145,11 @@ pub fn execute(
         commands::messages::extract(&mut effects.batch, before, &mut effects.messages);
         let grows = |op: &Op| matches!(op, Op::Put { key, .. } if !keyspace::is_garbage(key));
         let changes = &effects.batch.ops()[before..];
-        effects.needs_space |= changes.iter().any(grows) && !request.frees_space();
+        effects.needs_space |= changes.iter().any(grows) && !effects.batch.frees_space();
         Ok(reply)
     });
+    // The mark is about this request, and the batch can hold several.
+    effects.batch.set_frees_space(false);
     if let Some(scripts) = view.scripts {
         scripts.end_request();
     }

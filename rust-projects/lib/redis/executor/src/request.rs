@@ -172,14 +172,6 @@ impl Request {
         Self::new(Database::default(), Body::Reclaim)
     }
 
-    /// Returns true if no command adds an element, although the request may write metadata.
-    pub(crate) fn frees_space(&self) -> bool {
-        let commands = self.calls().iter().map(Call::command);
-        commands
-            .filter(Command::is_write)
-            .all(|command| command.frees_space())
-    }
-
     /// Returns what the request needs from its backend.
     pub fn access(&self) -> Access {
         self.access

@@ -184,6 +184,7 @@ impl Interpreter {
         if !is_cached {
             cache::add(context.reader, &script, Source::Eval, batch)?;
         }
+        batch.set_frees_space(batch.frees_space() || changes.frees_space());
         batch.extend(changes);
         Ok(reply)
     }

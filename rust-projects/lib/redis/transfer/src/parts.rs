@@ -1,5 +1,7 @@
 //! The requests that write a pair.
 
+use std::collections::BTreeSet;
+
 use bytes::Bytes;
 use commands::Pair;
 use rdb::{Stream, StreamId, Value};
@@ -131,28 +133,47 @@ impl Parts<'_> {
     }
 
     fn stream(&mut self, stream: &Stream) {
-        // RESTORE creates the groups, and the pending entries that XCLAIM cannot create because
-        // their entries are deleted.
+        let first_entry = stream.entries.keys().next();
+        let is_trimmed = |id: &StreamId| first_entry.is_none_or(|first| id < first);
+        // Redis 6 does not record deletions, so XDEL would change the greatest deleted id.
+        let needs_restore = |id: &StreamId| {
+            !stream.entries.contains_key(id) && !is_trimmed(id) && *id > stream.max_deleted_id
+        };
         let mut groups = stream.groups.clone();
-        let exists = |id: &StreamId| stream.entries.contains_key(id);
         for group in groups.values_mut() {
-            group.pending.retain(|id, _| !exists(id));
+            group.pending.retain(|id, _| needs_restore(id));
         }
-        let without_entries = Stream {
+        let only_groups = Stream {
             groups,
             entries_added: stream.entries_added,
             ..Stream::default()
         };
-        self.restore(&Value::Stream(Box::new(without_entries)), None);
-        for (id, fields) in &stream.entries {
-            self.add("XADD", [text(id)].into_iter().chain(fields.clone()));
+        self.restore(&Value::Stream(Box::new(only_groups)), None);
+        let pending = stream.groups.values().flat_map(|it| it.pending.keys());
+        let pending = pending.filter(|id| !needs_restore(id));
+        for id in BTreeSet::from_iter(stream.entries.keys().chain(pending)) {
+            // XCLAIM needs the entry, so a deleted one gets a placeholder for a moment.
+            let fields = stream.entries.get(id).cloned();
+            let is_deleted = fields.is_none();
+            let fields = fields.unwrap_or_else(|| vec![Bytes::new(); 2]);
+            self.add("XADD", [text(id)].into_iter().chain(fields));
+            self.claim(stream, id);
+            if is_trimmed(id) {
+                self.add("XTRIM", words("MAXLEN 0"));
+            } else if is_deleted {
+                self.add("XDEL", [text(id)]);
+            }
         }
         let (added, deleted) = (stream.entries_added, stream.max_deleted_id);
         let last_id = stream.last_id;
         let counters = format!("{last_id} ENTRIESADDED {added} MAXDELETEDID {deleted}");
         self.add("XSETID", words(&counters));
+    }
+
+    /// Makes the entry `id` pending in the groups in which it is pending in `stream`.
+    fn claim(&mut self, stream: &Stream, id: &StreamId) {
         for (name, group) in &stream.groups {
-            for (id, pending) in group.pending.iter().filter(|(id, _)| exists(id)) {
+            if let Some(pending) = group.pending.get(id) {
                 let (at, count) = (pending.delivered_ms, pending.deliveries);
                 let options = format!("0 {id} TIME {at} RETRYCOUNT {count} FORCE JUSTID");
                 let names = [name.clone(), pending.consumer.clone()];
@@ -207,17 +228,35 @@ fn weight(value: &Value) -> usize {
 mod tests {
     use super::*;
 
+    fn parts_of(stream: Stream) -> Vec<Part> {
+        parts(&Pair {
+            database: commands::Database::default(),
+            key: "key".into(),
+            value: Value::Stream(stream.into()),
+            expires_at_ms: None,
+        })
+    }
+
+    #[test]
+    fn pending_entries_of_a_trimmed_stream_are_written_in_parts() {
+        let pending = rdb::Pending {
+            consumer: "worker".into(),
+            delivered_ms: 1,
+            deliveries: 1,
+        };
+        let mut stream = Stream::default();
+        let ids = (1..5000).map(|ms| (StreamId { ms, seq: 0 }, pending.clone()));
+        let group = stream.groups.entry("group".into()).or_default();
+        group.pending.extend(ids);
+        assert!(parts_of(stream).iter().all(|it| it.weight <= PART_WEIGHT));
+    }
+
     #[test]
     fn stream_that_would_crash_valkey_is_written_with_xadd() {
         for (len, uses_xadd) in [(16_377, false), (16_378, true)] {
             let (mut stream, id) = (Stream::default(), StreamId { ms: 1, seq: 0 });
             stream.entries = [(id, vec!["field".into(), vec![0; len].into()])].into();
-            let parts = parts(&Pair {
-                database: commands::Database::default(),
-                key: "key".into(),
-                value: Value::Stream(stream.into()),
-                expires_at_ms: None,
-            });
+            let parts = parts_of(stream);
             let mut requests = parts.iter().flat_map(|part| &part.requests);
             assert_eq!(requests.any(|request| request[0] == "XADD"), uses_xadd);
         }

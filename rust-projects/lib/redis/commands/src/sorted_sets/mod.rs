@@ -118,7 +118,7 @@ fn add(
     let scores = pairs.iter().map(|[score, _]| float(score));
     let scores = scores.collect::<Outcome<Vec<_>>>()?;
     let mut set = open(context, key)?;
-    set.0.prefetch(pairs.iter().map(|[_, member]| member));
+    set.prefetch_changes(pairs.iter().map(|[_, member]| member))?;
     let (mut counted, mut last_score) = (0, Reply::Null);
     for ([_, member], mut score) in pairs.iter().zip(scores) {
         let old = set.score(member)?;
@@ -148,7 +148,7 @@ fn add(
 
 pub(crate) fn zrem(args: &[Bytes], context: &Context<'_>, batch: &mut Batch) -> Outcome {
     let mut set = open(context, &args[1])?;
-    set.0.prefetch(args[2..].iter());
+    set.prefetch_changes(args[2..].iter())?;
     let mut removed = 0;
     for member in &args[2..] {
         removed += u64::from(set.remove(member)?);

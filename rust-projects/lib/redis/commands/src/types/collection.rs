@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::ops::Bound;
 
 use bytes::Bytes;
-use storage::{Batch, Direction, KeyRange};
+use storage::{Batch, Direction, Entries, KeyRange};
 
 use super::Stored;
 use crate::error::{Outcome, WRONG_TYPE, refuse};
@@ -35,6 +35,8 @@ pub(crate) struct Collection<'a> {
     large: Option<Large>,
     /// The last value of each changed record; `None` for a deletion.
     changes: BTreeMap<Bytes, Option<Bytes>>,
+    /// A first byte of keys, and all stored records that have it, by their engine keys.
+    loaded: Option<(u8, BTreeMap<Bytes, Bytes>)>,
     /// True if the old value of the key is removed at the end.
     replaces: bool,
     is_changed: bool,
@@ -107,6 +109,7 @@ impl<'a> Collection<'a> {
             expires_at_ms: None,
             large: None,
             changes: BTreeMap::new(),
+            loaded: None,
             replaces: true,
             is_changed: true,
             inserted_bytes: 0,
@@ -157,6 +160,16 @@ impl<'a> Collection<'a> {
         }
     }
 
+    /// Reads all records whose keys begin with `tag`, so that scans among them need no requests to
+    /// a remote store.
+    pub(crate) fn load(&mut self, tag: u8) -> Result<()> {
+        if let Some(range) = self.engine_range(&KeyRange::prefix(&[tag])) {
+            let records = self.context.reader.scan(&range, Direction::Forward);
+            self.loaded = Some((tag, records.collect::<storage::Result<_>>()?));
+        }
+        Ok(())
+    }
+
     /// Returns the keys and values of the records in `range`.
     pub(crate) fn scan(
         &self,
@@ -164,7 +177,23 @@ impl<'a> Collection<'a> {
         direction: Direction,
     ) -> Stored<'_, (Bytes, Bytes)> {
         let stored = self.engine_range(range);
-        let stored = stored.map(|range| self.context.reader.scan(&range, direction));
+        let begins_with = |tag, bound: &Bound<Bytes>| match bound {
+            Bound::Included(key) | Bound::Excluded(key) => key.first() == Some(tag),
+            Bound::Unbounded => false,
+        };
+        let stored = stored.map(|keys| match &self.loaded {
+            Some((tag, records))
+                if begins_with(tag, &range.start) && begins_with(tag, &range.end) =>
+            {
+                let records = records.range::<[u8], _>(keys.as_slices());
+                let records = records.map(|(key, value)| Ok((key.clone(), value.clone())));
+                match direction {
+                    Direction::Forward => Box::new(records) as Entries<'_>,
+                    Direction::Reverse => Box::new(records.rev()),
+                }
+            }
+            _ => self.context.reader.scan(&keys, direction),
+        });
         self.merge(stored.into_iter().flatten(), range, direction)
     }
 

@@ -33,6 +33,15 @@ struct Bucket {
     size: u64,
 }
 
+/// Announces `count` calls of [`add`] or [`remove`]. If there are only a few buckets for each call,
+/// one scan of all buckets replaces the scans of all calls.
+pub(super) fn prefetch(set: &mut Collection<'_>, count: usize) -> Result<()> {
+    if count > 1 && levels(set) > 0 && set.len / CAPACITY <= 4 * count as u64 {
+        set.load(TAG)?;
+    }
+    Ok(())
+}
+
 /// Counts `key`, which was just added to the index and to the length of `set`.
 pub(super) fn add(set: &mut Collection<'_>, key: &[u8]) -> Result<()> {
     for level in 1..=levels(set) {

@@ -111,6 +111,16 @@ impl<'a> SortedSet<'a> {
         Ok(self.0.get(member)?.as_deref().map(decode_score))
     }
 
+    /// Announces changes of `members`, so that a remote store gets few requests.
+    pub(crate) fn prefetch_changes<'b>(
+        &mut self,
+        members: impl ExactSizeIterator<Item = &'b Bytes>,
+    ) -> Result<()> {
+        ranks::prefetch(&mut self.0.0, members.len())?;
+        self.0.prefetch(members);
+        Ok(())
+    }
+
     /// Sets the score of `member`, and returns the old one. Stores -0 as 0.
     pub(crate) fn insert(&mut self, member: &Bytes, score: f64) -> Result<Option<f64>> {
         let score = score + 0.0;
@@ -143,7 +153,7 @@ impl<'a> SortedSet<'a> {
             return Ok(());
         }
         let mut members = entries.iter().map(|entry| &entry.member);
-        self.0.prefetch(members.clone());
+        self.prefetch_changes(members.clone())?;
         members.try_for_each(|member| self.remove(member).map(drop))
     }
 

@@ -3,6 +3,7 @@
 #![allow(clippy::unwrap_used, reason = "every function here is part of a test")]
 
 mod budget;
+mod full_disk;
 mod memory;
 mod scenarios;
 mod script;

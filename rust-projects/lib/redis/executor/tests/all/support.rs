@@ -20,6 +20,8 @@ pub(crate) struct Store {
     pub(crate) now: StoreTime,
     pub(crate) local: Arc<LocalState>,
     pub(crate) executor: Executor,
+    /// [`Effects::needs_space`] of the last request.
+    pub(crate) needs_space: bool,
 }
 
 impl Store {
@@ -31,6 +33,7 @@ impl Store {
             now: StoreTime::default(),
             executor: Executor::new(Arc::clone(&local), 0, Default::default),
             local,
+            needs_space: false,
         }))
     }
 
@@ -50,6 +53,7 @@ impl Store {
             .executor
             .execute(&request, reader, self.now, budget, &mut effects);
         self.data.write(&effects.batch).unwrap();
+        self.needs_space = effects.needs_space;
         executor::encode_reply(
             &result.unwrap_or_else(|error| error.to_reply()),
             &mut returned,
