@@ -28,7 +28,11 @@ const TABLE: &[(&str, &str)] = &[
     ("history", ""),
     ("simulation", ""),
     ("planted-bugs", ""),
-    ("lesson", "history simulation planted-bugs command-line"),
+    ("constraints", ""),
+    (
+        "lesson",
+        "history simulation planted-bugs command-line constraints",
+    ),
     ("raft", ""),
     ("raft-log", "raft storage"),
     ("project-1", ""),

@@ -63,12 +63,7 @@ pub fn copy(
         let part = path(&part)?;
         if !part.join(language).is_dir() {
             let others = languages(&part)?.join(" or --");
-            // Circuits have only one language, so it has no option.
-            let advice = match others.as_str() {
-                "circom" => "leave out this option".to_owned(),
-                _ => format!("use --{others}"),
-            };
-            return Err(format!("{missing} for --{language}; {advice}").into());
+            return Err(format!("{missing} for --{language}; use --{others}").into());
         }
         sources.push(part.join(language));
     }

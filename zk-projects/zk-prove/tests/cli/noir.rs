@@ -30,13 +30,6 @@ mod with_noir {
     }
 
     #[test]
-    fn membership_passes_the_stages_of_its_lesson() {
-        let place = with_samples(&["membership"]);
-        let program = place.path().join("membership.json");
-        lesson::run::assert_passes("membership", &[program.to_str().unwrap()]);
-    }
-
-    #[test]
     fn proof_is_valid_only_for_its_program_and_inputs() {
         let place = with_samples(&["transfer", "age"]);
         let at = place.path();

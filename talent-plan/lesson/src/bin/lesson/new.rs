@@ -35,6 +35,9 @@ struct Language {
     /// Write in Go
     #[arg(long)]
     go: bool,
+    /// Write a circuit in Circom
+    #[arg(long)]
+    circom: bool,
     /// Write in another language: create only lesson.toml
     #[arg(long)]
     empty: bool,
@@ -48,6 +51,7 @@ impl Language {
             (self.rust, "rust"),
             (self.python, "python"),
             (self.go, "go"),
+            (self.circom, "circom"),
             (self.empty, "empty"),
         ];
         match flags.iter().find(|(is_chosen, _)| *is_chosen) {

@@ -1,217 +1,309 @@
-//! Forges a witness of a circom circuit: [`solve`] computes it from the constraints alone, and
-//! [`mix`] from two valid witnesses.
-//!
-//! To mix them, consider the wires whose values differ in the two witnesses, and call two of them
-//! connected if they occur in the same constraint. Take a connected group of these wires from the
-//! second witness, and all other wires from the first. Each constraint then sees the values of only
-//! one witness, so it is still satisfied. If the group contains a hash but not its input, the
-//! result proves a false statement.
-//!
-//! The formats of the files are in `docs/format-zk-files.md`.
+//! The learner attacks the broken circuits that the lesson `audit` repairs.
 
-use std::ops::Range;
+use std::collections::BTreeMap;
 
-use super::field::Element;
+use constraints::Element;
+use serde_json::{Value, json};
+use simulation::Random;
 
-/// Size of a field element in bytes.
-const NUMBER: usize = 32;
-/// The section with the constraints of a `.r1cs` file, and the section with the values of a `.wtns`
-/// file.
-const CONTENT: usize = 2;
+use super::statement::large;
+use crate::{Failure, Hint, JsonLines, Lesson, Outcome, Stage, Stop, Trial};
 
-/// A wire and its coefficient.
-type Term = (usize, Element);
-/// The sums A, B and C of the constraint A B = C.
-type Constraint = [Vec<Term>; 3];
-
-/// A forged `.wtns` file.
-pub(super) struct Forgery {
-    pub(super) file: Vec<u8>,
-    /// For each wire, whether its value differs in the two witnesses.
-    pub(super) differs: Vec<bool>,
-    /// For each wire, whether its value was taken from the second witness.
-    pub(super) taken: Vec<bool>,
-}
-
-/// Returns the witness `first`, in which `wire` and the wires that are connected to it have the
-/// values of `second`.
-///
-/// Returns `None` if a file is damaged, or if the files belong to different circuits.
-pub(super) fn mix(r1cs: &[u8], first: &[u8], second: &[u8], wire: usize) -> Option<Forgery> {
-    let place = section(first)?;
-    let values = second.get(place.clone())?.chunks(NUMBER);
-    let pairs = first.get(place.clone())?.chunks(NUMBER).zip(values.clone());
-    let differs: Vec<bool> = pairs.map(|(a, b)| a != b).collect();
-
-    let constraints = constraints(r1cs)?;
-    let uses = uses(&constraints, differs.len())?;
-    let mut taken = vec![false; differs.len()];
-    let mut pending = vec![wire];
-    while let Some(wire) = pending.pop() {
-        if *differs.get(wire)? && !taken[wire] {
-            taken[wire] = true;
-            pending.extend(uses[wire].iter().copied().flat_map(wires));
-        }
-    }
-
-    let mut file = first.to_vec();
-    for (wire, (old, new)) in file[place].chunks_mut(NUMBER).zip(values).enumerate() {
-        if taken[wire] {
-            old.copy_from_slice(new);
-        }
-    }
-    Some(Forgery {
-        file,
-        differs,
-        taken,
-    })
-}
-
-/// Returns a witness that has the values `inputs` on their wires, and satisfies all constraints.
-/// `valid` is any witness of the circuit.
-///
-/// Repeatedly solves a constraint that has only one unknown wire. If such a constraint has several
-/// solutions, as for a bit, the wire keeps its value in `valid`. Returns `None` if this does not
-/// lead to a witness.
-pub(super) fn solve(r1cs: &[u8], valid: &[u8], inputs: &[(usize, Element)]) -> Option<Vec<u8>> {
-    let (place, constraints) = (section(valid)?, constraints(r1cs)?);
-    let mut values = vec![None; valid.get(place.clone())?.len() / NUMBER];
-    let uses = uses(&constraints, values.len())?;
-    for &(wire, value) in inputs.iter().chain(&[(0, Element::small(1))]) {
-        *values.get_mut(wire)? = Some(value);
-    }
-    let mut pending = Vec::from_iter(&constraints);
-    let mut undetermined = Vec::new();
-    loop {
-        let (wire, value) = if let Some(constraint) = pending.pop() {
-            match solve_constraint(constraint, &values) {
-                Some((wire, Some(value))) => (wire, value),
-                Some((wire, None)) => {
-                    undetermined.push(wire);
-                    continue;
-                }
-                None => continue,
-            }
-        } else if let Some(wire) = undetermined.pop() {
-            let old = &valid[place.start + wire * NUMBER..][..NUMBER];
-            (wire, Element::from_bytes(old)?)
-        } else {
-            break;
-        };
-        if values[wire].is_none() {
-            values[wire] = Some(value);
-            pending.extend(&uses[wire]);
-        }
-    }
-    let holds = |constraint: &Constraint| {
-        let [a, b, c] = constraint.each_ref().map(|sum| evaluate(sum, &values).0);
-        a * b == c
-    };
-    let bytes = values
-        .iter()
-        .flat_map(|value| value.unwrap_or_default().to_bytes());
-    let mut file = valid.to_vec();
-    file.splice(place, bytes);
-    constraints.iter().all(holds).then_some(file)
-}
-
-/// Returns the only unknown wire of a constraint, and its value if the constraint determines it.
-fn solve_constraint(
-    constraint: &Constraint,
-    values: &[Option<Element>],
-) -> Option<(usize, Option<Element>)> {
-    let is_zero = |sum: &Vec<Term>| {
-        sum.iter().all(|(wire, _)| values[*wire].is_some())
-            && evaluate(sum, values).0 == Element::ZERO
-    };
-    // If one factor is zero, the wires of the other factor do not matter.
-    let ignored = if constraint[..2].iter().any(is_zero) {
-        2
-    } else {
-        0
-    };
-    let relevant = constraint[ignored..]
-        .iter()
-        .flatten()
-        .map(|(wire, _)| *wire);
-    let mut unknown = relevant.filter(|&wire| values[wire].is_none());
-    let wire = unknown
-        .next()
-        .filter(|&first| unknown.all(|other| other == first))?;
-    // The constraint is (a + ax x) (b + bx x) = c + cx x.
-    let mut sums = constraint.each_ref().map(|sum| evaluate(sum, values));
-    sums[..ignored].fill(Default::default());
-    let [(a, ax), (b, bx), (c, cx)] = sums;
-    let factor = ax * b + a * bx + -cx;
-    let is_determined = ax * bx == Element::ZERO && factor != Element::ZERO;
-    Some((
-        wire,
-        is_determined.then(|| (c + -(a * b)) * factor.inverse()),
-    ))
-}
-
-/// Returns the sum of the known terms, and the sum of the coefficients of the unknown ones.
-fn evaluate(sum: &[Term], values: &[Option<Element>]) -> (Element, Element) {
-    sum.iter().fold(
-        Default::default(),
-        |(known, unknown), &(wire, coefficient)| match values[wire] {
-            Some(value) => (known + coefficient * value, unknown),
-            None => (known, unknown + coefficient),
+pub(super) const LESSON: Lesson = Lesson {
+    name: "forge",
+    title: "Zero knowledge: forge six witnesses",
+    page: "zk-forge.md",
+    series: "forge",
+    stages: &[
+        Stage {
+            name: "assigned",
+            title: "a signal that is only assigned",
+            run: |trial| attack(trial, "assigned", &ASSIGNED),
         },
-    )
+        Stage {
+            name: "selector",
+            title: "a selector that is not a bit",
+            run: |trial| attack(trial, "selector", &SELECTOR),
+        },
+        Stage {
+            name: "division",
+            title: "a division by zero",
+            run: |trial| attack(trial, "division", &DIVISION),
+        },
+        Stage {
+            name: "comparison",
+            title: "a comparison without a range check",
+            run: |trial| attack(trial, "comparison", &COMPARISON),
+        },
+        Stage {
+            name: "remainder",
+            title: "a quotient without a range check",
+            run: |trial| attack(trial, "remainder", &REMAINDER),
+        },
+        Stage {
+            name: "alias",
+            title: "a number with two lists of bits",
+            run: |trial| attack(trial, "alias", &ALIAS),
+        },
+    ],
+};
+
+/// A broken circuit.
+struct Target {
+    /// Returns the values that the forgery must keep.
+    given: fn(&mut Random) -> Vec<(&'static str, Element)>,
+    /// The values that the learner chooses, apart from `bits`.
+    chosen: &'static [&'static str],
+    /// The length of the array `bits`.
+    bits: usize,
+    /// Returns each constraint, with the values of its two sides.
+    constraints: fn(&Witness) -> Vec<(&'static str, Element, Element)>,
+    /// Returns true if the witness is one of an honest prover.
+    is_honest: fn(&Witness) -> bool,
+    hint: Hint,
 }
 
-fn wires(constraint: &Constraint) -> impl Iterator<Item = usize> {
-    constraint.iter().flatten().map(|(wire, _)| *wire)
+struct Witness {
+    values: BTreeMap<&'static str, Element>,
+    bits: Vec<Element>,
 }
 
-/// Returns the constraints in which each of `count` wires occurs; `None` if a constraint has
-/// another wire.
-fn uses(constraints: &[Constraint], count: usize) -> Option<Vec<Vec<&Constraint>>> {
-    let mut uses = vec![Vec::new(); count];
-    for constraint in constraints {
-        for wire in wires(constraint) {
-            uses.get_mut(wire)?.push(constraint);
+impl Witness {
+    fn get<const N: usize>(&self, names: [&str; N]) -> [Element; N] {
+        names.map(|name| self.values[name])
+    }
+
+    fn sum_of_bits(&self) -> Element {
+        self.bits
+            .iter()
+            .rfold(Element::ZERO, |sum, &bit| sum + sum + bit)
+    }
+}
+
+fn attack(trial: &Trial, name: &str, target: &Target) -> Outcome {
+    let mut program = JsonLines::start(trial, "requests")?;
+    let mut random = Random::new(1);
+    for _ in 0..20 {
+        let given = (target.given)(&mut random);
+        let mut request = json!({"circuit": name});
+        for (name, value) in &given {
+            request[name] = value.to_string().into();
+        }
+        let answer: Value = program.ask(&request)?;
+        if let Err((expected, got)) = target.check(given, &answer) {
+            return Err(Stop::from(Failure {
+                timeline: vec![format!("request: {request}")],
+                commands: vec![program.replay()],
+                expected,
+                got,
+                why: "a forged witness satisfies all constraints, although its statement is false."
+                    .to_owned(),
+                hint: target.hint,
+            }));
         }
     }
-    Some(uses)
+    Ok(None)
 }
 
-fn constraints(r1cs: &[u8]) -> Option<Vec<Constraint>> {
-    let Range { start: mut at, end } = section(r1cs)?;
-    let mut constraints = Vec::new();
-    while at < end {
-        let mut constraint = Constraint::default();
-        for sum in &mut constraint {
-            let terms = integer::<4>(r1cs, at)?;
-            at += 4;
-            for _ in 0..terms {
-                let coefficient = Element::from_bytes(r1cs.get(at + 4..at + 4 + NUMBER)?)?;
-                sum.push((integer::<4>(r1cs, at)?, coefficient));
-                at += 4 + NUMBER;
+impl Target {
+    /// Checks a forgery. The error contains what was expected, and what the answer has.
+    fn check(
+        &self,
+        given: Vec<(&'static str, Element)>,
+        answer: &Value,
+    ) -> Result<(), (String, String)> {
+        let read = |name: &str, value: &Value| {
+            let number = value.as_str().and_then(Element::from_decimal);
+            number.ok_or_else(|| {
+                (
+                    format!("a decimal number in a string as `{name}`"),
+                    value.to_string(),
+                )
+            })
+        };
+        let bit = |index| read(&format!("bits[{index}]"), &answer["bits"][index]);
+        let mut witness = Witness {
+            values: given.into_iter().collect(),
+            bits: (0..self.bits).map(bit).collect::<Result<_, _>>()?,
+        };
+        for name in self.chosen {
+            witness.values.insert(name, read(name, &answer[name])?);
+        }
+        let bits = witness.bits.iter();
+        let bits = bits.map(|&bit| {
+            (
+                "bits[i] * (bits[i] - 1) = 0",
+                bit * (bit - Element::ONE),
+                Element::ZERO,
+            )
+        });
+        for (text, left, right) in bits.chain((self.constraints)(&witness)) {
+            if left != right {
+                return Err((
+                    text.to_owned(),
+                    format!("left side: {left}\nright side: {right}"),
+                ));
             }
         }
-        constraints.push(constraint);
-    }
-    Some(constraints)
-}
-
-/// Returns the position of the section [`CONTENT`]. The header of the file and the header of each
-/// section have 12 bytes.
-fn section(file: &[u8]) -> Option<Range<usize>> {
-    let mut at = 12;
-    loop {
-        let end = integer::<8>(file, at + 4)?.checked_add(at + 12)?;
-        if integer::<4>(file, at)? == CONTENT {
-            return Some(at + 12..end);
+        if (self.is_honest)(&witness) {
+            return Err((
+                "a false statement".to_owned(),
+                "a witness of a true statement".to_owned(),
+            ));
         }
-        at = end.min(file.len());
+        Ok(())
     }
 }
 
-/// Reads a little-endian integer.
-fn integer<const BYTES: usize>(file: &[u8], at: usize) -> Option<usize> {
-    let mut bytes = [0; 8];
-    bytes[..BYTES].copy_from_slice(file.get(at..at + BYTES)?);
-    u64::from_le_bytes(bytes).try_into().ok()
+/// Returns a random element of the field.
+fn any(random: &mut Random) -> Element {
+    large(random.number() as usize)
 }
+
+fn small(number: u64) -> Element {
+    i128::from(number).into()
+}
+
+const ASSIGNED: Target = Target {
+    given: |random| vec![("x", any(random)), ("power", any(random))],
+    chosen: &["square", "fourth"],
+    bits: 0,
+    constraints: |witness| {
+        let [x, power, square, fourth] = witness.get(["x", "power", "square", "fourth"]);
+        vec![
+            ("square = x * x", square, x * x),
+            ("power = fourth * x", power, fourth * x),
+        ]
+    },
+    is_honest: |_| false,
+    hint: Hint {
+        question: "Which constraints contain `fourth`?",
+        idea: "No constraint connects `fourth` with `square`. Solve the last constraint for it: you can divide in the field.",
+        solution: ("forge/rust/src/forge.rs", "fn assigned("),
+    },
+};
+
+const SELECTOR: Target = Target {
+    given: |random| {
+        ["node", "left", "right"]
+            .map(|name| (name, any(random)))
+            .into()
+    },
+    chosen: &["sibling", "bit"],
+    bits: 0,
+    constraints: |witness| {
+        let [node, left, right, sibling, bit] =
+            witness.get(["node", "left", "right", "sibling", "bit"]);
+        vec![
+            (
+                "right = node + sibling - left",
+                right,
+                node + sibling - left,
+            ),
+            (
+                "left = node + bit * (sibling - node)",
+                left,
+                node + bit * (sibling - node),
+            ),
+        ]
+    },
+    is_honest: |_| false,
+    hint: Hint {
+        question: "You have two equations, and two unknown values. Which equation contains only one of them?",
+        idea: "Compute the sibling from the sum of both children. Then solve the other equation for the bit.",
+        solution: ("forge/rust/src/forge.rs", "fn selector("),
+    },
+};
+
+const DIVISION: Target = Target {
+    given: |random| vec![("x1", any(random)), ("slope", any(random))],
+    chosen: &["x2", "y1", "y2"],
+    bits: 0,
+    constraints: |witness| {
+        let [x1, x2, y1, y2, slope] = witness.get(["x1", "x2", "y1", "y2", "slope"]);
+        vec![
+            ("y1 = x1 * x1", y1, x1 * x1),
+            ("y2 = x2 * x2", y2, x2 * x2),
+            ("slope * (x2 - x1) = y2 - y1", slope * (x2 - x1), y2 - y1),
+        ]
+    },
+    is_honest: |witness| witness.values["x1"] != witness.values["x2"],
+    hint: Hint {
+        question: "For which x2 does the last constraint hold with every slope?",
+        idea: "Use the same point twice. The constraint becomes slope * 0 = 0.",
+        solution: ("forge/rust/src/forge.rs", "fn division("),
+    },
+};
+
+const COMPARISON: Target = Target {
+    given: |random| vec![("balance", small(random.below(60_000)))],
+    chosen: &["amount", "remaining"],
+    bits: 16,
+    constraints: |witness| {
+        let [balance, amount, remaining] = witness.get(["balance", "amount", "remaining"]);
+        vec![
+            ("remaining = balance - amount", remaining, balance - amount),
+            (
+                "remaining = the number with these bits",
+                remaining,
+                witness.sum_of_bits(),
+            ),
+        ]
+    },
+    is_honest: |witness| witness.values["amount"].fits(16),
+    hint: Hint {
+        question: "The remaining balance must have 16 bits. Which constraint limits the amount?",
+        idea: "Choose a remaining balance that is larger than the balance. The amount is then a negative number, which is huge in the field.",
+        solution: ("forge/rust/src/forge.rs", "fn comparison("),
+    },
+};
+
+const REMAINDER: Target = Target {
+    given: |random| {
+        let number = random.below(1 << 16);
+        let digit = (number + 1 + random.below(9)) % 10;
+        vec![("number", small(number)), ("digit", small(digit))]
+    },
+    chosen: &["quotient"],
+    bits: 0,
+    constraints: |witness| {
+        let [number, digit, quotient] = witness.get(["number", "digit", "quotient"]);
+        vec![(
+            "number = 10 * quotient + digit",
+            number,
+            small(10) * quotient + digit,
+        )]
+    },
+    is_honest: |_| false,
+    hint: Hint {
+        question: "No integer solves the equation. But is the quotient an integer?",
+        idea: "Divide `number - digit` by 10 in the field. The result is huge, and no constraint refuses it.",
+        solution: ("forge/rust/src/forge.rs", "fn remainder("),
+    },
+};
+
+const ALIAS: Target = Target {
+    given: |random| {
+        let secret = random.number();
+        vec![("secret", small(secret)), ("parity", small(1 - secret % 2))]
+    },
+    chosen: &[],
+    bits: Element::BITS,
+    constraints: |witness| {
+        let [secret, parity] = witness.get(["secret", "parity"]);
+        vec![
+            (
+                "secret = the number with these bits",
+                secret,
+                witness.sum_of_bits(),
+            ),
+            ("parity = bits[0]", parity, witness.bits[0]),
+        ]
+    },
+    is_honest: |_| false,
+    hint: Hint {
+        question: "The sum of the bits is computed modulo r. Which other integer below 2^254 is equal to the secret modulo r?",
+        idea: "Add r to the secret as an integer, not in the field. r is odd, so the lowest bit changes.",
+        solution: ("forge/rust/src/forge.rs", "fn alias("),
+    },
+};

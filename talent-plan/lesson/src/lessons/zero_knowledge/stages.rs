@@ -1,326 +1,275 @@
-//! The checks that the three lessons share. The argument `lesson` selects the examples.
+//! The checks that the circuit lessons share.
 
 use std::collections::BTreeSet;
-use std::fs;
 
-use serde_json::Value;
+use constraints::Element;
 
-use super::circuit::{Circuit, INPUT, Signal};
-use super::examples::{Examples, Input, User};
-use super::field::Element;
-use super::forge;
-use crate::{Failure, Hint, Outcome, Status, Stop, Trial};
+use super::circuit::{Circuit, FORGED, Witness};
+use super::statement::{Example, Kind, Rule, Statement};
+use crate::{Failure, Hint, Outcome, Stop, Trial};
 
-const FORGED: &str = "forged.wtns";
-
-/// A rule of a statement, and the help for a circuit that does not follow it.
-pub(super) struct Rule {
-    /// The public input that the rule is about.
-    pub(super) input: &'static str,
-    /// The behaviour of a correct circuit.
-    pub(super) formula: &'static str,
-    /// The attack that is possible if the circuit does not enforce the rule.
-    pub(super) attack: &'static str,
-    pub(super) hint: Hint,
-}
-
-/// Checks that the circuit has the inputs of the lesson, and that exactly the right ones are
+/// Checks that the circuit has the inputs of the statement, and that exactly the right ones are
 /// public.
-pub(super) fn inputs(trial: &Trial, lesson: &str, hint: Hint) -> Outcome {
-    let (circuit, examples) = Circuit::open(trial, lesson)?;
-    let input = &examples.users[0].input;
-    let public = circuit.signals.iter().filter(|signal| signal.is_public);
-    let public: BTreeSet<_> = public.map(|signal| &signal.name).collect();
-    let wanted: BTreeSet<_> = examples.public.iter().collect();
-    let private = input.keys().filter(|name| !wanted.contains(name));
-    let failure = |command: &[&str], got: String, why: &str| Failure {
-        timeline: Vec::new(),
-        commands: vec![circuit.command(command)],
-        expected: format!(
-            "public: {}\nprivate: {}",
-            list(&examples.public),
-            list(private.clone())
-        ),
-        got,
-        why: why.to_owned(),
-        hint,
-    };
-    // The later stages judge the constraints. Noir reports a failed assertion with its source line.
-    let is_about_inputs = |error: &String| !error.contains("satisfied") && !error.contains(".nr:");
-    if let Some(error) = circuit.refusal(input)?.filter(is_about_inputs) {
-        let why = "the circuit must declare the inputs that the page of the lesson lists.";
-        return Err(failure(&circuit.run_arguments(), error, why).into());
-    }
-    if public == wanted {
-        return Ok(None);
-    }
-    let why = if public.is_subset(&wanted) {
-        "the verifier can check only public inputs. The prover chooses all others."
-    } else {
-        "everyone can read the public inputs and the outputs of a proof."
-    };
-    let command = match circuit.wasm {
-        Some(_) => vec!["inspect", &circuit.file],
-        None => vec!["inspect", &circuit.file],
-    };
-    Err(failure(&command, format!("public: {}", list(public)), why).into())
+pub(super) fn inputs(trial: &Trial, statement: Statement) -> Outcome {
+    Check::start(trial, statement).map(|_| None)
 }
 
-/// Checks that a public input is computed from the other inputs.
-pub(super) fn computed(trial: &Trial, lesson: &str, rule: &Rule) -> Outcome {
-    let (circuit, examples) = Circuit::open(trial, lesson)?;
-    accepts_users(&circuit, &examples, rule)?;
-    for user in &examples.users {
-        // A circuit that compares only squares accepts both signs.
-        let value = user.input[rule.input]
-            .as_str()
-            .and_then(Element::from_decimal);
-        let negated = value.map(|value| (rule.input.to_owned(), (-value).to_decimal().into()));
-        if let Some(negated) = negated {
-            refuses(&circuit, user, &Input::from_iter([negated]), rule)?;
-        }
-        for change in &user.valid_changes {
-            let mut causes = change.clone();
-            let Some(result) = causes.remove(rule.input) else {
-                continue;
-            };
-            accepts(&circuit, &user.with(change), rule.formula, rule.hint)?;
-            refuses(&circuit, user, &causes, rule)?;
-            let result = Input::from_iter([(rule.input.to_owned(), result)]);
-            refuses(&circuit, user, &result, rule)?;
-        }
+/// Checks that the witness program accepts the honest examples of `rules`, and refuses those that
+/// break them.
+pub(super) fn enforces(trial: &Trial, statement: Statement, rules: &[&'static Rule]) -> Outcome {
+    let mut check = Check::start(trial, statement)?;
+    for rule in rules {
+        check.enforces(rule)?;
     }
     Ok(None)
 }
 
-/// Checks that the circuit accepts only positions that exist in the tree.
-pub(super) fn positions(trial: &Trial, lesson: &str, rule: &Rule) -> Outcome {
-    let (circuit, examples) = Circuit::open(trial, lesson)?;
-    accepts_users(&circuit, &examples, rule)?;
-    for user in &examples.users {
-        for attack in &user.position_attacks {
-            refuses(&circuit, user, attack, rule)?;
-        }
-    }
-    Ok(None)
-}
-
-/// Checks that a public input occurs in a constraint. Each user has another value for it, which the
-/// circuit must accept.
-pub(super) fn bound(trial: &Trial, lesson: &str, rule: &Rule) -> Outcome {
-    let (circuit, examples) = Circuit::open(trial, lesson)?;
-    accepts_users(&circuit, &examples, rule)?;
-    // A constraint that is multiplied by this input always holds if the input is 0.
-    let user = &examples.users[0];
-    for mut changes in user.incomplete_changes() {
-        changes.insert(rule.input.to_owned(), "0".into());
-        refuses(&circuit, user, &changes, rule)?;
-    }
-    accepts(&circuit, &user.input, rule.formula, rule.hint)?;
-    if circuit.wasm.is_none() {
-        let remark = "`zk-prove` binds all public inputs of Noir";
-        return Ok(Some(remark.to_owned()));
-    }
-    let report = circuit.json(&circuit.audit_arguments())?;
-    let findings = report["findings"].as_array().into_iter().flatten();
-    let unused = findings.filter(|finding| finding["class"] == "unused_public_input");
-    let mut wires = unused.flat_map(|finding| finding["wires"].as_array().into_iter().flatten());
-    if !wires.any(|wire| report["names"][wire.to_string()] == format!("main.{}", rule.input)) {
+/// Checks that the public input `name` occurs in a constraint, but can have any value.
+pub(super) fn binds(
+    trial: &Trial,
+    statement: Statement,
+    name: &str,
+    rule: &'static Rule,
+) -> Outcome {
+    let mut check = Check::start(trial, statement)?;
+    check.enforces(rule)?;
+    if check.circuit.system.uses(check.circuit.wires[name]) {
         return Ok(None);
     }
     Err(Stop::from(Failure {
         timeline: Vec::new(),
-        commands: vec![circuit.command(&circuit.audit_arguments())],
-        expected: format!("a constraint that contains `{}`", rule.input),
-        got: format!("`{}` is an unused public input", rule.input),
+        commands: vec![check.circuit.list_command()],
+        expected: format!("a constraint that contains `{name}`"),
+        got: format!("`{name}` is an unused public input"),
         why: format!(
             "some tools create keys that ignore an unused input.\n{}",
-            rule.attack
+            rule.danger
         ),
-        hint: rule.hint,
+        hint: check.hint(rule),
     }))
 }
 
-/// Checks that the constraints also stop a prover who does not use the circuit's witness program.
-pub(super) fn audit(trial: &Trial, lesson: &str, hint: Hint) -> Outcome {
-    let (circuit, examples) = Circuit::open(trial, lesson)?;
-    for user in examples.users.iter().filter(|_| circuit.wasm.is_some()) {
-        for change in &user.valid_changes {
-            refuses_forgery(trial, &circuit, (user, change), hint)?;
+/// Checks that the constraints also stop a prover who does not use the witness program.
+pub(super) fn audit(trial: &Trial, statement: Statement) -> Outcome {
+    audit_rules(trial, statement, &statement.ordinary().rules)
+}
+
+/// Like [`audit`], but ignores forgeries that break none of `rules`.
+pub(super) fn audit_rules(trial: &Trial, statement: Statement, rules: &[&'static Rule]) -> Outcome {
+    let mut check = Check::start(trial, statement)?;
+    let ordinary = statement.ordinary();
+    let guide = check.accepts(&ordinary, rules[0])?;
+    let mut others = statement.neighbours(&ordinary);
+    others.retain(|example| example.broken.is_empty());
+    for rule in rules {
+        for example in check.attacks(rule) {
+            check.solves(&example, &guide, true, rules)?;
+        }
+        // A wrong circuit may compute other results than the statement does.
+        for example in statement.cases(rule.attacks) {
+            check.solves(&example, &guide, false, rules)?;
+        }
+        for example in statement.cases(rule.honest) {
+            let witness = check.accepts(&example, rule)?;
+            check.solves(&example, &witness, false, rules)?;
+            check.mixes(&guide, &witness, rules)?;
         }
     }
-    accepts(&circuit, &examples.users[0].input, VALID, hint)?;
-    let arguments = circuit.audit_arguments();
-    let output = circuit.run(&arguments)?;
-    if output.status == Status::Code(0) {
-        return refuses_solved_witnesses(trial, &circuit, &examples, hint);
-    }
-    let report = circuit.json(&arguments)?;
-    if report["verdict"] == "undecided" && report["findings"][0].is_null() {
-        return Err(Stop::CannotTest(format!(
-            "the audit cannot decide this circuit; replace each `<--` by `<==`, and compile with --O0\n{}",
-            output.stdout.trim()
-        )));
-    }
-    Err(Stop::from(Failure {
-        timeline: Vec::new(),
-        commands: vec![circuit.command(&arguments)],
-        expected: "an audit without findings".to_owned(),
-        got: output.stdout.trim().replace("\n\n", "\n"),
-        why: format!(
-            "{ONLY_CONSTRAINTS}\nIf you are sure that a finding is wrong, write the constraint in the usual form, such as `bit * (bit - 1) === 0`."
-        ),
-        hint,
-    }))
-}
-
-const VALID: &str = "the input is valid.";
-const ONLY_CONSTRAINTS: &str = "an attacker does not run your program, but chooses all values.\nThe verifier checks only the constraints.";
-
-/// Checks that the witnesses of a user's input and of a valid change cannot be mixed.
-fn refuses_forgery(
-    trial: &Trial,
-    circuit: &Circuit,
-    (user, change): (&User, &Input),
-    hint: Hint,
-) -> Outcome<()> {
-    let changed = circuit.signals.iter().filter_map(|signal| {
-        let (name, _) = change.get_key_value(signal.name.split('[').next()?)?;
-        Some((name, signal.wire?))
-    });
-    // The first changed signal is public, because circom lists the public signals first.
-    let Some((_, start)) = changed.clone().next() else {
-        return Ok(());
-    };
-    accepts(circuit, &user.with(change), VALID, hint)?;
-    let second = circuit.witness()?;
-    accepts(circuit, &user.input, VALID, hint)?;
-    let forgery = forge::mix(
-        &fs::read(&circuit.file)?,
-        &circuit.witness()?,
-        &second,
-        start,
-    );
-    let forgery = forgery.ok_or_else(|| {
-        let reason = "the .r1cs file does not match the .wasm file; compile the circuit again";
-        Stop::CannotTest(reason.to_owned())
-    })?;
-    let differing = changed.filter(|(_, wire)| forgery.differs.get(*wire) == Some(&true));
-    let (taken, kept): (Vec<_>, Vec<_>) = differing.partition(|(_, wire)| forgery.taken[*wire]);
-    if kept.is_empty() {
-        return Ok(());
-    }
-    fs::write(trial.directory.join(FORGED), &forgery.file)?;
-    let [taken, kept] = [taken, kept].map(|all| list(all.into_iter().map(|(name, _)| name)));
-    Err(Stop::from(Failure {
-        timeline: vec![format!(
-            "Eve writes {FORGED} herself. Compared with {}'s witness, she changes {taken}, but not {kept}.",
-            user.name
-        )],
-        commands: circuit.proof_commands(Some(FORGED)),
-        expected: format!("constraints that connect {taken} with {kept}"),
-        got: "the forged witness satisfies all constraints, so its proof is valid".to_owned(),
-        why: format!("{ONLY_CONSTRAINTS} `<--` and `assert` do not create one."),
-        hint,
-    }))
-}
-
-/// Checks that the constraints refuse invalid inputs by themselves, without the assertions of the
-/// witness program. The last run must have accepted its input.
-fn refuses_solved_witnesses(
-    trial: &Trial,
-    circuit: &Circuit,
-    examples: &Examples,
-    hint: Hint,
-) -> Outcome {
-    if circuit.wasm.is_none() {
-        return Ok(None);
-    }
-    let (r1cs, valid) = (fs::read(&circuit.file)?, circuit.witness()?);
-    let user = &examples.users[0];
-    for changes in user.invalid_changes() {
-        let input = Value::from(user.with(&changes));
-        let inputs = circuit.signals.iter().filter_map(|signal| {
-            let pointer = format!("/{}", signal.name.replace('[', "/").replace(']', ""));
-            Some((
-                signal.wire?,
-                Element::from_decimal(input.pointer(&pointer)?.as_str()?)?,
-            ))
-        });
-        let inputs: Vec<_> = inputs.collect();
-        // If the compiler has removed a changed input, the witness would not prove Eve's statement.
-        let is_removed = |signal: &Signal| {
-            signal.wire.is_none()
-                && changes.contains_key(signal.name.split('[').next().unwrap_or_default())
-        };
-        let forgery = forge::solve(&r1cs, &valid, &inputs);
-        let Some(forgery) = forgery.filter(|_| !circuit.signals.iter().any(is_removed)) else {
-            continue;
-        };
-        fs::write(trial.directory.join(FORGED), forgery)?;
-        return Err(Stop::from(Failure {
-            timeline: vec![format!(
-                "Eve computes {FORGED} from the constraints alone. Compared with {}'s input, she changes {}.",
-                user.name,
-                list(changes.keys())
-            )],
-            commands: circuit.proof_commands(Some(FORGED)),
-            expected: format!("a constraint that refuses {}", Value::from(changes)),
-            got: "the forged witness satisfies all constraints, so its proof is valid".to_owned(),
-            why: format!("{ONLY_CONSTRAINTS} `<--` and `assert` do not create one."),
-            hint,
-        }));
+    check.solves(&ordinary, &guide, false, rules)?;
+    for example in others {
+        // The task may leave open whether the circuit must accept this example.
+        if let Ok(witness) = check.circuit.run(&example)? {
+            check.mixes(&guide, &witness, rules)?;
+        }
     }
     Ok(None)
 }
 
-fn accepts_users(circuit: &Circuit, examples: &Examples, rule: &Rule) -> Outcome<()> {
-    let mut users = examples.users.iter();
-    users.try_for_each(|user| accepts(circuit, &user.input, rule.formula, rule.hint))
+/// The learner's circuit, which has the inputs of the statement.
+pub(super) struct Check {
+    pub(super) circuit: Circuit,
+    statement: Statement,
 }
 
-fn accepts(circuit: &Circuit, input: &Input, why: &str, hint: Hint) -> Outcome<()> {
-    let Some(error) = circuit.refusal(input)? else {
-        return Ok(());
-    };
-    Err(Stop::from(Failure {
-        timeline: Vec::new(),
-        commands: vec![
-            format!("cat {INPUT}"),
-            circuit.command(&circuit.run_arguments()),
-        ],
-        expected: "the circuit accepts the input of an honest user".to_owned(),
-        got: error,
-        why: why.to_owned(),
-        hint,
-    }))
-}
-
-fn refuses(circuit: &Circuit, user: &User, changes: &Input, rule: &Rule) -> Outcome<()> {
-    if circuit.refusal(&user.with(changes))?.is_some() {
-        return Ok(());
+impl Check {
+    pub(super) fn start(trial: &Trial, statement: Statement) -> Outcome<Self> {
+        let (circuit, example) = (Circuit::open(trial)?, statement.ordinary());
+        let is_public = |wire| circuit.system.public.contains(wire);
+        let wires = circuit.wires.iter();
+        let got = Inputs::from_iter(wires.map(|(name, wire)| (is_public(wire), name)));
+        let inputs = example.inputs();
+        let expected = Inputs::from_iter(inputs.map(|it| (it.2 != Kind::Private, &it.0)));
+        if got == expected {
+            return Ok(Self { circuit, statement });
+        }
+        let why = if got
+            .iter()
+            .any(|it| it.0 && expected.contains(&(false, it.1)))
+        {
+            "everyone can read the public inputs of a proof."
+        } else if got.iter().any(|it| expected.contains(&(!it.0, it.1))) {
+            "the verifier can check only public inputs. The prover chooses all others."
+        } else {
+            "the circuit must have exactly the inputs that the page of the lesson lists, and no outputs."
+        };
+        Err(Stop::from(Failure {
+            timeline: Vec::new(),
+            commands: vec![circuit.list_command()],
+            expected: describe(&expected),
+            got: describe(&got),
+            why: why.to_owned(),
+            hint: Hint {
+                question: "Which values does the verifier know, and which values must stay secret?",
+                idea: "Declare each input of the table on the page. In Circom, write `signal input NAME;`, and list the public ones in the line `component main {public [...]}`. In Rust, call `inputs.public` or `inputs.private`.",
+                solution: circuit.solution(statement.code),
+            },
+        }))
     }
-    let kept = if changes.contains_key(rule.input) {
-        "nothing else".to_owned()
-    } else {
-        format!("not `{}`", rule.input)
-    };
-    Err(Stop::from(Failure {
-        timeline: vec![format!(
-            "Eve's input differs from {}'s valid input: she changes {}, but {kept}.",
-            user.name,
-            list(changes.keys())
-        )],
-        commands: [vec![format!("cat {INPUT}")], circuit.proof_commands(None)].concat(),
-        expected: "the circuit refuses Eve's input".to_owned(),
-        got: "the circuit accepts it, so Eve gets a valid proof".to_owned(),
-        why: format!("{}\n{}", rule.formula, rule.attack),
-        hint: rule.hint,
-    }))
+
+    fn enforces(&mut self, rule: &'static Rule) -> Outcome<()> {
+        self.accepts(&self.statement.ordinary(), rule)?;
+        for example in self.statement.cases(rule.honest) {
+            self.accepts(&example, rule)?;
+        }
+        for example in self.attacks(rule) {
+            if self.circuit.run(&example)?.is_ok() {
+                return Err(Stop::from(Failure {
+                    timeline: vec![example.story.clone()],
+                    commands: self.circuit.save_input(&example)?,
+                    expected: "the circuit refuses this input".to_owned(),
+                    got: "the circuit accepts it, so Eve gets a valid proof".to_owned(),
+                    why: format!("{}\n{}", rule.formula, rule.danger),
+                    hint: self.hint(rule),
+                }));
+            }
+        }
+        Ok(())
+    }
+
+    /// Returns examples that break `rule`.
+    fn attacks(&self, rule: &'static Rule) -> Vec<Example> {
+        let (statement, ordinary) = (self.statement, self.statement.ordinary());
+        let mut all = statement.cases(rule.attacks);
+        all.extend(statement.alterations(&ordinary, &[Kind::Result, Kind::Public, Kind::Private]));
+        all.extend(statement.neighbours(&ordinary));
+        // For example, a constraint that is multiplied by an input always holds if this input is 0.
+        for other in &ordinary.rules {
+            for example in statement.cases(other.honest) {
+                all.extend(statement.alterations(&example, &[Kind::Result]));
+            }
+        }
+        all.retain(|example| example.broken.contains(&rule));
+        all
+    }
+
+    fn accepts(&mut self, example: &Example, rule: &Rule) -> Outcome<Witness> {
+        self.circuit.run(example)?.or_else(|reason| {
+            Err(Stop::from(Failure {
+                timeline: vec![example.story.clone()],
+                commands: self.circuit.save_input(example)?,
+                expected: "the circuit accepts the input of an honest user".to_owned(),
+                got: reason,
+                why: rule.formula.to_owned(),
+                hint: self.hint(rule),
+            }))
+        })
+    }
+
+    /// Tries to compute a forged witness from the inputs of `example`, with or without its results.
+    fn solves(
+        &self,
+        example: &Example,
+        guide: &[Element],
+        keep_results: bool,
+        rules: &[&'static Rule],
+    ) -> Outcome<()> {
+        let kept = example
+            .inputs()
+            .filter(|it| keep_results || it.2 != Kind::Result);
+        let fixed = Vec::from_iter(kept.map(|(name, value, _)| (self.circuit.wires[name], *value)));
+        let is_forged = |witness: &[Element]| self.broken_rule(witness, rules).is_some();
+        let Some(witness) = self.circuit.system.solve(&fixed, guide, &is_forged) else {
+            return Ok(());
+        };
+        let method = format!("Eve computes {FORGED} from the constraints alone.");
+        self.judge(&witness, vec![example.story.clone(), method], rules)
+    }
+
+    /// Tries to forge a witness from parts of two valid ones.
+    fn mixes(&self, first: &[Element], second: &[Element], rules: &[&'static Rule]) -> Outcome<()> {
+        let wires = self.circuit.wires.iter();
+        let mut waiting = Vec::from_iter(wires.filter(|&(_, &wire)| first[wire] != second[wire]));
+        while let Some(&(_, &start)) = waiting.first() {
+            let mixed = self.circuit.system.mix(first, second, start);
+            let taken = waiting.extract_if(.., |&mut (_, &wire)| mixed[wire] == second[wire]);
+            let story = format!(
+                "Eve mixes two valid witnesses to {FORGED}. From the second, she takes {} and what is connected to it.",
+                list(taken.map(|(name, _)| name))
+            );
+            self.judge(&mixed, vec![story], rules)?;
+        }
+        Ok(())
+    }
+
+    /// Fails if the inputs in `witness`, which satisfies the constraints, break one of `rules`.
+    fn judge(
+        &self,
+        witness: &[Element],
+        timeline: Vec<String>,
+        rules: &[&'static Rule],
+    ) -> Outcome<()> {
+        let Some((example, rule)) = self.broken_rule(witness, rules) else {
+            return Ok(());
+        };
+        let commands = [
+            self.circuit.save_input(&example)?,
+            self.circuit.save_forgery(witness)?,
+        ];
+        Err(Stop::from(Failure {
+            timeline,
+            commands: commands.concat(),
+            expected: format!("constraints for this rule: {}", rule.formula),
+            got: "Eve's witness breaks the rule, but satisfies all constraints, so its proof is valid".to_owned(),
+            why: format!(
+                "an attacker does not run your program, but chooses all values.\n`<--`, `assert` and `new_witness` do not create a constraint.\n{}",
+                rule.danger
+            ),
+            hint: self.hint(rule),
+        }))
+    }
+
+    /// Returns the inputs in `witness`, and the first of `rules` that they break.
+    fn broken_rule(
+        &self,
+        witness: &[Element],
+        rules: &[&'static Rule],
+    ) -> Option<(Example, &'static Rule)> {
+        let wires = self.circuit.wires.iter();
+        let inputs = wires.map(|(name, &wire)| (name.clone(), witness[wire]));
+        let example = self.statement.example("", inputs.collect());
+        let rule = *rules.iter().find(|rule| example.broken.contains(rule))?;
+        Some((example, rule))
+    }
+
+    fn hint(&self, rule: &Rule) -> Hint {
+        Hint {
+            question: rule.question,
+            idea: rule.idea,
+            solution: self.circuit.solution(rule.code),
+        }
+    }
 }
 
-fn list<'a>(names: impl IntoIterator<Item = &'a String>) -> String {
-    let names: Vec<_> = names.into_iter().map(|name| format!("`{name}`")).collect();
+/// For each input, whether it is public, and its name.
+type Inputs<'a> = BTreeSet<(bool, &'a String)>;
+
+fn describe(inputs: &Inputs<'_>) -> String {
+    let names = |is_public| list(inputs.iter().filter(|it| it.0 == is_public).map(|it| it.1));
+    format!("public: {}\nprivate: {}", names(true), names(false))
+}
+
+fn list<'a>(names: impl Iterator<Item = &'a String>) -> String {
+    let names: Vec<_> = names.map(|name| format!("`{name}`")).collect();
     if names.is_empty() {
         "nothing".to_owned()
     } else {

@@ -1,0 +1,152 @@
+//! The files `.r1cs` and `.wtns`. Their formats are in `docs/format-zk-files.md`.
+
+use std::ops::Range;
+
+use crate::Element;
+
+/// The size of a field element in bytes.
+const NUMBER: usize = 32;
+/// The section with the sizes.
+const HEADER: usize = 1;
+/// The section with the constraints of a `.r1cs` file, or with the values of a `.wtns` file.
+const CONTENT: usize = 2;
+
+/// A wire and its coefficient. Wire 0 is the constant 1.
+pub(crate) type Term = (usize, Element);
+
+/// The equation A B = C.
+pub(crate) struct Constraint {
+    /// The sums A, B and C.
+    pub(crate) sums: [Vec<Term>; 3],
+    /// The wires of the sums, each once, without wire 0.
+    pub(crate) wires: Vec<usize>,
+}
+
+/// A rank-1 constraint system. A *witness* has one value for each wire.
+pub struct System {
+    /// The wires of the public inputs and of the outputs.
+    pub public: Range<usize>,
+    /// The wires of the private inputs.
+    pub private: Range<usize>,
+    pub(crate) constraints: Vec<Constraint>,
+    /// For each wire, the numbers of the constraints that contain it.
+    pub(crate) uses: Vec<Vec<usize>>,
+    /// For each wire, whether a constraint allows only 0 and 1.
+    pub(crate) is_bit: Vec<bool>,
+}
+
+impl System {
+    /// Reads a `.r1cs` file. Returns `None` if it is damaged.
+    pub fn read(file: &[u8]) -> Option<Self> {
+        let mut header = file.get(section(file, HEADER)?)?.get(4 + NUMBER..)?;
+        let [wires, outputs, public, private] = [(); 4].map(|()| take_integer::<4>(&mut header));
+        let (wires, end) = (wires?.min(file.len()), 1 + outputs? + public?);
+        let mut system = Self {
+            public: 1..end,
+            private: end..end + private?,
+            constraints: Vec::new(),
+            uses: vec![Vec::new(); wires],
+            is_bit: vec![false; wires],
+        };
+        let mut rest = file.get(section(file, CONTENT)?)?;
+        while !rest.is_empty() {
+            let constraint = Constraint::take(&mut rest)?;
+            for &wire in &constraint.wires {
+                system.uses.get_mut(wire)?.push(system.constraints.len());
+                system.is_bit[wire] |= constraint.allows_only_bits();
+            }
+            system.constraints.push(constraint);
+        }
+        (system.private.end <= wires).then_some(system)
+    }
+
+    /// Returns true if `witness` has the right length, and satisfies all constraints.
+    pub fn accepts(&self, witness: &[Element]) -> bool {
+        let mut constraints = self.constraints.iter();
+        witness.len() == self.uses.len()
+            && witness[0] == Element::ONE
+            && constraints.all(|constraint| constraint.holds(|wire| witness[wire]))
+    }
+
+    /// Returns true if a constraint contains `wire`.
+    pub fn uses(&self, wire: usize) -> bool {
+        !self.uses[wire].is_empty()
+    }
+
+    /// Returns the number of constraints that multiply wires. A compiler can remove the others.
+    pub fn products(&self) -> usize {
+        self.constraints.iter().filter(|it| it.is_product()).count()
+    }
+}
+
+impl Constraint {
+    /// Removes one constraint from the start of `bytes`.
+    fn take(bytes: &mut &[u8]) -> Option<Self> {
+        let mut sums = <[Vec<Term>; 3]>::default();
+        for sum in &mut sums {
+            for _ in 0..take_integer::<4>(bytes)? {
+                let wire = take_integer::<4>(bytes)?;
+                sum.push((wire, Element::from_bytes(bytes.split_off(..NUMBER)?)?));
+            }
+            sum.retain(|&(_, coefficient)| coefficient != Element::ZERO);
+        }
+        let wires = sums.iter().flatten().map(|&(wire, _)| wire);
+        let mut wires: Vec<_> = wires.filter(|&wire| wire != 0).collect();
+        wires.sort_unstable();
+        wires.dedup();
+        Some(Self { sums, wires })
+    }
+
+    fn holds(&self, value: impl Fn(usize) -> Element) -> bool {
+        let add = |sum, &(wire, coefficient): &Term| sum + coefficient * value(wire);
+        let evaluate = |sum: &Vec<Term>| sum.iter().fold(Element::ZERO, add);
+        let [a, b, c] = self.sums.each_ref().map(evaluate);
+        a * b == c
+    }
+
+    fn is_product(&self) -> bool {
+        let has_wire = |sum: &Vec<Term>| sum.iter().any(|&(wire, _)| wire != 0);
+        self.sums[..2].iter().all(has_wire)
+    }
+
+    /// Returns true for a quadratic equation in one wire, whose solutions are 0 and 1.
+    fn allows_only_bits(&self) -> bool {
+        let allows = |bit| self.holds(|wire| if wire == 0 { Element::ONE } else { bit });
+        self.wires.len() == 1 && self.is_product() && allows(Element::ZERO) && allows(Element::ONE)
+    }
+}
+
+/// Returns the values of a `.wtns` file, or `None` if it is damaged.
+pub fn read_witness(file: &[u8]) -> Option<Vec<Element>> {
+    let values = file.get(section(file, CONTENT)?)?.chunks(NUMBER);
+    values.map(Element::from_bytes).collect()
+}
+
+/// Returns the `.wtns` file `file` with other values, or `None` if it is damaged.
+pub fn replace_witness(file: &[u8], witness: &[Element]) -> Option<Vec<u8>> {
+    let Range { start, end } = section(file, CONTENT)?;
+    let values = Vec::from_iter(witness.iter().flat_map(|value| value.to_bytes()));
+    Some([file.get(..start)?, &values, file.get(end..)?].concat())
+}
+
+/// Returns the position of a section. The header of the file and the header of each section have 12
+/// bytes.
+fn section(file: &[u8], wanted: usize) -> Option<Range<usize>> {
+    let mut start: usize = 12;
+    loop {
+        let mut header = file.get(start..)?;
+        let kind = take_integer::<4>(&mut header)?;
+        let end = take_integer::<8>(&mut header)?.checked_add(start + 12)?;
+        if kind == wanted {
+            return Some(start + 12..end);
+        }
+        start = end;
+    }
+}
+
+/// Removes a little-endian integer from the start of `bytes`.
+fn take_integer<const BYTES: usize>(bytes: &mut &[u8]) -> Option<usize> {
+    let mut integer = [0; 8];
+    integer[..BYTES].copy_from_slice(bytes.split_off(..BYTES)?);
+    u64::from_le_bytes(integer).try_into().ok()
+}

@@ -1,0 +1,1 @@
+../../../solutions/vote/circom/bits.circom

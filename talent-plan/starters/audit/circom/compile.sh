@@ -1,0 +1,1 @@
+../../circuit/circom/compile.sh

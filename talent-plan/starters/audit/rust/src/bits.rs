@@ -1,0 +1,1 @@
+../../../../solutions/vote/rust/src/bits.rs

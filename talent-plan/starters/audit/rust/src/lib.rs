@@ -1,0 +1,1 @@
+../../../circuit/rust/src/lib.rs
