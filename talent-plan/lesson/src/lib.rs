@@ -16,6 +16,7 @@ pub mod repository;
 pub mod run;
 mod stage;
 mod strace;
+pub mod tools;
 
 pub use hint::Hint;
 pub use json_lines::JsonLines;

@@ -186,6 +186,15 @@ impl fmt::Display for Status {
             Self::Signal(signal) if *signal == Signal::XFSZ.as_raw() => {
                 formatter.write_str("killed because a file or its output exceeded 1 GiB")
             }
+            Self::Signal(signal) if *signal == Signal::SEGV.as_raw() => {
+                formatter.write_str("crashed with a segmentation fault")
+            }
+            Self::Signal(signal) if *signal == Signal::ABORT.as_raw() => {
+                formatter.write_str("crashed with SIGABRT, as after a stack overflow")
+            }
+            Self::Signal(signal) if *signal == Signal::KILL.as_raw() => {
+                formatter.write_str("killed by signal 9, as when the memory is full")
+            }
             Self::Signal(signal) => write!(formatter, "killed by signal {signal}"),
             Self::TimedOut(limit) => write!(formatter, "still running after {} s", limit.as_secs()),
         }
@@ -216,17 +225,14 @@ impl Process {
         command.env("DOTNET_EnableWriteXorExecute", "0");
         let child = command.spawn().map_err(|error| {
             let name = command.get_program().to_string_lossy();
-            let advice = match &*name {
-                "strace" => "install it, for example with `sudo apt install strace`",
-                _ if error.kind() == io::ErrorKind::PermissionDenied => {
-                    "make it executable with `chmod +x`"
+            let message = match error.kind() {
+                io::ErrorKind::NotFound => crate::tools::missing(&name),
+                io::ErrorKind::PermissionDenied => {
+                    format!("cannot start {name}: {error}; make it executable with `chmod +x`")
                 }
-                _ => "install it, or correct `build` and `program` in lesson.toml; begin the name of your own file with `./`",
+                _ => format!("cannot start {name}: {error}; correct `program` in lesson.toml"),
             };
-            io::Error::new(
-                error.kind(),
-                format!("cannot start {name}: {error}; {advice}"),
-            )
+            io::Error::new(error.kind(), message)
         })?;
         let limit = Rlimit {
             current: Some(LARGEST_FILE),

@@ -8,7 +8,7 @@ use std::process::{Command, Stdio};
 
 use serde::Deserialize;
 
-use crate::{Error, Lesson, Process, Program, course, lessons, quote};
+use crate::{Error, Lesson, Process, Program, course, lessons, quote, tools};
 
 /// The value of `stage` after the last lesson of a series.
 pub const DONE: &str = "done";
@@ -153,6 +153,11 @@ impl Repository {
                 return Ok(fs::read_to_string(course::path("starters/empty.toml")?)?);
             }
             course::copy(lesson, solved, language, directory)?;
+            if directory.join("Cargo.toml").exists() {
+                fs::create_dir_all(directory.join("tests"))?;
+                let test = course::path("starters/stages.rs")?;
+                fs::copy(test, directory.join("tests/stages.rs"))?;
+            }
             Ok(fs::read_to_string(directory.join(FILE))?)
         })?;
         fs::write(directory.join(FILE), settings + PROGRESS)?;
@@ -221,9 +226,17 @@ impl Repository {
         let mut shell = Command::new("sh");
         shell.args(["-c", &self.build]).current_dir(&self.directory);
         shell.stdin(Stdio::null()).stdout(std::io::stderr());
-        if !Process::start(&mut shell)?.child.wait()?.success() {
-            return Err(format!("`{}` failed; correct the errors above", self.build).into());
+        let status = Process::start(&mut shell)?.child.wait()?;
+        // The shell exits with 127 if it cannot find a program.
+        match (status.code(), tools::first_missing(&self.build)) {
+            (Some(0), _) => self.program(),
+            (Some(127), Some(tool)) => Err(tools::missing(tool).into()),
+            _ => Err(format!("`{}` failed; correct the errors above", self.build).into()),
         }
+    }
+
+    /// Returns the program, without building it.
+    pub fn program(&self) -> Result<Program, Error> {
         let program = Program::new(&self.program, &self.directory);
         Ok(program.ok_or(
             "`program` in lesson.toml is empty; set it to the command that starts your program",

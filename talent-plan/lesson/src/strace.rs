@@ -19,9 +19,7 @@ pub(crate) fn check(options: &[&str]) -> Outcome<()> {
             "strace does not work here: {}; install version 5.3 or later, and allow ptrace (Docker: --cap-add SYS_PTRACE)",
             output.stderr.trim_end()
         ),
-        Err(_) => {
-            "this stage needs strace; install it, for example with `sudo apt install strace`".into()
-        }
+        Err(error) => error.to_string(),
     };
     Err(Stop::NotInstalled(reason))
 }

@@ -7,9 +7,7 @@ mod raft;
 pub mod server;
 mod zero_knowledge;
 
-pub use raft::story;
-
-use crate::Stage;
+use crate::{Outcome, Stage, Trial};
 
 /// A page of the course with stages.
 pub struct Lesson {
@@ -58,6 +56,15 @@ pub fn find(name: &str) -> Result<&'static Lesson, String> {
             names.join(", ")
         )
     })
+}
+
+/// Runs a typical scenario of `lesson`. Returns the events that changed something, and the result
+/// of the run. Returns `None` if the lesson has no simulator.
+pub fn story(lesson: &Lesson, trial: &Trial, seed: u64) -> Option<(Vec<String>, Outcome<()>)> {
+    match lesson.series {
+        "percolator" => Some(percolator::story(trial, seed)),
+        _ => raft::story(lesson, trial, seed),
+    }
 }
 
 impl Lesson {

@@ -230,3 +230,16 @@ fn planted_bug_is_hidden_and_fails_until_it_is_fixed() {
         expect(&copy.join("src"), &[], code, text);
     }
 }
+
+#[test]
+fn story_of_percolator_depends_on_the_moment_of_the_crash() {
+    let root = course::root().unwrap();
+    if lesson::tools::find("python3").is_none() {
+        return lesson::run::skip("`lesson story` needs python3");
+    }
+    for (seed, value) in [("1", "new"), ("2", "old")] {
+        let (code, printed) = run(&root, &root, &["story", "percolator", "--seed", seed]);
+        let last = printed.lines().last().unwrap();
+        assert!(code == 0 && last.contains(value), "{printed}");
+    }
+}

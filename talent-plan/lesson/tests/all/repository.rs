@@ -127,3 +127,35 @@ fn program_ends_when_the_tool_is_killed() {
     let ended = poll(&mut [PollFd::new(&program, PollFlags::IN)], Some(&limit));
     assert_eq!(ended, Ok(1));
 }
+
+#[test]
+fn missing_compiler_or_interpreter_names_its_package() {
+    let empty = tempfile::tempdir().unwrap();
+    symlink("/bin/sh", empty.path().join("sh")).unwrap();
+    for (language, advice) in [
+        ("rust", "sh.rustup.rs"),
+        ("go", "apt install golang-go"),
+        ("python", "apt install python3"),
+    ] {
+        let directory = tempfile::tempdir().unwrap();
+        let first = lesson::lessons::find("1").unwrap();
+        Repository::create(directory.path(), first, &[], language).unwrap();
+        let mut command = lesson(directory.path());
+        let output = command.env("PATH", empty.path()).output().unwrap();
+        assert_eq!(output.status.code(), Some(2), "{output:?}");
+        assert!(format!("{output:?}").contains(advice), "{output:?}");
+    }
+}
+
+#[test]
+fn current_stage_runs_first_and_earlier_ones_still_count() {
+    // The program passes only the last stage.
+    let directory = repository("", "echo usage >&2; exit 2");
+    let open = || Repository::open(directory.path()).unwrap();
+    open().save_progress("1", "arguments").unwrap();
+    let output = lesson(directory.path()).output().unwrap();
+    let printed = String::from_utf8(output.stdout).unwrap();
+    let (current, earlier) = printed.split_once("earlier stages").unwrap();
+    assert!(current.contains("5/5") && earlier.contains("FAILED"));
+    assert_eq!((&*open().lesson, &*open().stage), ("1", "version"));
+}

@@ -2,7 +2,7 @@
 
 use std::fs;
 use std::os::unix::fs::PermissionsExt;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::sync::Mutex;
 use std::thread;
@@ -13,16 +13,20 @@ use lesson::{Hint, Lesson, Process, Program, Stop, course, lessons, run};
 use serde::Deserialize;
 use tempfile::TempDir;
 
-/// If this variable is set, the tests run a solution and the bugs of every lesson. Otherwise they
-/// do this only for the first lesson.
+/// If this variable is set, the tests run the part of each lesson that CI has time for. Otherwise
+/// they run only the first lesson.
 const FULL: &str = "KEYPROOF_FULL_TESTS";
 
-/// Like [`FULL`], but the tests also check the solutions in all languages, and that each bug
-/// passes all earlier stages.
+/// If this variable is set, the tests check everything: the starters and solutions in all
+/// languages, all bugs, and that each bug passes the stages before its own.
 const THOROUGH: &str = "KEYPROOF_LESSON_THOROUGH";
 
-/// The variable that selects one lesson by its name, such as `2a`.
+/// The variable that selects one lesson by its name, such as `2a`, with all its bugs.
 const LESSON: &str = "KEYPROOF_LESSON";
+
+/// The variable that names the directory in which the Rust solutions are built. Several clones can
+/// share it.
+const BUILD_DIRECTORY: &str = "KEYPROOF_SOLUTIONS_DIR";
 
 /// The compiler that `npm ci` installs in `zk-projects`.
 const CIRCOM: &str = concat!(
@@ -36,6 +40,9 @@ const CIRCOM: &str = concat!(
 struct Bugs {
     /// The language of the solution into which the bugs are planted.
     language: String,
+    /// True if the lesson takes too long for [`FULL`], for example to compile its dependencies.
+    #[serde(default)]
+    slow: bool,
     bug: Vec<Bug>,
 }
 
@@ -55,10 +62,6 @@ struct Bug {
 
 fn is_thorough() -> bool {
     std::env::var_os(THOROUGH).is_some()
-}
-
-fn is_full() -> bool {
-    is_thorough() || std::env::var_os(FULL).is_some()
 }
 
 fn bugs(lesson: &Lesson) -> Bugs {
@@ -81,18 +84,41 @@ fn install_circom(repository: &Path) {
     fs::set_permissions(path, fs::Permissions::from_mode(0o755)).expect("an own file");
 }
 
-/// Builds our solution of `lesson`, with a bug if there is one. Returns `None` if the compiler or
-/// interpreter is missing.
-fn solution(
+/// The version of a program that a test builds.
+#[derive(Clone, Copy)]
+enum Version<'a> {
+    /// What a learner begins with: the starter, and the solutions of the earlier lessons.
+    Starter,
+    Solution,
+    WithBug(&'a Bug),
+}
+
+/// Creates a repository with this version of the program.
+fn create(directory: &Path, lesson: &'static Lesson, language: &str, version: Version<'_>) {
+    let mut solved = lesson.earlier();
+    solved.extend((!matches!(version, Version::Starter)).then_some(lesson));
+    Repository::create(directory, lesson, &solved, language).expect("a repository");
+    if let Version::WithBug(Bug { file, old, new, .. }) = version {
+        let path = directory.join(file);
+        let source = fs::read_to_string(&path).expect("the file of the bug");
+        let name = lesson.name;
+        assert_eq!(source.matches(old).count(), 1, "{name}, {file}: {old}");
+        fs::write(path, source.replace(old, new)).expect("a writable file");
+    }
+}
+
+/// Builds a version of the program of `lesson`. Returns `None` if the compiler or interpreter is
+/// missing.
+fn build(
     lesson: &'static Lesson,
     language: &str,
-    bug: Option<&Bug>,
+    version: Version<'_>,
 ) -> Option<(TempDir, Program)> {
     let tool = match language {
         "circom" if Path::new(CIRCOM).exists() => "node",
         "circom" => CIRCOM,
         "python" => "python3",
-        "rust" => "cargo",
+        "rust" => return Some(build_rust(lesson, version)),
         other => other,
     };
     if Command::new(tool).arg("--help").output().is_err() {
@@ -103,30 +129,9 @@ fn solution(
         return None;
     }
     let directory = tempfile::tempdir().expect("a temporary directory");
-    let solved = [lesson.earlier(), vec![lesson]].concat();
-    Repository::create(directory.path(), lesson, &solved, language).expect("a repository");
+    create(directory.path(), lesson, language, version);
     if language == "circom" {
         install_circom(directory.path());
-    }
-    if let Some(bug) = bug {
-        let path = directory.path().join(&bug.file);
-        let source = fs::read_to_string(&path).expect("the file of the bug");
-        assert_eq!(
-            source.matches(&bug.old).count(),
-            1,
-            "{}: {}",
-            bug.file,
-            bug.old
-        );
-        fs::write(path, source.replace(&bug.old, &bug.new)).expect("a writable file");
-        // A bug fails early, so optimising its program would take longer than running it.
-        let settings = directory.path().join(".cargo");
-        fs::create_dir(&settings).expect("a new directory");
-        fs::write(
-            settings.join("config.toml"),
-            "profile.release.opt-level = 0",
-        )
-        .expect("a new file");
     }
     // With -S, Python starts faster, and finds only its standard library.
     let settings = directory.path().join("lesson.toml");
@@ -137,11 +142,43 @@ fn solution(
     )
     .expect("a writable file");
     let repository = Repository::open(directory.path()).expect("a repository");
-    let program = repository.build().expect("the solution builds");
+    let program = repository.build().expect("the program builds");
     Some((directory, program))
 }
 
-fn solutions_pass(lesson: &'static Lesson) {
+/// Builds a Rust program. All such programs share a build directory, so each dependency is compiled
+/// only once.
+fn build_rust(lesson: &'static Lesson, version: Version<'_>) -> (TempDir, Program) {
+    let default = || Path::new(env!("CARGO_TARGET_TMPDIR")).join("solutions");
+    let shared = std::env::var_os(BUILD_DIRECTORY).map_or_else(default, PathBuf::from);
+    fs::create_dir_all(&shared).unwrap();
+    // Cargo tells two versions of a program apart only by the times of their files. So no other
+    // build may run between the copying and the building.
+    let lock = fs::File::create(shared.join("lock")).unwrap();
+    lock.lock().unwrap();
+    // The compiler reuses its work on an earlier version only if the path is the same.
+    let place = shared.join("repository");
+    let _ = fs::remove_dir_all(&place);
+    create(&place, lesson, "rust", version);
+    if !place.join("Cargo.lock").exists() {
+        // A new release of a dependency must not change the result of the test.
+        let versions = course::root().unwrap().join("Cargo.lock");
+        fs::copy(versions, place.join("Cargo.lock")).unwrap();
+    }
+    let config = place.join(".cargo/config.toml");
+    fs::create_dir(place.join(".cargo")).unwrap();
+    fs::write(&config, "build.build-dir = '../build'").unwrap();
+    let built = Repository::open(&place).unwrap().build();
+    built.expect("the program builds");
+    fs::remove_file(config).unwrap();
+    let directory = tempfile::tempdir_in(shared).unwrap();
+    fs::rename(place, &directory).unwrap();
+    let repository = Repository::open(directory.path()).unwrap();
+    (directory, repository.program().unwrap())
+}
+
+/// Returns the languages in which the solution and the starter of `lesson` are tested.
+fn languages(lesson: &Lesson) -> Vec<String> {
     let mut languages = vec![bugs(lesson).language];
     if is_thorough() {
         let directory = course::path("solutions").expect("the course");
@@ -150,20 +187,43 @@ fn solutions_pass(lesson: &'static Lesson) {
         // This solution needs no outside program.
         languages.push("rust".into());
     }
-    for (_directory, program) in languages
-        .iter()
-        .filter_map(|language| solution(lesson, language, None))
-    {
+    languages
+}
+
+fn solution_passes(lesson: &'static Lesson, language: &str) {
+    if let Some((_directory, program)) = build(lesson, language, Version::Solution) {
         for stage in lesson.stages {
             run::assert_passes_stage(lesson, stage, &program);
         }
     }
 }
 
+fn starter_fails_with_advice(lesson: &'static Lesson, language: &str) {
+    let Some((directory, program)) = build(lesson, language, Version::Starter) else {
+        return;
+    };
+    let failures = directory.path().join(".lesson");
+    let report = run::stage(lesson, &lesson.stages[0], &program, &failures);
+    if let Err(Stop::NotInstalled(reason)) = &report.outcome {
+        return run::skip(reason);
+    }
+    let has_advice = report.failure().is_some_and(|failure| {
+        let texts = [&failure.expected, &failure.got, &failure.why];
+        texts.iter().all(|text| !text.is_empty()) && failure.hint.code().is_ok()
+    });
+    let name = lesson.name;
+    assert!(has_advice, "{language} starter of {name}: {report}");
+}
+
 fn bugs_fail_at_their_stages(lesson: &'static Lesson) {
-    let bugs = bugs(lesson);
+    let mut bugs = bugs(lesson);
+    if bugs.language != "python" && !is_thorough() && std::env::var_os(LESSON).is_none() {
+        // Each bug needs a run of the compiler.
+        bugs.bug.truncate(1);
+    }
     for bug in &bugs.bug {
-        let Some((directory, program)) = solution(lesson, &bugs.language, Some(bug)) else {
+        let Some((directory, program)) = build(lesson, &bugs.language, Version::WithBug(bug))
+        else {
             return;
         };
         if is_thorough() {
@@ -206,7 +266,10 @@ fn bugs_fail_at_their_stages(lesson: &'static Lesson) {
 fn for_each_lesson(test: fn(&'static Lesson)) {
     let waiting = Mutex::new(match std::env::var(LESSON) {
         Ok(name) => vec![lessons::find(&name).unwrap()],
-        Err(_) if is_full() => lessons::all().collect(),
+        Err(_) if is_thorough() => lessons::all().collect(),
+        Err(_) if std::env::var_os(FULL).is_some() => {
+            lessons::all().filter(|lesson| !bugs(lesson).slow).collect()
+        }
         Err(_) => vec![lessons::find("1").unwrap()],
     });
     let next = || waiting.lock().unwrap().pop();
@@ -218,17 +281,30 @@ fn for_each_lesson(test: fn(&'static Lesson)) {
 }
 
 #[test]
-fn solutions_pass_and_bugs_fail_at_their_stages() {
+fn solutions_pass_but_starters_and_bugs_fail() {
     for_each_lesson(|lesson| {
-        solutions_pass(lesson);
+        for language in languages(lesson) {
+            solution_passes(lesson, &language);
+            starter_fails_with_advice(lesson, &language);
+        }
         bugs_fail_at_their_stages(lesson);
     });
 }
 
 #[test]
-fn each_stage_has_a_bug() {
+fn each_stage_has_a_bug_that_fits_the_solution() {
     for lesson in lessons::all() {
-        let bugs = bugs(lesson).bug;
+        let Bugs {
+            language,
+            bug: bugs,
+            ..
+        } = bugs(lesson);
+        assert!(bugs.len() >= 3, "lesson {} needs three bugs", lesson.name);
+        for bug in &bugs {
+            lesson.stage(&bug.stage).unwrap();
+            let directory = tempfile::tempdir().unwrap();
+            create(directory.path(), lesson, &language, Version::WithBug(bug));
+        }
         for stage in lesson.stages {
             let has_bug = bugs.iter().any(|bug| bug.stage == stage.name);
             assert!(has_bug, "lesson {}, stage {}", lesson.name, stage.name);
@@ -237,13 +313,29 @@ fn each_stage_has_a_bug() {
 }
 
 #[test]
+fn cargo_test_in_a_starter_runs_the_stages() {
+    let directory = tempfile::tempdir().unwrap();
+    let lesson = lessons::find("1").unwrap();
+    create(directory.path(), lesson, "rust", Version::Starter);
+    let installed = Path::new(env!("CARGO_BIN_EXE_lesson")).parent().unwrap();
+    let path = format!("{}:{}", installed.display(), std::env::var("PATH").unwrap());
+    let mut cargo = Command::new("cargo");
+    cargo.args(["test", "--test", "stages", "--target-dir", "target"]);
+    let output = cargo.env("PATH", path).current_dir(&directory).output();
+    let output = output.unwrap();
+    let printed = String::from_utf8_lossy(&output.stdout);
+    assert!(!output.status.success(), "{output:?}");
+    assert!(printed.contains(lesson.stages[0].title), "{output:?}");
+}
+
+#[test]
 fn compare_counts_the_syncs_of_both_programs() {
     let lesson = lessons::find("5").unwrap();
     let bugs = bugs(lesson).bug;
     let never_syncs = bugs.iter().find(|bug| bug.stage == "sync-before-reply");
     let (Some((yours, _)), Some((other, program)), Ok(_)) = (
-        solution(lesson, "python", None),
-        solution(lesson, "python", never_syncs),
+        build(lesson, "python", Version::Solution),
+        build(lesson, "python", Version::WithBug(never_syncs.unwrap())),
         Command::new("strace").arg("-V").output(),
     ) else {
         return run::skip("this test needs python3 and strace");
@@ -291,20 +383,19 @@ fn hints_point_to_code_that_exists() {
             );
             continue;
         }
-        for rest in fs::read_to_string(path)
-            .unwrap()
-            .split("solution: (")
-            .skip(1)
-        {
+        // An escaped quote must not end a text.
+        let source = fs::read_to_string(path).unwrap().replace("\\\"", "\0");
+        for rest in source.split("solution: (").skip(1) {
             let texts: Vec<_> = rest.splitn(5, '"').collect();
-            let solution = (texts[1], texts[3]);
-            Hint {
+            let first_line = texts[3].replace('\0', "\"");
+            let hint = Hint {
                 question: "",
                 idea: "",
-                solution,
-            }
-            .code()
-            .unwrap();
+                solution: (texts[1], first_line.as_str()),
+            };
+            let code = hint.code().unwrap();
+            // Two lines name the file.
+            assert!(code.lines().count() <= 2 + 45, "too long a hint: {code}");
         }
     }
 }

@@ -14,8 +14,8 @@ use clap::{Parser, Subcommand};
 
 /// Tests the programs that you write for the keyproof course.
 ///
-/// Without a command, it builds your program and runs the stages of your current lesson up to the
-/// first failure.
+/// Without a command, it builds your program and runs the stages of your lesson, from the current
+/// one up to the first failure.
 #[derive(Parser)]
 #[command(name = "lesson", args_conflicts_with_subcommands = true, after_help = EXAMPLES)]
 #[group(skip)]
@@ -43,7 +43,7 @@ enum Command {
     Hint(hint::Arguments),
     /// Measure your store and the project's under the same load
     Compare(compare::Arguments),
-    /// Print what happens in one simulated run of a Raft cluster
+    /// Print what happens in one simulated run of Raft or Percolator
     Story(story::Arguments),
     /// Show your progress on one screen
     List(plan::ListArguments),

@@ -175,7 +175,7 @@ fn reveals_bugs(root: &Path, file: &str) -> bool {
 fn git(directory: &Path, arguments: &[&str]) -> Result<String, Error> {
     let mut command = Command::new("git");
     let output = command.args(arguments).current_dir(directory).output();
-    let output = output.map_err(|error| format!("cannot start git: {error}; install it"))?;
+    let output = output.map_err(|_| lesson::tools::missing("git"))?;
     if !output.status.success() {
         return Err(format!(
             "`git {}` failed in {}: {}\n`lesson repair` needs an unchanged git clone of keyproof",

@@ -1,4 +1,4 @@
-//! `lesson story`: prints one simulated run of a Raft cluster.
+//! `lesson story`: prints one simulated run of Raft or Percolator.
 
 use std::io::Write;
 use std::process::ExitCode;
@@ -8,10 +8,10 @@ use lesson::{Error, Lesson, Stop, Trial, lessons};
 
 #[derive(clap::Args)]
 pub(crate) struct Arguments {
-    /// A Raft lab, from 2a to 3b
+    /// A Raft lab from 2a to 3b, or percolator
     #[arg(value_parser = lessons::find)]
     lesson: &'static Lesson,
-    /// Number that determines all delays and timeouts of the run
+    /// Number that determines the delays and the faults of the run
     #[arg(long, default_value_t = 1)]
     seed: u64,
     /// Run the program in the current repository instead of the course's Python solution
@@ -23,11 +23,11 @@ pub(crate) fn run(arguments: &Arguments) -> Result<ExitCode, Error> {
     let lesson = arguments.lesson;
     let no_story = || {
         format!(
-            "lesson {} has no story; use a Raft lab, from 2a to 3b",
+            "lesson {} has no story; use a Raft lab from 2a to 3b, or percolator",
             lesson.name
         )
     };
-    if lesson.series != "raft" {
+    if !matches!(lesson.series, "raft" | "percolator") {
         return Err(no_story().into());
     }
     let directory = tempfile::tempdir()?;

@@ -20,7 +20,7 @@ pub(crate) struct Arguments {
     /// Run only this stage
     #[arg(long, value_name = "NAME")]
     stage: Option<String>,
-    /// Continue after a stage that fails
+    /// Run all stages from the first one, also after a failure
     #[arg(long)]
     all: bool,
     /// Run again whenever a file of the repository changes
@@ -43,7 +43,7 @@ pub(crate) fn run(arguments: &Arguments) -> Result<ExitCode, Error> {
         Program::new(&arguments.program, Path::new(".")),
     ) {
         let mut failures = tempfile::Builder::new().prefix("lesson-").tempdir()?;
-        let first = run_stages(arguments, lesson, &program, failures.path())?;
+        let first = run_stages(arguments, lesson, 0, &program, failures.path())?;
         failures.disable_cleanup(first.is_some());
         return Ok(exit_code(first.as_ref()));
     }
@@ -119,7 +119,10 @@ fn test_repository(
 ) -> Result<ExitCode, Error> {
     let current = repository.current_lesson()?;
     let lesson = arguments.lesson.unwrap_or(current);
-    let first = run_stages(arguments, lesson, program, &repository.failures())?;
+    let is_current = |stage: &Stage| lesson.name == current.name && stage.name == repository.stage;
+    let start = lesson.stages.iter().position(is_current);
+    let start = start.filter(|_| !arguments.all).unwrap_or(0);
+    let first = run_stages(arguments, lesson, start, program, &repository.failures())?;
     let hint = first.as_ref().and_then(|(stage, report)| {
         Some((
             report.failure()?.hint,
@@ -154,9 +157,13 @@ fn test_repository(
 }
 
 /// Runs the stages and prints their results. Returns the first stage that did not pass.
+///
+/// It begins with the stage at the index `start`, so that the learner need not wait for the earlier
+/// ones. They run last.
 fn run_stages(
     arguments: &Arguments,
     lesson: &Lesson,
+    start: usize,
     program: &Program,
     failures: &Path,
 ) -> Result<Option<NotPassed>, Error> {
@@ -170,11 +177,15 @@ fn run_stages(
         writeln!(stdout, "{}", lesson.title)?;
     }
     let mut first = None;
-    for (index, stage) in lesson.stages.iter().enumerate() {
+    for index in (start..lesson.stages.len()).chain(0..start) {
+        let stage = &lesson.stages[index];
         if only.is_some_and(|only| only.name != stage.name) {
             continue;
         }
         if !arguments.json {
+            if index == 0 && start > 0 && only.is_none() {
+                writeln!(stdout, "The earlier stages must still pass:")?;
+            }
             let number = format!("{}/{}", index + 1, lesson.stages.len());
             write!(stdout, "{number:>6} {:50}", stage.title)?;
             stdout.flush()?;

@@ -5,25 +5,30 @@ use crate::Hint;
 pub(super) const ARGUMENTS: Hint = Hint {
     question: "Where does your program get the words of its command line?",
     idea: "Compare the list of arguments with each command that you know. For the list with the single word `-V`, print a name and a version to standard output, and exit with code 0.",
-    solution: ("1/python/kvs.py", "def main"),
+    solution: ("1/python/kvs.py", "case [\"-V\"]"),
 };
 
 pub(super) const MISSING_KEY: Hint = Hint {
     question: "A shell script calls your program. How can it tell an error from a result?",
     idea: "By the exit code. If the key is missing, `get` and `rm` both print the line `Key not found` to standard output. Then `get` exits with code 0, and `rm` with code 1.",
-    solution: ("1/python/kvs.py", "def main"),
+    solution: ("1/python/kvs.py", "case [\"get\""),
+};
+
+pub(super) const REMOVE_MISSING: Hint = Hint {
+    solution: ("1/python/kvs.py", "case [\"rm\""),
+    ..MISSING_KEY
 };
 
 pub(super) const QUIET: Hint = Hint {
     question: "Does your program print something to standard output that only you need?",
     idea: "Standard output is for results, and `set` has none. Print messages for debugging to standard error. Exit with code 0.",
-    solution: ("1/python/kvs.py", "def main"),
+    solution: ("1/python/kvs.py", "case [\"set\""),
 };
 
 pub(super) const WRONG_ARGUMENTS: Hint = Hint {
     question: "What does your program do if the arguments match none of its commands exactly?",
     idea: "Check the name of the command and the exact number of arguments before you execute anything. In all other cases, print the usage to standard error and exit with code 2.",
-    solution: ("1/python/kvs.py", "def main"),
+    solution: ("1/python/kvs.py", "case _"),
 };
 
 pub(super) const LOG: Hint = Hint {

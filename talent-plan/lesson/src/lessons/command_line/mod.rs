@@ -129,7 +129,8 @@ fn get_missing(trial: &Trial) -> Outcome {
 
 fn remove_missing(trial: &Trial) -> Outcome {
     let why = "for `rm`, a missing key is an error. The message still goes to standard output.";
-    Store::empty(trial, why, hints::MISSING_KEY)?.expect(&["rm", "a"], &[Reply::not_found(1)])?;
+    Store::empty(trial, why, hints::REMOVE_MISSING)?
+        .expect(&["rm", "a"], &[Reply::not_found(1)])?;
     Ok(None)
 }
 

@@ -458,6 +458,14 @@ impl<'a> Cluster<'a> {
         }
     }
 
+    /// Returns the lines of this scenario, without the repetitions of a client that waits.
+    pub(super) fn story(&self) -> Vec<String> {
+        let steps = &self.timeline[self.first_line..];
+        let repeats = |index: usize| index >= 2 && steps[index - 2].event == steps[index].event;
+        let new = (0..steps.len()).filter(|index| !repeats(*index));
+        new.map(|index| line(&steps[index])).collect()
+    }
+
     /// Adds the last calls, faults and messages of this scenario to `failure`. Draws a diagram in
     /// which the last step of `node` is marked.
     fn with_timeline(&self, node: &str, mut failure: Failure) -> Stop {

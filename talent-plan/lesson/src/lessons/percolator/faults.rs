@@ -289,3 +289,37 @@ pub(super) fn late_messages(trial: &Trial) -> Outcome {
         case.check_end(&outcome, &seen)
     })
 }
+
+/// Lets a writer die during its commit, and a reader clean up. The `seed` counts the last messages
+/// of the commit that are never sent. Returns the events, and the result of the run.
+pub(in crate::lessons) fn story(trial: &Trial, seed: u64) -> (Vec<String>, Outcome<()>) {
+    // Two prewrites, a timestamp and two commits.
+    const MESSAGES: u64 = 5;
+    let mut cluster = match Cluster::start(trial, hints::RESOLVE) {
+        Ok(cluster) => cluster,
+        Err(stop) => return (Vec::new(), Err(stop)),
+    };
+    let (writer, keys) = (TWO, ["sue", "bob"]);
+    let mut run = || {
+        cluster.write(writer, &keys, "old")?;
+        cluster.begin_scenario("The writer dies during its commit.");
+        cluster.note("bob and sue are \"old\"");
+        cluster.begin(writer)?;
+        cluster.set(writer, &keys, "new")?;
+        let delivered = MESSAGES - 1 - seed.saturating_sub(1) % MESSAGES;
+        cluster.plan_fault(writer, Action::Hold, delivered as usize);
+        cluster.begin_call(writer, json!({"event": "commit"}))?;
+        cluster.run_until(CALL_LIMIT, Cluster::fault_has_begun)?;
+        cluster.kill(writer);
+        let cluster = &mut cluster;
+        Case {
+            cluster,
+            writer,
+            keys,
+        }
+        .read()
+        .map(drop)
+    };
+    let outcome = run();
+    (cluster.story(), outcome)
+}

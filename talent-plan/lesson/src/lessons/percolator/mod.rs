@@ -8,6 +8,8 @@ mod hints;
 mod isolation;
 mod servers;
 
+pub(super) use faults::story;
+
 use crate::{Lesson, Stage};
 
 pub(super) const LESSONS: &[Lesson] = &[Lesson {

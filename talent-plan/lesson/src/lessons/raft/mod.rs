@@ -32,11 +32,12 @@ enum Lab {
     StoreWithSnapshots,
 }
 
-/// Runs a cluster through a typical scenario of `lesson`. Returns the events that changed
-/// something, and the result of the run.
-///
-/// Returns `None` if `lesson` is not a Raft lab.
-pub fn story(lesson: &Lesson, trial: &Trial, seed: u64) -> Option<(Vec<String>, Outcome<()>)> {
+/// Does the work of [`super::story`] for a Raft lab.
+pub(super) fn story(
+    lesson: &Lesson,
+    trial: &Trial,
+    seed: u64,
+) -> Option<(Vec<String>, Outcome<()>)> {
     let scenario = match lesson.name {
         "2a" => scenarios::NEW_LEADER,
         "2b" => scenarios::LOST_LEADER,

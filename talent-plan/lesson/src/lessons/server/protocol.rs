@@ -113,8 +113,7 @@ const ANY_CASE: Rule = Rule {
 
 pub(super) fn redis_cli(trial: &Trial) -> Outcome {
     if Command::new("redis-cli").arg("--version").output().is_err() {
-        let reason = "this stage needs redis-cli; install it, for example with `sudo apt install redis-tools`";
-        return Err(Stop::NotInstalled(reason.into()));
+        return Err(Stop::NotInstalled(crate::tools::missing("redis-cli")));
     }
     let (mut session, client) = Session::start(trial, &ANY_CASE)?;
     session.close(client);

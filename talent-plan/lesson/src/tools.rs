@@ -1,0 +1,46 @@
+//! The outside programs that lessons need, and how to install them.
+
+use std::path::PathBuf;
+
+/// Programs, and the commands that install them on Debian and Ubuntu.
+const TOOLS: &[(&str, &str)] = &[
+    (
+        "cargo",
+        "`curl --proto '=https' --tlsv1.2 -sSf https://sh.rustup.rs | sh`",
+    ),
+    ("git", "`sudo apt install git`"),
+    ("go", "`sudo apt install golang-go`"),
+    ("node", "`sudo apt install nodejs npm`"),
+    ("npm", "`sudo apt install nodejs npm`"),
+    ("python3", "`sudo apt install python3`"),
+    ("redis-cli", "`sudo apt install redis-tools`"),
+    ("strace", "`sudo apt install strace`"),
+    (
+        "zk-prove",
+        "`cargo install --path zk-projects/zk-prove --locked` in a clone of keyproof",
+    ),
+];
+
+/// Returns the first word of a shell command that names one of these programs and is not installed.
+pub(crate) fn first_missing(command: &str) -> Option<&str> {
+    let is_tool = |word: &&str| TOOLS.iter().any(|(name, _)| name == word);
+    let mut tools = command.split_whitespace().filter(is_tool);
+    tools.find(|tool| find(tool).is_none())
+}
+
+/// Returns the message for a `program` that is not installed, with the command that installs it.
+pub fn missing(program: &str) -> String {
+    match TOOLS.iter().find(|(name, _)| *name == program) {
+        Some((_, command)) => format!("{program} is not installed; install it with {command}"),
+        None => format!(
+            "cannot find {program}; install it, or correct `build` and `program` in lesson.toml; begin the name of your own file with `./`"
+        ),
+    }
+}
+
+/// Returns the file that a shell would start for `program`.
+pub fn find(program: &str) -> Option<PathBuf> {
+    std::env::split_paths(&std::env::var_os("PATH")?)
+        .map(|directory| directory.join(program))
+        .find(|path| path.is_absolute() && path.is_file())
+}
