@@ -97,8 +97,9 @@ impl<'a> Partial<'a> {
         self.values[wire] = Some(value);
         for &number in &self.system.uses[wire] {
             self.unknown[number] -= 1;
-            // One of two unknown wires may be multiplied by zero.
-            if self.unknown[number] <= 2 {
+            // In a test for zero, one of two unknown wires may be multiplied by zero.
+            let is_small = self.system.constraints[number].wires.len() <= 4;
+            if self.unknown[number] <= 1 + usize::from(is_small) {
                 self.pending.push(number);
             }
         }

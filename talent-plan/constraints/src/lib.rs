@@ -1,7 +1,7 @@
 //! Reads the constraints of a learner's circuit, and forges witnesses for them.
 //!
-//! This crate has the arithmetic of the circuit lessons. It does not use arkworks, which would make
-//! `lesson` slow to build.
+//! This is the arithmetic of the circuit lessons. It is a crate of its own, so that debug builds
+//! can optimise it.
 
 mod field;
 mod forge;

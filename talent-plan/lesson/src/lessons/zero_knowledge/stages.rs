@@ -61,10 +61,10 @@ pub(super) fn audit_rules(trial: &Trial, statement: Statement, rules: &[&'static
     let guide = check.accepts(&ordinary, rules[0])?;
     let mut others = statement.neighbours(&ordinary);
     others.retain(|example| example.broken.is_empty());
+    for example in check.attacks(rules) {
+        check.solves(&example, &guide, true, rules)?;
+    }
     for rule in rules {
-        for example in check.attacks(rule) {
-            check.solves(&example, &guide, true, rules)?;
-        }
         // A wrong circuit may compute other results than the statement does.
         for example in statement.cases(rule.attacks) {
             check.solves(&example, &guide, false, rules)?;
@@ -131,7 +131,7 @@ impl Check {
         for example in self.statement.cases(rule.honest) {
             self.accepts(&example, rule)?;
         }
-        for example in self.attacks(rule) {
+        for example in self.attacks(&[rule]) {
             if self.circuit.run(&example)?.is_ok() {
                 return Err(Stop::from(Failure {
                     timeline: vec![example.story.clone()],
@@ -146,10 +146,10 @@ impl Check {
         Ok(())
     }
 
-    /// Returns examples that break `rule`.
-    fn attacks(&self, rule: &'static Rule) -> Vec<Example> {
+    /// Returns examples that break one of `rules`.
+    fn attacks(&self, rules: &[&'static Rule]) -> Vec<Example> {
         let (statement, ordinary) = (self.statement, self.statement.ordinary());
-        let mut all = statement.cases(rule.attacks);
+        let mut all = Vec::from_iter(rules.iter().flat_map(|rule| statement.cases(rule.attacks)));
         all.extend(statement.alterations(&ordinary, &[Kind::Result, Kind::Public, Kind::Private]));
         all.extend(statement.neighbours(&ordinary));
         // For example, a constraint that is multiplied by an input always holds if this input is 0.
@@ -158,7 +158,7 @@ impl Check {
                 all.extend(statement.alterations(&example, &[Kind::Result]));
             }
         }
-        all.retain(|example| example.broken.contains(&rule));
+        all.retain(|example| rules.iter().any(|rule| example.broken.contains(rule)));
         all
     }
 
