@@ -5,7 +5,7 @@
 use std::collections::{BTreeMap, HashMap};
 use std::sync::LazyLock;
 
-use crate::system::{Constraint, Term};
+use crate::system::{Constraint, Role, Term};
 use crate::{Element, System};
 
 /// The number of bits, and of other wires, for which [`System::solve`] tries unusual values.
@@ -48,7 +48,7 @@ impl System {
         }
         start.derive()?;
         let (bits, others): (Vec<_>, Vec<_>) =
-            (start.undecided().into_iter()).partition(|&wire| self.is_bit[wire]);
+            (start.undecided().into_iter()).partition(|&wire| self.roles[wire] == Role::Bit);
         let mut guesses = vec![(0, Element::ONE)];
         for &wire in others.iter().take(GUESSES).chain(bits.iter().take(GUESSES)) {
             let values = [guide[wire] + Element::ONE, Element::ZERO];
@@ -143,16 +143,15 @@ impl<'a> Partial<'a> {
         Some(pairs.map(|(value, &old)| value.unwrap_or(old)).collect())
     }
 
-    /// Returns the unknown wires that share a constraint with a known one. Bits come first, because
-    /// they cannot make up for a guess in another wire. Then come the wires of constraints with few
-    /// unknown wires.
+    /// Returns the unknown wires that share a constraint with a known one, sorted by their roles.
+    /// In each role, the wires of constraints with few unknown wires come first.
     fn undecided(&self) -> Vec<usize> {
         let key = |wire: usize| {
             let uses = self.system.uses[wire].iter();
             let counts =
                 uses.map(|&it| (self.unknown[it], self.system.constraints[it].wires.len()));
             let (unknown, _) = counts.filter(|(unknown, all)| unknown < all).min()?;
-            Some((!self.system.is_bit[wire], unknown, wire))
+            Some((self.system.roles[wire], unknown, wire))
         };
         let wires = (0..self.values.len()).filter(|&wire| self.values[wire].is_none());
         let mut keys: Vec<_> = wires.filter_map(key).collect();
@@ -198,7 +197,8 @@ impl<'a> Partial<'a> {
             powers.zip(-255..=255).collect()
         });
         let constraint = &self.system.constraints[number];
-        let is_allowed = |&wire: &usize| self.values[wire].is_some() || self.system.is_bit[wire];
+        let is_allowed =
+            |&wire: &usize| self.values[wire].is_some() || self.system.roles[wire] == Role::Bit;
         if self.unknown[number] < 2 || !constraint.wires.iter().all(is_allowed) {
             return None;
         }

@@ -1,5 +1,6 @@
 //! The files `.r1cs` and `.wtns`. Their formats are in `docs/format-zk-files.md`.
 
+use std::collections::HashSet;
 use std::ops::Range;
 
 use crate::Element;
@@ -22,6 +23,17 @@ pub(crate) struct Constraint {
     pub(crate) wires: Vec<usize>,
 }
 
+/// The use of a wire, in the order in which a search guesses values. A bit comes first, because it
+/// cannot make up for a guess in another wire.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Role {
+    /// A constraint allows only 0 and 1.
+    Bit,
+    /// The wire is added up like a bit, but may have other values.
+    Digit,
+    Other,
+}
+
 /// A rank-1 constraint system. A *witness* has one value for each wire.
 pub struct System {
     /// The wires of the public inputs and of the outputs.
@@ -31,8 +43,8 @@ pub struct System {
     pub(crate) constraints: Vec<Constraint>,
     /// For each wire, the numbers of the constraints that contain it.
     pub(crate) uses: Vec<Vec<usize>>,
-    /// For each wire, whether a constraint allows only 0 and 1.
-    pub(crate) is_bit: Vec<bool>,
+    /// For each wire, what the constraints use it for.
+    pub(crate) roles: Vec<Role>,
 }
 
 impl System {
@@ -46,14 +58,16 @@ impl System {
             private: end..end + private?,
             constraints: Vec::new(),
             uses: vec![Vec::new(); wires],
-            is_bit: vec![false; wires],
+            roles: vec![Role::Other; wires],
         };
         let mut rest = file.get(section(file, CONTENT)?)?;
         while !rest.is_empty() {
             let constraint = Constraint::take(&mut rest)?;
             for &wire in &constraint.wires {
                 system.uses.get_mut(wire)?.push(system.constraints.len());
-                system.is_bit[wire] |= constraint.allows_only_bits();
+            }
+            for (wire, role) in constraint.roles() {
+                system.roles[wire] = system.roles[wire].min(role);
             }
             system.constraints.push(constraint);
         }
@@ -107,6 +121,17 @@ impl Constraint {
     fn is_product(&self) -> bool {
         let has_wire = |sum: &Vec<Term>| sum.iter().any(|&(wire, _)| wire != 0);
         self.sums[..2].iter().all(has_wire)
+    }
+
+    /// Returns the wires that this constraint makes bits, or adds up like bits.
+    fn roles(&self) -> Vec<(usize, Role)> {
+        if self.allows_only_bits() {
+            return vec![(self.wires[0], Role::Bit)];
+        }
+        let terms = self.sums.iter().flatten().filter(|_| !self.is_product());
+        let coefficients: HashSet<_> = terms.clone().map(|term| term.1).collect();
+        let digits = terms.filter(|term| coefficients.contains(&(term.1 + term.1)));
+        digits.map(|term| (term.0, Role::Digit)).collect()
     }
 
     /// Returns true for a quadratic equation in one wire, whose solutions are 0 and 1.
