@@ -2,6 +2,7 @@
 
 mod command_line;
 mod go_track;
+mod pairing;
 mod percolator;
 mod raft;
 pub mod server;
@@ -39,6 +40,8 @@ const GROUPS: &[&[Lesson]] = &[
     percolator::LESSONS,
     // Zero knowledge
     zero_knowledge::LESSONS,
+    // A proof system with pairings
+    pairing::LESSONS,
     // The Go track
     go_track::LESSONS,
 ];

@@ -1,0 +1,373 @@
+//! The lesson `accumulator`: many openings, and one pairing check.
+//!
+//! The learner chooses the hash for the challenge. A stage that needs a challenge asks the
+//! learner's program for it, as an attacker could.
+
+use ark_bn254::Fr;
+use ark_ff::{AdditiveGroup, BigInteger, Field, PrimeField};
+use serde_json::{Value, json};
+use simulation::Random;
+
+use super::kzg::{Opening, Setup};
+use super::{Learner, brief, g1, number, parse_number, powers, random_number, small};
+use crate::{Hint, Lesson, Outcome, Rule, Stage, Trial};
+
+pub(super) const LESSON: Lesson = Lesson {
+    name: "accumulator",
+    title: "Zero knowledge: recursion and folding",
+    page: "zk-folding.md",
+    series: "pairing",
+    stages: &[
+        Stage {
+            name: "defer",
+            title: "an opening becomes two points",
+            run: defer,
+        },
+        Stage {
+            name: "decide",
+            title: "the one pairing check",
+            run: decide,
+        },
+        Stage {
+            name: "challenge",
+            title: "the challenge depends on everything",
+            run: challenge,
+        },
+        Stage {
+            name: "fold",
+            title: "add openings to an accumulator",
+            run: fold,
+        },
+        Stage {
+            name: "chain",
+            title: "many steps, and errors that cancel out",
+            run: chain,
+        },
+    ],
+};
+
+const DEFER: Rule = Rule {
+    why: "left is commitment - value G + point * proof, and right is the proof.",
+    hint: Hint {
+        question: "Multiply out commitment - value G = (tau - point) * proof. Which term contains tau?",
+        idea: "Move point * proof to the left side. Only tau * proof remains on the right.",
+        solution: ("accumulator/rust/src/accumulator.rs", "fn defer("),
+    },
+};
+
+const DECIDE: Rule = Rule {
+    why: "an accumulator is true exactly if left = tau * right.",
+    hint: Hint {
+        question: "You know tau only as the point tau H. How do you multiply `right` by it?",
+        idea: "Compare e(left, H) with e(right, tau H). The point zero needs no special case.",
+        solution: ("accumulator/rust/src/accumulator.rs", "fn decide("),
+    },
+};
+
+const CHALLENGE: Rule = Rule {
+    why: "the challenge must be a hash of the accumulator and of all openings. Otherwise a prover can choose a value after it knows the weights.",
+    hint: Hint {
+        question: "Which value can the prover change without changing your challenge?",
+        idea: "Pass the whole accumulator and the whole list to `hash`. Do not add values before you hash them.",
+        solution: ("accumulator/rust/src/accumulator.rs", "fn challenge("),
+    },
+};
+
+const FOLD: Rule = Rule {
+    why: "the result is accumulator + r * defer(first) + r^2 * defer(second) + ..., where r is your challenge for these arguments.",
+    hint: Hint {
+        question: "Which weight does the old accumulator have? May an opening have the same one?",
+        idea: "Compute r once. Begin with the weight 1, and multiply it by r before each opening. Use the same weight for left and right.",
+        solution: ("accumulator/rust/src/accumulator.rs", "fn fold("),
+    },
+};
+
+const CHAIN: Rule = Rule {
+    why: "the result is true only if the first accumulator and all openings of all steps are valid.",
+    hint: Hint {
+        question: "How does an error in the first step reach the last accumulator?",
+        idea: "Pass the result of each `fold` to the next one, and call `decide` on the last.",
+        solution: ("accumulator/rust/src/accumulator.rs", "fn verify_all("),
+    },
+};
+
+/// An accumulator, with numbers in the place of points.
+#[derive(Clone, Copy, Default)]
+pub(super) struct Accumulator {
+    left: Fr,
+    right: Fr,
+}
+
+impl Accumulator {
+    /// Returns a random accumulator that is true.
+    fn random(setup: &Setup, random: &mut Random) -> Self {
+        Self::of(&setup.random_opening(random))
+    }
+
+    fn of(opening: &Opening) -> Self {
+        Self {
+            left: opening.commitment - opening.value + opening.point * opening.proof,
+            right: opening.proof,
+        }
+    }
+
+    fn plus(self, left: Fr, right: Fr) -> Self {
+        Self {
+            left: self.left + left,
+            right: self.right + right,
+        }
+    }
+
+    pub(super) fn json(self) -> Value {
+        json!({"left": g1(self.left), "right": g1(self.right)})
+    }
+
+    /// Folds the openings with the challenge of the learner's program.
+    pub(super) fn fold(self, learner: &mut Learner, openings: &[Opening]) -> Outcome<Self> {
+        let r = self.challenge(learner, "Compute the challenge.", openings)?;
+        let weighted = openings.iter().map(Self::of).zip(powers(r).skip(1));
+        Ok(weighted.fold(self, |sum, (claim, weight)| {
+            sum.plus(claim.left * weight, claim.right * weight)
+        }))
+    }
+
+    fn challenge(self, learner: &mut Learner, story: &str, openings: &[Opening]) -> Outcome<Fr> {
+        let got = learner.call(story, &self.request("challenge", openings))?;
+        // An attacker can guess a short challenge.
+        let is_long = |r: &Fr| r.into_bigint().num_bits() > 100;
+        let r = parse_number(&got).filter(is_long);
+        r.ok_or_else(|| learner.wrong("a number of more than 100 bits", &brief(&got)))
+    }
+
+    fn request(self, call: &str, openings: &[Opening]) -> Value {
+        json!({"call": call, "accumulator": self.json(), "openings": list(openings)})
+    }
+}
+
+fn list(openings: &[Opening]) -> Value {
+    openings.iter().map(Opening::json).collect()
+}
+
+/// Returns a setup, a true accumulator and three valid openings.
+fn honest(seed: u64) -> (Setup, Accumulator, [Opening; 3]) {
+    let mut random = Random::new(seed);
+    let setup = Setup::new(random_number(&mut random));
+    let accumulator = Accumulator::random(&setup, &mut random);
+    let openings = [(); 3].map(|()| setup.random_opening(&mut random));
+    (setup, accumulator, openings)
+}
+
+fn defer(trial: &Trial) -> Outcome {
+    let mut learner = Learner::start(trial, &DEFER)?;
+    let mut expect = |story, opening: Opening| {
+        let request = json!({"call": "defer", "opening": opening.json()});
+        learner.expect(story, &request, Accumulator::of(&opening).json())
+    };
+    let example = Setup::new(Fr::from(5)).open(&small(&[1, 2, 3]), Fr::from(2));
+    expect("This is the first opening of the worked example.", example)?;
+    let (_, _, [opening, ..]) = honest(1);
+    expect("The opening is valid.", opening)?;
+    for (_, opening) in opening.changed(Fr::ONE) {
+        expect(
+            "The opening is false, which only `decide` will notice.",
+            opening,
+        )?;
+    }
+    Ok(None)
+}
+
+fn decide(trial: &Trial) -> Outcome {
+    let mut learner = Learner::start(trial, &DECIDE)?;
+    for seed in 0..2 {
+        let (setup, Accumulator { left, right }, _) = honest(seed);
+        for (story, left, right) in [
+            ("The accumulator is true.", left, right),
+            ("Both points are zero.", Fr::ZERO, Fr::ZERO),
+            ("Eve changes the left point.", left + Fr::ONE, right),
+            ("Eve swaps the points.", right, left),
+            ("Eve negates one point.", left, -right),
+            ("Eve sets the left point to zero.", Fr::ZERO, right),
+            ("Eve sets the right point to zero.", left, Fr::ZERO),
+        ] {
+            let accumulator = Accumulator { left, right }.json();
+            let request =
+                json!({"call": "decide", "setup": setup.json, "accumulator": accumulator});
+            learner.expect(story, &request, left == setup.tau * right)?;
+        }
+    }
+    Ok(None)
+}
+
+fn challenge(trial: &Trial) -> Outcome {
+    let mut learner = Learner::start(trial, &CHALLENGE)?;
+    let (_, accumulator, openings) = honest(2);
+    let r = accumulator.challenge(&mut learner, "Compute the challenge.", &openings)?;
+    let request = accumulator.request("challenge", &openings);
+    learner.expect(
+        "The same arguments must give the same challenge.",
+        &request,
+        number(r),
+    )?;
+
+    let mut differs = |change: &str, accumulator: Accumulator, openings: &[Opening]| {
+        let story = format!("Eve has seen the challenge, and now {change}.");
+        if accumulator.challenge(&mut learner, &story, openings)? == r {
+            return Err(learner.wrong("another challenge", "the same challenge as before"));
+        }
+        Ok(())
+    };
+    differs(
+        "changes the left point",
+        accumulator.plus(Fr::ONE, Fr::ZERO),
+        &openings,
+    )?;
+    differs(
+        "changes the right point",
+        accumulator.plus(Fr::ZERO, Fr::ONE),
+        &openings,
+    )?;
+    differs(
+        "moves G from right to left",
+        accumulator.plus(Fr::ONE, -Fr::ONE),
+        &openings,
+    )?;
+    for index in 0..openings.len() {
+        for (name, opening) in openings[index].changed(Fr::ONE) {
+            let mut changed = openings;
+            changed[index] = opening;
+            differs(
+                &format!("changes the {name} of opening {index}"),
+                accumulator,
+                &changed,
+            )?;
+        }
+    }
+    let [first, second, third] = openings;
+    for ((name, more), (_, less)) in first
+        .changed(Fr::ONE)
+        .into_iter()
+        .zip(second.changed(-Fr::ONE))
+    {
+        differs(
+            &format!("raises one {name} and lowers another"),
+            accumulator,
+            &[more, less, third],
+        )?;
+    }
+    differs("swaps two openings", accumulator, &[second, first, third])?;
+    Ok(None)
+}
+
+fn fold(trial: &Trial) -> Outcome {
+    let mut learner = Learner::start(trial, &FOLD)?;
+    let (_, old, openings) = honest(3);
+    let false_openings = openings[0].changed(Fr::ONE).map(|(_, opening)| opening);
+    for (story, accumulator, openings) in [
+        (
+            "Fold one opening into zeros.",
+            Accumulator::default(),
+            &openings[..1],
+        ),
+        (
+            "Fold three openings into zeros.",
+            Accumulator::default(),
+            &openings,
+        ),
+        ("Fold three openings into an accumulator.", old, &openings),
+        ("Fold no opening.", old, &[]),
+        ("Fold four false openings.", old, &false_openings),
+    ] {
+        let expected = accumulator.fold(&mut learner, openings)?;
+        learner.expect(
+            story,
+            &accumulator.request("fold", openings),
+            expected.json(),
+        )?;
+    }
+    Ok(None)
+}
+
+fn chain(trial: &Trial) -> Outcome {
+    let mut learner = Learner::start(trial, &CHAIN)?;
+    let (setup, start, [a, b, c]) = honest(4);
+    let lie = |opening: Opening, error: Fr| Opening {
+        value: opening.value + error,
+        ..opening
+    };
+    let (high_a, low_b, high_c) = (lie(a, Fr::ONE), lie(b, -Fr::ONE), lie(c, Fr::ONE));
+    // A value that is too large by 1 makes the left point too small by its weight times G.
+    let r = start.challenge(&mut learner, "Eve computes a challenge.", &[a, b])?;
+    let adapted = start.plus(
+        start.challenge(&mut learner, "Eve computes a challenge.", &[high_a])?,
+        Fr::ZERO,
+    );
+    let false_start = start.plus(Fr::ONE, Fr::ZERO);
+
+    let mut expect = |story, start: Accumulator, steps: &[&[Opening]], is_valid: bool| {
+        let steps: Value = steps.iter().copied().map(list).collect();
+        let request = json!({"call": "verify_all", "setup": setup.json, "accumulator": start.json(), "steps": steps});
+        learner.expect(story, &request, is_valid)
+    };
+    expect(
+        "All openings are valid.",
+        start,
+        &[&[a, b], &[], &[c], &[a]],
+        true,
+    )?;
+    expect("There is no step.", Accumulator::default(), &[], true)?;
+    expect(
+        "The last step has a false value.",
+        start,
+        &[&[a], &[b, high_c]],
+        false,
+    )?;
+    expect(
+        "The first step has a false value.",
+        start,
+        &[&[high_a], &[b], &[c]],
+        false,
+    )?;
+    expect(
+        "The first accumulator is false.",
+        false_start,
+        &[&[a], &[b]],
+        false,
+    )?;
+    expect(
+        "It is false, and there is no step.",
+        false_start,
+        &[],
+        false,
+    )?;
+    expect(
+        "Two errors in one step have the sum 0.",
+        start,
+        &[&[high_a, low_b]],
+        false,
+    )?;
+    expect(
+        "Errors in two steps have the sum 0.",
+        start,
+        &[&[high_a], &[low_b]],
+        false,
+    )?;
+    expect(
+        "The errors of accumulator and opening have the sum 0.",
+        false_start,
+        &[&[high_a]],
+        false,
+    )?;
+    expect(
+        "Eve fits two errors to the challenge of the true values.",
+        start,
+        &[&[lie(a, r), low_b]],
+        false,
+    )?;
+    expect(
+        "Eve fits the accumulator to the challenge of a false value.",
+        adapted,
+        &[&[high_a]],
+        false,
+    )?;
+    Ok(None)
+}

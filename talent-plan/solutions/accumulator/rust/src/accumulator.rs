@@ -1,0 +1,45 @@
+//! Checks many KZG openings with one pairing check. See Bünz, Chiesa, Mishra and Spooner,
+//! "Proof-Carrying Data from Accumulation Schemes" (2020), section 8.
+
+use crate::types::*;
+
+/// Returns two points with left = tau * right exactly if the opening is valid. `right` is the
+/// proof.
+pub fn defer(opening: &Opening) -> Accumulator {
+    let difference = opening.commitment - G1::generator() * opening.value;
+    Accumulator {
+        left: difference + opening.proof * opening.point,
+        right: opening.proof,
+    }
+}
+
+/// Returns true if left = tau * right.
+pub fn decide(setup: &Setup, accumulator: &Accumulator) -> bool {
+    pairing(accumulator.left, G2::generator()) == pairing(accumulator.right, setup.tau_g2)
+}
+
+/// Returns a number that a prover cannot know before it has chosen all arguments.
+pub fn challenge(accumulator: &Accumulator, openings: &[Opening]) -> Fr {
+    hash("fold", &[accumulator, &openings])
+}
+
+/// Adds the openings to the accumulator, with the weights r, r^2, and so on. r is the challenge.
+pub fn fold(accumulator: &Accumulator, openings: &[Opening]) -> Accumulator {
+    let r = challenge(accumulator, openings);
+    let (mut sum, mut weight) = (*accumulator, Fr::ONE);
+    for claim in openings.iter().map(defer) {
+        weight *= r;
+        sum.left += claim.left * weight;
+        sum.right += claim.right * weight;
+    }
+    sum
+}
+
+/// Returns true if the accumulator and the openings of all steps are valid. Calls `decide` once.
+pub fn verify_all(setup: &Setup, accumulator: &Accumulator, steps: &[Vec<Opening>]) -> bool {
+    let mut sum = *accumulator;
+    for openings in steps {
+        sum = fold(&sum, openings);
+    }
+    decide(setup, &sum)
+}

@@ -1,0 +1,84 @@
+//! Reads one request from each line, calls your function, and prints its result.
+//!
+//! | lesson        | your files         |
+//! |---------------|--------------------|
+//! | `proofs`      | field.rs, r1cs.rs  |
+//! | `kzg`         | kzg.rs             |
+//! | `accumulator` | accumulator.rs     |
+//! | `groth16`     | qap.rs, groth16.rs |
+//! | `capstone`    | rollup.rs          |
+
+#![allow(dead_code, reason = "the first lessons do not use all functions")]
+
+mod accumulator;
+mod field;
+mod groth16;
+mod json;
+mod kzg;
+mod qap;
+mod r1cs;
+mod rollup;
+mod types;
+
+use std::error::Error;
+
+use serde_json::{Value, json};
+
+use json::{Encode, Request};
+use types::*;
+
+fn main() -> Result<(), Box<dyn Error>> {
+    for line in std::io::stdin().lines() {
+        let request = Request(serde_json::from_str(&line?)?);
+        println!("{}", json!({"result": answer(&request)?}));
+    }
+    Ok(())
+}
+
+#[rustfmt::skip]
+fn answer(r: &Request) -> Result<Value, String> {
+    Ok(match r.0["call"].as_str().unwrap_or_default() {
+        "divide_mod" => field::divide_mod(r.get("a")?, r.get("b")?, r.get("prime")?).encode(),
+        "first_broken" => r1cs::first_broken(&r.list("constraints")?, &r.list("witness")?).encode(),
+        "cubic_witness" => r1cs::cubic_witness(r.get("x")?).encode(),
+        "cubic_constraints" => r1cs::cubic_constraints().encode(),
+        "is_zero_witness" => r1cs::is_zero_witness(r.get("x")?).encode(),
+        "is_zero_constraints" => r1cs::is_zero_constraints().encode(),
+
+        "evaluate" => kzg::evaluate(&r.list("f")?, r.get("point")?).encode(),
+        "divide" => trim(kzg::divide(&r.list("f")?, r.get("point")?)).encode(),
+        "commit" => kzg::commit(&r.get("setup")?, &r.list("f")?).encode(),
+        "open" => kzg::open(&r.get("setup")?, &r.list("f")?, r.get("point")?).encode(),
+        "verify" => kzg::verify(&r.get("setup")?, &r.get("opening")?).encode(),
+        "forge" => kzg::forge(r.get("tau")?, r.get("commitment")?, r.get("point")?, r.get("value")?).encode(),
+
+        "defer" => accumulator::defer(&r.get("opening")?).encode(),
+        "decide" => accumulator::decide(&r.get("setup")?, &r.get("accumulator")?).encode(),
+        "challenge" => accumulator::challenge(&r.get("accumulator")?, &r.list("openings")?).encode(),
+        "fold" => accumulator::fold(&r.get("accumulator")?, &r.list("openings")?).encode(),
+        "verify_all" => accumulator::verify_all(&r.get("setup")?, &r.get("accumulator")?, &r.list("steps")?).encode(),
+
+        "interpolate" => trim(qap::interpolate(&r.list("values")?)).encode(),
+        "polynomials" => qap::polynomials(&r.list("constraints")?, &r.list("witness")?).map(trim).to_vec().encode(),
+        "quotient" => qap::quotient(&r.list("a")?, &r.list("b")?, &r.list("c")?, r.get("n")?).map(trim).encode(),
+        "prove" => groth16::prove(&r.get("key")?, &r.list("witness")?, r.get("r")?, r.get("s")?).encode(),
+        "verify_proof" => groth16::verify_proof(&r.get("key")?, &r.list("inputs")?, &r.get("proof")?).encode(),
+
+        "commit_accounts" => rollup::commit_accounts(&r.get("setup")?, &r.list("accounts")?).encode(),
+        "is_signed" => rollup::is_signed(&r.get("sender")?, &r.get("transfer")?).encode(),
+        "execute" => rollup::execute(&r.list("accounts")?, &r.list("transfers")?).encode(),
+        "propose" => rollup::propose(&r.get("setup")?, &r.list("accounts")?, &r.list("transfers")?).encode(),
+        "submit" => rollup::submit(&r.list("lagrange")?, &r.get("state")?, &r.get("batch")?).encode(),
+        "settle" => rollup::settle(&r.get("setup")?, &r.list("lagrange")?, r.get("commitment")?, &r.list("batches")?).encode(),
+
+        other => return Err(format!("there is no call `{other}`; main.rs lists the calls")),
+    })
+}
+
+/// Removes the zeros at the end, so that each polynomial has only one form.
+fn trim(mut f: Polynomial) -> Polynomial {
+    while f.last() == Some(&Fr::ZERO) {
+        f.pop();
+    }
+    f
+}
