@@ -294,80 +294,42 @@ fn chain(trial: &Trial) -> Outcome {
         value: opening.value + error,
         ..opening
     };
-    let (high_a, low_b, high_c) = (lie(a, Fr::ONE), lie(b, -Fr::ONE), lie(c, Fr::ONE));
-    // A value that is too large by 1 makes the left point too small by its weight times G.
-    let r = start.challenge(&mut learner, "Eve computes a challenge.", &[a, b])?;
-    let adapted = start.plus(
-        start.challenge(&mut learner, "Eve computes a challenge.", &[high_a])?,
-        Fr::ZERO,
-    );
+    let (high, low) = (lie(a, Fr::ONE), lie(b, -Fr::ONE));
     let false_start = start.plus(Fr::ONE, Fr::ZERO);
+    // A value that is too large by 1 makes the left point too small by its weight times G.
+    let mut peek =
+        |openings: &[Opening]| start.challenge(&mut learner, "Eve computes a challenge.", openings);
+    let fitted_opening = lie(a, peek(&[a, b])?);
+    let fitted_start = start.plus(peek(&[high])?, Fr::ZERO);
 
     let mut expect = |story, start: Accumulator, steps: &[&[Opening]], is_valid: bool| {
         let steps: Value = steps.iter().copied().map(list).collect();
         let request = json!({"call": "verify_all", "setup": setup.json, "accumulator": start.json(), "steps": steps});
         learner.expect(story, &request, is_valid)
     };
-    expect(
-        "All openings are valid.",
-        start,
-        &[&[a, b], &[], &[c], &[a]],
-        true,
-    )?;
+    expect("All is valid.", start, &[&[a, b], &[], &[c], &[a]], true)?;
     expect("There is no step.", Accumulator::default(), &[], true)?;
-    expect(
-        "The last step has a false value.",
-        start,
-        &[&[a], &[b, high_c]],
-        false,
-    )?;
-    expect(
-        "The first step has a false value.",
-        start,
-        &[&[high_a], &[b], &[c]],
-        false,
-    )?;
-    expect(
-        "The first accumulator is false.",
-        false_start,
-        &[&[a], &[b]],
-        false,
-    )?;
-    expect(
-        "It is false, and there is no step.",
-        false_start,
-        &[],
-        false,
-    )?;
-    expect(
-        "Two errors in one step have the sum 0.",
-        start,
-        &[&[high_a, low_b]],
-        false,
-    )?;
-    expect(
-        "Errors in two steps have the sum 0.",
-        start,
-        &[&[high_a], &[low_b]],
-        false,
-    )?;
-    expect(
-        "The errors of accumulator and opening have the sum 0.",
-        false_start,
-        &[&[high_a]],
-        false,
-    )?;
-    expect(
-        "Eve fits two errors to the challenge of the true values.",
-        start,
-        &[&[lie(a, r), low_b]],
-        false,
-    )?;
-    expect(
-        "Eve fits the accumulator to the challenge of a false value.",
-        adapted,
-        &[&[high_a]],
-        false,
-    )?;
+    let attacks: [(_, _, &[&[Opening]]); 9] = [
+        ("The last step is false.", start, &[&[c], &[b, high]]),
+        ("The first step is false.", start, &[&[high], &[b], &[c]]),
+        ("The accumulator is false.", false_start, &[&[a], &[b]]),
+        ("The accumulator is false.", false_start, &[]),
+        ("Two errors have the sum 0.", start, &[&[high, low]]),
+        ("Two errors have the sum 0.", start, &[&[high], &[low]]),
+        ("Two errors have the sum 0.", false_start, &[&[high]]),
+        (
+            "Eve fits two errors to the challenge of the true values.",
+            start,
+            &[&[fitted_opening, low]],
+        ),
+        (
+            "Eve fits the accumulator to the challenge of a false value.",
+            fitted_start,
+            &[&[high]],
+        ),
+    ];
+    for (story, start, steps) in attacks {
+        expect(story, start, steps, false)?;
+    }
     Ok(None)
 }

@@ -1,10 +1,7 @@
 //! Checks many KZG openings with one pairing check. See Bünz, Chiesa, Mishra and Spooner,
 //! "Proof-Carrying Data from Accumulation Schemes" (2020), section 8.
 
-#![allow(
-    unused_variables,
-    reason = "remove this line when all functions are written"
-)]
+#![allow(unused_variables, reason = "some functions are not written yet")]
 
 use crate::types::*;
 

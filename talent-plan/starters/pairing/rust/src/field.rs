@@ -1,9 +1,6 @@
 //! Arithmetic modulo a prime of up to 64 bits.
 
-#![allow(
-    unused_variables,
-    reason = "remove this line when all functions are written"
-)]
+#![allow(unused_variables, reason = "some functions are not written yet")]
 
 /// Returns the x below `prime` with b * x = a modulo `prime`, or `None` if b is 0. Both a and b are
 /// below `prime`.

@@ -1,10 +1,7 @@
 //! The proofs of Groth, "On the Size of Pairing-based Non-interactive Arguments" (2016), section
 //! 3.2.
 
-#![allow(
-    unused_variables,
-    reason = "remove this line when all functions are written"
-)]
+#![allow(unused_variables, reason = "some functions are not written yet")]
 
 use crate::types::*;
 

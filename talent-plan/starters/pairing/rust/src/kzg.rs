@@ -1,9 +1,6 @@
 //! Polynomial commitments of Kate, Zaverucha and Goldberg (2010), section 3.2.
 
-#![allow(
-    unused_variables,
-    reason = "remove this line when all functions are written"
-)]
+#![allow(unused_variables, reason = "some functions are not written yet")]
 
 use crate::types::*;
 

@@ -1,9 +1,6 @@
 //! Turns constraints into polynomials: a quadratic arithmetic program.
 
-#![allow(
-    unused_variables,
-    reason = "remove this line when all functions are written"
-)]
+#![allow(unused_variables, reason = "some functions are not written yet")]
 
 use crate::types::*;
 

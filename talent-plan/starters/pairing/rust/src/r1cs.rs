@@ -1,9 +1,6 @@
 //! Rank-1 constraint systems, and two small circuits.
 
-#![allow(
-    unused_variables,
-    reason = "remove this line when all functions are written"
-)]
+#![allow(unused_variables, reason = "some functions are not written yet")]
 
 use crate::types::*;
 

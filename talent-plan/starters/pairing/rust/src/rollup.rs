@@ -1,9 +1,6 @@
 //! A rollup whose verifier stores one KZG commitment instead of the accounts.
 
-#![allow(
-    unused_variables,
-    reason = "remove this line when all functions are written"
-)]
+#![allow(unused_variables, reason = "some functions are not written yet")]
 
 use crate::types::*;
 
