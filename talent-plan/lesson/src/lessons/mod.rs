@@ -2,7 +2,9 @@
 
 mod command_line;
 mod go_track;
+mod halo2;
 mod percolator;
+mod protocols;
 mod raft;
 pub mod server;
 mod zero_knowledge;
@@ -37,6 +39,9 @@ const GROUPS: &[&[Lesson]] = &[
     percolator::LESSONS,
     // Zero knowledge
     zero_knowledge::LESSONS,
+    halo2::LESSONS,
+    // Fiat-Shamir, PLONK and FRI
+    protocols::LESSONS,
     // The Go track
     go_track::LESSONS,
 ];

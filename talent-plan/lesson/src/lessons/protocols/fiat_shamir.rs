@@ -1,0 +1,349 @@
+//! The stages of the Fiat-Shamir heuristic. First the learner attacks our verifiers, and then the
+//! stages attack the learner's transcript.
+
+use std::collections::HashMap;
+
+use serde_json::{Value, json};
+
+use super::Learner;
+use super::given::field::{F, PRIME};
+use super::given::polynomial::Polynomial;
+use super::given::weak::{Evaluation, FEW_ROUNDS, MANY_ROUNDS, Square};
+use crate::{Hint, Lesson, Outcome, Rule, Stage, Trial};
+
+pub(super) const LESSON: Lesson = Lesson {
+    name: "fiat-shamir",
+    title: "Zero knowledge: break and repair Fiat-Shamir",
+    page: "zk-fiat-shamir.md",
+    series: "protocols",
+    stages: &[
+        Stage {
+            name: "statement",
+            title: "forge: the hash omits the claimed value",
+            run: statement,
+        },
+        Stage {
+            name: "commitment",
+            title: "forge: the hash omits the prover's message",
+            run: commitment,
+        },
+        Stage {
+            name: "grinding",
+            title: "forge: the challenge is too short",
+            run: grinding,
+        },
+        Stage {
+            name: "ambiguity",
+            title: "forge: different messages have the same bytes",
+            run: ambiguity,
+        },
+        Stage {
+            name: "transcript",
+            title: "different histories give different challenges",
+            run: transcript,
+        },
+        Stage {
+            name: "repair",
+            title: "your challenge resists our forgeries",
+            run: repair,
+        },
+    ],
+};
+
+fn statement(trial: &Trial) -> Outcome {
+    let mut learner = Learner::start(trial)?;
+    for length in 3..8 {
+        let given = false_claim(&mut learner, length);
+        let got: Evaluation =
+            learner.ask(json!({"forge_value": [given.polynomial, given.point]}))?;
+        let claim = Evaluation {
+            value: got.value,
+            quotient: got.quotient,
+            ..given
+        };
+        check_forgery(
+            &learner,
+            &claim,
+            claim.challenge_without_value(),
+            &STATEMENT,
+        )?;
+    }
+    Ok(None)
+}
+
+fn commitment(trial: &Trial) -> Outcome {
+    let mut learner = Learner::start(trial)?;
+    for length in 3..8 {
+        let mut claim = false_claim(&mut learner, length);
+        let request = json!({"forge_quotient": [claim.polynomial, claim.point, claim.value]});
+        claim.quotient = learner.ask::<Evaluation>(request)?.quotient;
+        check_forgery(
+            &learner,
+            &claim,
+            claim.challenge_without_quotient(),
+            &COMMITMENT,
+        )?;
+    }
+    Ok(None)
+}
+
+fn grinding(trial: &Trial) -> Outcome {
+    let mut learner = Learner::start(trial)?;
+    for _ in 0..3 {
+        let y = F::GENERATOR * learner.element().pow(2);
+        let proof = Square {
+            y,
+            ..learner.ask(json!({"grind": y}))?
+        };
+        check_square(
+            &learner,
+            &proof,
+            (FEW_ROUNDS, proof.challenge_from_bytes()),
+            &GRINDING,
+        )?;
+    }
+    Ok(None)
+}
+
+fn ambiguity(trial: &Trial) -> Outcome {
+    let mut learner = Learner::start(trial)?;
+    let proof: Square = learner.ask(json!({"forge_digits": []}))?;
+    // Euler's criterion
+    if proof.y.pow(PRIME / 2) + F::ONE != F::ZERO {
+        let got = format!("y = {:?}, which is a square", proof.y);
+        return Err(learner.fail("a false claim", &got, &AMBIGUITY));
+    }
+    check_square(
+        &learner,
+        &proof,
+        (MANY_ROUNDS, proof.challenge_from_digits()),
+        &AMBIGUITY,
+    )?;
+    Ok(None)
+}
+
+fn transcript(trial: &Trial) -> Outcome {
+    let mut learner = Learner::start(trial)?;
+    let mut seen = HashMap::new();
+    for mut steps in histories() {
+        steps.push(json!("challenge"));
+        let request = json!({"transcript": steps});
+        let challenges: Vec<F> = learner.ask(request.clone())?;
+        // A prover and a verifier must compute the same challenges.
+        learner.expect(request.clone(), &challenges, &REPEATABLE)?;
+        let last = challenges.last().copied().unwrap_or(F::ZERO);
+        if let Some(other) = seen.insert(last, request) {
+            let expected = format!("another last challenge than for {other}");
+            return Err(learner.fail(&expected, &format!("{last:?} for both"), &TRANSCRIPT));
+        }
+    }
+    Ok(None)
+}
+
+/// Returns different lists of steps that a careless encoding confuses.
+fn histories() -> Vec<Vec<Value>> {
+    let append = |label: &str, values: &[u32]| json!({"append": [label, values]});
+    let (one, two, challenge) = (append("a", &[1]), append("a", &[2]), json!("challenge"));
+    let mut histories = vec![
+        vec![],
+        vec![one.clone()],
+        vec![two.clone()],
+        vec![one.clone(), two.clone()],
+        vec![two.clone(), one.clone()],
+        vec![one.clone(), one.clone()],
+        vec![one.clone(), challenge.clone()],
+        vec![one.clone(), challenge.clone(), challenge.clone()],
+        vec![two.clone(), challenge.clone()],
+        vec![one.clone(), challenge.clone(), two.clone()],
+        vec![two.clone(), challenge, two],
+        vec![one, append("", &[2])],
+        vec![append("a", &[]), append("", &[])],
+        vec![append("a", &[]), append("b", &[])],
+    ];
+    // The bytes of this number are the text "AAAA".
+    let letters = u32::from_be_bytes(*b"AAAA");
+    let lists: [&[u32]; 10] = [
+        &[],
+        &[0],
+        &[0, 0],
+        &[12],
+        &[1, 2],
+        &[2, 1],
+        &[1, 23],
+        &[12, 3],
+        &[257],
+        &[letters],
+    ];
+    histories.extend(lists.map(|values| vec![append("a", values)]));
+    histories.extend(["", "b", "a1", "aAAAA"].map(|label| vec![append(label, &[])]));
+    histories.extend([vec![append("b", &[1])], vec![append("a1", &[2])]]);
+    // A label can imitate a separator, or the length of an empty list.
+    let zeros = [1, 2, 4, 8].map(|count| "\0".repeat(count));
+    let separators = ["", ",", ":", ";", "|", " ", "\n", "[]", ":;", "=;"];
+    for separator in separators
+        .into_iter()
+        .chain(zeros.iter().map(String::as_str))
+    {
+        histories.push(vec![append(&format!("a{separator}b"), &[])]);
+    }
+    histories
+}
+
+/// Changes each number of a claim after the challenge is known, so that the equation holds.
+fn repair(trial: &Trial) -> Outcome {
+    let mut learner = Learner::start(trial)?;
+    let start = false_claim(&mut learner, 4);
+    let x = learner.ask(json!({"challenge": start}))?;
+    learner.expect(json!({"challenge": start}), x, &REPEATABLE)?;
+    let error = |claim: &Evaluation| sides(claim, x)[0] - sides(claim, x)[1];
+    for index in 0..numbers(&mut start.clone()).len() {
+        // The error is linear in each number, so two of its values give its zero.
+        let with = |number| {
+            let mut claim = start.clone();
+            *numbers(&mut claim)[index].1 = number;
+            claim
+        };
+        let (at_zero, at_one) = (error(&with(F::ZERO)), error(&with(F::ONE)));
+        if at_zero == at_one {
+            continue;
+        }
+        let mut forged = with(at_zero / (at_zero - at_one));
+        if forged.passes(learner.ask(json!({"challenge": forged}))?) {
+            let name = numbers(&mut forged)[index].0;
+            let got = format!(
+                "Eve chose a number of `{name}` after she knew the challenge {x:?}, and her false claim passes"
+            );
+            return Err(learner.fail("a challenge that changes with each number", &got, &REPAIR));
+        }
+    }
+    // The same numbers in the same order, but the first of the quotient moves to the statement.
+    let mut moved = start.clone();
+    moved.polynomial.0.push(start.point);
+    (moved.point, moved.value) = (start.value, moved.quotient.0.remove(0));
+    if learner.ask::<F>(json!({"challenge": moved}))? == x {
+        let expected = format!("another challenge than for {}", json!(start));
+        return Err(learner.fail(&expected, &format!("{x:?} for both"), &TRANSCRIPT));
+    }
+    Ok(None)
+}
+
+/// Returns each number of a claim, with the name of its field.
+fn numbers(claim: &mut Evaluation) -> Vec<(&'static str, &mut F)> {
+    let mut numbers = vec![("value", &mut claim.value), ("point", &mut claim.point)];
+    numbers.extend(claim.polynomial.0.iter_mut().map(|it| ("polynomial", it)));
+    numbers.extend(claim.quotient.0.iter_mut().map(|it| ("quotient", it)));
+    numbers
+}
+
+fn false_claim(learner: &mut Learner, length: usize) -> Evaluation {
+    Evaluation {
+        polynomial: Polynomial(learner.elements(length)),
+        point: learner.element(),
+        value: learner.element(),
+        quotient: Polynomial(learner.elements(length - 1)),
+    }
+}
+
+/// Returns both sides of the verifier's equation.
+fn sides(claim: &Evaluation, x: F) -> [F; 2] {
+    [
+        claim.polynomial.evaluate(x) - claim.value,
+        claim.quotient.evaluate(x) * (x - claim.point),
+    ]
+}
+
+fn check_forgery(learner: &Learner, claim: &Evaluation, x: F, rule: &Rule) -> Outcome<()> {
+    let got = if claim.polynomial.evaluate(claim.point) == claim.value {
+        format!("the value {:?}, which is true", claim.value)
+    } else if claim.passes(x) {
+        return Ok(());
+    } else {
+        let [left, right] = sides(claim, x);
+        format!("with x = {x:?}, the left side is {left:?} and the right side is {right:?}")
+    };
+    let expected = "a wrong value with polynomial(x) - value = quotient(x) * (x - point)";
+    Err(learner.fail(expected, &got, rule))
+}
+
+fn check_square(
+    learner: &Learner,
+    proof: &Square,
+    (rounds, challenge): (usize, F),
+    rule: &Rule,
+) -> Outcome<()> {
+    if proof.passes(rounds, challenge) {
+        return Ok(());
+    }
+    let expected = format!(
+        "{rounds} rounds with a != 0, and s * s = a for the bit 0 or s * s = a * y for the bit 1"
+    );
+    let bits = Vec::from_iter((0..rounds).map(|round| challenge.number() >> round & 1));
+    let got = format!(
+        "a = {:?}\ns = {:?}\nbits = {bits:?}",
+        proof.commitments, proof.responses
+    );
+    Err(learner.fail(&expected, &got, rule))
+}
+
+const STATEMENT: Rule = Rule {
+    why: "the verifier uses `challenge_without_value`. Keep the polynomial and the point, and choose the rest.",
+    hint: Hint {
+        question: "Which field of the claim can you change without changing the challenge?",
+        idea: "Fix any quotient, and compute x. Then solve the verifier's equation for the value.",
+        solution: ("fiat-shamir/rust/src/fiat_shamir.rs", "fn forge_value"),
+    },
+};
+
+const COMMITMENT: Rule = Rule {
+    why: "the verifier uses `challenge_without_quotient`. Keep the claim, and choose the quotient.",
+    hint: Hint {
+        question: "At how many points does the verifier look at the quotient, and when do you learn them?",
+        idea: "Compute x first. Solve the equation for quotient(x), and send this number as a constant polynomial.",
+        solution: ("fiat-shamir/rust/src/fiat_shamir.rs", "fn forge_quotient"),
+    },
+};
+
+const GRINDING: Rule = Rule {
+    why: "the verifier uses `challenge_from_bytes`. Its hash is complete, but it uses only 10 bits.",
+    hint: Hint {
+        question: "You can prepare each round for one of the two bits. How likely is it that all guesses are right, and who sees a failed attempt?",
+        idea: "With a = s * s, a round passes if its bit is 0. Try s = 1, 2, 3 and so on, until `passes` returns true. This takes about 1,000 attempts.",
+        solution: ("fiat-shamir/rust/src/fiat_shamir.rs", "fn grind"),
+    },
+};
+
+const AMBIGUITY: Rule = Rule {
+    why: "the verifier uses `challenge_from_digits`, which joins the commitments without separators.",
+    hint: Hint {
+        question: "1 is a square, and 11 is not. Which text do the commitments [1, 11] give, and which [11, 1]?",
+        idea: "Let y = 11 * t * t. Then a = 1, s = 1 answers the bit 0, and a = 11, s = 11 * t answers the bit 1. Hash 15 of each, and then put them in the order of the bits. If the number of 1 bits is not 15, try the next t.",
+        solution: ("fiat-shamir/rust/src/fiat_shamir.rs", "fn forge_digits"),
+    },
+};
+
+const TRANSCRIPT: Rule = Rule {
+    why: "if two histories give the same challenge, a prover can choose between them after it knows the challenge.",
+    hint: Hint {
+        question: "Could a program recover each call, with its label and its values, from the bytes that you hash?",
+        idea: "Begin each call with a byte that says which method it is. Write the length before the label, and before the values. Record the calls of `challenge` too, and never forget earlier bytes.",
+        solution: ("fiat-shamir/rust/src/fiat_shamir.rs", "impl Transcript"),
+    },
+};
+
+const REPEATABLE: Rule = Rule {
+    why: "this request was sent twice. The prover and the verifier must compute the same challenges.",
+    hint: Hint {
+        question: "Does your result depend on anything other than the request?",
+        idea: "Use `hash` on the recorded bytes. Do not use random numbers, or state that outlives the transcript.",
+        solution: ("fiat-shamir/rust/src/fiat_shamir.rs", "impl Transcript"),
+    },
+};
+
+const REPAIR: Rule = Rule {
+    why: "the challenge must depend on each number in the verifier's equation.",
+    hint: Hint {
+        question: "Which fields does `Evaluation::passes` read, and which of them does your transcript record?",
+        idea: "Append the polynomial, the point, the value and the quotient as four messages. Then take the challenge.",
+        solution: ("fiat-shamir/rust/src/fiat_shamir.rs", "fn challenge(claim"),
+    },
+};
