@@ -59,7 +59,7 @@ fn page(steps: &[Step], failure: &Failure) -> String {
         "<!doctype html>\n<meta charset=utf-8>\n<title>Failed run</title>\n<style>{style}</style>\n\
          <dl><dt>rule<dd>{why}<dt>expected<dd>{expected}<dt>got<dd>{got}</dl>\n\
          <p>Time runs downwards. An arrow is drawn when its message arrives. <a href=#marked>Red rows</a> \
-         show the mistake. Earlier and routine events are only in <a href=timeline.txt>timeline.txt</a>.\n\
+         show the mistake. Earlier, routine and repeated events are only in <a href=timeline.txt>timeline.txt</a>.\n\
          <main style=\"--nodes: {count}\">{rows}</main>\n",
         style = include_str!("diagram.css"),
         why = escape(&failure.why),

@@ -100,7 +100,7 @@ impl JsonLines {
             timeline: Vec::new(),
             commands: vec![format!("{} < {} | tail", self.program, self.file)],
             expected: format!("one JSON object as the answer to {:.300}", event.trim_end()),
-            got: format!("{:.300}", line.trim_end()),
+            got: format!("{:.300}", Vec::from_iter(line.lines().take(3)).join("\n")),
             why,
             hint: ONE_LINE,
         }))

@@ -184,7 +184,7 @@ impl fmt::Display for Status {
         match self {
             Self::Code(code) => write!(formatter, "exit code {code}"),
             Self::Signal(signal) if *signal == Signal::XFSZ.as_raw() => {
-                formatter.write_str("killed because a file or its output exceeded 1 GiB")
+                formatter.write_str("killed because a file or its output exceeded 1 GiB, as in an endless loop")
             }
             Self::Signal(signal) if *signal == Signal::SEGV.as_raw() => {
                 formatter.write_str("crashed with a segmentation fault")

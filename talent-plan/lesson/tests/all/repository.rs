@@ -159,3 +159,17 @@ fn current_stage_runs_first_and_earlier_ones_still_count() {
     assert!(current.contains("5/5") && earlier.contains("FAILED"));
     assert_eq!((&*open().lesson, &*open().stage), ("1", "version"));
 }
+
+#[test]
+fn crash_and_flood_get_a_short_message() {
+    for (script, message) in [
+        ("kill -SEGV $$", "crashed with a segmentation fault"),
+        ("exec yes", "standard output is only for answers"),
+    ] {
+        let directory = repository("", script);
+        let output = lesson(directory.path()).args(["--lesson", "2a"]).output();
+        let printed = String::from_utf8(output.unwrap().stdout).unwrap();
+        assert!(printed.contains(message), "{printed}");
+        assert!(printed.lines().count() < 20, "{printed}");
+    }
+}

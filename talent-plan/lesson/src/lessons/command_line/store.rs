@@ -245,6 +245,13 @@ impl<'a> Store<'a> {
     pub(super) fn wrong_output(&mut self, expected: &str, output: &Output) -> Stop {
         let errors = last_lines(&output.stderr, 5, "standard error: ");
         let got = format!("{}, {}{errors}", shown(&output.stdout), output.status);
+        match output.status {
+            Status::Code(_) => {}
+            Status::Signal(_) => self.why += "\nThe program must also end by itself, with an exit code.",
+            Status::TimedOut(_) => {
+                self.why += "\nThe program hangs: look for an endless loop, or for a lock that it waits for.";
+            }
+        }
         if let Some(last) = self
             .commands
             .last_mut()

@@ -201,6 +201,20 @@ impl<'a> Cluster<'a> {
         });
     }
 
+    fn record_message(&mut self, from: &str, to: &str, message: &Value) {
+        let (from, node, event) = (Some(from.into()), Some(to.into()), fields(message));
+        // A client that waits for a lock repeats the same request and gets the same reply.
+        let is_same = |old: &Step| (&old.from, &old.node, &old.event) == (&from, &node, &event);
+        self.timeline.push(Step {
+            ms: self.now(),
+            is_routine: self.timeline.iter().nth_back(1).is_some_and(is_same),
+            from,
+            node,
+            event,
+            ..Step::default()
+        });
+    }
+
     /// Ends a client.
     pub(super) fn kill(&mut self, client: &str) {
         self.note(&format!("{client} is killed"));
@@ -327,13 +341,7 @@ impl<'a> Cluster<'a> {
                     from,
                     sent: Sent { to, message },
                 }) => {
-                    self.timeline.push(Step {
-                        ms: self.now(),
-                        from: Some(from.clone()),
-                        node: Some(to.clone()),
-                        event: fields(&message),
-                        ..Step::default()
-                    });
+                    self.record_message(&from, &to, &message);
                     self.handle(
                         &to,
                         json!({"event": "message", "from": from, "message": message}),
@@ -460,10 +468,8 @@ impl<'a> Cluster<'a> {
 
     /// Returns the lines of this scenario, without the repetitions of a client that waits.
     pub(super) fn story(&self) -> Vec<String> {
-        let steps = &self.timeline[self.first_line..];
-        let repeats = |index: usize| index >= 2 && steps[index - 2].event == steps[index].event;
-        let new = (0..steps.len()).filter(|index| !repeats(*index));
-        new.map(|index| line(&steps[index])).collect()
+        let steps = self.timeline[self.first_line..].iter();
+        steps.filter(|step| !step.is_routine).map(line).collect()
     }
 
     /// Adds the last calls, faults and messages of this scenario to `failure`. Draws a diagram in
