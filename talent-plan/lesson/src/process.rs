@@ -183,9 +183,9 @@ impl fmt::Display for Status {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Code(code) => write!(formatter, "exit code {code}"),
-            Self::Signal(signal) if *signal == Signal::XFSZ.as_raw() => {
-                formatter.write_str("killed because a file or its output exceeded 1 GiB, as in an endless loop")
-            }
+            Self::Signal(signal) if *signal == Signal::XFSZ.as_raw() => formatter.write_str(
+                "killed because a file or its output exceeded 1 GiB, as in an endless loop",
+            ),
             Self::Signal(signal) if *signal == Signal::SEGV.as_raw() => {
                 formatter.write_str("crashed with a segmentation fault")
             }

@@ -247,7 +247,9 @@ impl<'a> Store<'a> {
         let got = format!("{}, {}{errors}", shown(&output.stdout), output.status);
         match output.status {
             Status::Code(_) => {}
-            Status::Signal(_) => self.why += "\nThe program must also end by itself, with an exit code.",
+            Status::Signal(_) => {
+                self.why += "\nThe program must also end by itself, with an exit code."
+            }
             Status::TimedOut(_) => {
                 self.why += "\nThe program hangs: look for an endless loop, or for a lock that it waits for.";
             }

@@ -131,6 +131,7 @@ pub(super) fn versions(trial: &Trial) -> Outcome {
         (105, Some("b")),
         (25, Some("a")),
         (95, Some("a")),
+        (100, Some("b")),
         (15, None),
     ] {
         store.reads("bob", ts, value, why)?;

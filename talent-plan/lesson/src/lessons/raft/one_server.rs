@@ -53,6 +53,9 @@ pub(super) fn leader(trial: &Trial) -> Outcome {
         server.receive(from, &vote(term, granted))?;
         server.expect_state(Role::Candidate, 2, &rules::MAJORITY)?;
     }
+    let is_reply = |sent: &&Outgoing| sent.message["type"] != "RequestVote";
+    let replies = json!(Vec::from_iter(server.sent.iter().filter(is_reply)));
+    server.expect_field("send", &json!([]), &replies, &rules::OLD_REPLY)?;
     server.receive(5, &vote(2, true))?;
     server.expect_state(Role::Leader, 2, &rules::MAJORITY)?;
     for _ in 0..3 {
@@ -214,6 +217,8 @@ pub(super) fn up_to_date(trial: &Trial) -> Outcome {
     for (term, (last, granted)) in (3..).zip(candidates) {
         server.expect_vote(3, term, last, granted, &rules::UP_TO_DATE)?;
     }
+    // A good log does not earn a second vote in the same term.
+    server.expect_vote(2, 6, (9, 5), false, &rules::ONE_VOTE)?;
     server.time_out()?;
     let request = json!({"type": "RequestVote", "lastLogIndex": 3, "lastLogTerm": 2});
     server.expect_sent(2, &request, &rules::UP_TO_DATE)?;
@@ -257,6 +262,10 @@ pub(super) fn commit(trial: &Trial) -> Outcome {
         &json!(server.answer.apply),
         &rules::COMMIT,
     )?;
+    server.sent.clear();
+    server.next_message(|sent| sent.to == 2)?;
+    let heartbeat = json!({"type": "AppendEntries", "prevLogIndex": index});
+    server.expect_sent(2, &heartbeat, &rules::CONFIRMED)?;
     drop(server);
     leads_twice(trial)
 }

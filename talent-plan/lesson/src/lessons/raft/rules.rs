@@ -74,6 +74,15 @@ pub(super) const OLDER_TERM: Rule = Rule {
     },
 };
 
+pub(super) const OLD_REPLY: Rule = Rule {
+    why: "a reply from an earlier term is ignored; only requests are refused",
+    hint: Hint {
+        question: "The outdated message is itself a reply. Does its sender wait for anything?",
+        idea: "Look at the type of an outdated message. Refuse a request, and drop a reply.",
+        solution: ("2a/python/election.py", "def on_message("),
+    },
+};
+
 pub(super) const MAJORITY: Rule = Rule {
     why: "a candidate becomes leader exactly when more than half of all servers have voted for it in this term; a reply that arrives twice is still one vote",
     hint: Hint {
@@ -224,6 +233,15 @@ pub(super) const REPLICATE: Rule = Rule {
         question: "Which entries does each follower still need?",
         idea: "Keep nextIndex for each follower; it starts after your last entry. Send all entries from nextIndex on, with the index and the term of the entry before them.",
         solution: ("2b/python/replication.py", "def replicate("),
+    },
+};
+
+pub(super) const CONFIRMED: Rule = Rule {
+    why: "a leader does not send entries again that a follower has confirmed; otherwise its heartbeats grow with the log",
+    hint: Hint {
+        question: "What does a successful reply tell the leader about the next entry to send?",
+        idea: "After a success, raise matchIndex to the index in the reply, and set nextIndex to the index after it.",
+        solution: ("2b/python/replication.py", "def on_AppendEntriesReply("),
     },
 };
 
