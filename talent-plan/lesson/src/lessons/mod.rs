@@ -2,8 +2,10 @@
 
 mod command_line;
 mod go_track;
+mod halo2;
 mod pairing;
 mod percolator;
+mod protocols;
 mod raft;
 pub mod server;
 mod zero_knowledge;
@@ -38,6 +40,9 @@ const GROUPS: &[&[Lesson]] = &[
     percolator::LESSONS,
     // Zero knowledge
     zero_knowledge::LESSONS,
+    halo2::LESSONS,
+    // Fiat-Shamir, PLONK and FRI
+    protocols::LESSONS,
     // A proof system with pairings
     pairing::LESSONS,
     // The Go track
