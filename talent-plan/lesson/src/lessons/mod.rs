@@ -2,9 +2,11 @@
 
 mod command_line;
 mod go_track;
+mod light_client;
 mod percolator;
 mod raft;
 pub mod server;
+mod table;
 mod zero_knowledge;
 
 use crate::{Outcome, Stage, Trial};
@@ -35,8 +37,12 @@ const GROUPS: &[&[Lesson]] = &[
     raft::LESSONS,
     // Percolator
     percolator::LESSONS,
+    // A table with indexes
+    table::LESSONS,
     // Zero knowledge
     zero_knowledge::LESSONS,
+    // A light client
+    light_client::LESSONS,
     // The Go track
     go_track::LESSONS,
 ];

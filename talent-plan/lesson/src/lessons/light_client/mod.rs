@@ -1,0 +1,352 @@
+//! The lesson `light-client`: a verifier of signed headers and of Merkle proofs.
+
+mod chain;
+mod relayer;
+
+use serde_json::{Value, json};
+
+use self::chain::{Header, merkle, random_hash, validators_hash};
+use self::relayer::Relayer;
+use crate::{Hint, Lesson, Outcome, Rule, Stage, Trial};
+
+pub(super) const LESSONS: &[Lesson] = &[Lesson {
+    name: "light-client",
+    title: "Zero knowledge 10: a light client",
+    page: "zk-light-client.md",
+    series: "light-client",
+    stages: &[
+        Stage {
+            name: "signatures",
+            title: "the validators have signed this header",
+            run: signatures,
+        },
+        Stage {
+            name: "quorum",
+            title: "more than two thirds of the stake",
+            run: quorum,
+        },
+        Stage {
+            name: "once",
+            title: "each validator counts once",
+            run: once,
+        },
+        Stage {
+            name: "replay",
+            title: "old headers, and headers of other chains",
+            run: replay,
+        },
+        Stage {
+            name: "handover",
+            title: "the validators change",
+            run: handover,
+        },
+        Stage {
+            name: "state",
+            title: "a Merkle proof of a value",
+            run: state,
+        },
+    ],
+}];
+
+const SIGNED: Rule = Rule {
+    why: "a vote counts only if it is a signature of this header's hash, by the validator at the position `signer`.",
+    hint: Hint {
+        question: "Which 81 bytes do you hash, and with whose key do you check each signature?",
+        idea: "Hash the byte 2 and the four fields in the order of the page, with numbers as 8 big-endian bytes. Pass this hash to `is_valid_signature` for each vote.",
+        solution: ("light-client/rust/src/client.rs", "fn header_hash("),
+    },
+};
+
+const QUORUM: Rule = Rule {
+    why: "a header needs valid votes of more than two thirds of the total stake. Invalid votes are ignored.",
+    hint: Hint {
+        question: "Do you add stakes, or count votes? What does your comparison say for exactly two thirds?",
+        idea: "Compare 3 * signed with 2 * total, in `u128`. The total includes the validators that did not vote.",
+        solution: ("light-client/rust/src/client.rs", "fn has_quorum("),
+    },
+};
+
+const ONCE: Rule = Rule {
+    why: "a validator's stake counts exactly once if at least one of its votes is valid.",
+    hint: Hint {
+        question: "Can one validator create two different valid signatures? Can the relayer add an invalid vote in its name?",
+        idea: "Loop over the validators, and ask for each whether any of its votes is valid.",
+        solution: ("light-client/rust/src/client.rs", "fn has_quorum("),
+    },
+};
+
+const NEWER: Rule = Rule {
+    why: "an accepted header is of the trusted chain, is higher than the trusted header, and replaces it. A refused header changes nothing.",
+    hint: Hint {
+        question: "The signatures are genuine. What else must be true of the header? When do you store it?",
+        idea: "Compare the chain and the height with those of the trusted header. Store the new header only after all checks.",
+        solution: ("light-client/rust/src/client.rs", "fn update("),
+    },
+};
+
+const HANDOVER: Rule = Rule {
+    why: "the hash of the list of validators must be `next_validators` of the trusted header.",
+    hint: Hint {
+        question: "The relayer sends the list of validators. What stops it from sending its own keys?",
+        idea: "Hash the byte 3 and each key with its stake. Compare the result with the trusted header, not with the new one.",
+        solution: ("light-client/rust/src/client.rs", "fn update("),
+    },
+};
+
+const PATH: Rule = Rule {
+    why: "a claim is true if its path leads from the hash of its key and value to `state` of the trusted header.",
+    hint: Hint {
+        question: "For the step `left`, which hash comes first in the parent: yours or the sibling's?",
+        idea: "Begin with the leaf. For each step, hash the byte 1 and both children, with the sibling on the side that the step names. Compare only the last hash with the state.",
+        solution: ("light-client/rust/src/client.rs", "fn verify("),
+    },
+};
+
+fn signatures(trial: &Trial) -> Outcome {
+    let mut relayer = Relayer::start(trial)?;
+    for size in 1..=3 {
+        let validators = relayer.trust(&vec![1; size])?;
+        let header = relayer.next_header();
+        let update = relayer.signed(header, &validators);
+        let hash = hex::encode(header.hash());
+        let what = format!("all validators have signed the hash {hash}");
+        relayer.accepts(&update, &what, &SIGNED)?;
+
+        let header = relayer.next_header();
+        let genuine = relayer.signed(header, &validators);
+        for field in ["height", "state", "next_validators"] {
+            let mut update = genuine.clone();
+            match field {
+                "height" => update.header.height += 1,
+                "state" => update.header.state[31] ^= 1,
+                _ => update.header.next_validators[31] ^= 1,
+            }
+            let what = format!("`{field}` was changed after the validators signed");
+            relayer.refuses(&update, &what, &SIGNED)?;
+        }
+        let (mut update, strangers) = (genuine.clone(), relayer.validators(&vec![1; size]));
+        update.votes = relayer.signed(header, &strangers).votes;
+        relayer.refuses(&update, "other keys made the signatures", &SIGNED)?;
+        update.votes.clear();
+        relayer.refuses(&update, "there is no vote", &SIGNED)?;
+    }
+    Ok(None)
+}
+
+fn quorum(trial: &Trial) -> Outcome {
+    const HUGE: u64 = u64::MAX;
+    let mut relayer = Relayer::start(trial)?;
+    let mut cases = vec![
+        (vec![1, 1, 1, 1], vec![3, 0, 2]),
+        (vec![1, 1, 1], vec![0, 1]),
+        (vec![70, 10, 10, 10], vec![0]),
+        (vec![40, 20, 20, 20], vec![1, 2, 3]),
+        (vec![67, 33], vec![0]),
+        (vec![66, 34], vec![0]),
+        (vec![3, 2], vec![0]),
+        (vec![HUGE, HUGE, HUGE], vec![0, 1]),
+        (vec![HUGE, HUGE, HUGE - 1], vec![0, 1]),
+    ];
+    for _ in 0..12 {
+        let stakes = Vec::from_iter((0..5).map(|_| relayer.random.between(1, 9)));
+        let signers = (0..5).filter(|_| relayer.random.chance(700));
+        cases.push((stakes, signers.collect()));
+    }
+    for (stakes, signers) in cases {
+        let (validators, header) = (relayer.trust(&stakes)?, relayer.next_header());
+        let update = relayer.signed_by(header, &validators, &signers);
+        let stake = |signer: &u64| u128::from(stakes[*signer as usize]);
+        let signed: u128 = signers.iter().map(stake).sum();
+        let total: u128 = stakes.iter().copied().map(u128::from).sum();
+        let what = format!("the signers have a stake of {signed} out of {total}");
+        if 3 * signed > 2 * total {
+            relayer.accepts(&update, &what, &QUORUM)?;
+        } else {
+            relayer.refuses(&update, &what, &QUORUM)?;
+        }
+    }
+    for position in 0..3 {
+        let (validators, header) = (relayer.trust(&[1; 4])?, relayer.next_header());
+        let mut update = relayer.signed_by(header, &validators, &[0, 1, 2]);
+        update.votes[position].1 = "00".repeat(64);
+        let what = format!("the vote of signer {position} is invalid, so 2 of 4 have signed");
+        relayer.refuses(&update, &what, &QUORUM)?;
+        let (_, signature) = relayer.signed_by(header, &validators, &[3]).votes.remove(0);
+        update.votes.push((7, signature.clone()));
+        relayer.refuses(&update, "there is no validator 7", &QUORUM)?;
+        update.votes.push((3, signature));
+        let what = "3 of 4 have signed, and the two invalid votes do not matter";
+        relayer.accepts(&update, what, &QUORUM)?;
+    }
+    Ok(None)
+}
+
+fn once(trial: &Trial) -> Outcome {
+    let mut relayer = Relayer::start(trial)?;
+    // The large set does not fit into a bit mask of 64 bits.
+    for stakes in [vec![100; 4], [vec![0; 64], vec![100; 4]].concat()] {
+        let [a, b, c] = [1, 2, 3].map(|back| stakes.len() as u64 - back);
+        let (validators, header) = (relayer.trust(&stakes)?, relayer.next_header());
+        let mut update = relayer.signed_by(header, &validators, &[a]);
+        let signature = update.votes[0].1.clone();
+        update.votes = vec![(a, signature.clone()); 3];
+        relayer.refuses(&update, "these are copies of one vote", &ONCE)?;
+        update.votes = [a, b, c].map(|signer| (signer, signature.clone())).into();
+        relayer.refuses(&update, "all votes have the first one's signature", &ONCE)?;
+        let update = relayer.signed_by(header, &validators, &[a, b, a]);
+        let what = "one validator made two different signatures, so only half of the stake signed";
+        relayer.refuses(&update, what, &ONCE)?;
+        let mut update = relayer.signed_by(header, &validators, &[a, a, b, b, c, c]);
+        for position in [0, 3] {
+            update.votes[position].1 = "ff".repeat(64);
+        }
+        let what =
+            "three validators have a valid vote; only the first and the fourth vote are invalid";
+        relayer.accepts(&update, what, &ONCE)?;
+    }
+    Ok(None)
+}
+
+fn replay(trial: &Trial) -> Outcome {
+    let mut relayer = Relayer::start(trial)?;
+    let validators = relayer.trust(&[2, 3])?;
+    for step in [1, 5, 1 << 40] {
+        let mut header = relayer.next_header();
+        header.height = relayer.trusted.height + step;
+        let update = relayer.signed(header, &validators);
+        relayer.accepts(&update, "the header is newer; gaps are allowed", &NEWER)?;
+        relayer.refuses(&update, "this header is already trusted", &NEWER)?;
+        for (height, what) in [
+            (header.height, "another header of this height is trusted"),
+            (header.height - 1, "a newer header is trusted"),
+        ] {
+            let state = random_hash(&mut relayer.random);
+            let old = Header {
+                height,
+                state,
+                ..header
+            };
+            let update = relayer.signed(old, &validators);
+            relayer.refuses(&update, what, &NEWER)?;
+        }
+        header.height += 1000;
+        let update = relayer.signed_by(header, &validators, &[0]);
+        relayer.refuses(&update, "there is no quorum", &QUORUM)?;
+        header.chain += 1;
+        let update = relayer.signed(header, &validators);
+        relayer.refuses(&update, "the header is of another chain", &NEWER)?;
+    }
+    Ok(None)
+}
+
+fn handover(trial: &Trial) -> Outcome {
+    let mut relayer = Relayer::start(trial)?;
+    let mut old = relayer.trust(&[10, 20, 30])?;
+    for stakes in [&[25, 25][..], &[5, 6, 7], &[8, 9]] {
+        let (new, same) = (relayer.validators(stakes), relayer.next_header());
+        let change = Header {
+            next_validators: validators_hash(&new),
+            ..same
+        };
+        let mut inflated = old.clone();
+        inflated[0].stake = 1000;
+        for (header, list, signers, what) in [
+            (
+                same,
+                &new[..],
+                &[0, 1][..],
+                "the relayer invented the validators",
+            ),
+            (
+                change,
+                &new,
+                &[0, 1],
+                "the new validators approve themselves",
+            ),
+            (same, &inflated, &[0], "the relayer raised the first stake"),
+            (same, &old[..1], &[0], "the relayer left out validators"),
+            (change, &old, &[0], "too few approve the change"),
+            (same, &new, &[0, 1], "the change was refused"),
+        ] {
+            let update = relayer.signed_by(header, list, signers);
+            relayer.refuses(&update, what, &HANDOVER)?;
+        }
+        let update = relayer.signed(change, &old);
+        relayer.accepts(&update, "the old validators name new ones", &HANDOVER)?;
+        let header = relayer.next_header();
+        let update = relayer.signed(header, &old);
+        relayer.refuses(&update, "these validators were replaced", &HANDOVER)?;
+        let update = relayer.signed(header, &new);
+        relayer.accepts(&update, "the new validators have signed", &HANDOVER)?;
+        old = new;
+    }
+    Ok(None)
+}
+
+fn state(trial: &Trial) -> Outcome {
+    let mut relayer = Relayer::start(trial)?;
+    let validators = relayer.trust(&[1])?;
+    let mut earlier: Option<(_, Vec<Value>)> = None;
+    for size in [1, 2, 5, 8, 21] {
+        let pair = |id| (format!("café/{id}"), relayer.random.below(1000).to_string());
+        let pairs = Vec::from_iter((0..size).map(pair));
+        let ((state, path), mut header) = (merkle(&pairs, 0), relayer.next_header());
+        header.state = state;
+        let update = relayer.signed_by(header, &validators, &[]);
+        relayer.refuses(&update, "there is no vote", &SIGNED)?;
+        let what = "the header with this state was refused";
+        claim(&mut relayer, &pairs[0], &path, false, what)?;
+        let update = relayer.signed(header, &validators);
+        relayer.accepts(&update, "the validator has signed", &SIGNED)?;
+        for position in 0..size {
+            claims(&mut relayer, &pairs[position], &merkle(&pairs, position).1)?;
+        }
+        if let Some((pair, path)) = earlier.replace((pairs[0].clone(), path)) {
+            let what = "the path leads to the state of an earlier header";
+            claim(&mut relayer, &pair, &path, false, what)?;
+        }
+    }
+    Ok(None)
+}
+
+/// Sends a true claim, and forgeries of it.
+fn claims(relayer: &mut Relayer, pair: &(String, String), path: &[Value]) -> Outcome<()> {
+    let (key, value) = pair;
+    claim(relayer, pair, path, true, "the state contains this pair")?;
+    for (forged, what) in [
+        ((key.clone(), format!("{value}0")), "the value was changed"),
+        ((format!("{key}x"), value.clone()), "the key was changed"),
+        (
+            (format!("{key}{value}"), String::new()),
+            "the value was moved into the key",
+        ),
+    ] {
+        claim(relayer, &forged, path, false, what)?;
+    }
+    let extra = json!({"left": hex::encode(random_hash(&mut relayer.random))});
+    let longer = [path, &[extra]].concat();
+    claim(relayer, pair, &longer, false, "the path goes past the root")?;
+    if let Some((_, shorter)) = path.split_last() {
+        claim(relayer, pair, shorter, false, "the last step is missing")?;
+        let mut mirrored = path.to_vec();
+        mirrored[0] = match path[0].get("left") {
+            Some(hash) => json!({"right": hash}),
+            None => json!({"left": path[0]["right"]}),
+        };
+        let what = "the first sibling is on the wrong side";
+        claim(relayer, pair, &mirrored, false, what)?;
+    }
+    Ok(())
+}
+
+fn claim(
+    relayer: &mut Relayer,
+    (key, value): &(String, String),
+    path: &[Value],
+    is_true: bool,
+    what: &str,
+) -> Outcome<()> {
+    let message = json!({"message": "claim", "key": key, "value": value, "path": path});
+    let summary = format!("claim {key:?} = {value:?}, path of length {}", path.len());
+    relayer.check(&message, &summary, is_true, what, &PATH)
+}

@@ -1,0 +1,153 @@
+//! Gives statements to the learner's program, serves its calls, and compares with the model.
+
+use serde_json::{Value, json};
+use simulation::Random;
+
+use super::model::{Statement, Tables, index_prefix};
+use super::store::{Call, Store, differences, show};
+use super::{NARROW_SCAN, ONE_TRANSACTION, TABLES, Workload};
+use crate::{Failure, JsonLines, Outcome, Rule, Stop, Trial};
+
+/// The maximum number of calls for one statement.
+const CALLS: usize = 1000;
+/// The maximum number of statements that another client runs during one statement.
+const RIVALS: usize = 6;
+
+pub(super) struct Session<'a> {
+    workload: &'a Workload,
+    program: JsonLines,
+    replay: String,
+    random: Random,
+    tables: Tables,
+    store: Store,
+    /// The events of the current statement.
+    timeline: Vec<String>,
+}
+
+impl<'a> Session<'a> {
+    /// Runs all statements of the workload.
+    pub(super) fn run(trial: &Trial, workload: &'a Workload) -> Outcome {
+        let mut session = Self {
+            workload,
+            program: JsonLines::start(trial, "table")?,
+            replay: format!("{} < table.jsonl | tail", trial.program),
+            random: Random::new(1),
+            tables: Tables::default(),
+            store: Store::default(),
+            timeline: Vec::new(),
+        };
+        for number in 0..workload.length {
+            let statement = (workload.statement)(&mut session.random, number);
+            session.statement(&statement)?;
+        }
+        Ok(None)
+    }
+
+    /// Checks that the statement takes effect at one moment: at its commit if it changes the store,
+    /// and otherwise at any moment between its start and its return.
+    fn statement(&mut self, statement: &Statement) -> Outcome<()> {
+        let mut event = json!(statement);
+        self.timeline = vec![statement.to_line()];
+        let (mut allowed, mut has_written) = (Vec::new(), false);
+        let (mut rivals, mut scan_limit) = (0, 1);
+        for _ in 0..CALLS {
+            if !has_written {
+                let mut after = self.tables.clone();
+                let result = after.execute(statement);
+                scan_limit = scan_limit.max(result.as_array().map_or(0, Vec::len) + 1);
+                allowed.extend((after == self.tables).then_some(result));
+            }
+            let call = self.program.ask(&event)?;
+            if let Call::Return { result } = call {
+                self.store.roll_back();
+                if !has_written && !allowed.contains(&result) {
+                    allowed = vec![self.tables.execute(statement)];
+                }
+                self.check_result(statement, &result, &allowed)?;
+                return self.check_store();
+            }
+            let before = matches!(call, Call::Commit).then(|| self.store.committed.clone());
+            event = self.serve(call, scan_limit)?;
+            if before.is_some_and(|before| before != self.store.committed) {
+                if !std::mem::replace(&mut has_written, true) {
+                    allowed = vec![self.tables.execute(statement)];
+                }
+                self.check_store()?;
+            } else if self.workload.has_rival && rivals < RIVALS && self.random.chance(200) {
+                rivals += 1;
+                self.rival();
+            }
+        }
+        let got = format!("{CALLS} calls without `return`");
+        Err(self.failure("the result of the statement", &got, &ONE_TRANSACTION))
+    }
+
+    fn serve(&mut self, call: Call, scan_limit: usize) -> Outcome<Value> {
+        let Some((reply, line)) = self.store.serve(call) else {
+            let got = "another call, but no transaction is open";
+            return Err(self.failure("the call `begin`", got, &ONE_TRANSACTION));
+        };
+        self.timeline.push(format!("  {line}"));
+        let found = reply["pairs"].as_array().map_or(0, Vec::len);
+        if found > scan_limit {
+            let expected = format!("a scan whose range has no more keys than {scan_limit}");
+            return Err(self.failure(&expected, &format!("{found} keys"), &NARROW_SCAN));
+        }
+        Ok(reply)
+    }
+
+    /// Lets another client run a statement. The timeline shows it only if it changes a table.
+    fn rival(&mut self) {
+        let statement = (self.workload.statement)(&mut self.random, self.workload.length);
+        if self.tables.execute(&statement) == "done" {
+            self.store.replace(self.tables.pairs());
+            let line = format!("ANOTHER CLIENT commits {}", statement.to_line());
+            self.timeline.push(line);
+        }
+    }
+
+    fn check_result(&self, statement: &Statement, got: &Value, allowed: &[Value]) -> Outcome<()> {
+        if allowed.contains(got) {
+            return Ok(());
+        }
+        let rule = match statement {
+            Statement::Select { .. } => self.workload.select,
+            _ => self.workload.outcome,
+        };
+        let expected = format!("the result {}", allowed[0]);
+        Err(self.failure(&expected, &format!("the result {got}"), rule))
+    }
+
+    fn check_store(&self) -> Outcome<()> {
+        let (expected, got) = (self.tables.pairs(), &self.store.committed);
+        let mut keys = differences(&expected, got);
+        for table in TABLES {
+            for index in self.workload.later_indexes {
+                keys.retain(|key| !key.starts_with(&index_prefix(table, *index)));
+            }
+        }
+        if keys.is_empty() {
+            return Ok(());
+        }
+        let [expected, got] = [&expected, got].map(|pairs| {
+            let lines = keys.iter().take(4).map(|key| show(key, pairs.get(*key)));
+            format!("in the store:\n{}", Vec::from_iter(lines).join("\n"))
+        });
+        Err(self.failure(&expected, &got, self.workload.content))
+    }
+
+    fn failure(&self, expected: &str, got: &str, rule: &Rule) -> Stop {
+        let mut timeline = self.timeline.clone();
+        if timeline.len() > 30 {
+            timeline.splice(1..timeline.len() - 28, ["  ...".to_owned()]);
+        }
+        Stop::from(Failure {
+            timeline,
+            commands: vec![self.replay.clone()],
+            expected: expected.into(),
+            got: got.into(),
+            why: rule.why.into(),
+            hint: rule.hint,
+        })
+    }
+}
