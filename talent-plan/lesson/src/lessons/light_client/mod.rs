@@ -298,8 +298,8 @@ fn state(trial: &Trial) -> Outcome {
         claim(&mut relayer, &pairs[0], &path, false, what)?;
         let update = relayer.signed(header, &validators);
         relayer.accepts(&update, "the validator has signed", &SIGNED)?;
-        for position in 0..size {
-            claims(&mut relayer, &pairs[position], &merkle(&pairs, position).1)?;
+        for (position, pair) in pairs.iter().enumerate() {
+            claims(&mut relayer, pair, &merkle(&pairs, position).1)?;
         }
         if let Some((pair, path)) = earlier.replace((pairs[0].clone(), path)) {
             let what = "the path leads to the state of an earlier header";

@@ -139,7 +139,8 @@ fn row(value: &[u8]) -> Option<Value> {
 fn show_key(key: &[u8]) -> String {
     let mut text = String::new();
     for (index, byte) in key.iter().enumerate() {
-        if matches!(index, 1 | 9 | 11 | 19) || index >= 20 && (index - 20) % 9 % 8 == 0 {
+        // After the id of an index, single bytes alternate with groups of eight.
+        if matches!(index, 1 | 9 | 11) || (index >= 19 && matches!((index - 19) % 9, 0 | 1)) {
             text.push(' ');
         }
         text += &hex::encode([*byte]);
