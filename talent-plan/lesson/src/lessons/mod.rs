@@ -2,8 +2,10 @@
 
 mod command_line;
 mod go_track;
+mod halo2;
 mod light_client;
 mod percolator;
+mod protocols;
 mod raft;
 pub mod server;
 mod table;
@@ -41,8 +43,11 @@ const GROUPS: &[&[Lesson]] = &[
     table::LESSONS,
     // Zero knowledge
     zero_knowledge::LESSONS,
+    halo2::LESSONS,
     // A light client
     light_client::LESSONS,
+    // Fiat-Shamir, PLONK and FRI
+    protocols::LESSONS,
     // The Go track
     go_track::LESSONS,
 ];
