@@ -8,9 +8,6 @@ use std::sync::LazyLock;
 use crate::system::{Constraint, Role, Term};
 use crate::{Element, System};
 
-/// The number of bits, and of other wires, for which [`System::solve`] tries unusual values.
-const GUESSES: usize = 12;
-
 impl System {
     /// Returns the witness `first`, in which `wire` and the wires that are connected to it have the
     /// values of `second`. Both witnesses must satisfy the constraints.
@@ -35,11 +32,13 @@ impl System {
     /// accepts. `guide` is any witness of the circuit.
     ///
     /// The search first derives all values that follow from single constraints. Where it must
-    /// guess, it takes the value of `guide`, except for one wire in each attempt.
+    /// guess, it takes the value of `guide`, except for one wire in each attempt. It tries up to
+    /// `effort` bits, and as many other wires, as this exception.
     pub fn solve(
         &self,
         fixed: &[(usize, Element)],
         guide: &[Element],
+        effort: usize,
         is_wanted: &dyn Fn(&[Element]) -> bool,
     ) -> Option<Vec<Element>> {
         let mut start = Partial::new(self);
@@ -50,7 +49,7 @@ impl System {
         let (bits, others): (Vec<_>, Vec<_>) =
             (start.undecided().into_iter()).partition(|&wire| self.roles[wire] == Role::Bit);
         let mut guesses = vec![(0, Element::ONE)];
-        for &wire in others.iter().take(GUESSES).chain(bits.iter().take(GUESSES)) {
+        for &wire in others.iter().take(effort).chain(bits.iter().take(effort)) {
             let values = [guide[wire] + Element::ONE, Element::ZERO];
             guesses.extend(values.map(|value| (wire, value)));
         }

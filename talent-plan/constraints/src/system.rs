@@ -71,6 +71,7 @@ impl System {
             }
             system.constraints.push(constraint);
         }
+        system.mark_copies_of_bits();
         (system.private.end <= wires).then_some(system)
     }
 
@@ -90,6 +91,23 @@ impl System {
     /// Returns the number of constraints that multiply wires. A compiler can remove the others.
     pub fn products(&self) -> usize {
         self.constraints.iter().filter(|it| it.is_product()).count()
+    }
+
+    /// Marks the wires that are equal to a bit. Circom copies each value that enters a template.
+    fn mark_copies_of_bits(&mut self) {
+        let wires = 0..self.roles.len();
+        let mut pending = Vec::from_iter(wires.filter(|&wire| self.roles[wire] == Role::Bit));
+        while let Some(bit) = pending.pop() {
+            let constraints = self.uses[bit].iter().map(|&it| &self.constraints[it]);
+            for &wire in constraints
+                .filter(|it| it.is_copy())
+                .flat_map(|it| &it.wires)
+            {
+                if std::mem::replace(&mut self.roles[wire], Role::Bit) != Role::Bit {
+                    pending.push(wire);
+                }
+            }
+        }
     }
 }
 
@@ -136,8 +154,17 @@ impl Constraint {
 
     /// Returns true for a quadratic equation in one wire, whose solutions are 0 and 1.
     fn allows_only_bits(&self) -> bool {
+        self.wires.len() == 1 && self.is_product() && self.holds_for_equal_bits()
+    }
+
+    /// Returns true for the equation x = y.
+    fn is_copy(&self) -> bool {
+        self.wires.len() == 2 && !self.is_product() && self.holds_for_equal_bits()
+    }
+
+    fn holds_for_equal_bits(&self) -> bool {
         let allows = |bit| self.holds(|wire| if wire == 0 { Element::ONE } else { bit });
-        self.wires.len() == 1 && self.is_product() && allows(Element::ZERO) && allows(Element::ONE)
+        allows(Element::ZERO) && allows(Element::ONE)
     }
 }
 

@@ -2,9 +2,14 @@
 
 mod command_line;
 mod go_track;
+mod halo2;
+mod light_client;
+mod pairing;
 mod percolator;
+mod protocols;
 mod raft;
 pub mod server;
+mod table;
 mod zero_knowledge;
 
 use crate::{Outcome, Stage, Trial};
@@ -35,8 +40,17 @@ const GROUPS: &[&[Lesson]] = &[
     raft::LESSONS,
     // Percolator
     percolator::LESSONS,
+    // A table with indexes
+    table::LESSONS,
     // Zero knowledge
     zero_knowledge::LESSONS,
+    halo2::LESSONS,
+    // A light client
+    light_client::LESSONS,
+    // Fiat-Shamir, PLONK and FRI
+    protocols::LESSONS,
+    // A proof system with pairings
+    pairing::LESSONS,
     // The Go track
     go_track::LESSONS,
 ];

@@ -61,6 +61,7 @@ pub(super) fn audit_rules(trial: &Trial, statement: Statement, rules: &[&'static
     let guide = check.accepts(&ordinary, rules[0])?;
     let mut others = statement.neighbours(&ordinary);
     others.retain(|example| example.broken.is_empty());
+    check.solves(&ordinary, &guide, false, rules)?;
     for example in check.attacks(rules) {
         check.solves(&example, &guide, true, rules)?;
     }
@@ -75,7 +76,6 @@ pub(super) fn audit_rules(trial: &Trial, statement: Statement, rules: &[&'static
             check.mixes(&guide, &witness, rules)?;
         }
     }
-    check.solves(&ordinary, &guide, false, rules)?;
     for example in others {
         // The task may leave open whether the circuit must accept this example.
         if let Ok(witness) = check.circuit.run(&example)? {
@@ -188,7 +188,9 @@ impl Check {
             .filter(|it| keep_results || it.2 != Kind::Result);
         let fixed = Vec::from_iter(kept.map(|(name, value, _)| (self.circuit.wires[name], *value)));
         let is_forged = |witness: &[Element]| self.broken_rule(witness, rules).is_some();
-        let Some(witness) = self.circuit.system.solve(&fixed, guide, &is_forged) else {
+        // A guess changes the results, so it rarely helps if they are fixed.
+        let effort = if keep_results { 0 } else { 12 };
+        let Some(witness) = self.circuit.system.solve(&fixed, guide, effort, &is_forged) else {
             return Ok(());
         };
         let method = format!("Eve computes {FORGED} from the constraints alone.");
