@@ -73,6 +73,13 @@ impl Program {
         kill_marked(|mark| mark == self.mark);
     }
 
+    /// Returns the same program with more arguments.
+    pub(crate) fn with_arguments(&self, arguments: &[&str]) -> Self {
+        let mut program = self.clone();
+        program.words.extend(arguments.iter().map(|&it| it.into()));
+        program
+    }
+
     /// Returns a command that starts the program.
     pub fn command(&self) -> Command {
         let mut command = Command::new(&self.executable);
@@ -242,8 +249,12 @@ impl Process {
 
     /// Runs `command` without input, and kills it after `limit`.
     pub fn run(command: &mut Command, limit: Duration) -> io::Result<Output> {
+        Self::run_with_input(command.stdin(Stdio::null()), limit)
+    }
+
+    /// Like [`Self::run`], but keeps the standard input that `command` has.
+    pub(crate) fn run_with_input(command: &mut Command, limit: Duration) -> io::Result<Output> {
         let (mut stdout, mut stderr) = (tempfile::tempfile()?, tempfile::tempfile()?);
-        command.stdin(Stdio::null());
         command
             .stdout(stdout.try_clone()?)
             .stderr(stderr.try_clone()?);

@@ -2,7 +2,9 @@
 
 mod command_line;
 mod go_track;
+mod ownership;
 mod percolator;
+mod properties;
 mod raft;
 pub mod server;
 mod zero_knowledge;
@@ -29,14 +31,18 @@ pub struct Lesson {
 
 /// The lessons of each module, in the order of the course.
 const GROUPS: &[&[Lesson]] = &[
+    // Exercises in Rust
+    ownership::LESSONS,
     // Milestones 1 and 2
     command_line::LESSONS,
-    // Milestones 3 to 5
+    // Milestones 3 to 5, and metrics
     server::LESSONS,
     // Raft
     raft::LESSONS,
     // Percolator
     percolator::LESSONS,
+    // Property tests
+    properties::LESSONS,
     // Zero knowledge
     zero_knowledge::LESSONS,
     // The Go track

@@ -141,12 +141,12 @@ fn list_shows_ticks_and_the_current_lesson() {
     let lesson = |line: &str| run(&root, home.path(), &Vec::from_iter(line.split(' ')));
     let third = lessons::find("3").unwrap();
     Repository::create(&home.path().join("store"), third, &[], "empty").unwrap();
-    for line in ["done ownership", "done errors", "done errors --undo"] {
+    for line in ["done raft-paper", "done txn-paper", "done txn-paper --undo"] {
         assert_eq!(lesson(line).0, 0, "{line}");
     }
     assert_eq!([lesson("done 3").0, lesson("done typo").0], [2, 2]);
     let (_, list) = lesson("list");
-    for part in ["[x] ownership", "[ ] errors", "[x] 2 ", "next lesson is 3:"] {
+    for part in ["[x] raft-paper", "[ ] txn-paper", "[x] 2 ", "next lesson is 3:"] {
         assert!(list.contains(part), "{part}: {list}");
     }
     assert!(list.lines().count() <= 24, "{list}");

@@ -47,7 +47,7 @@ pub(crate) struct ListArguments {
 }
 
 #[derive(clap::Args)]
-#[command(after_help = "Example:\n  lesson done ownership")]
+#[command(after_help = "Example:\n  lesson done raft-paper")]
 pub(crate) struct DoneArguments {
     /// Name of the item, as `lesson list` shows it
     name: String,

@@ -14,8 +14,11 @@ use crate::{Hint, Outcome, Rule, Stop, Trial, quote, strace};
 /// the disk.
 const SLOW_SYNCS: &str = "inject=fsync,fdatasync,sync,syncfs:delay_enter=200000";
 
+/// Limits Tokio to one worker thread. Otherwise the other workers would hide that one is blocked.
+const ONE_WORKER: &str = "TOKIO_WORKER_THREADS=1";
+
 /// A part of the time of a slow sync.
-const PAUSE: Duration = Duration::from_millis(40);
+pub(super) const PAUSE: Duration = Duration::from_millis(40);
 
 const INCR: Rule = Rule {
     why: "INCR adds 1 to the value, stores the result as text, and replies with it as an integer.\nA missing key counts as 0. If the value is not an integer, INCR replies with an error.",
@@ -76,7 +79,8 @@ pub(super) fn exact_incr(trial: &Trial) -> Outcome {
     Ok(None)
 }
 
-pub(super) fn idle_connections(trial: &Trial) -> Outcome {
+/// Starts the server, and connects 1,000 clients.
+pub(super) fn start_crowded(trial: &Trial) -> Outcome<(Session<'_>, Vec<Client>)> {
     // The server inherits this limit. It may need several file descriptors for each connection.
     const FILES: u64 = 4096;
     let mut limit = getrlimit(Resource::Nofile);
@@ -86,14 +90,18 @@ pub(super) fn idle_connections(trial: &Trial) -> Outcome {
         return Err(Stop::CannotTest(reason));
     }
     let (mut session, first) = Session::start(trial, &MANY_CONNECTIONS)?;
-    let idle = session.group(first, 1000)?;
+    let clients = session.group(first, 1000)?;
+    Ok((session, clients))
+}
+
+pub(super) fn idle_connections(trial: &Trial) -> Outcome {
+    let (mut session, idle) = start_crowded(trial)?;
     let active = session.connect()?;
     session.call(active, &["SET", "a", "1"], OK)?;
-    let threads = session.server.threads();
     for client in idle.into_iter().step_by(111) {
         session.call(client, &["GET", "a"], &bulk("1"))?;
     }
-    Ok(Some(format!("threads: {threads}")))
+    Ok(None)
 }
 
 const ACKNOWLEDGED: Rule = Rule {
@@ -144,13 +152,14 @@ pub(super) fn kill(trial: &Trial) -> Outcome {
 }
 
 /// Starts the server under `strace`, with slow syncs, and connects `count` clients.
-fn start_traced<'a>(
+pub(super) fn start_traced<'a>(
     trial: &'a Trial,
     rule: &'static Rule,
     count: usize,
 ) -> Outcome<(Session<'a>, Vec<Client>)> {
     let options = ["--seccomp-bpf", "-y", "-s", "256", "-o", "../trace"];
-    let options = [&options[..], &["-e", CALLS, "-e", SLOW_SYNCS]].concat();
+    let filters = ["-e", CALLS, "-e", SLOW_SYNCS];
+    let options = [&options[..], &filters, &["-E", ONE_WORKER]].concat();
     strace::check(&options)?;
     let quoted: Vec<_> = options.iter().map(|option| quote(option)).collect();
     let prefix = format!("strace -f -qq {} ", quoted.join(" "));
@@ -161,7 +170,7 @@ fn start_traced<'a>(
 }
 
 /// Returns the calls of the server so far. It must contain `replies` replies after the PINGs.
-fn read_trace(session: &mut Session<'_>, first: Client, replies: usize) -> Outcome<Trace> {
+pub(super) fn read_trace(session: &mut Session<'_>, first: Client, replies: usize) -> Outcome<Trace> {
     // After one more reply, `strace` has printed the earlier ones.
     session.call(first, &["PING"], PONG)?;
     let output = fs::read(session.trial.directory.join("trace"))?;

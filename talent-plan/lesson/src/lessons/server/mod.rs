@@ -1,9 +1,11 @@
-//! Milestones 3 to 5: the program becomes a server when it is started with `--addr IP:PORT`.
+//! Milestones 3 to 5, and the lesson `metrics`: the program becomes a server when it is started with `--addr IP:PORT`.
 
 mod commit;
+mod metrics;
 mod protocol;
 mod running;
 mod session;
+mod tasks;
 mod threads;
 mod trace;
 
@@ -154,6 +156,28 @@ pub(super) const LESSONS: &[Lesson] = &[
                 title: "GET returns only what is on the disk",
                 run: commit::durable_reads,
             },
+            Stage {
+                name: "few-threads",
+                title: "connections are tasks, not threads",
+                run: tasks::few_threads,
+            },
+            Stage {
+                name: "slow-clients",
+                title: "a task waits for a slow client",
+                run: tasks::slow_clients,
+            },
+            Stage {
+                name: "blocking",
+                title: "a sync does not stop the tasks",
+                run: tasks::blocking,
+            },
         ],
+    },
+    Lesson {
+        name: "metrics",
+        title: "Options, logs and metrics",
+        page: "rust-metrics.md",
+        series: "store",
+        stages: &[Stage { name: "arguments", title: "--help, and errors for wrong arguments", run: metrics::arguments },Stage { name: "log", title: "the user chooses the level of the log", run: metrics::log },Stage { name: "counters", title: "requests and errors are counted", run: metrics::counters },Stage { name: "connections", title: "a gauge follows the connected clients", run: metrics::connections },Stage { name: "histogram", title: "a slow disk shows in a histogram", run: metrics::histogram },Stage { name: "disk-error", title: "a failed write shows in the log", run: metrics::disk_error },],
     },
 ];

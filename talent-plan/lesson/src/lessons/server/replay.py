@@ -81,8 +81,8 @@ def expect(group, replies):
 
 
 def shell(command):
-    """Runs a command. $PORT is the port of the server."""
-    done = subprocess.run(command, shell=True, env={**os.environ, "PORT": str(port)}, capture_output=True, text=True)
+    """Runs a command. $PORT and $PID are the port and the process id of the server."""
+    done = subprocess.run(command, shell=True, env={**os.environ, "PORT": str(port), "PID": str(server.pid)}, capture_output=True, text=True)
     events.append(f"$ {command}\n{done.stdout}{done.stderr}".rstrip())
 
 

@@ -11,7 +11,7 @@ use std::process::{Command, Stdio};
 use std::thread::sleep;
 use std::time::{Duration, Instant};
 
-use rustix::process::Pid;
+use rustix::process::{Pid, Resource, Rlimit, prlimit};
 
 use crate::process::{end_of_file, last_lines, with_descendants};
 use crate::{Process, Status};
@@ -109,6 +109,15 @@ impl Server {
         thread_states(&with_descendants(self.id())).len()
     }
 
+    /// Limits the size of each file that the server writes, in bytes.
+    pub(super) fn limit_file_size(&self, bytes: u64) -> io::Result<()> {
+        let (current, maximum) = (Some(bytes), Some(bytes));
+        for process in with_descendants(self.id()) {
+            prlimit(Some(process), Resource::Fsize, Rlimit { current, maximum })?;
+        }
+        Ok(())
+    }
+
     /// Kills the server. Returns when all its processes have released their files.
     pub fn kill(self) {
         let (processes, start) = (with_descendants(self.id()), Instant::now());
@@ -139,7 +148,7 @@ impl Server {
 ///
 /// The port is below the range that Linux gives to clients. It has no closed connections, so the
 /// server does not need `SO_REUSEADDR`.
-fn reserve_port() -> io::Result<(u16, UnixListener)> {
+pub(super) fn reserve_port() -> io::Result<(u16, UnixListener)> {
     let used = fs::read_to_string("/proc/net/tcp")?
         + &fs::read_to_string("/proc/net/tcp6").unwrap_or_default();
     let random = RandomState::new();
@@ -233,6 +242,11 @@ impl Connection {
         stream.set_write_timeout(Some(LIMIT))?;
         let stream = BufReader::new(stream);
         Ok(Self { stream, server })
+    }
+
+    /// Returns the address of the client.
+    pub(super) fn address(&self) -> io::Result<std::net::SocketAddr> {
+        self.stream.get_ref().local_addr()
     }
 
     /// Sends bytes. If that fails, the next [`Self::receive`] fails too.

@@ -3,6 +3,7 @@
 
 use std::collections::HashMap;
 use std::fs;
+use std::net::SocketAddr;
 use std::process::Command;
 use std::time::Duration;
 
@@ -119,6 +120,10 @@ impl<'a> Session<'a> {
         let event = format!("client {client} disconnects");
         self.record(&event, &format!("close({client})"));
         self.connections.remove(&client);
+    }
+
+    pub(super) fn address(&mut self, client: Client) -> Outcome<SocketAddr> {
+        Ok(self.connection(client).address()?)
     }
 
     /// Sends a request, and checks its reply.

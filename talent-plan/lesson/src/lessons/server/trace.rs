@@ -199,14 +199,26 @@ impl Trace {
         events.into_iter().map(line).collect()
     }
 
+    /// Returns true if the server has read from a socket while a sync was running.
+    pub(super) fn receives_during_sync(&self) -> bool {
+        let is_sync = |call: &&Call| self.is_sync(call);
+        self.calls.iter().filter(is_sync).any(|sync| {
+            let mut receives = self.of(Kind::Receive);
+            receives.any(|receive| (sync.start..sync.end).contains(&receive.end))
+        })
+    }
+
     /// Returns the number of syncs that start after the line `from`.
     pub(super) fn syncs_after(&self, from: usize) -> usize {
-        let is_sync = |call: &&Call| match call.kind {
+        let syncs = self.calls.iter().filter(|call| self.is_sync(call));
+        syncs.filter(|call| call.start > from).count()
+    }
+
+    fn is_sync(&self, call: &Call) -> bool {
+        match call.kind {
             Kind::Write => self.synchronous.contains(&call.target),
             kind => kind == Kind::Sync,
-        };
-        let syncs = self.calls.iter().filter(is_sync);
-        syncs.filter(|call| call.start > from).count()
+        }
     }
 }
 

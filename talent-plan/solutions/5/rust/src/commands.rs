@@ -41,11 +41,12 @@ impl<'a> Batch<'a> {
         }
     }
 
+    pub fn has_changes(&self) -> bool {
+        !self.changes.is_empty()
+    }
+
     /// Stores the changes. Returns when they are on the disk.
     pub fn write(self) -> io::Result<()> {
-        if self.changes.is_empty() {
-            return Ok(());
-        }
         self.store.write(self.changes.into_iter().collect())
     }
 

@@ -1,0 +1,11 @@
+fn check() {
+    for (i, j) in (0..25).map(|index| (index / 5, index % 5)) {
+        let mut items = [0, 1, 2].map(Token);
+        let what = format!("pair(&mut {items:?}, {i}, {j})");
+        eprintln!("calling {what}");
+        let pair: Option<(&mut Token, &mut Token)> = exercise::pair(&mut items, i, j);
+        let (mut first, mut second) = (Token(i), Token(j));
+        let is_valid = i != j && i < 3 && j < 3;
+        expect(&what, pair, is_valid.then_some((&mut first, &mut second)));
+    }
+}

@@ -1,0 +1,27 @@
+use std::rc::Rc;
+
+use exercise::Stack;
+
+fn check() {
+    let (mut stack, mut model) = (Stack::new(), Vec::new());
+    let steps = "-++-++---+";
+    for (number, step) in steps.chars().enumerate() {
+        let after = format!("after {:?} (+ is push, - is pop)", &steps[..number]);
+        expect(&format!("peek() {after}"), stack.peek(), model.last());
+        if step == '+' {
+            stack.push(Token(number));
+            model.push(Token(number));
+        } else {
+            expect(&format!("pop() {after}"), stack.pop(), model.pop());
+        }
+    }
+    let what = "the size of a Stack in bytes, which must be that of one pointer,";
+    expect(what, size_of::<Stack<[u8; 100]>>(), size_of::<usize>());
+
+    let (mut large, item) = (Stack::new(), Rc::new(()));
+    (0..1_000_000).for_each(|_| large.push(Rc::clone(&item)));
+    eprintln!("dropping a stack with a million items");
+    drop(large);
+    let what = "the number of items that outlive their stack";
+    expect(what, Rc::strong_count(&item) - 1, 0);
+}

@@ -1,0 +1,14 @@
+//! Threads that borrow from their caller.
+
+use std::thread;
+
+/// Returns `work(item)` for each item, in the order of the items.
+pub fn parallel_map<T: Sync, R: Send>(items: &[T], work: impl Fn(&T) -> R + Sync) -> Vec<R> {
+    thread::scope(|scope| {
+        let start = |item| scope.spawn(|| work(item));
+        // An iterator is lazy. `collect` starts all threads before the first `join`.
+        let threads: Vec<_> = items.iter().map(start).collect();
+        let results = threads.into_iter().map(|thread| thread.join());
+        results.map(|result| result.expect("`work` does not panic")).collect()
+    })
+}
