@@ -146,7 +146,12 @@ fn list_shows_ticks_and_the_current_lesson() {
     }
     assert_eq!([lesson("done 3").0, lesson("done typo").0], [2, 2]);
     let (_, list) = lesson("list");
-    for part in ["[x] raft-paper", "[ ] txn-paper", "[x] 2 ", "next lesson is 3:"] {
+    for part in [
+        "[x] raft-paper",
+        "[ ] txn-paper",
+        "[x] 2 ",
+        "next lesson is 3:",
+    ] {
         assert!(list.contains(part), "{part}: {list}");
     }
     assert!(list.lines().count() <= 24, "{list}");

@@ -71,12 +71,11 @@ const BAR: f64 = 40.0;
 pub(crate) fn run(arguments: &Arguments) -> Result<ExitCode, Error> {
     let repository = Repository::current()?.lock()?;
     let current = repository.current_lesson()?;
-    let finished = match repository.stage.as_str() {
-        DONE => Some(current),
-        _ => current.earlier().pop(),
-    };
-    let name = arguments.lesson.or(finished).map(|lesson| lesson.name);
-    let load = LOADS.iter().find(|load| Some(load.lesson) == name).ok_or(
+    let mut finished = current.earlier();
+    finished.extend((repository.stage == DONE).then_some(current));
+    let chosen = arguments.lesson.map_or(finished, |lesson| vec![lesson]);
+    let is_chosen = |load: &&Load| chosen.iter().any(|lesson| lesson.name == load.lesson);
+    let load = LOADS.iter().rfind(is_chosen).ok_or(
         "`lesson compare` works for milestones 2 to 5; finish milestone 2, or pass one of them with --lesson",
     )?;
     let yours = repository.build()?;

@@ -69,12 +69,20 @@ impl Codec for Checksummed {
             _ => {}
         }
         let [first, second] = lengths.map(|length| (length as u32).to_le_bytes());
-        let body = [&[has_value.into()][..], &first, &second, key.as_bytes(), bytes].concat();
+        let body = [
+            &[has_value.into()][..],
+            &first,
+            &second,
+            key.as_bytes(),
+            bytes,
+        ]
+        .concat();
         [&body[..], &self.checksum(&body)].concat()
     }
 
     fn decode(&self, bytes: &[u8]) -> Option<(Record, usize)> {
-        let length = |at: usize| Some(u32::from_le_bytes(*bytes.get(at..)?.first_chunk()?) as usize);
+        let length =
+            |at: usize| Some(u32::from_le_bytes(*bytes.get(at..)?.first_chunk()?) as usize);
         let (key_length, value_length) = (length(1)?, length(5)?);
         let end = HEADER + key_length + value_length;
         let stored = match self.0 {
@@ -108,7 +116,10 @@ struct LogStore {
 
 impl LogStore {
     fn new(bug: Bug) -> Self {
-        Self { bug, ..Self::default() }
+        Self {
+            bug,
+            ..Self::default()
+        }
     }
 
     fn append(&mut self, key: &str, value: Option<&str>) {
@@ -170,7 +181,10 @@ fn print_counterexample(bug: Bug, operations: Option<Vec<Operation>>) {
             }
         }
         if stores[0].values != stores[1].values {
-            return println!("\ncounterexample: {} operations: {operations:?}", operations.len());
+            return println!(
+                "\ncounterexample: {} operations: {operations:?}",
+                operations.len()
+            );
         }
     }
 }
@@ -194,7 +208,10 @@ impl Tree {
 
     /// Returns the root, and the proof for the leaf at `index`.
     fn climb(&self, leaves: &[u8], mut index: usize) -> (u64, Vec<u64>) {
-        assert!(index < leaves.len(), "the list has no leaf at index {index}");
+        assert!(
+            index < leaves.len(),
+            "the list has no leaf at index {index}"
+        );
         let (mut level, mut proof) = (Vec::from_iter(leaves.iter().map(hash)), Vec::new());
         while let [_, .., last] = level[..] {
             let is_short = self.0 == "short-proof" && index ^ 1 == level.len();

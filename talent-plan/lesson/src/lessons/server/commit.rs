@@ -170,7 +170,11 @@ pub(super) fn start_traced<'a>(
 }
 
 /// Returns the calls of the server so far. It must contain `replies` replies after the PINGs.
-pub(super) fn read_trace(session: &mut Session<'_>, first: Client, replies: usize) -> Outcome<Trace> {
+pub(super) fn read_trace(
+    session: &mut Session<'_>,
+    first: Client,
+    replies: usize,
+) -> Outcome<Trace> {
     // After one more reply, `strace` has printed the earlier ones.
     session.call(first, &["PING"], PONG)?;
     let output = fs::read(session.trial.directory.join("trace"))?;

@@ -191,7 +191,10 @@ pub(super) fn disk_error(trial: &Trial) -> Outcome {
     let (mut env, server) = (Command::new("env"), trial.program.command());
     env.arg(IGNORE).arg(server.get_program());
     env.args(server.get_args());
-    let (env, prefix) = (trial.program.with_environment(env), format!("env {IGNORE} "));
+    let (env, prefix) = (
+        trial.program.with_environment(env),
+        format!("env {IGNORE} "),
+    );
     let (mut session, client) = Session::start_with(&trial, &DISK_ERROR, env, &prefix)?;
     session.call(client, &["SET", "a", "1"], OK)?;
     session.note(&format!("from now on, a file can have only {LIMIT} bytes"));
@@ -241,7 +244,11 @@ fn expect_in_log(session: &mut Session<'_>, name: &str, text: &str, wanted: bool
         if log.to_lowercase().contains(text) == wanted {
             return Ok(());
         }
-        Err(format!("{} lines{}", log.lines().count(), last_lines(&log, 6, "")))
+        Err(format!(
+            "{} lines{}",
+            log.lines().count(),
+            last_lines(&log, 6, "")
+        ))
     })
 }
 
@@ -280,7 +287,9 @@ impl Page {
         if low < high {
             expected += &format!(" to {high:.2}");
         }
-        session.add_command(&format!("sleep 0.1; curl -sS --noproxy '*' {url} | grep -F '{name}'"));
+        session.add_command(&format!(
+            "sleep 0.1; curl -sS --noproxy '*' {url} | grep -F '{name}'"
+        ));
         eventually(session, &expected, || {
             let page = self.read().map_err(|error| format!("{url}: {error}"))?;
             let prefix = format!("{name} ");
@@ -304,7 +313,9 @@ impl Page {
         stream.take(1 << 20).read_to_string(&mut reply)?;
         match reply.split_once("\r\n\r\n") {
             Some((head, body)) if head.split(' ').nth(1) == Some("200") => Ok(body.into()),
-            _ => Err(io::Error::other(format!("not an HTTP reply with status 200: {reply:.80}"))),
+            _ => Err(io::Error::other(format!(
+                "not an HTTP reply with status 200: {reply:.80}"
+            ))),
         }
     }
 }

@@ -1,4 +1,5 @@
-//! Milestones 3 to 5, and the lesson `metrics`: the program becomes a server when it is started with `--addr IP:PORT`.
+//! Milestones 3 to 5, and the lesson `metrics`: the program becomes a server when it is started
+//! with `--addr IP:PORT`.
 
 mod commit;
 mod metrics;
@@ -178,6 +179,37 @@ pub(super) const LESSONS: &[Lesson] = &[
         title: "Options, logs and metrics",
         page: "rust-metrics.md",
         series: "store",
-        stages: &[Stage { name: "arguments", title: "--help, and errors for wrong arguments", run: metrics::arguments },Stage { name: "log", title: "the user chooses the level of the log", run: metrics::log },Stage { name: "counters", title: "requests and errors are counted", run: metrics::counters },Stage { name: "connections", title: "a gauge follows the connected clients", run: metrics::connections },Stage { name: "histogram", title: "a slow disk shows in a histogram", run: metrics::histogram },Stage { name: "disk-error", title: "a failed write shows in the log", run: metrics::disk_error },],
+        stages: &[
+            Stage {
+                name: "arguments",
+                title: "--help, and errors for wrong arguments",
+                run: metrics::arguments,
+            },
+            Stage {
+                name: "log",
+                title: "the user chooses the level of the log",
+                run: metrics::log,
+            },
+            Stage {
+                name: "counters",
+                title: "requests and errors are counted",
+                run: metrics::counters,
+            },
+            Stage {
+                name: "connections",
+                title: "a gauge follows the connected clients",
+                run: metrics::connections,
+            },
+            Stage {
+                name: "histogram",
+                title: "a slow disk shows in a histogram",
+                run: metrics::histogram,
+            },
+            Stage {
+                name: "disk-error",
+                title: "a failed write shows in the log",
+                run: metrics::disk_error,
+            },
+        ],
     },
 ];

@@ -43,7 +43,8 @@ pub async fn serve(mut connection: TcpStream) -> io::Result<()> {
     registry.register("errors", "Replies that are errors", ERRORS.clone());
     registry.register("connections", "Connected clients", CONNECTIONS.clone());
     registry.register("commit_seconds", "Write and sync", COMMITS.clone());
-    let mut page = String::from("HTTP/1.0 200 OK\r\nContent-Type: application/openmetrics-text\r\n\r\n");
+    let mut page =
+        String::from("HTTP/1.0 200 OK\r\nContent-Type: application/openmetrics-text\r\n\r\n");
     encode(&mut page, &registry).map_err(io::Error::other)?;
     connection.write_all(page.as_bytes()).await
 }

@@ -9,6 +9,8 @@ pub fn parallel_map<T: Sync, R: Send>(items: &[T], work: impl Fn(&T) -> R + Sync
         // An iterator is lazy. `collect` starts all threads before the first `join`.
         let threads: Vec<_> = items.iter().map(start).collect();
         let results = threads.into_iter().map(|thread| thread.join());
-        results.map(|result| result.expect("`work` does not panic")).collect()
+        results
+            .map(|result| result.expect("`work` does not panic"))
+            .collect()
     })
 }

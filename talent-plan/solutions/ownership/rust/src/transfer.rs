@@ -9,7 +9,9 @@ pub enum TransferError {
     UnknownAccount(String),
     SameAccount,
     /// The sender needs this many more coins.
-    TooPoor { missing: u64 },
+    TooPoor {
+        missing: u64,
+    },
     /// The new balance of the receiver does not fit into a `u64`.
     Overflow,
 }

@@ -126,10 +126,12 @@ impl Row {
 
     /// Returns the commit timestamp and the start timestamp of each committed transaction.
     fn commits(&self) -> impl Iterator<Item = (u64, u64)> {
-        self.write.iter().filter_map(|(start_ts, record)| match record {
-            Record::Committed(commit_ts) => Some((*commit_ts, *start_ts)),
-            Record::RolledBack => None,
-        })
+        self.write
+            .iter()
+            .filter_map(|(start_ts, record)| match record {
+                Record::Committed(commit_ts) => Some((*commit_ts, *start_ts)),
+                Record::RolledBack => None,
+            })
     }
 }
 

@@ -36,7 +36,9 @@ fn compare(_store: &mut dyn Store, _operations: &[Operation]) {}
 fn operations() -> impl Strategy<Value = Vec<Operation>> {
     any::<u64>().prop_map(|mut state| {
         let mut next = || {
-            state = state.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1);
+            state = state
+                .wrapping_mul(6_364_136_223_846_793_005)
+                .wrapping_add(1);
             let (key, value) = (format!("key{}", state >> 62), (state % 10).to_string());
             match (state >> 32) % 6 {
                 0 => Operation::Compact,

@@ -15,10 +15,15 @@ fn check() {
     for (key, value) in [("a", 1), ("b", 2), ("c", 3), ("a", 1)] {
         let before = CALLS.load(SeqCst);
         let handles = [(); 8].map(|()| cache.clone());
-        let threads = handles.map(|cache| thread::spawn(move || cache.get_or_compute(key, compute)));
+        let threads =
+            handles.map(|cache| thread::spawn(move || cache.get_or_compute(key, compute)));
         let values = threads.map(|thread| thread.join().unwrap());
         let what = format!("the number of computations when 8 threads ask for {key:?}");
-        expect(&what, CALLS.load(SeqCst) - before, u64::from(value > before));
+        expect(
+            &what,
+            CALLS.load(SeqCst) - before,
+            u64::from(value > before),
+        );
         expect(&format!("what they get for {key:?}"), values, [value; 8]);
     }
 }

@@ -1,6 +1,15 @@
 fn check() {
     let words = ["a", "to", "be", "three", "seven", "eleven", ""].map(String::from);
-    let positions = [None, Some(0), Some(1), Some(1), Some(3), Some(3), Some(5), Some(5)];
+    let positions = [
+        None,
+        Some(0),
+        Some(1),
+        Some(1),
+        Some(3),
+        Some(3),
+        Some(5),
+        Some(5),
+    ];
     for (count, position) in positions.into_iter().enumerate() {
         let slice: &[String] = &words[..count];
         let longest: Option<&str> = exercise::longest(slice);

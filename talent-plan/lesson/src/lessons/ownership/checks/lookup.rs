@@ -8,7 +8,11 @@ fn check() {
         let part = range.map(|range| &text[range]);
         expect(&format!("lookup({text:?}, {name:?})"), value, part);
         let part = part.unwrap_or(&default);
-        expect(&format!("lookup_or({text:?}, {name:?}, {default:?})"), value_or, part);
+        expect(
+            &format!("lookup_or({text:?}, {name:?}, {default:?})"),
+            value_or,
+            part,
+        );
         let what = "the address of the result, which must be in an argument,";
         expect(what, value_or.as_ptr(), part.as_ptr());
     }

@@ -12,10 +12,18 @@ fn check() {
             changed.notify_all();
             let limit = Duration::from_secs(5);
             let waited = changed.wait_timeout_while(started, limit, |started| *started < count);
-            expect("the number of calls that run at the same time", *waited.unwrap().0, count);
+            expect(
+                "the number of calls that run at the same time",
+                *waited.unwrap().0,
+                count,
+            );
             Token(item.0 * 10)
         });
         let products = (0..count).map(|number| Token(number * 10)).collect();
-        expect(&format!("parallel_map({items:?}, times 10)"), results, products);
+        expect(
+            &format!("parallel_map({items:?}, times 10)"),
+            results,
+            products,
+        );
     }
 }

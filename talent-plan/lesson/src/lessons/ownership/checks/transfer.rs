@@ -23,7 +23,15 @@ fn check() {
         }
         let what = format!("transfer({before:?}, {from:?}, {to:?}, {amount})");
         eprintln!("calling {what}");
-        expect(&what, exercise::transfer(&mut accounts, from, to, amount), result);
-        expect(&format!("the map after {what}"), BTreeMap::from_iter(accounts), after);
+        expect(
+            &what,
+            exercise::transfer(&mut accounts, from, to, amount),
+            result,
+        );
+        expect(
+            &format!("the map after {what}"),
+            BTreeMap::from_iter(accounts),
+            after,
+        );
     }
 }

@@ -8,7 +8,11 @@ fn check() {
         drop(words);
         let mut parts = text.split_whitespace();
         let parts: Vec<_> = (0..4).map(|_| parts.next()).collect();
-        expect(&format!("next_word(), four times on {text:?},"), &got, &parts);
+        expect(
+            &format!("next_word(), four times on {text:?},"),
+            &got,
+            &parts,
+        );
         for (word, part) in got.iter().flatten().zip(parts.iter().flatten()) {
             let what = "the address of a word, which must be in the text,";
             expect(what, word.as_ptr(), part.as_ptr());
