@@ -50,6 +50,8 @@ struct Bugs {
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
 struct Bug {
+    /// The language of this bug, if it differs from that of the file.
+    language: Option<String>,
     /// The first stage that fails.
     stage: String,
     file: String,
@@ -179,7 +181,10 @@ fn build_rust(lesson: &'static Lesson, version: Version<'_>) -> (TempDir, Progra
 
 /// Returns the languages in which the solution and the starter of `lesson` are tested.
 fn languages(lesson: &Lesson) -> Vec<String> {
-    let mut languages = vec![bugs(lesson).language];
+    let Bugs { language, bug, .. } = bugs(lesson);
+    let mut languages = vec![language];
+    languages.extend(bug.into_iter().filter_map(|bug| bug.language));
+    languages.dedup();
     if is_thorough() {
         let directory = course::path("solutions").expect("the course");
         languages = course::languages(&directory.join(lesson.name)).expect("solutions");
@@ -216,14 +221,16 @@ fn starter_fails_with_advice(lesson: &'static Lesson, language: &str) {
 }
 
 fn bugs_fail_at_their_stages(lesson: &'static Lesson) {
-    let mut bugs = bugs(lesson);
-    if bugs.language != "python" && !is_thorough() && std::env::var_os(LESSON).is_none() {
-        // Each bug needs a run of the compiler.
-        bugs.bug.truncate(1);
-    }
+    let bugs = bugs(lesson);
+    let runs_all = is_thorough() || std::env::var_os(LESSON).is_some();
+    let mut has_compiled = false;
     for bug in &bugs.bug {
-        let Some((directory, program)) = build(lesson, &bugs.language, Version::WithBug(bug))
-        else {
+        let language = bug.language.as_ref().unwrap_or(&bugs.language);
+        // Each such bug needs a run of the compiler.
+        if language != "python" && std::mem::replace(&mut has_compiled, true) && !runs_all {
+            continue;
+        }
+        let Some((directory, program)) = build(lesson, language, Version::WithBug(bug)) else {
             return;
         };
         if is_thorough() {
@@ -303,7 +310,8 @@ fn each_stage_has_a_bug_that_fits_the_solution() {
         for bug in &bugs {
             lesson.stage(&bug.stage).unwrap();
             let directory = tempfile::tempdir().unwrap();
-            create(directory.path(), lesson, &language, Version::WithBug(bug));
+            let language = bug.language.as_ref().unwrap_or(&language);
+            create(directory.path(), lesson, language, Version::WithBug(bug));
         }
         for stage in lesson.stages {
             let has_bug = bugs.iter().any(|bug| bug.stage == stage.name);
