@@ -169,10 +169,9 @@ fn build_rust(lesson: &'static Lesson, version: Version<'_>) -> (TempDir, Progra
     }
     let config = place.join(".cargo/config.toml");
     fs::create_dir(place.join(".cargo")).unwrap();
-    fs::write(&config, "build.build-dir = '../build'").unwrap();
+    fs::write(config, "build.build-dir = '../build'").unwrap();
     let built = Repository::open(&place).unwrap().build();
     built.expect("the program builds");
-    fs::remove_file(config).unwrap();
     let directory = tempfile::tempdir_in(shared).unwrap();
     fs::rename(place, &directory).unwrap();
     let repository = Repository::open(directory.path()).unwrap();

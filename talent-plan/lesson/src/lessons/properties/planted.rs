@@ -28,6 +28,8 @@ fn main() {
     };
     let text = panic.downcast_ref::<String>().map(String::as_str);
     let text = text.or(panic.downcast_ref::<&str>().copied());
+    // proptest prints the input on many lines, and then its statistics.
+    let text = text.and_then(|text| text.split("successes:").next());
     let words: Vec<_> = text.unwrap_or("a panic").split_whitespace().collect();
     let line = words.join(" ").replace("( ", "(").replace(", )", ")");
     println!("\nfailed: {}", line.replace("[ ", "[").replace(", ]", "]"));

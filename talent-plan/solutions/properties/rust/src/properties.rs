@@ -31,9 +31,9 @@ pub fn damage(codec: &dyn Codec) {
         let mut bytes = codec.encode(&record);
         for index in 0..bytes.len() {
             prop_assert_eq!(codec.decode(&bytes[..index]), None, "cut at {}", index);
-            bytes[index] ^= 1 << bit;
+            bytes[index] ^= 1_u8 << bit;
             prop_assert_eq!(codec.decode(&bytes), None, "changed at {}", index);
-            bytes[index] ^= 1 << bit;
+            bytes[index] ^= 1_u8 << bit;
         }
     });
 }
