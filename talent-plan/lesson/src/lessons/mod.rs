@@ -2,9 +2,11 @@
 
 mod command_line;
 mod go_track;
+mod halo2;
 mod ownership;
 mod percolator;
 mod properties;
+mod protocols;
 mod raft;
 pub mod server;
 mod zero_knowledge;
@@ -43,6 +45,9 @@ const GROUPS: &[&[Lesson]] = &[
     properties::LESSONS,
     // Zero knowledge
     zero_knowledge::LESSONS,
+    halo2::LESSONS,
+    // Fiat-Shamir, PLONK and FRI
+    protocols::LESSONS,
     // The Go track
     go_track::LESSONS,
 ];
