@@ -3,12 +3,14 @@
 mod command_line;
 mod go_track;
 mod halo2;
+mod light_client;
 mod ownership;
 mod percolator;
 mod properties;
 mod protocols;
 mod raft;
 pub mod server;
+mod table;
 mod zero_knowledge;
 
 use crate::{Outcome, Stage, Trial};
@@ -43,9 +45,13 @@ const GROUPS: &[&[Lesson]] = &[
     percolator::LESSONS,
     // Property tests
     properties::LESSONS,
+    // A table with indexes
+    table::LESSONS,
     // Zero knowledge
     zero_knowledge::LESSONS,
     halo2::LESSONS,
+    // A light client
+    light_client::LESSONS,
     // Fiat-Shamir, PLONK and FRI
     protocols::LESSONS,
     // The Go track
