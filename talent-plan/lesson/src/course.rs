@@ -3,10 +3,21 @@
 use std::fs;
 use std::io;
 use std::path::{Path, PathBuf};
+use std::sync::OnceLock;
 
 use crate::{Error, Lesson};
 
-/// Returns the root of the keyproof repository: the directory in `KEYPROOF_DIR`, or else the one in
+/// A function that returns a directory with a copy of `talent-plan`.
+pub type Fallback = fn() -> Result<PathBuf, Error>;
+
+static FALLBACK: OnceLock<Fallback> = OnceLock::new();
+
+/// Tells [`path`] where the course is if there is no clone. Only the first call counts.
+pub fn set_fallback(fallback: Fallback) {
+    FALLBACK.get_or_init(|| fallback);
+}
+
+/// Returns the root of the clone of keyproof: the directory in `KEYPROOF_DIR`, or else the one in
 /// which this tool was built.
 pub fn root() -> Result<PathBuf, Error> {
     let built_in = || Path::new(env!("CARGO_MANIFEST_DIR")).join("../..");
@@ -14,7 +25,7 @@ pub fn root() -> Result<PathBuf, Error> {
     match root.canonicalize() {
         Ok(root) if root.join("talent-plan/starters").is_dir() => Ok(root),
         _ => Err(format!(
-            "the course is not in {}; set KEYPROOF_DIR to your clone of keyproof",
+            "this command needs a clone of keyproof, and there is none in {}; set KEYPROOF_DIR to the path of a clone",
             root.display()
         )
         .into()),
@@ -23,7 +34,17 @@ pub fn root() -> Result<PathBuf, Error> {
 
 /// Returns the path of a file of the course, such as `project-1.md`.
 pub fn path(name: &str) -> Result<PathBuf, Error> {
-    Ok(root()?.join("talent-plan").join(name))
+    let root = root().or_else(|error| FALLBACK.get().ok_or(error)?())?;
+    Ok(root.join("talent-plan").join(name))
+}
+
+/// Returns the directory for the learner's files that belong to no repository. It may not exist.
+pub fn state_directory() -> Result<PathBuf, Error> {
+    let chosen = std::env::var_os("XDG_STATE_HOME").filter(|path| !path.is_empty());
+    let default = || Some(std::env::home_dir()?.join(".local/state"));
+    let directory = chosen.map(PathBuf::from).or_else(default);
+    let directory = directory.ok_or("you have no home directory; set HOME or XDG_STATE_HOME")?;
+    Ok(directory.join("keyproof"))
 }
 
 /// Returns the number in the words `**Time:** about N hours` of a page.

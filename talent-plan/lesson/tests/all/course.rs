@@ -243,3 +243,22 @@ fn story_of_percolator_depends_on_the_moment_of_the_crash() {
         assert!(code == 0 && last.contains(value), "{printed}");
     }
 }
+
+#[test]
+fn lessons_work_without_the_clone() {
+    let home = tempfile::tempdir().unwrap();
+    let (missing, store) = (home.path().join("deleted"), home.path().join("store"));
+    let expect = |directory: &Path, line: &str, code: i32, text: &str| {
+        let got = run(&missing, directory, &Vec::from_iter(line.split(' ')));
+        assert!(got.0 == code && got.1.contains(text), "{line}: {got:?}");
+        got.1
+    };
+    let created = expect(home.path(), "new store --rust", 0, ".state/keyproof/");
+    let page = created.split_whitespace().find(|it| it.ends_with(".md"));
+    let page = fs::read_to_string(page.unwrap()).unwrap();
+    assert_eq!(page, read("project-1.md"));
+    expect(&store, "--lesson 1", 1, "FAILED");
+    expect(&store, "hint 3", 0, "kvs 0.1.0");
+    expect(&store, "list", 0, "next lesson is 1:");
+    expect(home.path(), "repair raft-1", 2, "needs a clone");
+}

@@ -1,6 +1,7 @@
 //! `lesson`: the command line for learners.
 
 mod compare;
+mod embedded;
 mod hint;
 mod new;
 mod plan;
@@ -59,6 +60,7 @@ fn main() -> ExitCode {
     // The lessons also work without the cleaner.
     let _cleaner = lesson::start_cleaner();
     let arguments: Arguments = command_line::parse();
+    lesson::course::set_fallback(embedded::unpack);
     let result =
         lesson::repository::check_current_directory().and_then(|()| match arguments.command {
             None if arguments.test.program.is_empty() && repair::is_in_copy() => repair::check(),

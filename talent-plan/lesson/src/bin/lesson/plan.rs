@@ -153,7 +153,7 @@ pub(crate) fn done(DoneArguments { name, undo }: &DoneArguments) -> Result<ExitC
     } else if !load()?.iter().any(|item| item.name == *name) {
         return Err(format!("the course has no item {name}; `lesson list` shows the names").into());
     }
-    let path = ticks_file().ok_or("cannot store the tick; set HOME or XDG_STATE_HOME")?;
+    let path = ticks_file()?;
     let mut ticks = ticks()?;
     ticks.retain(|tick| tick != name);
     ticks.extend((!undo).then(|| name.clone()));
@@ -166,15 +166,12 @@ pub(crate) fn done(DoneArguments { name, undo }: &DoneArguments) -> Result<ExitC
 }
 
 /// Returns the file with the names of the ticked items. Readings belong to no repository.
-fn ticks_file() -> Option<PathBuf> {
-    let chosen = std::env::var_os("XDG_STATE_HOME").filter(|path| !path.is_empty());
-    let default = || Some(std::env::home_dir()?.join(".local/state"));
-    let directory = chosen.map(PathBuf::from).or_else(default)?;
-    Some(directory.join("keyproof/lessons-done.txt"))
+fn ticks_file() -> Result<PathBuf, Error> {
+    Ok(course::state_directory()?.join("lessons-done.txt"))
 }
 
 fn ticks() -> Result<BTreeSet<String>, Error> {
-    let Some(path) = ticks_file().filter(|path| path.exists()) else {
+    let Some(path) = ticks_file().ok().filter(|path| path.exists()) else {
         return Ok(BTreeSet::new());
     };
     let text = fs::read_to_string(&path)

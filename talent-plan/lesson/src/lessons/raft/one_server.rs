@@ -262,12 +262,33 @@ pub(super) fn commit(trial: &Trial) -> Outcome {
         &json!(server.answer.apply),
         &rules::COMMIT,
     )?;
-    server.sent.clear();
+    // An earlier reply arrives late.
+    server.receive(2, &acknowledgement(&json!(2), 3))?;
     server.next_message(|sent| sent.to == 2)?;
     let heartbeat = json!({"type": "AppendEntries", "prevLogIndex": index});
     server.expect_sent(2, &heartbeat, &rules::CONFIRMED)?;
     drop(server);
+    fills_empty_log(trial)?;
     leads_twice(trial)
+}
+
+/// Checks that a leader goes back to the first entry for a follower that has none.
+fn fills_empty_log(trial: &Trial) -> Outcome<()> {
+    let mut server = with_three_entries(trial)?;
+    server.elect()?;
+    let refusal =
+        json!({"type": "AppendEntriesReply", "term": 2, "success": false, "matchIndex": 0});
+    // A leader may go back by only one entry for each refusal.
+    for _ in 0..6 {
+        let message = server.next_message(|sent| sent.to == 3)?;
+        if message.is_some_and(|message| message["prevLogIndex"] == 0) {
+            break;
+        }
+        server.receive(3, &refusal)?;
+    }
+    server.next_message(|sent| sent.to == 3)?;
+    let from_the_start = json!({"type": "AppendEntries", "prevLogIndex": 0});
+    server.expect_sent(3, &from_the_start, &rules::GO_BACK)
 }
 
 /// Checks that a leader of five servers does not count the copies that it has heard of in an
@@ -320,6 +341,12 @@ pub(super) fn saved_log(trial: &Trial) -> Outcome {
     // A server that stores its commit index may apply the first entry at once.
     let skipped = applied_at_start.min(1);
     server.expect_applied(1 + skipped as u64, &["a", "x"][skipped..], &rules::SAVE_LOG)?;
+    // The server leads and crashes. Then the replies to its messages arrive.
+    server.elect()?;
+    server.event(json!({"event": "propose", "command": "y"}))?;
+    server.restart()?;
+    server.receive(3, &acknowledgement(&json!(4), 3))?;
+    server.expect_state(Role::Follower, 4, &rules::SAVE_VOTE)?;
     Ok(None)
 }
 

@@ -245,6 +245,15 @@ pub(super) const CONFIRMED: Rule = Rule {
     },
 };
 
+pub(super) const GO_BACK: Rule = Rule {
+    why: "after a refusal, a leader tries again with earlier entries, down to the first one",
+    hint: Hint {
+        question: "Server 3 has an empty log. Which `prevLogIndex` can it accept?",
+        idea: "Only 0. After a refusal, set nextIndex to the reply's `matchIndex` plus 1, and send the entries from there on.",
+        solution: ("2b/python/replication.py", "def on_AppendEntriesReply("),
+    },
+};
+
 pub(super) const COMMIT: Rule = Rule {
     why: "the leader commits an entry of its term exactly when a majority has it",
     hint: Hint {
