@@ -3,10 +3,12 @@
 mod command_line;
 mod go_track;
 mod halo2;
+mod light_client;
 mod percolator;
 mod protocols;
 mod raft;
 pub mod server;
+mod table;
 mod zero_knowledge;
 
 use crate::{Outcome, Stage, Trial};
@@ -37,9 +39,13 @@ const GROUPS: &[&[Lesson]] = &[
     raft::LESSONS,
     // Percolator
     percolator::LESSONS,
+    // A table with indexes
+    table::LESSONS,
     // Zero knowledge
     zero_knowledge::LESSONS,
     halo2::LESSONS,
+    // A light client
+    light_client::LESSONS,
     // Fiat-Shamir, PLONK and FRI
     protocols::LESSONS,
     // The Go track

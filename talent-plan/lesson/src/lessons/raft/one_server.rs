@@ -171,6 +171,12 @@ pub(super) fn entries(trial: &Trial) -> Outcome {
         server.expect_accepted(&append(1, (3, 1), &[], 3), 3, &rules::APPEND)?;
         server.expect_applied(2, applied, &rules::APPLY)?;
     }
+    // The messages are still heartbeats.
+    for _ in 0..12 {
+        server.wait(100, |_| false)?;
+        server.receive(2, &append(1, (3, 1), &[], 3))?;
+        server.expect_state(Role::Follower, 1, &rules::FOLLOW)?;
+    }
     Ok(None)
 }
 
