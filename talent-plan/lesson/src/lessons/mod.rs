@@ -4,6 +4,7 @@ mod command_line;
 mod go_track;
 mod halo2;
 mod light_client;
+mod pairing;
 mod percolator;
 mod protocols;
 mod raft;
@@ -48,6 +49,8 @@ const GROUPS: &[&[Lesson]] = &[
     light_client::LESSONS,
     // Fiat-Shamir, PLONK and FRI
     protocols::LESSONS,
+    // A proof system with pairings
+    pairing::LESSONS,
     // The Go track
     go_track::LESSONS,
 ];
