@@ -5,6 +5,7 @@ mod go_track;
 mod halo2;
 mod light_client;
 mod ownership;
+mod pairing;
 mod percolator;
 mod properties;
 mod protocols;
@@ -54,6 +55,8 @@ const GROUPS: &[&[Lesson]] = &[
     light_client::LESSONS,
     // Fiat-Shamir, PLONK and FRI
     protocols::LESSONS,
+    // A proof system with pairings
+    pairing::LESSONS,
     // The Go track
     go_track::LESSONS,
 ];
