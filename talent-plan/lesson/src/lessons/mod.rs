@@ -3,6 +3,7 @@
 mod command_line;
 mod go_track;
 mod halo2;
+mod noir;
 mod percolator;
 mod protocols;
 mod raft;
@@ -39,6 +40,7 @@ const GROUPS: &[&[Lesson]] = &[
     percolator::LESSONS,
     // Zero knowledge
     zero_knowledge::LESSONS,
+    noir::LESSONS,
     halo2::LESSONS,
     // Fiat-Shamir, PLONK and FRI
     protocols::LESSONS,

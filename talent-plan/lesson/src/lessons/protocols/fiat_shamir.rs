@@ -177,13 +177,14 @@ fn histories() -> Vec<Vec<Value>> {
     histories.extend(lists.map(|values| vec![append("a", values)]));
     histories.extend(["", "b", "a1", "aAAAA"].map(|label| vec![append(label, &[])]));
     histories.extend([vec![append("b", &[1])], vec![append("a1", &[2])]]);
-    // A label can imitate a separator, or the length of an empty list.
-    let zeros = [1, 2, 4, 8].map(|count| "\0".repeat(count));
-    let separators = ["", ",", ":", ";", "|", " ", "\n", "[]", ":;", "=;"];
-    for separator in separators
-        .into_iter()
-        .chain(zeros.iter().map(String::as_str))
-    {
+    // A label can imitate what lies between two labels: the length of an empty list, and a
+    // separator or a tag.
+    let mut separators = Vec::from(["[]", ":;", "=;"].map(String::from));
+    for length in [0, 4, 8].map(|bytes| "\0".repeat(bytes)) {
+        separators.extend(('\0'..='~').map(|tag| format!("{length}{tag}")));
+        separators.push(length);
+    }
+    for separator in separators {
         histories.push(vec![append(&format!("a{separator}b"), &[])]);
     }
     histories

@@ -1,0 +1,435 @@
+//! The lesson on Noir. The stages prove the learner's compiled program with `zk-prove`.
+
+use std::fs::{self, OpenOptions};
+use std::io::Write;
+use std::os::unix::fs::OpenOptionsExt;
+use std::path::PathBuf;
+use std::process::Command;
+use std::time::Duration;
+
+use serde_json::{Value, json};
+
+use crate::{
+    Failure, Hint, Lesson, Outcome, Output, Process, Rule, Stage, Status, Stop, Trial, quote, tools,
+};
+
+pub(super) const LESSONS: &[Lesson] = &[Lesson {
+    name: "noir",
+    title: "Zero knowledge 6: Noir",
+    page: "zk-noir.md",
+    series: "noir",
+    stages: &[
+        Stage {
+            name: "inputs",
+            title: "public and private parameters",
+            run: inputs,
+        },
+        Stage {
+            name: "commitment",
+            title: "other salaries are refused",
+            run: commitment,
+        },
+        Stage {
+            name: "minimum",
+            title: "a salary below the minimum is refused",
+            run: minimum,
+        },
+        Stage {
+            name: "average",
+            title: "the average is right for all salaries",
+            run: average,
+        },
+        Stage {
+            name: "hint",
+            title: "a prover cannot forge the division",
+            run: hint,
+        },
+        Stage {
+            name: "contract",
+            title: "a contract accepts only the proved values",
+            run: contract,
+        },
+    ],
+}];
+
+const LIMIT: Duration = Duration::from_secs(300);
+const INSTALL: &str = "this lesson needs zk-prove with Noir; install it with `cargo install --path zk-projects/zk-prove --locked --features noir` in a clone of keyproof";
+
+/// The private inputs, and their commitment.
+#[derive(Clone, Copy)]
+struct Payroll {
+    salaries: [u32; 4],
+    salt: u64,
+    commitment: &'static str,
+}
+
+/// The lowest salary is in each place once, and the sums have each remainder modulo 4.
+const PAYROLLS: [Payroll; 4] = [
+    Payroll {
+        salaries: [2000, 3100, 4500, 2800],
+        salt: 71,
+        commitment: "C0",
+    },
+    Payroll {
+        salaries: [5200, 1900, 2601, 3300],
+        salt: 72,
+        commitment: "C1",
+    },
+    Payroll {
+        salaries: [4100, 3902, 0, 7000],
+        salt: 73,
+        commitment: "C2",
+    },
+    Payroll {
+        salaries: [2503, 2500, 6000, 2400],
+        salt: 74,
+        commitment: "C3",
+    },
+];
+const LARGEST: Payroll = Payroll {
+    salaries: [u32::MAX; 4],
+    salt: 75,
+    commitment: "C4",
+};
+
+impl Payroll {
+    fn lowest(&self) -> u32 {
+        self.salaries.into_iter().fold(u32::MAX, u32::min)
+    }
+
+    fn average(&self) -> u64 {
+        self.salaries.into_iter().map(u64::from).sum::<u64>() / 4
+    }
+}
+
+fn inputs(trial: &Trial) -> Outcome {
+    let mut prover = Prover::new(trial)?;
+    let description = prover.json(&["inspect", &prover.file.clone()])?;
+    let describe = |parameter: &Value| {
+        let text = |name: &str| parameter[name].as_str().unwrap_or_default().to_owned();
+        let public = if parameter["public"] == true {
+            "pub "
+        } else {
+            ""
+        };
+        format!("{}: {public}{}", text("name"), text("type"))
+    };
+    let parameters = description["parameters"].as_array().into_iter().flatten();
+    let mut got = Vec::from_iter(parameters.map(describe));
+    got.sort();
+    let expected = [
+        "commitment: pub Field",
+        "minimum: pub u32",
+        "return: pub u32",
+        "salaries: [u32; 4]",
+        "salt: Field",
+    ];
+    if got != expected {
+        return Err(prover.fail(&expected.join(", "), &got.join(", "), &INPUTS));
+    }
+    Ok(None)
+}
+
+fn commitment(trial: &Trial) -> Outcome {
+    let mut prover = Prover::with_keys(trial)?;
+    let honest = PAYROLLS[0];
+    prover.accepts(&PAYROLLS[1], 0, &COMMITMENT)?;
+    prover.accepts(&honest, 0, &COMMITMENT)?;
+    let mut raised = honest;
+    raised.salaries[0] += 400;
+    prover.refuses(
+        &raised,
+        0,
+        "the first salary is not the committed one",
+        &COMMITMENT,
+    )?;
+    let salted = Payroll { salt: 0, ..honest };
+    prover.refuses(&salted, 0, "the salt is not the committed one", &COMMITMENT)?;
+    Ok(None)
+}
+
+fn minimum(trial: &Trial) -> Outcome {
+    let mut prover = Prover::with_keys(trial)?;
+    for payroll in PAYROLLS {
+        let lowest = payroll.lowest();
+        prover.accepts(&payroll, lowest, &MINIMUM)?;
+        prover.refuses(
+            &payroll,
+            lowest + 1,
+            "one salary is below the minimum",
+            &MINIMUM,
+        )?;
+    }
+    Ok(None)
+}
+
+fn average(trial: &Trial) -> Outcome {
+    let mut prover = Prover::with_keys(trial)?;
+    for payroll in PAYROLLS.into_iter().chain([LARGEST]) {
+        prover.accepts(&payroll, 0, &AVERAGE)?;
+        let (expected, got) = (payroll.average().to_string(), prover.public_inputs()?.pop());
+        let got = got.unwrap_or_default();
+        if got != expected {
+            return Err(prover.fail(&format!("the result {expected}"), &got, &AVERAGE));
+        }
+    }
+    Ok(None)
+}
+
+fn hint(trial: &Trial) -> Outcome {
+    let mut prover = Prover::new(trial)?;
+    // Only a sum without a remainder shows that the remainder 4 is allowed.
+    prover.write_input(&PAYROLLS[0], 0)?;
+    let output = prover.run(&["audit", &prover.file.clone(), "--input", "input.json"])?;
+    if output.status != Status::Code(0) {
+        let got = output.stdout + &output.stderr;
+        return Err(prover.fail("an audit that finds no forged proof", got.trim(), &HINT));
+    }
+    Ok(None)
+}
+
+fn contract(trial: &Trial) -> Outcome {
+    let mut prover = Prover::with_keys(trial)?;
+    let (payroll, minimum) = (PAYROLLS[0], 1500);
+    prover.accepts(&payroll, minimum, &COMMITMENT)?;
+    let source = prover.json(&["export", "solidity", &prover.file.clone()])?;
+    let deployment = prover.json(&["deploy"])?;
+    let address = deployment["verifier"].as_str().unwrap_or_default();
+    let honest = [
+        payroll.commitment.to_owned(),
+        minimum.to_string(),
+        payroll.average().to_string(),
+    ];
+    for changed in [None, Some(0), Some(1), Some(2)] {
+        let mut arguments = honest.clone();
+        if let Some(index) = changed {
+            arguments[index] = "9999".to_owned();
+        }
+        fs::write(
+            trial.directory.join("call.json"),
+            json!(arguments).to_string(),
+        )?;
+        let verdict = prover.json(&["verify", "--public", "call.json", "--contract", address])?;
+        if verdict["accepted"] != changed.is_none() {
+            let verb = if changed.is_none() {
+                "accepts"
+            } else {
+                "refuses"
+            };
+            let expected = format!(
+                "the contract {verb} verify(proof, {})",
+                arguments.join(", ")
+            );
+            return Err(prover.fail(&expected, &verdict.to_string(), &CONTRACT));
+        }
+    }
+    Ok(None)
+}
+
+/// Runs `zk-prove` in the directory of a trial.
+struct Prover<'a> {
+    trial: &'a Trial,
+    zk_prove: PathBuf,
+    /// The absolute path of the compiled program.
+    file: String,
+    /// The last input, if there is one.
+    input: Option<String>,
+    /// The last call, for a shell.
+    command: String,
+}
+
+impl<'a> Prover<'a> {
+    fn new(trial: &'a Trial) -> Outcome<Self> {
+        // Cargo puts this program beside zk-prove, and its tests one directory below.
+        let this = std::env::current_exe()?;
+        let beside = this
+            .ancestors()
+            .skip(1)
+            .take(2)
+            .map(|it| it.join("zk-prove"));
+        let zk_prove = beside
+            .chain(tools::find("zk-prove"))
+            .find(|it| it.is_file());
+        Ok(Self {
+            trial,
+            zk_prove: zk_prove.ok_or_else(|| Stop::NotInstalled(INSTALL.to_owned()))?,
+            file: trial
+                .program
+                .command()
+                .get_program()
+                .to_string_lossy()
+                .into_owned(),
+            input: None,
+            command: String::new(),
+        })
+    }
+
+    fn with_keys(trial: &'a Trial) -> Outcome<Self> {
+        let mut prover = Self::new(trial)?;
+        prover.json(&["setup", &prover.file.clone()])?;
+        Ok(prover)
+    }
+
+    fn accepts(&mut self, payroll: &Payroll, minimum: u32, rule: &Rule) -> Outcome<()> {
+        let output = self.prove(payroll, minimum)?;
+        if output.status != Status::Code(0) {
+            return Err(self.fail("a proof for this honest input", output.stderr.trim(), rule));
+        }
+        Ok(())
+    }
+
+    fn refuses(
+        &mut self,
+        payroll: &Payroll,
+        minimum: u32,
+        fault: &str,
+        rule: &Rule,
+    ) -> Outcome<()> {
+        if self.prove(payroll, minimum)?.status == Status::Code(0) {
+            return Err(self.fail(
+                &format!("a failed assertion: {fault}"),
+                "a valid proof",
+                rule,
+            ));
+        }
+        Ok(())
+    }
+
+    fn prove(&mut self, payroll: &Payroll, minimum: u32) -> Outcome<Output> {
+        self.write_input(payroll, minimum)?;
+        self.run(&["prove", &self.file.clone(), "--input", "input.json"])
+    }
+
+    /// Returns the public inputs of the last proof. The returned value is the last one.
+    fn public_inputs(&self) -> Outcome<Vec<String>> {
+        let file = fs::read(self.trial.directory.join("proof/public.json"))?;
+        Ok(serde_json::from_slice(&file).map_err(std::io::Error::from)?)
+    }
+
+    fn write_input(&mut self, payroll: &Payroll, minimum: u32) -> Outcome<()> {
+        let Payroll {
+            salaries,
+            salt,
+            commitment,
+        } = payroll;
+        let input = json!({"salaries": salaries, "salt": salt, "commitment": commitment, "minimum": minimum});
+        // `zk-prove` refuses an input file that other users can read.
+        let mut options = OpenOptions::new();
+        options.write(true).create(true).truncate(true).mode(0o600);
+        writeln!(
+            options.open(self.trial.directory.join("input.json"))?,
+            "{input}"
+        )?;
+        self.input = Some(format!("input.json: {input}"));
+        Ok(())
+    }
+
+    /// Runs a command that must print a result.
+    fn json(&mut self, arguments: &[&str]) -> Outcome<Value> {
+        let output = self.run(&[arguments, &["--json"]].concat())?;
+        serde_json::from_str(&output.stdout).map_err(|_| self.cannot_test(&output))
+    }
+
+    /// Runs `zk-prove`. Its exit code is 1 if it refuses an input or finds a fault.
+    fn run(&mut self, arguments: &[&str]) -> Outcome<Output> {
+        let words = Vec::from_iter(arguments.iter().copied().map(quote));
+        self.command = format!(
+            "{} {}",
+            quote(&self.zk_prove.to_string_lossy()),
+            words.join(" ")
+        );
+        let mut command = self
+            .trial
+            .program
+            .with_environment(Command::new(&self.zk_prove));
+        // A node that the learner has configured must not replace the built-in chain.
+        let is_setting = |name: &str| {
+            name == "CHAIN" || name.starts_with("ETH_") || name.starts_with("ZK_PROVE_")
+        };
+        for (name, _) in std::env::vars_os().filter(|(name, _)| is_setting(&name.to_string_lossy()))
+        {
+            command.env_remove(name);
+        }
+        let output = Process::run(
+            command.args(arguments).current_dir(&self.trial.directory),
+            LIMIT,
+        )?;
+        match output.status {
+            _ if output.stderr.contains("without Noir") => {
+                Err(Stop::NotInstalled(INSTALL.to_owned()))
+            }
+            Status::Code(0 | 1) => Ok(output),
+            _ => Err(self.cannot_test(&output)),
+        }
+    }
+
+    fn cannot_test(&self, output: &Output) -> Stop {
+        let (command, error) = (&self.command, output.stderr.trim());
+        Stop::CannotTest(format!("`{command}` failed: {}\n{error}", output.status))
+    }
+
+    fn fail(&self, expected: &str, got: &str, rule: &Rule) -> Stop {
+        Stop::from(Failure {
+            timeline: Vec::from_iter(self.input.clone()),
+            commands: vec![self.command.clone()],
+            expected: expected.to_owned(),
+            got: got.to_owned(),
+            why: rule.why.to_owned(),
+            hint: rule.hint,
+        })
+    }
+}
+
+const INPUTS: Rule = Rule {
+    why: "the verifier sees and checks only the parameters with `pub`. The prover chooses all others.",
+    hint: Hint {
+        question: "Which values does the verifier know, and which must stay secret?",
+        idea: "Write `pub` before the type of the commitment and of the minimum, as in `minimum: pub u32`.",
+        solution: ("noir/noir/src/main.nr", "fn main"),
+    },
+};
+
+const COMMITMENT: Rule = Rule {
+    why: "the commitment must be element 0 of poseidon2_permutation([packed, salt, 0, 0]).\n`packed` has the salaries as digits in base 2^32, and the first salary is the highest digit.",
+    hint: Hint {
+        question: "Which line of your program fails if the prover invents other salaries?",
+        idea: "Begin with the Field 0. For each salary, multiply by 0x100000000 and add `salary as Field`. Hash the result, and compare it with the commitment in an `assert`.",
+        solution: ("noir/noir/src/main.nr", "fn commit"),
+    },
+};
+
+const MINIMUM: Rule = Rule {
+    why: "each of the four salaries must be at least the minimum. It may be equal to it.",
+    hint: Hint {
+        question: "Does your loop reach each salary? What happens if a salary is exactly the minimum?",
+        idea: "Write `for salary in salaries`, and assert `salary >= minimum`. The compiler unrolls the loop.",
+        solution: ("noir/noir/src/main.nr", "fn main"),
+    },
+};
+
+const AVERAGE: Rule = Rule {
+    why: "the result is the sum divided by 4, rounded down. An integer that overflows fails an assertion,\nso an honest prover could not create a proof.",
+    hint: Hint {
+        question: "How many bits can the sum of four values of the type u32 have?",
+        idea: "Convert each salary to u64 before you add it.",
+        solution: ("noir/noir/src/main.nr", "fn average"),
+    },
+};
+
+const HINT: Rule = Rule {
+    why: "unconstrained code creates no constraints. A dishonest prover can replace its results\nby any values that satisfy your assertions.",
+    hint: Hint {
+        question: "Which two conditions define the quotient and the remainder of a division?",
+        idea: "Assert that quotient * 4 + remainder is the total, and that the remainder is less than 4.",
+        solution: ("noir/noir/src/main.nr", "fn average"),
+    },
+};
+
+const CONTRACT: Rule = Rule {
+    why: "callers use verify(proof, commitment, minimum, average). The contract takes the public\nparameters in the order of `main`, and then the returned value.",
+    hint: Hint {
+        question: "Which parameters does the function `verify` in the exported contract have?",
+        idea: "Declare `commitment` before `minimum`. A contract knows only the positions of its arguments, not their names.",
+        solution: ("noir/noir/src/main.nr", "fn main"),
+    },
+};
