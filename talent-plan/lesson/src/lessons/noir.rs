@@ -68,28 +68,28 @@ const PAYROLLS: [Payroll; 4] = [
     Payroll {
         salaries: [2000, 3100, 4500, 2800],
         salt: 71,
-        commitment: "C0",
+        commitment: "4756990212226021519600883233069739605057501231047020103730087004909053449502",
     },
     Payroll {
         salaries: [5200, 1900, 2601, 3300],
         salt: 72,
-        commitment: "C1",
+        commitment: "19091924273761466503352892008907785506572082758532870110516481400961982874801",
     },
     Payroll {
         salaries: [4100, 3902, 0, 7000],
         salt: 73,
-        commitment: "C2",
+        commitment: "21372768907806389172220139408808684843521604493759121153040938945754901585071",
     },
     Payroll {
         salaries: [2503, 2500, 6000, 2400],
         salt: 74,
-        commitment: "C3",
+        commitment: "3256096875037317265174789342958722641678167452659060150331049590928122077083",
     },
 ];
 const LARGEST: Payroll = Payroll {
     salaries: [u32::MAX; 4],
     salt: 75,
-    commitment: "C4",
+    commitment: "9924842841631921794157233444622333249003977504917390859150108429813153407973",
 };
 
 impl Payroll {
@@ -192,9 +192,21 @@ fn contract(trial: &Trial) -> Outcome {
     let mut prover = Prover::with_keys(trial)?;
     let (payroll, minimum) = (PAYROLLS[0], 1500);
     prover.accepts(&payroll, minimum, &COMMITMENT)?;
-    let source = prover.json(&["export", "solidity", &prover.file.clone()])?;
+    let source = prover
+        .run(&["export", "solidity", &prover.file.clone()])?
+        .stdout;
+    let function = source
+        .lines()
+        .find(|line| line.contains("function verify("));
+    let function = function.unwrap_or_default().trim();
+    if !function.contains("commitment, uint256 minimum") {
+        let expected = "a contract with the function verify(proof, commitment, minimum, returned)";
+        return Err(prover.fail(expected, function, &CONTRACT));
+    }
     let deployment = prover.json(&["deploy"])?;
-    let address = deployment["verifier"].as_str().unwrap_or_default();
+    let address = deployment["contracts"]["verifier"]
+        .as_str()
+        .unwrap_or_default();
     let honest = [
         payroll.commitment.to_owned(),
         minimum.to_string(),
@@ -223,7 +235,7 @@ fn contract(trial: &Trial) -> Outcome {
             return Err(prover.fail(&expected, &verdict.to_string(), &CONTRACT));
         }
     }
-    Ok(None)
+    Ok(Some(format!("deployed for {} gas", deployment["gas"])))
 }
 
 /// Runs `zk-prove` in the directory of a trial.
@@ -426,7 +438,7 @@ const HINT: Rule = Rule {
 };
 
 const CONTRACT: Rule = Rule {
-    why: "callers use verify(proof, commitment, minimum, average). The contract takes the public\nparameters in the order of `main`, and then the returned value.",
+    why: "callers pass the commitment, the minimum and the average. The contract takes the public\nparameters in the order of `main`, and then the returned value.",
     hint: Hint {
         question: "Which parameters does the function `verify` in the exported contract have?",
         idea: "Declare `commitment` before `minimum`. A contract knows only the positions of its arguments, not their names.",

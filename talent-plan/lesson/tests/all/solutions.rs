@@ -34,6 +34,12 @@ const CIRCOM: &str = concat!(
     "/../../zk-projects/node_modules/.bin/circom2"
 );
 
+/// The Noir compiler that `npm ci` installs in `zk-projects`.
+const NOIR: &str = concat!(
+    env!("CARGO_MANIFEST_DIR"),
+    "/../../zk-projects/node_modules/@noir-lang"
+);
+
 /// The file `bugs/LESSON.toml`.
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -117,6 +123,8 @@ fn build(
     let tool = match language {
         "circom" if Path::new(CIRCOM).exists() => "node",
         "circom" => CIRCOM,
+        "noir" if Path::new(NOIR).exists() => "node",
+        "noir" => NOIR,
         "python" => "python3",
         "rust" => return Some(build_rust(lesson, version)),
         other => other,
@@ -132,6 +140,10 @@ fn build(
     create(directory.path(), lesson, language, version);
     if language == "circom" {
         install_circom(directory.path());
+    } else if language == "noir" {
+        let modules = directory.path().join("node_modules");
+        fs::create_dir(&modules).expect("a new directory");
+        std::os::unix::fs::symlink(NOIR, modules.join("@noir-lang")).expect("a new link");
     }
     // With -S, Python starts faster, and finds only its standard library.
     let settings = directory.path().join("lesson.toml");
