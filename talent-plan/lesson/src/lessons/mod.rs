@@ -4,6 +4,7 @@ mod command_line;
 mod go_track;
 mod halo2;
 mod light_client;
+mod noir;
 mod ownership;
 mod pairing;
 mod percolator;
@@ -50,6 +51,7 @@ const GROUPS: &[&[Lesson]] = &[
     table::LESSONS,
     // Zero knowledge
     zero_knowledge::LESSONS,
+    noir::LESSONS,
     halo2::LESSONS,
     // A light client
     light_client::LESSONS,
