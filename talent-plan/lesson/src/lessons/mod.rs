@@ -4,8 +4,11 @@ mod command_line;
 mod go_track;
 mod halo2;
 mod light_client;
+mod noir;
+mod ownership;
 mod pairing;
 mod percolator;
+mod properties;
 mod protocols;
 mod raft;
 pub mod server;
@@ -32,18 +35,23 @@ pub struct Lesson {
 
 /// The lessons of each module, in the order of the course.
 const GROUPS: &[&[Lesson]] = &[
+    // Exercises in Rust
+    ownership::LESSONS,
     // Milestones 1 and 2
     command_line::LESSONS,
-    // Milestones 3 to 5
+    // Milestones 3 to 5, and metrics
     server::LESSONS,
     // Raft
     raft::LESSONS,
     // Percolator
     percolator::LESSONS,
+    // Property tests
+    properties::LESSONS,
     // A table with indexes
     table::LESSONS,
     // Zero knowledge
     zero_knowledge::LESSONS,
+    noir::LESSONS,
     halo2::LESSONS,
     // A light client
     light_client::LESSONS,

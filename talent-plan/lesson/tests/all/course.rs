@@ -141,12 +141,17 @@ fn list_shows_ticks_and_the_current_lesson() {
     let lesson = |line: &str| run(&root, home.path(), &Vec::from_iter(line.split(' ')));
     let third = lessons::find("3").unwrap();
     Repository::create(&home.path().join("store"), third, &[], "empty").unwrap();
-    for line in ["done ownership", "done errors", "done errors --undo"] {
+    for line in ["done raft-paper", "done txn-paper", "done txn-paper --undo"] {
         assert_eq!(lesson(line).0, 0, "{line}");
     }
     assert_eq!([lesson("done 3").0, lesson("done typo").0], [2, 2]);
     let (_, list) = lesson("list");
-    for part in ["[x] ownership", "[ ] errors", "[x] 2 ", "next lesson is 3:"] {
+    for part in [
+        "[x] raft-paper",
+        "[ ] txn-paper",
+        "[x] 2 ",
+        "next lesson is 3:",
+    ] {
         assert!(list.contains(part), "{part}: {list}");
     }
     assert!(list.lines().count() <= 24, "{list}");
@@ -242,4 +247,23 @@ fn story_of_percolator_depends_on_the_moment_of_the_crash() {
         let last = printed.lines().last().unwrap();
         assert!(code == 0 && last.contains(value), "{printed}");
     }
+}
+
+#[test]
+fn lessons_work_without_the_clone() {
+    let home = tempfile::tempdir().unwrap();
+    let (missing, store) = (home.path().join("deleted"), home.path().join("store"));
+    let expect = |directory: &Path, line: &str, code: i32, text: &str| {
+        let got = run(&missing, directory, &Vec::from_iter(line.split(' ')));
+        assert!(got.0 == code && got.1.contains(text), "{line}: {got:?}");
+        got.1
+    };
+    let created = expect(home.path(), "new store --rust", 0, ".state/keyproof/");
+    let page = created.split_whitespace().find(|it| it.ends_with(".md"));
+    let page = fs::read_to_string(page.unwrap()).unwrap();
+    assert_eq!(page, read("project-1.md"));
+    expect(&store, "--lesson 1", 1, "FAILED");
+    expect(&store, "hint 3", 0, "kvs 0.1.0");
+    expect(&store, "list", 0, "next lesson is 1:");
+    expect(home.path(), "repair raft-1", 2, "needs a clone");
 }
