@@ -48,8 +48,13 @@ impl System {
         start.derive()?;
         let (bits, others): (Vec<_>, Vec<_>) =
             (start.undecided().into_iter()).partition(|&wire| self.roles[wire] == Role::Bit);
+        // A wire that is only a factor is not the result of any constraint, so it may be free.
+        let unknown = (0..guide.len()).filter(|&wire| start.values[wire].is_none());
+        let others = unknown
+            .filter(|&wire| self.is_only_factor(wire))
+            .chain(others);
         let mut guesses = vec![(0, Element::ONE)];
-        for &wire in others.iter().take(effort).chain(bits.iter().take(effort)) {
+        for wire in others.take(effort).chain(bits.into_iter().take(effort)) {
             let values = [guide[wire] + Element::ONE, Element::ZERO];
             guesses.extend(values.map(|value| (wire, value)));
         }

@@ -93,6 +93,13 @@ impl System {
         self.constraints.iter().filter(|it| it.is_product()).count()
     }
 
+    /// Returns true if `wire` is used, but only as a part of A or B in products.
+    pub(crate) fn is_only_factor(&self, wire: usize) -> bool {
+        let mut constraints = self.uses[wire].iter().map(|&it| &self.constraints[it]);
+        let is_result = |it: &Constraint| it.sums[2].iter().any(|term| term.0 == wire);
+        self.uses(wire) && constraints.all(|it| it.is_product() && !is_result(it))
+    }
+
     /// Marks the wires that are equal to a bit. Circom copies each value that enters a template.
     fn mark_copies_of_bits(&mut self) {
         let wires = 0..self.roles.len();
