@@ -193,10 +193,21 @@ const NEW_E: Rule = Rule {
 const NEW_A: Rule = Rule {
     formula: "`new_a` must be h + S1(e) + Ch(e, f, g) + word + S0(a) + Maj(a, b, c), modulo 2^32.",
     danger: "Otherwise the prover can claim any hash.",
-    honest: &[(
-        "Only the lowest bit of a and the highest bit of e are set.",
-        &[("state[0]", 1), ("state[4]", 1 << 31)],
-    )],
+    honest: &[
+        (
+            "Only the lowest bit of a and the highest bit of e are set.",
+            &[("state[0]", 1), ("state[4]", 1 << 31)],
+        ),
+        (
+            "The words a and c differ in each bit, and so do f and g.",
+            &[
+                ("state[0]", 0),
+                ("state[2]", MAX),
+                ("state[5]", MAX),
+                ("state[6]", 0),
+            ],
+        ),
+    ],
     attacks: &[],
     question: "Which words does this sum share with `new_e`, and which word must it not contain?",
     idea: "Maj is 1 where at least two of the three bits are 1. S0 rotates by 2, 13 and 22.",

@@ -107,8 +107,8 @@ fn root_of(accounts: &[Account; 4]) -> Element {
     poseidon(&[poseidon(&leaves[..2]), poseidon(&leaves[2..])])
 }
 
-/// Declares the number and the siblings of an account. Returns the number, and a function that
-/// computes the root for each content of this account.
+/// Declares the number and the siblings of an account. Returns its index in `accounts`, and a
+/// function that computes the root for each content of this account.
 fn declare_path(
     example: &mut Example,
     name: &str,
@@ -118,10 +118,12 @@ fn declare_path(
 ) -> (usize, impl Fn(Account) -> Element + use<>) {
     let number = example.public(name, default);
     example.require(rule, number.fits(2));
-    let (index, leaves) = (number.low() as usize % 4, accounts.map(Account::leaf));
+    // An attacker may supply the data of another account.
+    let source = example.value(Kind::Fact, &format!("source of {name}"), number);
+    let (index, leaves) = (source.low() as usize % 4, accounts.map(Account::leaf));
     let siblings = [leaves[index ^ 1], poseidon(&leaves[!index & 2..][..2])];
     let siblings = example.private_array(&format!("{name}_siblings"), siblings);
-    let bits = [index % 2, index / 2].map(|bit| Element::from(bit as i128));
+    let bits = [0, 1].map(|level| Element::from(i128::from(number.low() >> level & 1)));
     (index, move |account| root(account.leaf(), &siblings, &bits))
 }
 
@@ -191,6 +193,14 @@ const RECEIVER: Rule = Rule {
         (
             "Eve pays to account 6, which does not exist.",
             &[("receiver", 6)],
+        ),
+        (
+            "Eve pays to account 0, with the data of account 2.",
+            &[("receiver", 0), ("source of receiver", 2)],
+        ),
+        (
+            "Eve pays to account 3, with the data of account 2.",
+            &[("receiver", 3), ("source of receiver", 2)],
         ),
     ],
     question: "The debit has changed the tree. To which root do the receiver's siblings belong?",
