@@ -119,7 +119,6 @@ fn file_of_the_wrong_kind_is_named_with_a_remedy() {
         ),
         ("groth16 prove final.zkey input.json", "--input input.json"),
         ("verify --keys final.zkey", "pass the directory"),
-        ("audit circuit.circom", "circom circuit.circom --r1cs"),
         ("ptau verify final.zkey", "contains a proving key"),
     ] {
         let said = ends_with(1, place.path(), command);

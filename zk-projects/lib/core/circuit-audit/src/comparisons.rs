@@ -3,18 +3,22 @@
 //!
 //! `LessThan(n)` splits `x + 2^n - y` into `n + 1` bits, and its result is 1 minus the highest bit.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeSet, HashMap};
 
 use ark_bn254::Fr;
 use ark_ff::{Field, Zero};
 use num_bigint::BigInt;
 
-use super::facts::{Facts, signed};
-use super::report::{Finding, FindingKind};
-use super::search::Search;
+use super::facts::Facts;
+use super::ranges::signed;
+use super::report::{Change, Finding, FindingKind};
+use super::search::{Search, WORK_NEAR};
+use super::solver::Goal;
 use super::system::{Lc, Relation, System, coefficient, eliminated, inverse, scaled};
 use super::wide::longest_chain;
 
+/// Largest number of wires that are followed from the result of a zero test.
+const MAX_FOLLOWED: usize = 64;
 /// Largest number of linear relations between the bits of a comparison and its operands.
 const MAX_STEPS: usize = 4;
 
@@ -26,133 +30,245 @@ struct Decomposition {
     number: Lc,
 }
 
-fn decompositions<'a>(
+/// The comparisons of a circuit, and the wires on which nothing depends.
+pub(super) struct Comparisons<'a> {
+    original: &'a System,
     system: &'a System,
     facts: &'a Facts,
-) -> impl Iterator<Item = Decomposition> + 'a {
-    let relations = (0..).zip(&system.relations);
-    relations.filter_map(|(relation, linear)| {
-        let Relation::Linear(lc) = linear else {
-            return None;
+    decompositions: Vec<Decomposition>,
+    /// Maps each relation that only defines an unused wire to this wire. A wire is unused if it is
+    /// private, and only unused wires are computed from it.
+    unused: HashMap<u32, u32>,
+}
+
+impl<'a> Comparisons<'a> {
+    /// `system` is the simplified form of `original`.
+    pub(super) fn new(original: &'a System, system: &'a System, facts: &'a Facts) -> Self {
+        let decomposition = |(relation, linear): (u32, &Relation)| {
+            let Relation::Linear(lc) = linear else {
+                return None;
+            };
+            let bits = longest_chain(lc, facts, 2)?;
+            let mut number = scaled(lc, -inverse(coefficient(lc, bits[0])));
+            number.retain(|(wire, _)| !bits.contains(wire));
+            Some(Decomposition {
+                relation,
+                bits,
+                number,
+            })
         };
-        let bits = longest_chain(lc, facts, 2)?;
-        let mut number = scaled(lc, -inverse(coefficient(lc, bits[0])));
-        number.retain(|(wire, _)| !bits.contains(wire));
-        Some(Decomposition {
-            relation,
-            bits,
-            number,
-        })
-    })
-}
-
-/// Finds comparisons and zero tests whose result is neither public nor used by another constraint.
-pub(super) fn ignored(system: &System, facts: &Facts) -> Vec<Finding> {
-    let comparisons = decompositions(system, facts).filter_map(|found| {
-        let copies = unused_copies(system, *found.bits.last()?, &[found.relation])?;
-        // The highest bit of a range check is unused too, but it is not negated.
-        let &(result, _) = copies.iter().find(|(_, is_negated)| *is_negated)?;
-        Some((result, found.relation))
-    });
-    let zero_tests = facts.zero_tests.iter().filter_map(|test| {
-        unused_copies(system, test.result, &test.relations)?;
-        Some((test.result, test.relations[0]))
-    });
-    let finding = |(result, relation)| {
-        let explanation = "no constraint uses the result of this comparison, so it may be false: assert it, for example with `=== 1`";
-        let kind = FindingKind::IgnoredComparison;
-        Finding::new(kind, vec![result], vec![relation], explanation)
-    };
-    comparisons.chain(zero_tests).map(finding).collect()
-}
-
-/// Returns the wires that are computed from `bit` alone, each with whether its relation has a
-/// constant, as in `1 - bit`. Returns `None` if one of them or the bit is public, an input, or used
-/// by a relation outside `own`.
-fn unused_copies(system: &System, bit: u32, own: &[u32]) -> Option<Vec<(u32, bool)>> {
-    let mut seen: BTreeSet<u32> = own.iter().copied().collect();
-    let mut copies = vec![(bit, false)];
-    let mut next = 0;
-    while let Some(&(wire, _)) = copies.get(next) {
-        next += 1;
-        if wire < system.inputs.end {
-            return None;
-        }
-        for (index, relation) in system.relations_of(wire) {
-            if !seen.insert(index) {
-                continue;
-            }
-            match (relation, relation.wires().as_slice()) {
-                (Relation::Product { .. }, [_]) if wire == bit => {}
-                (Relation::Linear(lc), &[(x, _), (y, _)]) => {
-                    copies.push((if x == wire { y } else { x }, lc.len() == 3));
-                }
-                _ => return None,
-            }
+        Self {
+            original,
+            system,
+            facts,
+            decompositions: (0..)
+                .zip(&system.relations)
+                .filter_map(decomposition)
+                .collect(),
+            unused: unused_definitions(system),
         }
     }
-    Some(copies)
-}
 
-/// Finds private inputs that are compared although no constraint limits their range. With a
-/// witness, reports only inputs for which a negative value is accepted.
-pub(super) fn unbounded(
-    system: &System,
-    facts: &Facts,
-    mut search: Option<&mut Search<'_>>,
-) -> Vec<Finding> {
-    let mut seen = BTreeSet::new();
-    let mut findings = Vec::new();
-    for found in decompositions(system, facts) {
-        for input in unbounded_operands(system, facts, &found) {
-            if !seen.insert(input) {
-                continue;
-            }
-            let explanation = "it is compared, but the audit found no constraint that limits its range: a huge value such as r - 1 counts as less than 0. Check its range first, for example with Num2Bits";
-            let kind = FindingKind::UnboundedComparison;
-            let finding = Finding::new(kind, vec![input], vec![found.relation], explanation);
-            findings.extend(match &mut search {
-                Some(search) if signed(search.value(input)) >= BigInt::zero() => {
-                    let changes = search.with_input(input, -Fr::ONE);
-                    changes.map(|changes| finding.with(changes))
-                }
-                _ => Some(finding),
-            });
-        }
+    /// Returns whether a private wire matters only for the relations in `own` and its own range.
+    fn is_unused(&self, wire: u32, own: &[u32]) -> bool {
+        wire >= self.system.inputs.end
+            && self.system.relations_of(wire).all(|(index, relation)| {
+                let is_range = || relation.wires().len() == 1 && !relation.parts().0.is_empty();
+                own.contains(&index) || self.unused.contains_key(&index) || is_range()
+            })
     }
-    findings
-}
 
-/// Returns the private inputs without a bound in a number of the form `x + offset - y`, where the
-/// offset is positive.
-fn unbounded_operands(system: &System, facts: &Facts, found: &Decomposition) -> Vec<u32> {
-    let mut number = found.number.clone();
-    let mut used = Vec::new();
-    for _ in 0..MAX_STEPS {
-        let computed = number.iter().filter(|(wire, _)| !system.is_fixed(*wire));
-        let definitions = computed.flat_map(|&(wire, _)| {
-            let relations = system.linear_relations_of(wire);
-            relations.map(move |lc| (wire, lc))
+    /// Finds comparisons and zero tests on whose result no assertion and no output depends.
+    pub(super) fn ignored(&self) -> Vec<Finding> {
+        let comparisons = self.decompositions.iter().filter_map(|found| {
+            let highest = *found.bits.last()?;
+            // The highest bit of a range check is unused too, but it is not negated.
+            let is_negated = |lc: &Lc| {
+                let k = coefficient(lc, highest);
+                !k.is_zero() && coefficient(lc, 0) == -k
+            };
+            let users = self.system.relations_of(highest);
+            let mut users = users.filter(|(_, user)| user.combinations().any(is_negated));
+            let result = users.find_map(|(index, _)| self.unused.get(&index))?;
+            let is_unused = self.is_unused(highest, &[found.relation]);
+            is_unused.then_some((*result, found.relation))
         });
-        // Skip decompositions, and copies that nothing else uses.
-        let is_operand = |(wire, _): &(u32, Fr)| {
-            system.is_fixed(*wire) || !facts.is_bit(*wire) && system.uses[*wire as usize].len() > 1
+        let tests = self.facts.zero_tests.iter();
+        let tests: Vec<_> = tests
+            .filter(|it| self.is_unused(it.result, &it.relations))
+            .collect();
+        let mut unused: BTreeSet<u32> = self.unused.values().copied().collect();
+        unused.extend(tests.iter().map(|test| test.result));
+        let tests = tests
+            .iter()
+            .filter(|test| !self.is_left_over(test.result, &unused));
+        let finding = |(result, relation)| {
+            let explanation = "no assertion and no output depends on the result of this comparison, so it may be false: assert it, for example with `=== 1`";
+            let kind = FindingKind::IgnoredComparison;
+            Finding::new(kind, vec![result], vec![relation], explanation)
         };
-        let mut definitions = definitions.filter(|(_, lc)| lc.iter().all(is_operand));
-        let Some((wire, lc)) = definitions.find(|(_, lc)| !used.contains(lc)) else {
-            break;
+        let tests = tests.map(|test| (test.result, test.relations[0]));
+        comparisons.chain(tests).map(finding).collect()
+    }
+
+    /// Returns whether an unused result is combined with a computed bit that is used. A comparison
+    /// of several limbs leaves such a result over: whether all limbs are equal.
+    fn is_left_over(&self, result: u32, unused: &BTreeSet<u32>) -> bool {
+        let is_used_bit = |(wire, _): &(u32, _)| {
+            self.facts.is_bit(*wire) && !self.system.is_fixed(*wire) && !unused.contains(wire)
         };
-        used.push(lc);
-        number = eliminated(&number, wire, lc);
+        let mut wires = vec![result];
+        for at in 0..MAX_FOLLOWED {
+            let Some(&wire) = wires.get(at) else { break };
+            for (index, relation) in self.system.relations_of(wire) {
+                let Some(&next) = self.unused.get(&index).filter(|next| **next != wire) else {
+                    continue;
+                };
+                if relation.wires().iter().any(is_used_bit) {
+                    return true;
+                }
+                wires.push(next);
+            }
+        }
+        false
     }
-    let offset = signed(coefficient(&number, 0));
-    let half = BigInt::from(1) << (found.bits.len() - 1);
-    // `x + 2^(n - 1)` in n bits is the range check of a signed number.
-    let is_signed_range = number.len() == 2 && offset == half;
-    if offset <= BigInt::zero() || is_signed_range {
-        return Vec::new();
+
+    /// Returns whether a decomposition only limits its number: nothing fixes or uses its highest
+    /// bit, or the number is `x + 2^(n - 1)` in n bits, so that this bit is the sign of `x`.
+    fn is_range_check(&self, found: &Decomposition) -> bool {
+        // `circom --O2` removes a fixed bit, and also the decomposition, which the audit adds
+        // again.
+        let is_original = self.system.constraint(found.relation) == found.relation;
+        let wires = |system: &System| system.relations[found.relation as usize].wires().len();
+        let is_unused = |bit: &u32| self.is_unused(*bit, &[found.relation]);
+        let is_signed = || {
+            let (number, half) = (
+                self.operands(found),
+                BigInt::from(1) << (found.bits.len() - 1),
+            );
+            number.len() == 2 && signed(coefficient(&number, 0)) == half
+        };
+        is_original
+            && wires(self.original) == wires(self.system)
+            && found.bits.last().is_some_and(is_unused)
+            || is_signed()
     }
-    let wires = number.into_iter().map(|(wire, _)| wire);
-    let inputs = wires.filter(|wire| system.private_inputs().contains(wire));
-    inputs.filter(|wire| facts.bound(*wire).is_none()).collect()
+
+    /// Returns the inputs that have a range check of their own.
+    pub(super) fn checked_inputs(&self) -> BTreeSet<u32> {
+        let checks = self
+            .decompositions
+            .iter()
+            .filter(|it| self.is_range_check(it));
+        let only_wire = |found| match *self.operands(found).as_slice() {
+            [(wire, _)] | [(0, _), (wire, _)] => Some(wire),
+            _ => None,
+        };
+        checks.filter_map(only_wire).collect()
+    }
+
+    /// Finds private inputs that are compared although no constraint limits their range. With a
+    /// search, reports only inputs for which a negative value is accepted. If the user has given
+    /// the witness, all other inputs must then stay.
+    pub(super) fn unbounded(
+        &self,
+        mut search: Option<&mut Search<'_>>,
+        is_given: bool,
+    ) -> Vec<Finding> {
+        let is_suspect = |wire: &u32| {
+            self.system.private_inputs().contains(wire) && self.facts.bound(*wire).is_none()
+        };
+        if !self.system.private_inputs().any(|wire| is_suspect(&wire)) {
+            return Vec::new();
+        }
+        if let Some(search) = &mut search {
+            search.solver.allow_work(WORK_NEAR);
+        }
+        let mut seen = self.checked_inputs();
+        let mut findings = Vec::new();
+        for found in self
+            .decompositions
+            .iter()
+            .filter(|it| !self.is_range_check(it))
+        {
+            let number = self.operands(found);
+            if signed(coefficient(&number, 0)) <= BigInt::zero() {
+                continue;
+            }
+            let inputs = number.into_iter().map(|(wire, _)| wire).filter(is_suspect);
+            for input in inputs.filter(|input| seen.insert(*input)) {
+                let explanation = "it is compared, but the audit found no constraint that limits its range: a huge value such as r - 1 counts as less than 0. Check its range first, for example with Num2Bits";
+                let kind = FindingKind::UnboundedComparison;
+                let finding = Finding::new(kind, vec![input], vec![found.relation], explanation);
+                findings.extend(match &mut search {
+                    Some(search) if signed(search.value(input)) >= BigInt::zero() => {
+                        let changes = with_negative(search, input, is_given);
+                        changes.map(|changes| search.shown(finding, changes))
+                    }
+                    _ => Some(finding),
+                });
+            }
+        }
+        findings
+    }
+
+    /// Returns the number of a decomposition in terms of the wires from which it is computed.
+    fn operands(&self, found: &Decomposition) -> Lc {
+        let (system, mut number) = (self.system, found.number.clone());
+        let mut used = Vec::new();
+        for _ in 0..MAX_STEPS {
+            let computed = number.iter().filter(|(wire, _)| !system.is_fixed(*wire));
+            let definitions = computed.flat_map(|&(wire, _)| {
+                let relations = system.linear_relations_of(wire);
+                relations.map(move |lc| (wire, lc))
+            });
+            // Skip decompositions, and copies that nothing else uses.
+            let is_operand = |(wire, _): &(u32, Fr)| {
+                system.is_fixed(*wire)
+                    || !self.facts.is_bit(*wire) && system.uses[*wire as usize].len() > 1
+            };
+            let mut definitions = definitions.filter(|(_, lc)| lc.iter().all(is_operand));
+            let Some((wire, lc)) = definitions.find(|(_, lc)| !used.contains(lc)) else {
+                break;
+            };
+            used.push(lc);
+            number = eliminated(&number, wire, lc);
+        }
+        number
+    }
+}
+
+/// Searches for a witness in which the input is -1.
+fn with_negative(search: &mut Search<'_>, input: u32, keeps_inputs: bool) -> Option<Vec<Change>> {
+    let values = vec![(input, -Fr::ONE)];
+    if keeps_inputs {
+        return search.with_inputs(&values);
+    }
+    let other = search.reach(&Goal {
+        values,
+        ..Goal::default()
+    })?;
+    Some(search.changes(&other))
+}
+
+/// Repeatedly removes a relation that is the only one of a private wire, and has a solution for it.
+fn unused_definitions(system: &System) -> HashMap<u32, u32> {
+    let mut unused = HashMap::new();
+    let mut left: Vec<usize> = system.uses.iter().map(Vec::len).collect();
+    let mut queue: Vec<u32> = (system.inputs.end..system.wires).collect();
+    while let Some(wire) = queue.pop() {
+        if wire < system.inputs.end || left[wire as usize] != 1 {
+            continue;
+        }
+        let mut uses = system.uses[wire as usize].iter();
+        let last = uses.find(|(index, _)| !unused.contains_key(index));
+        if let Some(&(index, _)) = last.filter(|(_, places)| !places.a && !places.b) {
+            unused.insert(index, wire);
+            for (other, _) in system.relations[index as usize].wires() {
+                left[other as usize] -= 1;
+                queue.push(other);
+            }
+        }
+    }
+    unused
 }

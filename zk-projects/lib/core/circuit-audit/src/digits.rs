@@ -1,13 +1,15 @@
 //! Sums of bounded wires: digits of a number, and selectors of which exactly one is set.
 
-use std::collections::{BTreeSet, HashSet};
+use std::collections::{BTreeSet, HashMap, HashSet};
+use std::sync::LazyLock;
 
 use ark_bn254::Fr;
-use ark_ff::{Field, Zero};
-use num_bigint::BigUint;
+use ark_ff::{AdditiveGroup, Field, Zero};
+use num_bigint::{BigInt, Sign};
 
-use super::facts::{Facts, modulus, signed};
-use super::system::{Lc, Relation, System, coefficient, monic};
+use super::facts::Facts;
+use super::ranges::{MODULUS, Ranges, element, reduced, signed};
+use super::system::{Lc, Relation, System, coefficient, inverse, monic};
 use super::unique::Unique;
 
 /// Maximum number of candidates to try for the weight of the lowest digit.
@@ -17,46 +19,134 @@ const MAX_UNITS: usize = 8;
 /// audit linear.
 const MAX_EXCLUSIVE: usize = 256;
 
-/// Returns whether the sum of the terms determines the value of each of its wires, for example the
-/// bits of a number.
+/// Maps `2^i` and `-2^i` in the field to these integers, also above r.
+static POWERS: LazyLock<HashMap<Fr, BigInt>> = LazyLock::new(|| {
+    let powers = std::iter::successors(Some(Fr::ONE), |k| Some(k.double())).zip(0..1024);
+    let both = |(k, i): (Fr, u32)| [(k, BigInt::from(1) << i), (-k, BigInt::from(-1) << i)];
+    powers.flat_map(both).collect()
+});
+
+/// A sum of wires with ranges, in which different values give different integers, such as the bits
+/// of a number.
 ///
-/// That is the case if each weight is greater than the largest sum of all terms with smaller
-/// weights, and the largest sum of all terms is below the field modulus r: then no two choices of
-/// values have the same sum. A negative weight counts by its magnitude, because `-weight * wire`
-/// and `weight * (bound - wire)` differ only by a constant.
-pub(super) fn are_unique(terms: &Lc, facts: &Facts) -> bool {
-    // Divide all weights by the weight of the lowest digit. It can be 1, or any weight that is not
-    // twice another weight.
-    let weights: HashSet<Fr> = terms.iter().flat_map(|(_, k)| [*k, -*k]).collect();
-    let half = Fr::from(2_u8).inverse().expect("r is odd");
-    let lowest = terms
-        .iter()
-        .map(|(_, k)| *k)
-        .filter(|k| !weights.contains(&(*k * half)));
-    let mut candidates = std::iter::once(Fr::ONE).chain(lowest.take(MAX_UNITS));
-    !terms.is_empty()
-        && candidates.any(|unit| {
-            let unit = unit.inverse().expect("no coefficient is zero");
-            let weights = terms
-                .iter()
-                .map(|&(wire, k)| (signed(k * unit).magnitude().clone(), wire));
-            are_growing(weights.collect(), facts)
-        })
+/// That is the case if each weight is greater than the span of all terms with smaller weights. The
+/// *digit* of a wire is its distance from the end of its range at which its term is least.
+#[derive(Debug)]
+pub(super) struct Digits {
+    /// The factor that turns the coefficients into the weights.
+    scale: Fr,
+    /// Ascending by the magnitude of the weight.
+    places: Vec<Place>,
+    /// The difference between the greatest and the least sum.
+    span: BigInt,
 }
 
-fn are_growing(mut weights: Vec<(BigUint, u32)>, facts: &Facts) -> bool {
-    weights.sort();
-    let mut total = BigUint::zero();
-    for (weight, wire) in weights {
-        let Some(bound) = facts.bound(wire) else {
-            return false;
-        };
-        if weight <= total {
-            return false;
+#[derive(Debug)]
+struct Place {
+    wire: u32,
+    weight: BigInt,
+    /// The value of the wire for the digit 0.
+    start: BigInt,
+    largest_digit: BigInt,
+}
+
+impl Digits {
+    /// Returns the terms as digits, or `None` if they are not.
+    pub(super) fn new(terms: &Lc, ranges: &Ranges) -> Option<Self> {
+        if terms.is_empty() || terms.iter().any(|(wire, _)| ranges.get(*wire).is_none()) {
+            return None;
         }
-        total += weight * bound;
+        let weights: HashSet<Fr> = terms.iter().flat_map(|(_, k)| [*k, -*k]).collect();
+        if weights.len() < 2 * terms.len() {
+            return None;
+        }
+        let mut wide = Self::scaled(terms, ranges, Fr::ONE);
+        if wide.as_ref().is_some_and(Self::are_unique) {
+            return wide;
+        }
+        // The lowest digit can have any coefficient that is not twice another one.
+        let doubled: HashSet<Fr> = weights.iter().map(Fr::double).collect();
+        let lowest = terms.iter().filter(|(_, k)| !doubled.contains(k));
+        for (_, unit) in lowest.take(MAX_UNITS) {
+            match Self::scaled(terms, ranges, inverse(*unit)) {
+                Some(digits) if digits.are_unique() => return Some(digits),
+                other => {
+                    wide = wide
+                        .into_iter()
+                        .chain(other)
+                        .min_by_key(|it| it.span.bits())
+                }
+            }
+        }
+        wide
     }
-    total < *modulus().magnitude()
+
+    fn scaled(terms: &Lc, ranges: &Ranges, scale: Fr) -> Option<Self> {
+        let place = |&(wire, k): &(u32, Fr)| {
+            let (range, k) = (ranges.get(wire)?, k * scale);
+            let weight = POWERS.get(&k).cloned().unwrap_or_else(|| signed(k));
+            let is_negative = weight.sign() == Sign::Minus;
+            Some(Place {
+                wire,
+                start: if is_negative { &range.high } else { &range.low }.clone(),
+                weight,
+                largest_digit: range.width(),
+            })
+        };
+        let mut places: Vec<Place> = terms.iter().map(place).collect::<Option<_>>()?;
+        places.sort_by(|x, y| x.weight.magnitude().cmp(y.weight.magnitude()));
+        let mut span = BigInt::zero();
+        for place in &places {
+            let step = place.step();
+            if step <= span {
+                return None;
+            }
+            span += step * &place.largest_digit;
+        }
+        Some(Self {
+            scale,
+            places,
+            span,
+        })
+    }
+
+    /// Returns whether the sum in the field determines the value of each wire.
+    pub(super) fn are_unique(&self) -> bool {
+        self.span < *MODULUS
+    }
+
+    /// Returns the wires, the lowest digit first.
+    pub(super) fn wires(&self) -> impl DoubleEndedIterator<Item = u32> {
+        self.places.iter().map(|place| place.wire)
+    }
+
+    /// Returns values of the wires for which the terms add up to `total` in the field. Of all such
+    /// integers, it tries only the one that is `wraps` times r above the least.
+    pub(super) fn spell(&self, total: Fr, wraps: u8) -> Option<Vec<(u32, Fr)>> {
+        let least: BigInt = self.places.iter().map(|it| &it.weight * &it.start).sum();
+        let mut rest = reduced(&(signed(total * self.scale) - least)) + &*MODULUS * wraps;
+        let mut values = Vec::with_capacity(self.places.len());
+        for place in self.places.iter().rev() {
+            let step = place.step();
+            let digit = &rest / &step;
+            if digit > place.largest_digit {
+                return None;
+            }
+            rest -= &digit * step;
+            let value = match place.weight.sign() {
+                Sign::Minus => &place.start - digit,
+                _ => &place.start + digit,
+            };
+            values.push((place.wire, element(&value)));
+        }
+        rest.is_zero().then_some(values)
+    }
+}
+
+impl Place {
+    fn step(&self) -> BigInt {
+        self.weight.magnitude().clone().into()
+    }
 }
 
 /// Bits of which exactly one is 1: a constraint says that their sum is 1.
@@ -65,12 +155,9 @@ pub(super) struct OneHot {
     bits: Vec<u32>,
 }
 
-/// Returns all groups of at least two bits that add up to one.
-pub(super) fn one_hot(system: &System, facts: &Facts) -> Vec<OneHot> {
-    let groups = system.relations.iter().filter_map(|relation| {
-        let Relation::Linear(lc) = relation else {
-            return None;
-        };
+/// Returns the groups of at least two bits that add up to one, and contain the wire.
+pub(super) fn one_hot(system: &System, facts: &Facts, wire: u32) -> Vec<OneHot> {
+    let groups = system.linear_relations_of(wire).filter_map(|lc| {
         let bits = sum_to_one(lc)?;
         bits.iter()
             .all(|bit| facts.is_bit(*bit))

@@ -1,30 +1,34 @@
-//! Derives facts that hold for every valid witness: upper bounds of wires, and linear combinations
-//! that are never zero.
+//! Derives facts that hold for every valid witness: ranges of wires, and linear combinations that
+//! are never zero.
 //!
-//! A wire with the bound 1 is a bit. Bounds follow from `wire (wire - 1) = 0`, from a product of
-//! bits, from a sum of weighted bits below the field modulus r, and so on until nothing changes:
-//! each constraint bounds the last of its wires that has no bound. A linear relation can also lower
-//! a bound, as the comparison `x < 7` does for a number of three bits.
+//! Ranges follow from `wire (wire - 1) = 0`, from a product of bits, from a sum of weighted bits,
+//! and so on until nothing changes: each constraint gives a range to the last of its wires that has
+//! none. A constraint can also narrow a range, as the comparison `x < 7` does for a number of three
+//! bits.
 
 use std::collections::{HashSet, VecDeque};
 
 use ark_bn254::Fr;
-use ark_ff::{Field, One, PrimeField, Zero};
+use ark_ff::{One, Zero};
 use num_bigint::{BigInt, BigUint, Sign};
 
+use super::clock::Clock;
+use super::polynomial::Polynomial;
+use super::ranges::{MODULUS, Range, Ranges};
 use super::system::{Lc, Relation, System, coefficient, constant, inverse, monic, ratio, scaled};
 
-/// Maximum number of bits in a constraint for a brute-force search for a wire's upper bound.
+/// Maximum number of bits in a constraint for a brute-force search for a wire's range.
 const TRIED_BITS: usize = 4;
-/// Largest number of times that a wire's bound is lowered, and of wires that are tried in one
+/// Largest number of times that a wire's range is narrowed, and of wires that are tried in one
 /// relation. This keeps the time linear.
-const MAX_LOWERED: usize = 4;
+const MAX_NARROWED: usize = 4;
 
-/// The known upper bounds of wires, and the linear combinations that are known to be nonzero.
+/// The known ranges of wires, and the linear combinations that are known to be nonzero.
 #[derive(Debug)]
 pub(super) struct Facts {
-    bounds: Vec<Option<BigUint>>,
-    nonzero: HashSet<Lc>,
+    pub(super) ranges: Ranges,
+    /// Monic linear combinations that are never zero.
+    pub(super) nonzero: HashSet<Lc>,
     pub(super) zero_tests: Vec<ZeroTest>,
 }
 
@@ -37,8 +41,8 @@ pub(super) struct ZeroTest {
     pub(super) result: u32,
     pub(super) inverse: Option<u32>,
     pub(super) relations: [u32; 2],
-    /// The greater of the result's two values.
-    bound: Fr,
+    /// The result's two values.
+    values: [Fr; 2],
 }
 
 fn zero_tests(system: &System) -> Vec<ZeroTest> {
@@ -57,7 +61,7 @@ fn zero_tests(system: &System) -> Vec<ZeroTest> {
                 result,
                 inverse: root(hint).map(|(wire, _)| wire),
                 relations: [first, second],
-                bound: if_zero.max(if_not_zero),
+                values: [if_zero, if_not_zero],
             })
         })
     };
@@ -72,19 +76,20 @@ fn zero_tests(system: &System) -> Vec<ZeroTest> {
 }
 
 impl Facts {
-    /// Derives upper bounds and nonzero linear combinations from the constraints and from `given`.
-    /// `given` contains the bounds of wires that the verifier enforces.
-    pub(super) fn new(system: &System, given: impl Iterator<Item = (u32, BigUint)>) -> Self {
+    /// Derives ranges and nonzero linear combinations from the constraints and from `given`.
+    /// `given` contains the upper bounds of wires that the verifier enforces.
+    pub(super) fn new(system: &System, given: &[(u32, BigUint)], clock: &Clock<'_>) -> Self {
         let mut facts = Self {
-            bounds: vec![None; system.wires as usize],
+            ranges: Ranges(vec![None; system.wires as usize]),
             nonzero: HashSet::new(),
             zero_tests: zero_tests(system),
         };
         for test in &facts.zero_tests {
-            facts.bounds[test.result as usize] = Some(test.bound.into());
+            facts.ranges.0[test.result as usize] = Range::of(&test.values);
         }
         for (wire, bound) in given {
-            facts.bounds[wire as usize] = Some(bound);
+            let (low, high) = (BigInt::zero(), bound.clone().into());
+            facts.ranges.0[*wire as usize] = Range { low, high }.normalised();
         }
         for relation in &system.relations {
             if let Relation::Product { a, b, c } = relation
@@ -93,42 +98,35 @@ impl Facts {
                 facts.nonzero.extend([monic(a), monic(b)]);
             }
         }
-        facts.derive_bounds(system);
+        facts.derive_ranges(system, clock);
         facts
     }
 
-    fn derive_bounds(&mut self, system: &System) {
-        let mut unbounded: Vec<usize> = system
-            .relations
-            .iter()
-            .map(|relation| {
-                let wires = relation.wires().into_iter();
-                wires
-                    .filter(|(wire, _)| self.bound(*wire).is_none())
-                    .count()
-            })
-            .collect();
-        let mut queue: VecDeque<u32> = (0..)
-            .zip(&system.relations)
-            .map(|(index, _)| index)
-            .collect();
+    fn derive_ranges(&mut self, system: &System, clock: &Clock<'_>) {
+        let mut without_range = vec![0; system.relations.len()];
+        for wire in (1..system.wires).filter(|wire| self.ranges.get(*wire).is_none()) {
+            for (index, _) in &system.uses[wire as usize] {
+                without_range[*index as usize] += 1;
+            }
+        }
+        let mut queue: VecDeque<u32> = (0..).take(system.relations.len()).collect();
         let mut is_queued = vec![true; system.relations.len()];
-        let mut lowered = vec![0; system.wires as usize];
-        while let Some(index) = queue.pop_front() {
+        let mut narrowed = vec![0; system.wires as usize];
+        while let Some(index) = queue.pop_front().filter(|_| !clock.is_over()) {
             is_queued[index as usize] = false;
             let relation = &system.relations[index as usize];
-            let found = match unbounded[index as usize] {
-                0 => self.lower_bound(relation, |wire| lowered[wire as usize] < MAX_LOWERED),
-                1 => self.bound_of_last(relation),
+            let found = match without_range[index as usize] {
+                0 => self.narrowed(relation, |wire| narrowed[wire as usize] < MAX_NARROWED),
+                1 => self.range_of_last(relation),
                 _ => None,
             };
-            let Some((wire, bound)) = found else {
+            let Some((wire, range)) = found else {
                 continue;
             };
-            let is_new = self.bounds[wire as usize].replace(bound).is_none();
-            lowered[wire as usize] += usize::from(!is_new);
+            let is_new = self.ranges.0[wire as usize].replace(range).is_none();
+            narrowed[wire as usize] += usize::from(!is_new);
             for &(user, _) in &system.uses[wire as usize] {
-                unbounded[user as usize] -= usize::from(is_new);
+                without_range[user as usize] -= usize::from(is_new);
                 if !std::mem::replace(&mut is_queued[user as usize], true) {
                     queue.push_back(user);
                 }
@@ -136,26 +134,19 @@ impl Facts {
         }
     }
 
-    /// Returns a wire of a linear relation for which the bounds of the other wires give a smaller
-    /// bound.
-    ///
-    /// Modulo r, the wire equals an integer in `low..=high`. If the difference between the two is
-    /// always less than r in magnitude, they are the same integer, even if `low` is negative.
-    fn lower_bound(
+    /// Returns a wire of a relation for which the ranges of the other wires give a smaller range.
+    fn narrowed(
         &self,
         relation: &Relation,
         may_change: impl Fn(u32) -> bool,
-    ) -> Option<(u32, BigUint)> {
-        let Relation::Linear(lc) = relation else {
-            return None;
-        };
-        let wires = lc.iter().map(|(wire, _)| *wire);
+    ) -> Option<(u32, Range)> {
+        let wires = relation.combinations().flatten().map(|(wire, _)| *wire);
         let numbers = wires.filter(|wire| *wire != 0 && !self.is_bit(*wire) && may_change(*wire));
-        numbers.take(MAX_LOWERED).find_map(|wire| {
-            let old = BigInt::from(self.bound(wire)?.clone());
-            let (low, high) = self.solved(relation, wire)?;
-            let bound = high.to_biguint()?;
-            (high < old && old - low < modulus()).then_some((wire, bound))
+        let mut numbers: Vec<u32> = numbers.collect();
+        numbers.sort_by_key(|wire| self.bound(*wire).is_some());
+        numbers.into_iter().take(MAX_NARROWED).find_map(|wire| {
+            let new = self.range_from(relation, wire)?;
+            Some((wire, self.ranges.get(wire)?.narrowed(new)?))
         })
     }
 
@@ -164,127 +155,71 @@ impl Facts {
         self.nonzero.extend(combinations.iter().map(monic));
     }
 
-    /// Returns the upper bound of the wire as an integer, or `None` if no bound is known.
+    /// Returns the upper bound of the wire as an integer in `0..r`, if its range gives one.
     pub(super) fn bound(&self, wire: u32) -> Option<&BigUint> {
-        self.bounds[wire as usize].as_ref()
+        let Range { low, high } = self.ranges.get(wire)?;
+        (low.sign() != Sign::Minus && *high < *MODULUS).then(|| high.magnitude())
     }
 
     /// Returns whether the wire is known to be 0 or 1.
     pub(super) fn is_bit(&self, wire: u32) -> bool {
-        self.bound(wire)
-            .is_some_and(|bound| *bound <= BigUint::one())
+        self.ranges.is_bit(wire)
     }
 
     /// Returns whether the linear combination is known to be nonzero.
     pub(super) fn is_nonzero(&self, lc: &Lc) -> bool {
-        if let Some(k) = constant(lc) {
-            return !k.is_zero();
-        }
-        self.nonzero.contains(&monic(lc))
-            || self.interval(lc.iter()).is_some_and(|(low, high)| {
-                (low > BigInt::zero() && high < modulus())
-                    || (high < BigInt::zero() && -low < modulus())
-            })
+        self.ranges.excludes_zero(lc) || self.nonzero.contains(&monic(lc))
     }
 
-    /// Returns the least and the greatest sum of the terms as integers, or `None` if a wire has no
-    /// bound.
-    pub(super) fn interval<'a>(
-        &self,
-        terms: impl Iterator<Item = &'a (u32, Fr)>,
-    ) -> Option<(BigInt, BigInt)> {
-        let (mut low, mut high) = (BigInt::zero(), BigInt::zero());
-        for &(wire, coefficient) in terms {
-            let weight = signed(coefficient);
-            let most = if wire == 0 {
-                low += &weight;
-                high += &weight;
-                continue;
-            } else {
-                BigInt::from(self.bound(wire)?.clone()) * &weight
-            };
-            match weight.sign() {
-                Sign::Minus => low += most,
-                _ => high += most,
+    fn range_of_last(&self, relation: &Relation) -> Option<(u32, Range)> {
+        let mut wires = relation.combinations().flatten().map(|(wire, _)| *wire);
+        let wire = wires.find(|wire| *wire != 0 && self.ranges.get(*wire).is_none())?;
+        Some((wire, self.range_from(relation, wire)?.normalised()?))
+    }
+
+    /// Computes a range of a wire from the ranges of the relation's other wires.
+    fn range_from(&self, relation: &Relation, wire: u32) -> Option<Range> {
+        if let Relation::Product { .. } = relation {
+            let wires = relation.wires().into_iter().map(|(wire, _)| wire);
+            let others: Vec<u32> = wires.filter(|other| *other != wire).collect();
+            if others.len() <= TRIED_BITS && others.iter().all(|w| self.is_bit(*w)) {
+                return range_by_trying(relation, wire, &others);
             }
         }
-        Some((low, high))
+        self.range_by_interval(relation, wire)
     }
 
-    fn bound_of_last(&self, relation: &Relation) -> Option<(u32, BigUint)> {
-        let wires = relation.wires();
-        let is_last = |(wire, _): &&(u32, _)| self.bound(*wire).is_none();
-        let &(wire, _) = wires.iter().find(is_last)?;
-        let others: Vec<u32> = wires
-            .iter()
-            .map(|(w, _)| *w)
-            .filter(|w| *w != wire)
-            .collect();
-        let bound = if others.is_empty() {
-            bound_of_root(relation, wire)
-        } else if others.len() <= TRIED_BITS && others.iter().all(|w| self.is_bit(*w)) {
-            bound_by_trying(relation, wire, &others)
-        } else {
-            self.bound_by_interval(relation, wire)
-        }?;
-        Some((wire, bound))
-    }
-
-    /// Computes the upper bound of a wire from the bounds of the other wires. Returns `None` if the
-    /// wire could be negative or reach the field modulus r.
-    fn bound_by_interval(&self, relation: &Relation, wire: u32) -> Option<BigUint> {
-        let (low, high) = self.solved(relation, wire)?;
-        (low >= BigInt::zero() && high < modulus()).then(|| high.magnitude().clone())
-    }
-
-    /// Returns the lower and upper bound of an integer that equals the wire modulo r.
-    ///
     /// In the relation `a * b = c`, write `c` as `k * wire + rest`: `k` is the wire's coefficient,
-    /// and `rest` is the sum of the other terms. The interval follows from `wire = (a * b -
-    /// rest) / k`, evaluated over the integers.
-    fn solved(&self, relation: &Relation, wire: u32) -> Option<(BigInt, BigInt)> {
+    /// and `rest` is the sum of the other terms. Returns the interval of `wire = (a * b - rest) /
+    /// k`, evaluated over the integers.
+    fn range_by_interval(&self, relation: &Relation, wire: u32) -> Option<Range> {
         let (a, b, c) = relation.parts();
         if !coefficient(a, wire).is_zero() || !coefficient(b, wire).is_zero() {
             return None;
         }
         let k = inverse(coefficient(c, wire));
-        let rest: Lc = scaled(c, -k);
-        let (low, high) = self.interval(rest.iter().filter(|(w, _)| *w != wire))?;
-        let (a_low, a_high) = self.interval(scaled(a, k).iter())?;
-        let (b_low, b_high) = self.interval(b.iter())?;
+        let mut rest = scaled(c, -k);
+        rest.retain(|(other, _)| *other != wire);
+        let rest = self.ranges.interval(&rest)?;
+        let (a, b) = (
+            self.ranges.interval(&scaled(a, k))?,
+            self.ranges.interval(b)?,
+        );
         let products = [
-            &a_low * &b_low,
-            &a_low * &b_high,
-            &a_high * &b_low,
-            &a_high * &b_high,
+            &a.low * &b.low,
+            &a.low * &b.high,
+            &a.high * &b.low,
+            &a.high * &b.high,
         ];
-        Some((low + products.iter().min()?, high + products.iter().max()?))
+        Some(Range {
+            low: rest.low + products.iter().min()?,
+            high: rest.high + products.iter().max()?,
+        })
     }
 }
 
-/// Returns whether `low..=high` contains a multiple of the positive number `of`.
-pub(super) fn has_multiple(low: &BigInt, high: &BigInt, of: &BigInt) -> bool {
-    high - (high % of + of) % of >= *low
-}
-
-/// Returns the integer nearest to zero that is equal to the number modulo r.
-pub(super) fn signed(number: Fr) -> BigInt {
-    let plain = BigUint::from(number.into_bigint());
-    if number.into_bigint() > Fr::MODULUS_MINUS_ONE_DIV_TWO {
-        BigInt::from(plain) - modulus()
-    } else {
-        BigInt::from(plain)
-    }
-}
-
-/// Returns r, the order of the scalar field.
-pub(super) fn modulus() -> BigInt {
-    BigInt::from(BigUint::from(Fr::MODULUS))
-}
-
-/// Returns the relation as a polynomial in one wire: its constant, linear and quadratic
-/// coefficient. `at` gives the values of the other wires.
-pub(super) fn polynomial(relation: &Relation, wire: u32, at: impl Fn(u32) -> Fr) -> [Fr; 3] {
+/// Returns the relation as a polynomial in one wire. `at` gives the values of the other wires.
+pub(super) fn polynomial(relation: &Relation, wire: u32, at: impl Fn(u32) -> Fr) -> Polynomial {
     let split = |lc: &Lc| {
         let rest = lc.iter().filter(|(w, _)| *w != wire);
         let rest: Fr = rest
@@ -292,51 +227,26 @@ pub(super) fn polynomial(relation: &Relation, wire: u32, at: impl Fn(u32) -> Fr)
             .sum();
         (rest, coefficient(lc, wire))
     };
-    match relation {
-        Relation::Linear(lc) => {
-            let (rest, x) = split(lc);
-            [rest, x, Fr::zero()]
-        }
-        Relation::Product { a, b, c } => {
-            let ((a0, a1), (b0, b1), (c0, c1)) = (split(a), split(b), split(c));
-            [a0 * b0 - c0, a0 * b1 + a1 * b0 - c1, a1 * b1]
-        }
-    }
+    let (a, b, c) = relation.parts();
+    let ((a0, a1), (b0, b1), (c0, c1)) = (split(a), split(b), split(c));
+    Polynomial::new(vec![a0 * b0 - c0, a0 * b1 + a1 * b0 - c1, a1 * b1])
 }
 
-/// Returns the upper bound of a wire from a relation that contains no other wire, such as `wire =
-/// 5` or `wire (wire - 1) = 0`.
-fn bound_of_root(relation: &Relation, wire: u32) -> Option<BigUint> {
-    greatest_root(polynomial(relation, wire, |_| Fr::zero()))
-}
-
-/// Finds the upper bound of `wire` by trying all values of `bits`, which are the relation's other
-/// wires.
-fn bound_by_trying(relation: &Relation, wire: u32, bits: &[u32]) -> Option<BigUint> {
-    let mut bound = BigUint::zero();
+/// Finds the range of `wire` by trying all values of `bits`, which are the relation's other wires.
+fn range_by_trying(relation: &Relation, wire: u32, bits: &[u32]) -> Option<Range> {
+    let mut values = Vec::new();
     for choice in 0_u32..1 << bits.len() {
         let value = |w: u32| {
             let at = bits.iter().position(|bit| *bit == w);
-            Fr::from(choice >> at.expect("the relation's other wires are bits") & 1)
+            let is_set = choice >> at.expect("the relation's other wires are bits") & 1 == 1;
+            if is_set { Fr::one() } else { Fr::zero() }
         };
-        match polynomial(relation, wire, value) {
-            // Skip values of the bits for which the relation has no solution.
-            [rest, linear, quadratic]
-                if linear.is_zero() && quadratic.is_zero() && !rest.is_zero() => {}
-            polynomial => bound = bound.max(greatest_root(polynomial)?),
+        let polynomial = polynomial(relation, wire, value);
+        if polynomial.is_zero() {
+            return None;
         }
+        values.extend(polynomial.roots());
     }
-    Some(bound)
-}
-
-/// Returns the greatest root of a linear polynomial, or of a quadratic one that has the root 0 or
-/// 1. Otherwise returns `None`.
-fn greatest_root([rest, linear, quadratic]: [Fr; 3]) -> Option<BigUint> {
-    let root = match quadratic.inverse() {
-        None => -rest * linear.inverse()?,
-        Some(k) if rest.is_zero() => -linear * k,
-        Some(k) if (rest + linear + quadratic).is_zero() => (rest * k).max(Fr::one()),
-        Some(_) => return None,
-    };
-    Some(root.into_bigint().into())
+    values.dedup();
+    Range::of(&values)
 }

@@ -6,10 +6,11 @@
 //! verdict depends on it.
 
 use std::cmp::Reverse;
-use std::collections::{BTreeMap, BinaryHeap};
+use std::collections::{BTreeMap, BinaryHeap, HashMap, HashSet};
 
+use super::digits::Digits;
 use super::report::{GapGroup, MissingRule};
-use super::system::{Places, Relation, System};
+use super::system::{Lc, Places, Relation, System};
 use super::unique::Spread;
 use super::{AuditOptions, curve, names};
 
@@ -22,6 +23,8 @@ pub(super) struct Gap {
     /// number are ordered from the lowest.
     pub(super) wires: Vec<u32>,
     pub(super) rule: MissingRule,
+    /// For [`MissingRule::WideBits`], the known sum of the digits.
+    pub(super) digits: Lc,
     /// Number of wires in [`Gaps::order`] that come before this place.
     pub(super) position: usize,
     /// Number of wires that the assumption decides.
@@ -33,21 +36,47 @@ pub(super) struct Gaps {
     pub(super) gaps: Vec<Gap>,
     /// All wires, each after the wires from which it is computed.
     pub(super) order: Vec<u32>,
+    /// The index of each wire in `order`.
+    pub(super) positions: Vec<usize>,
+    /// See [`Spread::solved_systems`].
+    pub(super) solved_systems: HashMap<u32, Vec<u32>>,
 }
 
 impl Gaps {
-    /// Continues a propagation until all wires are decided.
-    pub(super) fn new(mut spread: Spread<'_>) -> Self {
+    /// Continues a propagation until all wires are decided. Assumes the wires of the most nearly
+    /// solved relations.
+    pub(super) fn nearest(spread: Spread<'_>) -> Self {
+        Self::new(spread, false)
+    }
+
+    /// Like [`Self::nearest`], but assumes the wires in the order of their numbers. circom numbers
+    /// the hints of a template before the components that check them, so this order finds hints
+    /// that are far from the inputs, such as the quotient of two big integers.
+    pub(super) fn by_number(spread: Spread<'_>) -> Self {
+        Self::new(spread, true)
+    }
+
+    /// Returns whether all gaps are divisions, whose hint is certain.
+    pub(super) fn are_divisions(&self) -> bool {
+        let is_division =
+            |gap: &Gap| matches!(gap.rule, MissingRule::Division | MissingRule::CurveSlope);
+        self.gaps.iter().all(is_division)
+    }
+
+    fn new(mut spread: Spread<'_>, is_by_number: bool) -> Self {
         let system = spread.system;
         let mut gaps: Vec<Gap> = Vec::new();
         let mut nearest = BinaryHeap::new();
-        // Outputs are seldom the cause, so they come last.
-        let mut unreached = (system.inputs.end..system.wires).chain(1..system.inputs.start);
+        // Outputs are seldom the cause of a wire that no known wire reaches.
+        let first = if is_by_number { 1 } else { system.inputs.end };
+        let mut unreached = (first..system.wires).chain(1..first);
         let mut seen = 1;
-        loop {
-            for wire in &spread.order[seen..] {
+        spread.allow_work();
+        while !spread.clock.is_over() {
+            let mut updated = HashSet::new();
+            for wire in spread.order[seen..].iter().filter(|_| !is_by_number) {
                 for (index, _) in system.relations_of(*wire) {
-                    if spread.open_wires(index) > 0 {
+                    if spread.open_wires(index) > 0 && updated.insert(index) {
                         nearest.push(Reverse((distance(&spread, index), index)));
                     }
                 }
@@ -58,6 +87,12 @@ impl Gaps {
             let Some(mut gap) = gap.or_else(|| unreached.find_map(|w| at_wire(&spread, w))) else {
                 break;
             };
+            if matches!(
+                gap.rule,
+                MissingRule::Remainder | MissingRule::SeveralUnknowns
+            ) {
+                widen(&mut spread, &mut gap);
+            }
             let before = spread.unique.harmless.len();
             spread.assume(match gap.rule {
                 MissingRule::WideBits => &gap.wires,
@@ -67,13 +102,24 @@ impl Gaps {
             gap.signals = own.filter(|wire| **wire < system.own_wires).count();
             gap.signals += spread.unique.harmless.len() - before;
             match gaps.last_mut() {
-                Some(last) if last.relation == gap.relation => last.signals += gap.signals,
+                Some(last) if last.relation == gap.relation && !is_by_number => {
+                    last.signals += gap.signals
+                }
                 _ => gaps.push(gap),
             }
         }
         let mut order = spread.order;
         order.extend(spread.unique.harmless);
-        Self { gaps, order }
+        let mut positions = vec![order.len(); system.wires as usize];
+        for (position, wire) in order.iter().enumerate().rev() {
+            positions[*wire as usize] = position;
+        }
+        Self {
+            gaps,
+            order,
+            positions,
+            solved_systems: spread.solved_systems,
+        }
     }
 
     /// Returns the gaps by template, or else by component, and by missing rule. Those with the most
@@ -104,6 +150,21 @@ impl Gaps {
     }
 }
 
+/// Changes the gap to [`MissingRule::WideBits`] if linear relations split a known number into
+/// digits that can reach the field modulus r.
+fn widen(spread: &mut Spread<'_>, gap: &mut Gap) {
+    let sum = gap
+        .relation
+        .and_then(|index| spread.linear_system(index).0.wide);
+    if let Some(sum) = sum
+        && sum.iter().any(|(wire, _)| gap.wires.contains(wire))
+        && let Some(digits) = Digits::new(&sum, &spread.facts.ranges)
+    {
+        gap.wires = digits.wires().collect();
+        (gap.rule, gap.digits) = (MissingRule::WideBits, sum);
+    }
+}
+
 /// Returns the rank of a relation as a cause; the least comes first. It consists of:
 ///
 /// 1. the number of undecided wires, where the bits of a wide decomposition count as one;
@@ -127,8 +188,7 @@ fn distance(spread: &Spread<'_>, index: u32) -> (usize, bool, bool) {
 
 /// Returns the bits of a wide decomposition if they are the only undecided wires of the relation.
 fn wide_bits<'a>(spread: &Spread<'a>, index: u32) -> Option<&'a [u32]> {
-    let mut chains = spread.chains.iter();
-    let chain = chains.find(|chain| chain.constraint == index)?;
+    let chain = spread.chains.get(&index)?;
     let is_open = |bit: &u32| !spread.unique.is_known(*bit);
     (chain.bits.len() == spread.open_wires(index) && chain.bits.iter().all(is_open))
         .then_some(&chain.bits)
@@ -140,6 +200,7 @@ fn at_wire(spread: &Spread<'_>, wire: u32) -> Option<Gap> {
         relation: first.map(|(index, _)| index),
         wires: vec![wire],
         rule: MissingRule::Unconnected,
+        digits: Lc::new(),
         position: spread.order.len(),
         signals: 0,
     })
@@ -183,6 +244,10 @@ fn at_relation(spread: &Spread<'_>, index: u32) -> Option<Gap> {
         relation: Some(index),
         wires,
         rule,
+        digits: match rule {
+            MissingRule::WideBits => spread.unique.open(relation.parts().2),
+            _ => Lc::new(),
+        },
         position: spread.order.len(),
         signals: 0,
     })

@@ -19,6 +19,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use ark_bn254::Fr;
 use ark_ff::{Field, One, Zero};
 
+use super::clock::Clock;
 use super::system::{Lc, Relation, System, coefficient, sum};
 
 /// Largest number of vectors of the Jacobian's kernel that are computed. More vectors would not
@@ -36,14 +37,18 @@ pub(super) fn directions(
     system: &System,
     witness: &[Fr],
     is_open: impl Fn(u32) -> bool,
+    clock: &Clock<'_>,
 ) -> Option<Vec<Direction>> {
+    if clock.is_over() {
+        return None;
+    }
     let rows = system
         .relations
         .iter()
         .map(|r| gradient(r, witness, &is_open));
     let open: BTreeSet<u32> = (1..system.wires).filter(|wire| is_open(*wire)).collect();
     let (rows, open) = settle_single(rows.collect(), open);
-    let pivots = eliminate(rows)?;
+    let pivots = eliminate(rows, clock)?;
     let pivot_wires: BTreeSet<u32> = pivots.iter().map(|(wire, _)| *wire).collect();
     let free = open.difference(&pivot_wires).take(MAX_VECTORS);
     Some(free.map(|wire| direction(*wire, &pivots)).collect())
@@ -107,7 +112,7 @@ type Pivot = (u32, Lc);
 /// Brings the rows into echelon form. Returns the pivots in order (no row contains an earlier
 /// pivot). Returns `None` if this takes too much
 /// work.
-fn eliminate(rows: Vec<Lc>) -> Option<Vec<Pivot>> {
+fn eliminate(rows: Vec<Lc>, clock: &Clock<'_>) -> Option<Vec<Pivot>> {
     let mut queue: BTreeSet<(usize, usize)> = BTreeSet::new();
     let mut uses: BTreeMap<u32, BTreeSet<usize>> = BTreeMap::new();
     for (index, row) in rows.iter().enumerate() {
@@ -151,7 +156,7 @@ fn eliminate(rows: Vec<Lc>) -> Option<Vec<Pivot>> {
             queue.insert((new.len(), user));
             rows[user] = new;
         }
-        if work > MAX_WORK {
+        if work > MAX_WORK || clock.is_over() {
             return None;
         }
         pivots.push((wire, row));

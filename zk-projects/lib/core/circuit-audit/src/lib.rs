@@ -8,12 +8,14 @@
 //! constraint uses (Z11), ranges that are not enforced, comparisons that are misused.
 //!
 //! After [Picus] (Pailoor et al., *Automated Detection of Under-Constrained Circuits*, PLDI 2023,
-//! section 4) and [Ecne] (Wang, 2022), without their SMT solver: propagation by rules (`unique`),
-//! then a search for a second witness (`search`) at the places where the rules stop (`gaps`).
+//! section 4) and [Ecne] (Wang, 2022), without an SMT solver: propagation by rules (`unique`), then
+//! a search for two witnesses (`search`) at the places where the rules stop (`gaps`). The search
+//! solves for inputs that make a divisor zero, and tries the edges of ranges (`goals`). With a
+//! witness program, it also finds inputs on which the program and the constraints disagree.
 //!
 //! The audit guarantees that [`Verdict::FullyConstrained`] holds for every value of the inputs,
-//! except for hints that are multiplied by zero (`cases`). [`Verdict::Underconstrained`] needs a
-//! second witness that satisfies every constraint, or a wire without constraints. An undecided wire
+//! except for hints that are multiplied by zero (`cases`). [`Verdict::Underconstrained`] needs two
+//! witnesses that have the same inputs and satisfy every constraint. An undecided wire
 //! can still be correct.
 //!
 //! A fully constrained circuit can still be wrong: if no constraint compares the computed root with
@@ -21,23 +23,31 @@
 //! find.
 //!
 //! ```text
-//! inputs a, b        b * q = a            q is single, its coefficient b may be zero:  undecided
-//!                    b * i = 1            now b is never zero:                         q and i unique
+//! inputs a, b        b * q = a            for a = b = 0, q can be 0 and 1:  underconstrained
+//!                    b * i = 1            now b is never zero:              q and i unique
 //! ```
 //!
 //! [Picus]: https://eprint.iacr.org/2023/512
 //! [Ecne]: https://github.com/franklynwang/EcneProject
 
+mod algebra;
 mod cases;
+mod clock;
 mod comparisons;
 mod curve;
 mod digits;
 mod facts;
 mod gaps;
+mod goals;
 mod kernel;
+mod linear;
 mod lints;
 mod names;
+mod packing;
+mod part;
+mod polynomial;
 mod quotient;
+mod ranges;
 mod remainder;
 mod report;
 mod residues;
@@ -50,19 +60,22 @@ mod unique;
 mod wide;
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::time::Instant;
 
 use ark_bn254::Fr;
 use num_bigint::BigUint;
 
 pub use self::names::{NamesError, read_names, read_templates};
 pub use self::report::{
-    Change, Finding, FindingKind, GapGroup, LocalSearch, MissingRule, Report, Verdict,
+    Certainty, Change, Finding, FindingKind, GapGroup, LocalSearch, MissingRule, Report, Verdict,
 };
 
+use self::clock::Clock;
+use self::comparisons::Comparisons;
 use self::facts::Facts;
 use self::gaps::Gaps;
 use self::search::Search;
-use self::system::System;
+use self::system::{Lc, Relation, System};
 use self::tables::Tables;
 use self::unique::{Spread, Unique};
 use proof::r1cs::R1cs;
@@ -83,8 +96,8 @@ pub struct AuditOptions {
     /// constraints do not determine one of these inputs, the audit reports it.
     pub computed: BTreeSet<u32>,
     /// Number of private inputs of the source that have no wire, because the compiler removed
-    /// them. A second witness may then belong to other values of these inputs, so the audit
-    /// does not report it as a fault.
+    /// them. A second witness may then belong to other values of these inputs, so it is at most
+    /// a suspicion.
     pub removed_inputs: u32,
 }
 
@@ -106,6 +119,34 @@ impl AuditOptions {
             ..Self::default()
         }
     }
+}
+
+/// The tools and the time that an audit may use.
+#[derive(Clone, Copy, Default)]
+pub struct Environment<'a> {
+    /// The circuit's witness program.
+    pub program: Option<&'a WitnessProgram<'a>>,
+    /// The time at which the audit stops, and reports what it knows.
+    pub deadline: Option<Instant>,
+    /// Receives the name of the current step, its finished work, and its total work.
+    pub progress: Option<&'a Progress<'a>>,
+}
+
+/// A function that computes a witness from the values of the public and private input wires.
+pub type WitnessProgram<'a> = dyn Fn(&[Fr]) -> Answer + 'a;
+
+/// The type of [`Environment::progress`].
+pub type Progress<'a> = dyn Fn(&'static str, u64, u64) + 'a;
+
+/// The result of a witness program.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Answer {
+    /// The values of all wires.
+    Witness(Vec<Fr>),
+    /// The program has refused the inputs, with this message.
+    Refused(String),
+    /// The program could not run, or did not finish.
+    Unknown,
 }
 
 /// An error from an audit.
@@ -132,8 +173,10 @@ pub enum AuditError {
     },
 }
 
-/// Audits a constraint system. With a witness, it also searches for a second witness. A witness
-/// contains the values of all wires. The first wire is the constant 1.
+/// Audits a constraint system, without a witness program or a time limit.
+///
+/// The search for faults starts from `witness`, or else from inputs that the audit finds itself. A
+/// witness contains the values of all wires. The first wire is the constant 1.
 ///
 /// # Errors
 ///
@@ -143,41 +186,56 @@ pub fn audit(
     scope: &AuditOptions,
     witness: Option<&[Fr]>,
 ) -> Result<Report, AuditError> {
+    audit_in(&Environment::default(), r1cs, scope, witness)
+}
+
+/// Like [`audit`], with the tools and the time limit of `environment`.
+///
+/// # Errors
+///
+/// [`AuditError`].
+pub fn audit_in(
+    environment: &Environment<'_>,
+    r1cs: &R1cs,
+    scope: &AuditOptions,
+    witness: Option<&[Fr]>,
+) -> Result<Report, AuditError> {
+    let clock = Clock::new(environment);
     let original = System::new(r1cs, scope)?;
     if let Some(witness) = witness {
         check_witness(r1cs, witness)?;
     }
-    let analysis = Analysis::new(&original, scope);
-    let Analysis { system, facts, .. } = &analysis;
-    let witness = witness.map(|witness| original.extended(witness));
-    let mut search = witness.as_ref().map(|w| Search::new(r1cs, &analysis, w));
-
+    let analysis = Analysis::new(&original, scope, &clock);
+    let system = &analysis.system;
+    // With incomplete facts, correct circuits would get suspicions.
+    let has_all_facts = !clock.has_stopped_work();
+    let program = environment.program.filter(|_| scope.removed_inputs == 0);
+    let mut search = Search::start((r1cs, &analysis), &clock, program, witness);
     let (local_search, mut findings) = match &mut search {
         None => (LocalSearch::NotTried, Vec::new()),
-        Some(search) => search.second_witnesses(),
+        Some(search) => search.findings(&scope.templates),
     };
     let mut notes = Vec::from_iter(lints::idle(&original));
     if scope.removed_inputs > 0 {
         notes.push(removed_inputs(scope.removed_inputs, !findings.is_empty()));
-        findings.clear();
+        findings = as_suspicions(&original, findings);
     }
-    findings.extend(lints::unused(&original, scope.removed_inputs));
-    findings.extend(lints::unsatisfiable(&original));
-    findings.extend(lints::selectors(system, facts));
-    findings.extend(lints::not_computed(&scope.computed, &analysis.computed));
-    if !scope.ranges.is_empty() {
-        let own_facts = Facts::new(system, std::iter::empty());
-        findings.extend(lints::ranges(scope.ranges.iter(), &own_facts));
+    let unused = lints::unused(&original, scope.removed_inputs).into_iter();
+    findings.extend(unused.map(|finding| match &search {
+        Some(search) => search.with_free_wires(finding),
+        None => finding,
+    }));
+    findings.extend(lints::unsatisfiable(system));
+    if has_all_facts {
+        let search = (search.as_mut(), witness.is_some());
+        findings.extend(suspicions(&original, &analysis, scope, search, &clock));
     }
-    findings.extend(comparisons::ignored(system, facts));
-    findings.extend(comparisons::unbounded(system, facts, search.as_mut()));
-    findings.extend(search.iter_mut().flat_map(Search::second_secrets));
-    findings
-        .iter_mut()
-        .for_each(|finding| in_own_terms(system, finding));
+    for finding in &mut findings {
+        describe(finding, system, scope, witness);
+    }
     findings.sort_by_key(|finding| finding.kind);
 
-    let is_undecided = |wire: &u32| !analysis.unique.is_decided(*wire);
+    let is_undecided = |wire: &u32| !analysis.unique.is_decided(*wire) && !system.is_fixed(*wire);
     let undecided: BTreeSet<u32> = (1..r1cs.wires).filter(is_undecided).collect();
     let inputs = r1cs.public_inputs + r1cs.private_inputs;
     let gaps = analysis.gaps.groups(system, scope);
@@ -185,6 +243,8 @@ pub fn audit(
         constraints: r1cs.constraints(),
         wires: r1cs.wires,
         inputs,
+        outputs: r1cs.public_outputs,
+        timed_out: clock.has_stopped_work(),
         decided: (r1cs.wires - 1 - inputs) as usize - undecided.len(),
         verdict: verdict(undecided, &findings),
         local_search,
@@ -204,26 +264,32 @@ struct Analysis {
     facts: Facts,
     unique: Unique,
     gaps: Gaps,
+    /// Another guess at the causes of the undecided wires, for the search.
+    other_gaps: Option<Gaps>,
     /// The public inputs that the private inputs determine.
     computed: BTreeSet<u32>,
 }
 
 impl Analysis {
-    fn new(original: &System, scope: &AuditOptions) -> Self {
+    fn new(original: &System, scope: &AuditOptions, clock: &Clock<'_>) -> Self {
+        clock.report("deriving ranges", 0, 1);
         let system = simplify::simplified(original);
-        let mut facts = Facts::new(&system, std::iter::empty());
+        let mut facts = Facts::new(&system, &[], clock);
         let given: Vec<(u32, BigUint)> = given(&system, scope, &facts).collect();
         if !given.is_empty() {
-            facts = Facts::new(&system, given.into_iter());
+            facts = Facts::new(&system, &given, clock);
         }
         let tables = Tables::new(&system, &facts);
-        facts.add_nonzero(&curve::nonzero(&system, &tables));
-        let chains = wide::chains(&system, &facts, &tables);
+        if !clock.is_over() {
+            facts.add_nonzero(&curve::nonzero(&system, &facts, &tables));
+        }
+        let chains = wide::chains(&system, &facts, &tables, clock);
 
-        let mut spread = Spread::new(&system, &facts, &tables, &chains);
+        let mut spread = Spread::new(&system, &facts, &tables, &chains, clock);
         spread.assume(&Vec::from_iter(system.private_inputs()));
         let public = system.public_inputs.clone();
         let computed = public.filter(|w| spread.unique.is_known(*w)).collect();
+        spread.allow_work();
         spread.assume(&Vec::from_iter(system.public_inputs.clone()));
         // A wire that the simplification removed from all its relations is multiplied by zero in
         // each of them.
@@ -232,9 +298,14 @@ impl Analysis {
         };
         let vanished = (system.inputs.end..system.own_wires).filter(has_vanished);
         spread.unique.harmless.extend(vanished);
+        let unique = spread.unique.clone();
+        let is_open = (1..system.wires).any(|wire| !unique.is_decided(wire));
+        let copy = is_open.then(|| spread.clone());
+        let gaps = Gaps::nearest(spread);
         Self {
-            unique: spread.unique.clone(),
-            gaps: Gaps::new(spread),
+            unique,
+            other_gaps: copy.filter(|_| !gaps.are_divisions()).map(Gaps::by_number),
+            gaps,
             computed,
             facts,
             system,
@@ -242,13 +313,68 @@ impl Analysis {
     }
 }
 
+/// Searches for the patterns that are often faults. `is_given` says whether the search started from
+/// the user's witness.
+fn suspicions(
+    original: &System,
+    analysis: &Analysis,
+    scope: &AuditOptions,
+    (mut search, is_given): (Option<&mut Search<'_>>, bool),
+    clock: &Clock<'_>,
+) -> Vec<Finding> {
+    clock.report("searching for suspicious patterns", 0, 1);
+    let Analysis { system, facts, .. } = analysis;
+    let mut findings = lints::selectors(system, facts);
+    findings.extend(lints::not_computed(&scope.computed, &analysis.computed));
+    if !scope.ranges.is_empty() {
+        let own_facts = Facts::new(system, &[], clock);
+        if !clock.has_stopped_work() {
+            findings.extend(lints::ranges(scope.ranges.iter(), &own_facts));
+        }
+    }
+    let comparisons = Comparisons::new(original, system, facts);
+    findings.extend(comparisons.ignored());
+    if let Some(search) = &mut search {
+        findings.extend(search.second_secrets());
+        findings.extend(packing::unbounded(analysis, &comparisons, search));
+    }
+    findings.extend(comparisons.unbounded(search, is_given));
+    findings
+}
+
+/// Returns the findings that remain of second witnesses if the compiler has removed inputs.
+///
+/// `circom --O2` replaces inputs by any private wires, so that these wires are free in correct
+/// circuits too. It leaves no linear constraint with a private wire.
+fn as_suspicions(original: &System, findings: Vec<Finding>) -> Vec<Finding> {
+    let is_linear = |(index, relation): (u32, &Relation)| {
+        let is_private = |lc: &Lc| lc.iter().any(|(wire, _)| !original.is_public(*wire));
+        original.constraint(index) == index
+            && matches!(relation, Relation::Linear(lc) if is_private(lc))
+    };
+    let has_linear = (0..).zip(&original.relations).any(is_linear);
+    let suspicion = |finding: Finding| Finding {
+        kind: FindingKind::RemovedInput,
+        certainty: Certainty::Suspicion,
+        explanation: lints::FREE_OR_REMOVED.to_owned(),
+        ..finding
+    };
+    findings
+        .into_iter()
+        .filter(|_| has_linear)
+        .map(suspicion)
+        .collect()
+}
+
 fn removed_inputs(count: u32, has_second_witness: bool) -> String {
     let effect = if has_second_witness {
-        "A second witness exists, but it may belong to other values of these inputs. To decide this, compile with --O0"
+        "A second witness exists, but it may belong to other values of these inputs. To decide this"
     } else {
-        "They are unused, or expressed by other signals. To keep them, compile with --O0"
+        "They are unused, or expressed by other signals. To keep them"
     };
-    format!("the compiler removed {count} of the private inputs. {effect}")
+    format!(
+        "the compiler removed {count} of the private inputs. {effect}, audit the .circom file, or compile with --O0"
+    )
 }
 
 fn mentioned_names(
@@ -260,7 +386,7 @@ fn mentioned_names(
     let mut wires: BTreeSet<u32> = (1..system.public_inputs.end).collect();
     wires.extend(gaps.iter().filter_map(|gap| gap.wire));
     for finding in findings {
-        wires.extend(&finding.wires);
+        wires.extend(finding.wires.iter().chain(finding.inputs.keys()));
         wires.extend(finding.changes.iter().take(report::LISTED).map(|c| c.wire));
     }
     let named = |wire| Some((wire, names.get(&wire)?.clone()));
@@ -297,14 +423,25 @@ fn given(
         .filter(|(wire, bound)| own_facts.bound(*wire).is_none_or(|own| bound < own))
 }
 
-/// Rewrites a finding in terms of the original constraint system, without the wires and constraints
-/// that the audit added.
-fn in_own_terms(system: &System, finding: &mut Finding) {
+/// Rewrites a finding without the wires and constraints that the audit added, and adds the names
+/// and the inputs that differ from the given witness.
+fn describe(finding: &mut Finding, system: &System, scope: &AuditOptions, given: Option<&[Fr]>) {
     finding.wires.retain(|wire| *wire < system.own_wires);
     for constraint in &mut finding.constraints {
         *constraint = system.constraint(*constraint);
     }
     finding.constraints.dedup();
+    let of_first = |names: &BTreeMap<u32, String>| names.get(finding.wires.first()?).cloned();
+    (finding.signal, finding.template) = (of_first(&scope.names), of_first(&scope.templates));
+    if let Some(witness) = &finding.witness {
+        let inputs = system
+            .inputs
+            .clone()
+            .map(|wire| (wire, witness[wire as usize]));
+        let is_chosen =
+            |(wire, value): &(u32, Fr)| given.is_none_or(|it| it[*wire as usize] != *value);
+        finding.inputs = inputs.filter(is_chosen).collect();
+    }
 }
 
 fn verdict(undecided: BTreeSet<u32>, findings: &[Finding]) -> Verdict {
@@ -319,9 +456,9 @@ fn verdict(undecided: BTreeSet<u32>, findings: &[Finding]) -> Verdict {
     let moving = findings
         .iter()
         .filter(is_free)
-        .flat_map(|finding| &finding.wires);
+        .flat_map(|finding| &finding.changes);
     let free: BTreeSet<u32> = moving
-        .copied()
+        .map(|change| change.wire)
         .filter(|wire| undecided.contains(wire))
         .collect();
     if !free.is_empty() {

@@ -17,6 +17,9 @@ use super::system::{Lc, Relation, System, coefficient, constant, scaled, sum};
 /// Maximum number of wires that are examined in the search for a polynomial of a selector.
 const MAX_POLYNOMIAL_WIRES: usize = 32;
 
+/// The explanation of [`FindingKind::RemovedInput`].
+pub(super) const FREE_OR_REMOVED: &str = "the remaining inputs do not determine it. That is a fault, unless it stands for an input that the compiler removed";
+
 /// Finds public inputs and other wires that no constraint depends on.
 ///
 /// The compiler may have replaced each of the `removed_inputs` by one other wire, which then needs
@@ -25,7 +28,9 @@ pub(super) fn unused(system: &System, removed_inputs: u32) -> Vec<Finding> {
     let unused = (1..system.own_wires).filter(|wire| system.uses[*wire as usize].is_empty());
     let (public, mut other): (Vec<u32>, _) = unused.partition(|w| system.public_inputs.contains(w));
     let computed = other.iter().filter(|wire| !system.is_fixed(**wire));
+    let mut outputs = Vec::new();
     if computed.count() <= removed_inputs as usize {
+        outputs.extend(other.iter().filter(|wire| system.is_public(**wire)));
         other.retain(|wire| system.is_fixed(*wire));
     }
     let if_public = "no constraint depends on it: a prover who can prove one value can also prove every other value";
@@ -39,6 +44,12 @@ pub(super) fn unused(system: &System, removed_inputs: u32) -> Vec<Finding> {
             if_public,
         ),
         Finding::new(FindingKind::UnusedWire, other, Vec::new(), if_other),
+        Finding::new(
+            FindingKind::RemovedInput,
+            outputs,
+            Vec::new(),
+            FREE_OR_REMOVED,
+        ),
     ];
     findings
         .into_iter()

@@ -11,7 +11,7 @@ use std::collections::BTreeMap;
 use ark_bn254::Fr;
 use ark_ff::{Field, Zero};
 
-use super::system::{Lc, Relation, coefficient, inverse, scaled};
+use super::system::{Lc, Relation, coefficient, eliminated, inverse, scaled};
 
 /// Number of times that wires are replaced by their definitions.
 const DEPTH: usize = 3;
@@ -28,6 +28,55 @@ type Polynomial = BTreeMap<Monomial, Fr>;
 /// that contains the wire only outside its factors. Every relation holds in every witness, so
 /// replacing a wire by its definition does not change the value of a polynomial.
 pub(super) fn are_never_both_zero<'a>(
+    divisor: &Lc,
+    dividend: &Lc,
+    definition: &impl Fn(u32) -> Option<&'a Relation>,
+) -> bool {
+    have_no_common_root(divisor, dividend, definition)
+        || with_named_operands(divisor, dividend, definition)
+            .is_some_and(|named| have_no_common_root(divisor, dividend, &|wire| named.get(&wire)))
+}
+
+/// Returns the definitions behind a divisor `c + k (s t) (u v)` and its dividend, in which each of
+/// the linear combinations `s`, `t`, `u` and `v` is a new wire. The products are then monomials.
+fn with_named_operands<'a>(
+    divisor: &Lc,
+    dividend: &Lc,
+    definition: &impl Fn(u32) -> Option<&'a Relation>,
+) -> Option<BTreeMap<u32, Relation>> {
+    const FIRST_NEW: u32 = u32::MAX - 4;
+    let [(0, _), (all, _)] = *divisor.as_slice() else {
+        return None;
+    };
+    let (left, right, _) = definition(all)?.parts();
+    let (&[(left, _)], &[(right, _)]) = (left.as_slice(), right.as_slice()) else {
+        return None;
+    };
+    let ((s, t, _), (u, v, _)) = (definition(left)?.parts(), definition(right)?.parts());
+    // Each entry replaces an old wire, with the equation `operand - new wire = 0`.
+    let mut equations: Vec<(u32, Lc)> = Vec::new();
+    let renamed = |lc: &Lc, equations: &[(u32, Lc)]| {
+        let replace = |lc: Lc, (wire, equation): &(u32, Lc)| eliminated(&lc, *wire, equation);
+        equations.iter().fold(lc.clone(), replace)
+    };
+    for (new, operand) in (FIRST_NEW..u32::MAX).zip([s, t, u, v]) {
+        let mut equation = renamed(operand, &equations);
+        if let Some(&(old, _)) = equation.iter().find(|(w, _)| (1..FIRST_NEW).contains(w)) {
+            equation.push((new, -Fr::ONE));
+            equations.push((old, equation));
+        }
+    }
+    let wires = dividend.iter().map(|(wire, _)| *wire).chain([left, right]);
+    let named = wires.filter_map(|wire| {
+        let (a, b, c) = definition(wire)?.parts();
+        let (a, b, c) = (renamed(a, &equations), renamed(b, &equations), c.clone());
+        let is_definition = a.iter().chain(&b).all(|(other, _)| *other != wire);
+        is_definition.then_some((wire, Relation::Product { a, b, c }))
+    });
+    Some(named.chain([(all, definition(all)?.clone())]).collect())
+}
+
+fn have_no_common_root<'a>(
     divisor: &Lc,
     dividend: &Lc,
     definition: &impl Fn(u32) -> Option<&'a Relation>,

@@ -10,7 +10,8 @@ use ark_bn254::Fr;
 use ark_ff::{Field, Zero};
 use num_bigint::BigInt;
 
-use super::facts::{Facts, modulus};
+use super::facts::Facts;
+use super::ranges::{MODULUS, Range};
 use super::system::{Lc, Relation, System, coefficient, eliminated, inverse, scaled, sum};
 use super::unique::Unique;
 
@@ -46,9 +47,9 @@ pub(super) fn decided(
         };
         // The relation is now `quotient * divisor + rest = known`.
         let divisor = scaled(factor, -k * inverse(weight));
-        let (low, high) = facts.interval(divisor.iter())?;
+        let Range { low, high } = facts.ranges.interval(&divisor)?;
         let largest = &most * high + BigInt::from(facts.bound(rest)?.clone());
-        let is_exact = rest != quotient && low >= BigInt::zero() && largest < modulus();
+        let is_exact = rest != quotient && low >= BigInt::zero() && largest < *MODULUS;
         (is_exact && is_below(system, facts, rest, &divisor)).then_some([quotient, rest])
     })
 }
@@ -65,9 +66,8 @@ fn is_below(system: &System, facts: &Facts, rest: u32, divisor: &Lc) -> bool {
     let mut seen = vec![gap.clone()];
     let mut queue = VecDeque::from([(gap, vec![rest])]);
     while let Some((gap, new_wires)) = queue.pop_front() {
-        let interval = facts.interval(gap.iter());
-        if interval.is_some_and(|(low, high)| low >= BigInt::zero() && high + &most + 1 < modulus())
-        {
+        let interval = facts.ranges.interval(&gap);
+        if interval.is_some_and(|it| it.low >= BigInt::zero() && it.high + &most + 1 < *MODULUS) {
             return true;
         }
         for wire in new_wires {

@@ -2,12 +2,13 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
+use std::sync::Arc;
 
 use ark_bn254::Fr;
 use serde::ser::SerializeStruct;
 use serde::{Serialize, Serializer};
 
-use super::facts::signed;
+use super::ranges::signed;
 
 /// Maximum number of wires or constraints that a line of text lists.
 pub(super) const LISTED: usize = 8;
@@ -26,6 +27,15 @@ pub enum FindingKind {
     /// class Z8 in `docs/security.md`).
     #[serde(rename = "freedom")]
     Underconstrained,
+    /// A wire that the remaining inputs do not determine, after the compiler removed inputs.
+    RemovedInput,
+    /// Inputs that the constraints accept and the witness program refuses.
+    ProgramRefuses,
+    /// Inputs for which the witness program computes a witness that the constraints refuse.
+    Overconstrained,
+    /// Private inputs that are packed into one number although their ranges are not limited, so
+    /// that other inputs give the same number (bug class Z9 in `docs/security.md`).
+    UnboundedPacking,
     /// A wire that selects between two values, but can have other values than 0 and 1 (bug class Z7
     /// in `docs/security.md`).
     SelectorNotBoolean,
@@ -48,21 +58,62 @@ pub enum FindingKind {
     ConstantConstraint,
 }
 
-/// A fault that the audit found.
+impl FindingKind {
+    /// Returns how certain findings of this kind are.
+    #[must_use]
+    pub fn certainty(self) -> Certainty {
+        match self {
+            Self::UnusedPublicInput
+            | Self::UnusedWire
+            | Self::Underconstrained
+            | Self::WideDecomposition
+            | Self::ProgramRefuses
+            | Self::Overconstrained
+            | Self::ConstantConstraint => Certainty::Confirmed,
+            _ => Certainty::Suspicion,
+        }
+    }
+}
+
+/// The certainty of a finding.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Certainty {
+    /// The audit has checked what the finding says.
+    Confirmed,
+    /// The circuit has a pattern that is often a fault. It may be intended.
+    Suspicion,
+}
+
+/// A fault that the audit found, or a suspicion.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 pub struct Finding {
     /// The kind of fault.
     #[serde(rename = "class")]
     pub kind: FindingKind,
-    /// Numbers of the wires that the finding is about.
+    /// The certainty of the kind.
+    pub certainty: Certainty,
+    /// The name of the first of `wires`, if it is known.
+    pub signal: Option<String>,
+    /// The template that declares this signal, if it is known.
+    pub template: Option<String>,
+    /// Numbers of the wires that the finding is about. The likely cause comes first.
     pub wires: Vec<u32>,
     /// Indexes of the constraints that the finding is about, from 0.
     pub constraints: Vec<u32>,
     /// An explanation in one or two sentences.
     pub explanation: String,
-    /// The differences between the given witness and a second one that shows the fault, ascending
-    /// by wire. The audit has checked the second witness with every constraint. Empty if there
-    /// is none. JSON contains the first eight.
+    /// The witness at which the fault shows. It satisfies every constraint, except for
+    /// [`FindingKind::Overconstrained`].
+    #[serde(skip)]
+    pub witness: Option<Arc<[Fr]>>,
+    /// The inputs of `witness` that the audit has chosen, by wire. All other inputs are those of
+    /// the given witness. In JSON the values are decimal strings.
+    #[serde(serialize_with = "decimal", skip_serializing_if = "BTreeMap::is_empty")]
+    pub inputs: BTreeMap<u32, Fr>,
+    /// The differences between `witness` and a second one, ascending by wire. The audit has
+    /// checked the second witness with every constraint. Empty if there is none. JSON contains
+    /// the first eight.
     #[serde(
         serialize_with = "first_changes",
         skip_serializing_if = "Vec::is_empty"
@@ -75,7 +126,7 @@ pub struct Finding {
 pub struct Change {
     /// The number of the wire.
     pub wire: u32,
-    /// The value in the given witness.
+    /// The value in the first witness.
     pub from: Fr,
     /// The value in the second witness.
     pub to: Fr,
@@ -95,6 +146,10 @@ fn first_changes<S: Serializer>(changes: &[Change], out: S) -> Result<S::Ok, S::
     out.collect_seq(changes.iter().take(LISTED))
 }
 
+fn decimal<S: Serializer>(values: &BTreeMap<u32, Fr>, out: S) -> Result<S::Ok, S::Error> {
+    out.collect_map(values.iter().map(|(wire, value)| (wire, value.to_string())))
+}
+
 impl Finding {
     pub(crate) fn new(
         kind: FindingKind,
@@ -104,23 +159,28 @@ impl Finding {
     ) -> Self {
         Self {
             kind,
+            certainty: kind.certainty(),
+            signal: None,
+            template: None,
             wires,
             constraints,
             explanation: explanation.into(),
+            witness: None,
+            inputs: BTreeMap::new(),
             changes: Vec::new(),
         }
     }
 
-    pub(crate) fn with(self, changes: Vec<Change>) -> Self {
-        Self { changes, ..self }
+    pub(crate) fn at(self, witness: Arc<[Fr]>) -> Self {
+        let witness = Some(witness);
+        Self { witness, ..self }
     }
 
-    /// Returns the second witness that shows the fault, if there is one. `witness` must be the
-    /// witness that the audit got.
+    /// Returns the second witness that shows the fault, if there is one.
     #[must_use]
-    pub fn second_witness(&self, witness: &[Fr]) -> Option<Vec<Fr>> {
+    pub fn second_witness(&self) -> Option<Vec<Fr>> {
         self.changes.first()?;
-        let mut second = witness.to_vec();
+        let mut second = self.witness.as_ref()?.to_vec();
         for change in &self.changes {
             *second.get_mut(change.wire as usize)? = change.to;
         }
@@ -198,13 +258,15 @@ pub enum Verdict {
     /// witness was found. Review the constraints of these wires yourself.
     Undecided {
         /// The undecided wires.
+        #[serde(rename = "undecided_wires")]
         wires: Vec<u32>,
     },
-    /// The listed wires can take other values for the same inputs: no constraint contains them, or
-    /// a finding has a second witness.
+    /// The listed wires can take other values for the same inputs: a finding has two witnesses
+    /// that show this.
     #[serde(rename = "freedom")]
     Underconstrained {
         /// The underconstrained wires.
+        #[serde(rename = "free_wires")]
         wires: Vec<u32>,
     },
 }
@@ -213,7 +275,7 @@ pub enum Verdict {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "snake_case")]
 pub enum LocalSearch {
-    /// No witness was given.
+    /// No witness was given, and the audit found none.
     NotTried,
     /// No other witness was found.
     #[serde(rename = "trivial")]
@@ -235,6 +297,10 @@ pub struct Report {
     pub wires: u32,
     /// Number of inputs, public and private.
     pub inputs: u32,
+    /// Number of outputs.
+    pub outputs: u32,
+    /// True if the time limit stopped the audit. The report then contains what was known.
+    pub timed_out: bool,
     /// Number of wires, apart from the inputs and the constant, that are proved to be unique or
     /// are in `ignored_hints`.
     pub decided: usize,
@@ -264,11 +330,11 @@ pub struct Report {
 }
 
 impl Report {
-    /// Returns whether the audit proved that every wire has only one possible value, and found no
-    /// faults.
+    /// Returns whether the audit proved that every wire has only one possible value, and
+    /// finished its search without findings.
     #[must_use]
     pub fn is_clean(&self) -> bool {
-        self.verdict == Verdict::FullyConstrained && self.findings.is_empty()
+        self.verdict == Verdict::FullyConstrained && self.findings.is_empty() && !self.timed_out
     }
 
     fn named(&self, wire: u32) -> String {
@@ -297,7 +363,39 @@ impl Report {
         Ok(())
     }
 
-    /// Writes findings with the same explanation as one, with the second witness of the first.
+    fn write_verdict(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match &self.verdict {
+            Verdict::FullyConstrained => {
+                writeln!(
+                    out,
+                    "fully constrained: the inputs determine every other signal"
+                )?;
+                writeln!(
+                    out,
+                    "not proved: that the circuit computes what you intend, and refuses all invalid inputs"
+                )
+            }
+            Verdict::Undecided { wires } => {
+                let (open, all) = (wires.len(), wires.len() + self.decided);
+                writeln!(
+                    out,
+                    "undecided: {open} of the {all} other signals were not proved to be unique"
+                )?;
+                if self.outputs > 0 && wires.iter().all(|wire| *wire > self.outputs) {
+                    writeln!(out, "proved: the inputs determine all outputs")?;
+                }
+                Ok(())
+            }
+            Verdict::Underconstrained { wires } => writeln!(
+                out,
+                "UNDERCONSTRAINED: for the same inputs these signals can take other values: {}",
+                self.listed(wires)
+            ),
+        }
+    }
+
+    /// Writes findings with the same explanation and template as one, with the witnesses of the
+    /// first.
     fn write_findings(&self, out: &mut fmt::Formatter<'_>, alike: &[Finding]) -> fmt::Result {
         let finding = &alike[0];
         let all = |numbers: fn(&Finding) -> &Vec<u32>| {
@@ -306,9 +404,31 @@ impl Report {
             Vec::from_iter(numbers.filter(|number| seen.insert(*number)))
         };
         let (wires, constraints) = (all(|it| &it.wires), all(|it| &it.constraints));
-        writeln!(out, "\n{}: {}", finding.kind, finding.explanation)?;
-        if !wires.is_empty() && (alike.len() > 1 || wires.len() != finding.changes.len()) {
+        let label = match finding.certainty {
+            Certainty::Confirmed => "",
+            Certainty::Suspicion => "suspicion, ",
+        };
+        writeln!(out, "\n{label}{}: {}", finding.kind, finding.explanation)?;
+        match (&finding.signal, &finding.template) {
+            (Some(signal), Some(template)) => {
+                writeln!(out, "  at {signal} in template {template}")?
+            }
+            (Some(signal), None) => writeln!(out, "  at {signal}")?,
+            (None, _) => {}
+        }
+        if !wires.is_empty() && (alike.len() > 1 || finding.changes.is_empty()) {
             writeln!(out, "  signal numbers: {}", self.listed(&wires))?;
+        }
+        for (wire, value) in finding.inputs.iter().take(LISTED) {
+            writeln!(
+                out,
+                "  with input {} = {}",
+                self.named(*wire),
+                number(*value)
+            )?;
+        }
+        if finding.inputs.len() > LISTED {
+            writeln!(out, "  and {} more inputs", finding.inputs.len() - LISTED)?;
         }
         for Change { wire, from, to } in finding.changes.iter().take(LISTED) {
             let (wire, from, to) = (self.named(*wire), number(*from), number(*to));
@@ -333,22 +453,9 @@ impl fmt::Display for Report {
             "{} constraint{plural}, {} signals, {} of them inputs",
             self.constraints, self.wires, self.inputs
         )?;
-        match &self.verdict {
-            Verdict::FullyConstrained => writeln!(
-                out,
-                "fully constrained: the inputs determine every other signal"
-            )?,
-            Verdict::Undecided { wires } => writeln!(
-                out,
-                "undecided: {} of the {} other signals were not proved to be unique",
-                wires.len(),
-                wires.len() + self.decided
-            )?,
-            Verdict::Underconstrained { wires } => writeln!(
-                out,
-                "UNDERCONSTRAINED: for the same inputs these signals can take other values: {}",
-                self.listed(wires)
-            )?,
+        self.write_verdict(out)?;
+        if self.timed_out {
+            writeln!(out, "INCOMPLETE: the time limit stopped the audit")?;
         }
         let computed: Vec<u32> = self.computed.iter().copied().collect();
         if !computed.is_empty() {
@@ -357,7 +464,7 @@ impl fmt::Display for Report {
         }
         if let Verdict::Undecided { .. } = self.verdict {
             let search = match self.local_search {
-                LocalSearch::NotTried => "not searched, because no witness was given",
+                LocalSearch::NotTried => "not searched, because the audit has no valid inputs",
                 LocalSearch::NoneFound => "none was found",
                 LocalSearch::Found => "possible, see the note",
                 LocalSearch::TooLarge => "none was found before the search reached its limit",
@@ -367,7 +474,8 @@ impl fmt::Display for Report {
                 self.write_gap(out, gap)?;
             }
         }
-        let are_alike = |a: &Finding, b: &Finding| a.explanation == b.explanation;
+        let are_alike =
+            |a: &Finding, b: &Finding| a.explanation == b.explanation && a.template == b.template;
         for alike in self.findings.chunk_by(are_alike) {
             self.write_findings(out, alike)?;
         }
@@ -400,6 +508,10 @@ impl fmt::Display for FindingKind {
             Self::UnboundedComparison => "comparison without range check",
             Self::IgnoredComparison => "ignored comparison",
             Self::SecondSecret => "second secret",
+            Self::RemovedInput => "free signal",
+            Self::ProgramRefuses => "program refuses valid inputs",
+            Self::Overconstrained => "overconstrained",
+            Self::UnboundedPacking => "packing without range check",
         })
     }
 }

@@ -16,7 +16,7 @@ use ark_bn254::Fr;
 use ark_ff::Zero;
 use num_bigint::BigInt;
 
-use super::facts::{has_multiple, modulus, signed};
+use super::ranges::{MODULUS, has_multiple, signed};
 use super::system::{Lc, System, eliminated, inverse};
 use super::tables::{Table, Tables};
 
@@ -51,8 +51,11 @@ impl Congruence {
     }
 }
 
-/// Returns congruences for the sums of parts that are functions of `bits`.
-pub(super) fn congruences(system: &System, tables: &Tables, bits: &[u32]) -> Vec<Congruence> {
+/// A term for each wire of an equation that holds for integers.
+pub(super) struct Equation(Vec<Table<BigInt>>);
+
+/// Returns the equations with sums of parts that are functions of `bits`.
+pub(super) fn equations(system: &System, tables: &Tables, bits: &[u32]) -> Vec<Equation> {
     let bits: BTreeSet<u32> = bits.iter().copied().collect();
     let is_part = |wire: u32| {
         let is_of_bits = |table: &Table<Fr>| table.bits.iter().any(|bit| bits.contains(bit));
@@ -64,7 +67,7 @@ pub(super) fn congruences(system: &System, tables: &Tables, bits: &[u32]) -> Vec
     let parts: BTreeSet<u32> = neighbours.map(|(wire, _)| *wire).collect();
     let parts = parts.into_iter().filter(|wire| is_part(*wire));
     let sums: BTreeSet<&Lc> = parts.flat_map(|w| system.linear_relations_of(w)).collect();
-    let mut congruences = Vec::new();
+    let mut found = Vec::new();
     for sum in sums {
         // The total of the parts may be a wire of its own, which another relation splits into bits.
         let equations = match sum.iter().find(|(wire, _)| tables.get(*wire).is_none()) {
@@ -77,10 +80,10 @@ pub(super) fn congruences(system: &System, tables: &Tables, bits: &[u32]) -> Vec
         for equation in equations {
             let unit = equation.iter().find(|(wire, _)| is_part(*wire));
             let terms = unit.and_then(|(_, unit)| integer_terms(tables, &equation, *unit));
-            congruences.extend(terms.iter().flat_map(|terms| reduced(terms)));
+            found.extend(terms.map(Equation));
         }
     }
-    congruences
+    found
 }
 
 /// Returns the terms of the equation, divided by `unit`, as integers. Returns `None` unless their
@@ -97,20 +100,33 @@ fn integer_terms(tables: &Tables, equation: &Lc, unit: Fr) -> Option<Vec<Table<B
     let largest = terms
         .iter()
         .filter_map(|term| term.rows.iter().map(BigInt::magnitude).max());
-    (BigInt::from(largest.sum::<num_bigint::BigUint>()) < modulus()).then_some(terms)
+    (BigInt::from(largest.sum::<num_bigint::BigUint>()) < *MODULUS).then_some(terms)
 }
 
-/// Returns the equation modulo `2^(i + 1)` for each `i` at which its bits have a gap: the weight
-/// `2^(i - 1)` occurs, and `2^i` does not.
-fn reduced(terms: &[Table<BigInt>]) -> Vec<Congruence> {
-    let weights = terms.iter().filter_map(|term| match term.rows.as_slice() {
-        [zero, weight] if zero.is_zero() => weight.trailing_zeros(),
-        _ => None,
-    });
-    let weights: BTreeSet<u64> = weights.collect();
-    let gaps = weights.iter().filter(|i| !weights.contains(&(*i + 1)));
-    let congruence = |below: &u64| {
-        let half = BigInt::from(1) << (below + 1);
+impl Equation {
+    /// Returns each bit that is a term of its own, with the exponent of the power of two in its
+    /// weight.
+    pub(super) fn bits(&self) -> impl Iterator<Item = (u32, u64)> {
+        self.0.iter().filter_map(|term| match term.rows.as_slice() {
+            [zero, weight] if zero.is_zero() => Some((term.bits[0], weight.trailing_zeros()?)),
+            _ => None,
+        })
+    }
+
+    /// Returns a congruence for each bit that a constraint has fixed: the weight `2^(i - 1)`
+    /// occurs, and `2^i` does not.
+    pub(super) fn at_fixed_bits(&self) -> Vec<Congruence> {
+        let weights: BTreeSet<u64> = self.bits().map(|(_, exponent)| exponent).collect();
+        let fixed = weights
+            .iter()
+            .map(|i| i + 1)
+            .filter(|i| !weights.contains(i));
+        fixed.take(MAX_MODULI).map(|i| self.up_to(i)).collect()
+    }
+
+    /// Returns the equation modulo `2^(exponent + 1)`.
+    pub(super) fn up_to(&self, exponent: u64) -> Congruence {
+        let half = BigInt::from(1) << exponent;
         let modulus: BigInt = &half * 2;
         let mask = &modulus - 1;
         let nearest = |value: &BigInt| ((value + &half) & &mask) - &half;
@@ -118,8 +134,7 @@ fn reduced(terms: &[Table<BigInt>]) -> Vec<Congruence> {
             bits: term.bits.clone(),
             rows: term.rows.iter().map(nearest).collect(),
         };
-        let terms = terms.iter().map(reduce).collect();
+        let terms = self.0.iter().map(reduce).collect();
         Congruence { terms, modulus }
-    };
-    gaps.take(MAX_MODULI).map(congruence).collect()
+    }
 }

@@ -1,155 +1,433 @@
-//! Searches for a second witness. A witness is reported only after it was checked with the original
-//! constraints.
+//! Searches for two witnesses with the same inputs. They are reported only after both were checked
+//! with the original constraints.
+//!
+//! The first witness is the given one, or one for inputs that [`super::goals`] chooses. The second
+//! comes from one of these changes:
 //!
 //! | change | finds |
 //! |---|---|
-//! | the bits of `x + r` instead of `x` | a decomposition into 254 bits without a comparison |
+//! | the digits of `x + r` instead of `x` | a decomposition into 254 bits without a comparison |
 //! | `x - 1`, `x + 1`, `-x`, 0, 1, or the other root of a quadratic constraint | a quotient whose remainder is not limited, a square root without a sign, a free hint |
 //! | a vector of the Jacobian's kernel ([`super::kernel`]) | several wires that must change together |
 //!
 //! The changes are tried at each [`Gap`], and [`Solver`] adapts the other wires.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet, HashSet};
+use std::sync::Arc;
 
 use ark_bn254::Fr;
 use ark_ff::{Field, Zero};
-use num_bigint::BigInt;
 
-use super::facts::{modulus, polynomial};
-use super::gaps::Gap;
+use super::clock::Clock;
+use super::digits::Digits;
+use super::facts::polynomial;
+use super::gaps::{Gap, Gaps};
 use super::report::{Change, Finding, FindingKind, LocalSearch, MissingRule};
-use super::solver::Solver;
+use super::solver::{Goal, Solver};
 use super::system::{Places, Relation, value};
-use super::{Analysis, kernel};
+use super::{Analysis, Answer, WitnessProgram, goals, kernel};
 use proof::r1cs::R1cs;
 
 /// Largest number of second witnesses in a report.
 const MAX_FOUND: usize = 8;
 /// Largest number of wires of one gap that are changed, one after the other.
 const MAX_TRIED: usize = 16;
+/// Number of terms that the solver may evaluate near the first witness. They take a few seconds.
+pub(super) const WORK_NEAR: usize = 20_000_000;
+/// Number of terms that the solver may evaluate in each search for other inputs.
+pub(super) const WORK_FOR_INPUTS: usize = 2_000_000;
+/// Least and greatest number of unusual inputs that are tried.
+const TRIALS: (usize, usize) = (4, 100);
+/// Within these limits, the witnesses for unusual inputs have about so many wires together.
+const TRIED_WIRES: usize = 200_000;
 
-/// A search that starts from one witness.
 pub(super) struct Search<'a> {
     r1cs: &'a R1cs,
     analysis: &'a Analysis,
-    /// The witness, with the values of the wires that the audit added.
-    witness: &'a [Fr],
-    solver: Solver<'a>,
+    clock: &'a Clock<'a>,
+    program: Option<&'a WitnessProgram<'a>>,
+    /// The first witness, without the wires that the audit added.
+    first: Arc<[Fr]>,
+    /// `solver.old` is the first witness with these wires.
+    pub(super) solver: Solver<'a>,
+    found: Found,
 }
 
 impl<'a> Search<'a> {
-    pub(super) fn new(r1cs: &'a R1cs, analysis: &'a Analysis, witness: &'a [Fr]) -> Self {
-        let order = &analysis.gaps.order;
-        Self {
+    /// Starts a search from the given witness, or else from one that it finds itself.
+    pub(super) fn start(
+        (r1cs, analysis): (&'a R1cs, &'a Analysis),
+        clock: &'a Clock<'a>,
+        program: Option<&'a WitnessProgram<'a>>,
+        given: Option<&[Fr]>,
+    ) -> Option<Self> {
+        let mut search = Self {
             r1cs,
             analysis,
-            witness,
-            solver: Solver::new(&analysis.system, &analysis.facts, order, witness),
+            clock,
+            program,
+            first: Arc::new([]),
+            solver: Solver::new(analysis, clock),
+            found: Found::default(),
+        };
+        let mut orders = [&analysis.gaps].into_iter().chain(&analysis.other_gaps);
+        let found = || orders.find_map(|gaps| search.any_witness(gaps));
+        let first = given.map(Arc::from).or_else(found)?;
+        search.solver.gaps = &analysis.gaps;
+        search.move_to(first);
+        Some(search)
+    }
+
+    fn any_witness(&mut self, gaps: &'a Gaps) -> Option<Arc<[Fr]>> {
+        self.solver.gaps = gaps;
+        self.clock.report("searching for valid inputs", 0, 1);
+        self.solver.allow_work(WORK_FOR_INPUTS);
+        let ordinary = goals::ordinary(self.analysis, 0);
+        [None, Some(Fr::zero()), Some(Fr::ONE)]
+            .into_iter()
+            .find_map(|all| {
+                self.solver.old = vec![Fr::zero(); self.analysis.system.wires as usize];
+                self.solver.old[0] = Fr::ONE;
+                for &(wire, value) in &ordinary {
+                    self.solver.old[wire as usize] = all.unwrap_or(value);
+                }
+                self.reach(&Goal::default())
+                    .or_else(|| match self.run(&self.solver.old) {
+                        Answer::Witness(witness) if self.is_valid(&witness) => Some(witness.into()),
+                        _ => None,
+                    })
+            })
+    }
+
+    /// Makes a valid witness the first one. Returns the one that it replaces.
+    fn move_to(&mut self, first: Arc<[Fr]>) -> Arc<[Fr]> {
+        self.solver.old = self.analysis.system.extended(&first);
+        std::mem::replace(&mut self.first, first)
+    }
+
+    /// Returns a checked witness that satisfies the goal.
+    pub(super) fn reach(&mut self, goal: &Goal) -> Option<Arc<[Fr]>> {
+        let witness = self.solver.reach(goal)?;
+        let own = &witness[..self.r1cs.wires as usize];
+        self.is_valid(own).then(|| own.into())
+    }
+
+    fn is_valid(&self, witness: &[Fr]) -> bool {
+        witness.len() == self.r1cs.wires as usize
+            && witness[0] == Fr::ONE
+            && self.r1cs.first_unsatisfied(witness).is_none()
+    }
+
+    fn inputs<'w>(&self, wires: &'w [Fr]) -> &'w [Fr] {
+        let inputs = &self.analysis.system.inputs;
+        &wires[inputs.start as usize..inputs.end as usize]
+    }
+
+    /// Runs the witness program with the inputs among the wires.
+    fn run(&self, wires: &[Fr]) -> Answer {
+        let program = self.program.filter(|_| !self.clock.is_over());
+        match program.map(|program| program(self.inputs(wires))) {
+            Some(Answer::Witness(it)) if it.len() != self.r1cs.wires as usize => Answer::Unknown,
+            Some(Answer::Witness(it)) if self.inputs(&it) != self.inputs(wires) => Answer::Unknown,
+            answer => answer.unwrap_or(Answer::Unknown),
         }
     }
 
-    /// Searches for witnesses with the same inputs.
-    pub(super) fn second_witnesses(&mut self) -> (LocalSearch, Vec<Finding>) {
-        let Analysis { system, unique, .. } = self.analysis;
-        self.solver.keep(|wire| unique.is_known(wire));
-        let mut found = Found::default();
-        let mut kept = 0;
-        for gap in &self.analysis.gaps.gaps {
-            // The earlier wires keep their values, so that a wrong attempt fails at once.
-            self.solver
-                .keep_also(&self.analysis.gaps.order[kept..gap.position]);
-            kept = gap.position;
-            if found.wants(&gap.wires) {
-                found.add(self.at_gap(gap));
-            }
+    /// Searches for two witnesses with the same inputs, and for inputs on which the witness program
+    /// and the constraints disagree.
+    pub(super) fn findings(
+        &mut self,
+        templates: &BTreeMap<u32, String>,
+    ) -> (LocalSearch, Vec<Finding>) {
+        self.solver.allow_work(WORK_NEAR);
+        self.at_all_gaps(false);
+        let is_complete = self.along_kernel() && !self.solver.is_exhausted();
+        self.at_special_inputs(templates);
+        self.at_unusual_inputs();
+        if let Some(gaps) = self
+            .analysis
+            .other_gaps
+            .as_ref()
+            .filter(|_| !self.has_free_output())
+        {
+            self.solver.gaps = gaps;
+            self.solver.allow_work(WORK_FOR_INPUTS);
+            self.at_all_gaps(true);
+            self.at_special_inputs(templates);
+            self.solver.gaps = &self.analysis.gaps;
         }
-        let tests = &self.analysis.facts.zero_tests;
-        let inverses: BTreeSet<u32> = tests.iter().filter_map(|test| test.inverse).collect();
+        let result = if !self.found.changed.is_empty() {
+            LocalSearch::Found
+        } else if is_complete {
+            LocalSearch::NoneFound
+        } else {
+            LocalSearch::TooLarge
+        };
+        (result, std::mem::take(&mut self.found.findings))
+    }
+
+    fn at_all_gaps(&mut self, must_change_output: bool) {
+        let (unique, gaps) = (&self.analysis.unique, self.solver.gaps);
+        self.solver.keep(|wire| unique.is_known(wire));
+        let mut kept = 0;
+        for (done, gap) in gaps.gaps.iter().enumerate() {
+            if !must_change_output {
+                self.clock
+                    .report("searching for a second witness", done, gaps.gaps.len());
+            }
+            // The earlier wires keep their values, so that a wrong attempt fails at once.
+            self.solver.keep_also(&gaps.order[kept..gap.position]);
+            kept = gap.position;
+            self.at_gap(gap, must_change_output);
+        }
+    }
+
+    /// Tries the vectors of the Jacobian's kernel. Returns `false` if that takes too much work.
+    fn along_kernel(&mut self) -> bool {
+        let Analysis {
+            system,
+            unique,
+            facts,
+            gaps,
+            ..
+        } = self.analysis;
+        if gaps.gaps.is_empty() {
+            return true;
+        }
+        let inverses: BTreeSet<u32> = facts
+            .zero_tests
+            .iter()
+            .filter_map(|it| it.inverse)
+            .collect();
         let is_open = |wire: u32| {
             let is_used = !system.uses[wire as usize].is_empty();
             is_used && !unique.is_decided(wire) && !inverses.contains(&wire)
         };
-        let directions = kernel::directions(system, self.witness, is_open);
+        let directions = kernel::directions(system, &self.solver.old, is_open, self.clock);
         for direction in directions.iter().flatten() {
-            let wires: Vec<u32> = direction.keys().copied().collect();
-            if found.wants(&wires) {
-                let mut other = self.witness.to_vec();
+            if self.found.wants(&Vec::from_iter(direction.keys().copied())) {
+                let mut other = self.solver.old.clone();
                 for (wire, step) in direction {
                     other[*wire as usize] += step;
                 }
-                found.add(self.finding(&other, None));
+                self.report(&other, None, false);
             }
         }
-        let result = if !found.findings.is_empty() {
-            LocalSearch::Found
-        } else if directions.is_none() || self.solver.is_exhausted() {
-            LocalSearch::TooLarge
-        } else {
-            LocalSearch::NoneFound
-        };
-        (result, found.findings)
+        directions.is_some()
     }
 
-    fn at_gap(&mut self, gap: &Gap) -> Option<Finding> {
-        let relation = &self.analysis.system.relations[gap.relation? as usize];
+    /// Solves for inputs at which a gap may be free, and searches there.
+    fn at_special_inputs(&mut self, templates: &BTreeMap<u32, String>) {
+        let gaps = self.solver.gaps;
+        self.solver.allow_work(WORK_FOR_INPUTS);
+        for (done, gap) in goals::promising(&gaps.gaps, templates)
+            .into_iter()
+            .enumerate()
+        {
+            self.clock
+                .report("searching for special inputs", done, gaps.gaps.len());
+            for goal in goals::at_gap(self.analysis, gap) {
+                if self.has_free_output() || self.solver.is_exhausted() {
+                    return;
+                }
+                if self.found.wants(&gap.wires)
+                    && let Some(special) = self.reach(&goal)
+                {
+                    let usual = self.move_to(special);
+                    self.solver.keep(|_| false);
+                    self.solver.keep_also(&gaps.order[..gap.position]);
+                    self.at_gap(gap, true);
+                    self.move_to(usual);
+                }
+            }
+        }
+    }
+
+    /// Tries the edges of ranges and other unusual inputs, with the solver and with the program.
+    fn at_unusual_inputs(&mut self) {
+        // A division is free only for the inputs that `at_special_inputs` solves for.
+        let has_gaps = !self.analysis.gaps.are_divisions();
+        let trials = (TRIED_WIRES / self.first.len()).clamp(TRIALS.0, TRIALS.1);
+        let goals = std::iter::once(Goal::default()).chain(goals::unusual(self.analysis));
+        let mut seen = HashSet::new();
+        self.solver.allow_work(WORK_FOR_INPUTS);
+        for (done, goal) in goals.take(trials).enumerate() {
+            let is_searching = has_gaps && !self.has_free_output() && !self.solver.is_exhausted();
+            if self.clock.is_over() || self.program.is_none() && !is_searching {
+                return;
+            }
+            self.clock.report("trying unusual inputs", done, trials);
+            let valid = if done == 0 {
+                Some(self.first.clone())
+            } else {
+                self.reach(&goal)
+            };
+            let mut wires = valid.as_ref().unwrap_or(&self.first).to_vec();
+            for &(wire, value) in &goal.values {
+                wires[wire as usize] = value;
+            }
+            if !seen.insert(self.inputs(&wires).to_vec()) {
+                continue;
+            }
+            if let Some(unusual) = self.compare_with_program(&wires, valid)
+                && is_searching
+                && done > 0
+            {
+                let usual = self.move_to(unusual);
+                self.at_all_gaps(true);
+                self.move_to(usual);
+            }
+        }
+    }
+
+    /// Runs the program with the inputs among `wires`. `valid` is a witness for them, if one is
+    /// known. Returns such a witness.
+    fn compare_with_program(
+        &mut self,
+        wires: &[Fr],
+        valid: Option<Arc<[Fr]>>,
+    ) -> Option<Arc<[Fr]>> {
+        let finding = match (self.run(wires), valid.clone()) {
+            (Answer::Refused(reason), Some(valid)) => {
+                let explanation = format!(
+                    "the constraints accept these inputs, but the witness program refuses them. Either a check is only an `assert`, or an honest prover cannot prove a true statement. The program says: {reason}"
+                );
+                Finding::new(
+                    FindingKind::ProgramRefuses,
+                    Vec::new(),
+                    Vec::new(),
+                    explanation,
+                )
+                .at(valid)
+            }
+            (Answer::Witness(computed), _) => match self.r1cs.first_unsatisfied(&computed) {
+                Some(constraint) => {
+                    let explanation = "the witness program accepts these inputs, but its witness violates a constraint";
+                    let constraints = vec![constraint as u32];
+                    Finding::new(
+                        FindingKind::Overconstrained,
+                        Vec::new(),
+                        constraints,
+                        explanation,
+                    )
+                    .at(computed.into())
+                }
+                None => {
+                    let computed: Arc<[Fr]> = computed.into();
+                    if let Some(valid) = valid.filter(|valid| *valid != computed) {
+                        let usual = self.move_to(computed.clone());
+                        self.report(&self.analysis.system.extended(&valid), None, true);
+                        self.move_to(usual);
+                    }
+                    return Some(computed);
+                }
+            },
+            _ => return valid,
+        };
+        if self.found.findings.iter().all(|it| it.kind != finding.kind) {
+            self.found.findings.push(finding);
+        }
+        valid
+    }
+
+    fn has_free_output(&self) -> bool {
+        let first = self.found.changed.first();
+        first.is_some_and(|wire| self.analysis.system.is_public(*wire))
+    }
+
+    fn at_gap(&mut self, gap: &Gap, must_change_output: bool) {
+        let Some(index) = gap.relation.filter(|_| self.found.wants(&gap.wires)) else {
+            return;
+        };
+        let relation = &self.analysis.system.relations[index as usize];
         let attempts = if gap.rule == MissingRule::WideBits {
-            self.aliases(&gap.wires)
+            self.aliases(gap)
         } else {
             let wires = gap.wires.iter().take(MAX_TRIED);
             wires.flat_map(|w| self.neighbours(relation, *w)).collect()
         };
-        attempts.iter().find_map(|changes| {
-            let other = self.solver.solve(changes)?;
-            self.finding(&other, Some(gap))
-        })
+        for changes in attempts {
+            let other = self.solver.solve(&changes);
+            if other.is_some_and(|other| self.report(&other, Some(gap), must_change_output)) {
+                return;
+            }
+        }
     }
 
-    /// Returns the bits of `x + r` and of `x - r`, if they fit.
-    fn aliases(&self, bits: &[u32]) -> Vec<Vec<(u32, Fr)>> {
-        let mut number = BigInt::zero();
-        for (at, bit) in (0..).zip(bits) {
-            number.set_bit(at, !self.witness[*bit as usize].is_zero());
-        }
-        let others = [&number + modulus(), number - modulus()].into_iter();
-        let fits = |other: &BigInt| *other >= BigInt::zero() && other.bits() <= bits.len() as u64;
-        let spell = |other: BigInt| {
-            let bits = (0..).zip(bits);
-            bits.map(|(at, bit)| (*bit, Fr::from(other.bit(at))))
-                .collect()
-        };
-        others.filter(fits).map(spell).collect()
+    /// Returns other digits with the same sum in the field.
+    fn aliases(&self, gap: &Gap) -> Vec<Vec<(u32, Fr)>> {
+        let digits = Digits::new(&gap.digits, &self.analysis.facts.ranges);
+        let total = value(&gap.digits, &self.solver.old);
+        let all = (0..3).filter_map(|wraps| digits.as_ref()?.spell(total, wraps));
+        all.filter(|it| it.iter().any(|&(w, x)| self.value(w) != x))
+            .collect()
     }
 
     /// Returns other values of one wire, the most instructive first.
     fn neighbours(&self, relation: &Relation, wire: u32) -> Vec<Vec<(u32, Fr)>> {
-        let old = self.witness[wire as usize];
-        let [_, linear, quadratic] = polynomial(relation, wire, |w| self.witness[w as usize]);
-        let other_root = quadratic.inverse().map(|k| -linear * k - old);
+        let old = self.value(wire);
+        let polynomial = polynomial(relation, wire, |w| self.value(w));
+        let roots = (polynomial.degree() == 2).then(|| polynomial.roots());
         let values = [old - Fr::ONE, old + Fr::ONE, -old, Fr::zero(), Fr::ONE];
         let mut seen = BTreeSet::from([old]);
-        let values = other_root.into_iter().chain(values);
+        let values = roots.into_iter().flatten().chain(values);
         let values = values.filter(|value| seen.insert(*value));
         values.map(|value| vec![(wire, value)]).collect()
     }
 
-    /// Returns the finding for a second witness, unless it is invalid or its changes have no
-    /// effect.
-    fn finding(&self, other: &[Fr], gap: Option<&Gap>) -> Option<Finding> {
-        let changes = self.checked(other)?;
-        let is_public = |change: &Change| self.analysis.system.is_public(change.wire);
-        if !changes.iter().any(is_public) && self.is_switched_off(&changes, other) {
-            return None;
+    /// Records a second witness, unless it is invalid or its changes have no effect. Returns
+    /// whether it was recorded.
+    ///
+    /// Correct circuits may discard the result of 0 / 0. So for inputs that the audit has chosen,
+    /// an output must change if the circuit has one.
+    fn report(&mut self, other: &[Fr], gap: Option<&Gap>, must_change_output: bool) -> bool {
+        let system = &self.analysis.system;
+        let Some(changes) = self.checked(other) else {
+            return false;
+        };
+        let mut wires: Vec<u32> = changes.iter().map(|change| change.wire).collect();
+        let has_effect = wires.iter().any(|wire| system.is_public(*wire))
+            || !(must_change_output && system.inputs.start > 1
+                || self.is_switched_off(&changes, other));
+        let is_new = gap.is_some() || self.found.wants(&wires);
+        if !has_effect || !is_new || wires.iter().any(|wire| system.is_fixed(*wire)) {
+            return false;
         }
+        let Some(cause) = self.cause(&changes, gap) else {
+            return false;
+        };
+        wires[..=cause].rotate_right(1);
         let (kind, explanation) = if gap.is_some_and(|gap| gap.rule == MissingRule::WideBits) {
-            let text = "the bits of x + r are accepted as well as the bits of x: compare them with r, as Num2Bits_strict does";
+            let text = "the digits of x + r are accepted as well as the digits of x: use fewer bits, or compare them with r as Num2Bits_strict does";
             (FindingKind::WideDecomposition, text)
         } else {
-            let text = "a second witness with the same inputs satisfies every constraint";
+            let text = "two witnesses with the same inputs satisfy every constraint";
             (FindingKind::Underconstrained, text)
         };
-        let wires = changes.iter().map(|change| change.wire).collect();
+        self.found.changed.extend(&wires);
         let constraints = gap.and_then(|gap| gap.relation).into_iter().collect();
-        Some(Finding::new(kind, wires, constraints, explanation).with(changes))
+        let finding = Finding::new(kind, wires, constraints, explanation);
+        self.found.findings.push(self.shown(finding, changes));
+        true
+    }
+
+    /// Returns the index of the change from which the others follow. Of several copies of a wire,
+    /// it chooses the one in the gap's constraint, which belongs to the faulty template.
+    fn cause(&self, changes: &[Change], gap: Option<&Gap>) -> Option<usize> {
+        let Analysis { system, unique, .. } = self.analysis;
+        let all = changes.iter().enumerate();
+        let open = all.clone().filter(|(_, it)| !unique.is_decided(it.wire));
+        let (at, first) =
+            open.min_by_key(|(_, it)| self.solver.gaps.positions[it.wire as usize])?;
+        let Some(relation) = gap.and_then(|gap| gap.relation) else {
+            return Some(at);
+        };
+        let rows = [&self.r1cs.a, &self.r1cs.b, &self.r1cs.c];
+        let rows = rows.map(|matrix| matrix.row(system.constraint(relation) as usize));
+        let is_used = |wire| rows.iter().copied().flatten().any(|term| term.wire == wire);
+        let mut copies = all.filter(|(_, it)| (it.from, it.to) == (first.from, first.to));
+        let copy = copies.find(|(_, it)| is_used(it.wire));
+        Some(copy.map_or(at, |(at, _)| at))
     }
 
     /// Returns whether the changes end in a multiplication by zero: all changed wires are only
@@ -161,7 +439,8 @@ impl<'a> Search<'a> {
         let zero_factor = |&(index, places): &(u32, Places)| {
             let (a, b, _) = system.relations[index as usize].parts();
             let factor = if places.a { b } else { a };
-            let is_zero = value(factor, self.witness).is_zero() && value(factor, other).is_zero();
+            let is_zero =
+                value(factor, &self.solver.old).is_zero() && value(factor, other).is_zero();
             (is_zero && !places.c).then_some(factor)
         };
         let is_disabled = |change: &Change| {
@@ -172,31 +451,58 @@ impl<'a> Search<'a> {
         all_uses.all(|place| zero_factor(place).is_some()) || changes.iter().any(is_disabled)
     }
 
-    /// Returns the differences from the given witness if `other` satisfies the original
+    /// Returns the differences from the first witness if `other` satisfies the original
     /// constraints.
     fn checked(&self, other: &[Fr]) -> Option<Vec<Change>> {
         let other = &other[..self.r1cs.wires as usize];
-        if self.r1cs.first_unsatisfied(other).is_some() {
-            return None;
-        }
-        let pairs = (0..).zip(self.witness.iter().zip(other));
-        let changed = pairs.filter(|(_, (from, to))| from != to);
-        let changes = changed.map(|(wire, (&from, &to))| Change { wire, from, to });
-        Some(changes.collect())
+        self.is_valid(other).then(|| self.changes(other))
     }
 
-    /// Searches for a witness in which one private input has another value, and all other inputs
-    /// stay.
-    pub(super) fn with_input(&mut self, input: u32, value: Fr) -> Option<Vec<Change>> {
+    /// Returns the differences from the first witness.
+    pub(super) fn changes(&self, other: &[Fr]) -> Vec<Change> {
+        let pairs = (0..).zip(self.first.iter().zip(other));
+        let changed = pairs.filter(|(_, (from, to))| from != to);
+        let changes = changed.map(|(wire, (&from, &to))| Change { wire, from, to });
+        changes.collect()
+    }
+
+    /// Adds the first witness, and the changes that give the second, to a finding.
+    pub(super) fn shown(&self, finding: Finding, changes: Vec<Change>) -> Finding {
+        Finding {
+            changes,
+            ..finding.at(self.first.clone())
+        }
+    }
+
+    /// Adds a second witness to a finding about wires that no constraint uses.
+    pub(super) fn with_free_wires(&self, finding: Finding) -> Finding {
+        let mut other = self.first.to_vec();
+        let computed = finding
+            .wires
+            .iter()
+            .filter(|w| !self.analysis.system.is_fixed(**w));
+        computed.for_each(|wire| other[*wire as usize] += Fr::ONE);
+        match self.checked(&other).filter(|changes| !changes.is_empty()) {
+            Some(changes) => self.shown(finding, changes),
+            None => finding,
+        }
+    }
+
+    /// Searches for a witness in which some inputs have other values, and all other inputs stay.
+    pub(super) fn with_inputs(&mut self, inputs: &[(u32, Fr)]) -> Option<Vec<Change>> {
+        if self.solver.is_exhausted() {
+            return None;
+        }
         let system = &self.analysis.system;
-        self.solver.keep(|w| w != input && system.is_fixed(w));
-        let other = self.solver.solve(&[(input, value)])?;
+        self.solver
+            .keep(|w| system.is_fixed(w) && inputs.iter().all(|(input, _)| *input != w));
+        let other = self.solver.solve(inputs)?;
         self.checked(&other)
     }
 
-    /// Returns the value of a wire in the given witness.
+    /// Returns the value of a wire in the first witness.
     pub(super) fn value(&self, wire: u32) -> Fr {
-        self.witness[wire as usize]
+        self.solver.old[wire as usize]
     }
 
     /// Finds private inputs that the public inputs determine only up to their sign, although an
@@ -210,6 +516,7 @@ impl<'a> Search<'a> {
             let mut uses = system.uses[*wire as usize].iter();
             !self.analysis.facts.is_bit(*wire) && uses.any(|(_, places)| places.a && places.b)
         };
+        self.solver.allow_work(WORK_NEAR);
         let secrets: Vec<u32> = system.private_inputs().filter(is_squared).collect();
         let found = secrets.into_iter().filter_map(|s| self.second_secret(s));
         found.take(MAX_FOUND).collect()
@@ -218,11 +525,11 @@ impl<'a> Search<'a> {
     fn second_secret(&mut self, secret: u32) -> Option<Finding> {
         let system = &self.analysis.system;
         let old = self.value(secret);
-        let changes = self.with_input(secret, -old)?;
+        let changes = self.with_inputs(&[(secret, -old)])?;
         let next = old + Fr::ONE;
         if old.is_zero()
             || !changes.iter().any(|change| system.is_public(change.wire))
-            || self.with_input(secret, next).is_some()
+            || self.with_inputs(&[(secret, next)]).is_some()
         {
             return None;
         }
@@ -233,7 +540,10 @@ impl<'a> Search<'a> {
         self.solver.solve(&[(secret, next)])?;
         let explanation = "this private input and its negative fit the same public inputs, but give different outputs: one commitment can have two nullifiers";
         let kind = FindingKind::SecondSecret;
-        Some(Finding::new(kind, vec![secret], Vec::new(), explanation).with(changes))
+        Some(self.shown(
+            Finding::new(kind, vec![secret], Vec::new(), explanation),
+            changes,
+        ))
     }
 }
 
@@ -249,12 +559,5 @@ impl Found {
     /// these wires.
     fn wants(&self, wires: &[u32]) -> bool {
         self.findings.len() < MAX_FOUND && !wires.iter().any(|wire| self.changed.contains(wire))
-    }
-
-    fn add(&mut self, finding: Option<Finding>) {
-        if let Some(finding) = finding {
-            self.changed.extend(&finding.wires);
-            self.findings.push(finding);
-        }
     }
 }

@@ -1,69 +1,98 @@
-//! Completes a witness after some of its values were changed.
+//! Completes a witness after some of its values were changed, or so that it reaches a [`Goal`].
 //!
-//! The solver computes each wire that a relation determines, and splits numbers into bits. If no
-//! relation determines a further wire, it gives the next wire its old value. It does not try all
-//! possibilities, so a failure proves nothing.
+//! The solver computes each wire that a relation determines, and splits numbers into digits. If no
+//! relation determines a further wire, it gives the next wire its old value. If that violates a
+//! relation, it treats the wire as a variable, computes its neighbours as functions of it, and
+//! solves the first equation that remains. It does not try all possibilities, so a failure proves
+//! nothing.
 
-use std::collections::{BTreeMap, HashMap, VecDeque};
+use std::collections::{HashMap, VecDeque};
 
 use ark_bn254::Fr;
-use ark_ff::{AdditiveGroup, BigInteger, Field, PrimeField, Zero};
-use num_bigint::BigUint;
+use ark_ff::{AdditiveGroup, Field, Zero};
 
-use super::facts::Facts;
-use super::system::{Lc, Relation, System, inverse, scaled, sum};
+use super::clock::Clock;
+use super::digits::Digits;
+use super::gaps::Gaps;
+use super::polynomial::Fraction;
+use super::ranges::Range;
+use super::system::{Lc, Relation, coefficient, inverse, merged, sum};
+use super::{Analysis, linear};
 
-/// Largest number of terms that one solver evaluates in all its attempts. They take a few seconds.
-const MAX_WORK: usize = 20_000_000;
 /// Largest number of wires in one attempt whose old values do not fit.
 const MAX_LEFT_OUT: usize = 16;
+/// Largest number of wires in one attempt for which an equation is searched in vain.
+const MAX_UNSOLVED: usize = 2;
+/// Largest degree of an equation for a wire, and largest number of relations that lead to it.
+const MAX_EQUATION: (usize, usize) = (48, 300);
+/// Number of attempts to reach a goal.
+const ATTEMPTS: u8 = 7;
 /// The cost of a division, in terms.
 const DIVISION: usize = 50;
+
+/// Conditions for a witness whose inputs may differ from the old ones.
+#[derive(Debug, Clone, Default)]
+pub(super) struct Goal {
+    pub(super) values: Vec<(u32, Fr)>,
+    /// Linear combinations that must be zero.
+    pub(super) zeros: Vec<Lc>,
+    /// Wires that rather keep their old values than the inputs do.
+    pub(super) preferred: Vec<u32>,
+}
 
 /// An error: the values violate a relation.
 struct Conflict;
 
 pub(super) struct Solver<'a> {
-    system: &'a System,
-    facts: &'a Facts,
-    /// All wires, each after the wires from which it is computed.
-    order: &'a [u32],
-    old: &'a [Fr],
+    analysis: &'a Analysis,
+    clock: &'a Clock<'a>,
+    /// The order in which wires get values.
+    pub(super) gaps: &'a Gaps,
+    /// The value that is tried first for each wire.
+    pub(super) old: Vec<Fr>,
     values: Vec<Option<Fr>>,
     /// The wires that got a value in this attempt, in order.
     trail: Vec<u32>,
+    /// The relations of the current goal. They are numbered after those of the system.
+    goals: Vec<Relation>,
     queue: VecDeque<u32>,
     is_queued: Vec<bool>,
-    /// Maps `2^i` to `i`.
-    exponents: HashMap<Fr, usize>,
+    /// Number of terms that the solver has evaluated, and the number at which it gives up.
     work: usize,
+    limit: usize,
 }
 
 impl<'a> Solver<'a> {
-    pub(super) fn new(
-        system: &'a System,
-        facts: &'a Facts,
-        order: &'a [u32],
-        old: &'a [Fr],
-    ) -> Self {
-        let powers = std::iter::successors(Some(Fr::ONE), |k| Some(k.double()));
+    pub(super) fn new(analysis: &'a Analysis, clock: &'a Clock<'a>) -> Self {
         Self {
-            system,
-            facts,
-            order,
-            old,
+            analysis,
+            clock,
+            gaps: &analysis.gaps,
+            old: Vec::new(),
             values: Vec::new(),
             trail: Vec::new(),
+            goals: Vec::new(),
             queue: VecDeque::new(),
-            is_queued: vec![false; system.relations.len()],
-            exponents: powers.zip(0..Fr::MODULUS_BIT_SIZE as usize).collect(),
+            is_queued: vec![false; analysis.system.relations.len()],
             work: 0,
+            limit: 0,
         }
+    }
+
+    /// Lets the following attempts evaluate a number of terms, and enough more to compute a whole
+    /// witness a few times.
+    pub(super) fn allow_work(&mut self, terms: usize) {
+        (self.work, self.limit) = (0, terms + 100 * self.is_queued.len());
+    }
+
+    /// Returns whether the allowed work or the time is used up. All further attempts then fail.
+    pub(super) fn is_exhausted(&self) -> bool {
+        self.work > self.limit || self.clock.is_over()
     }
 
     /// Chooses the wires that keep their old values in the following attempts.
     pub(super) fn keep(&mut self, is_kept: impl Fn(u32) -> bool) {
-        let old = (0..).zip(self.old);
+        let old = (0..).zip(&self.old);
         let kept = old.map(|(wire, value)| (wire == 0 || is_kept(wire)).then_some(*value));
         self.values = kept.collect();
         self.work += self.values.len();
@@ -76,29 +105,84 @@ impl<'a> Solver<'a> {
         }
     }
 
-    /// Returns whether the solver has exceeded [`MAX_WORK`]. All further attempts then fail.
-    pub(super) fn is_exhausted(&self) -> bool {
-        self.work > MAX_WORK
+    /// Searches for a witness in which the given wires have the given values.
+    pub(super) fn solve(&mut self, changes: &[(u32, Fr)]) -> Option<Vec<Fr>> {
+        let is_solved = self.assume(changes) && self.complete(&[]);
+        self.finish(is_solved)
     }
 
-    /// Searches for a witness in which the given wires, which must not be kept, have the given
-    /// values.
-    pub(super) fn solve(&mut self, changes: &[(u32, Fr)]) -> Option<Vec<Fr>> {
-        let is_solved = self.assume(changes) && self.complete();
+    /// Searches for a witness that satisfies the goal, and keeps no wire.
+    ///
+    /// A wire for which no value fits comes first in the next attempt, so that other wires adapt to
+    /// it. Later attempts also vary that wire, because an equation may have no root. One attempt
+    /// leaves wires out instead, and another leaves out the inputs that are only compared.
+    pub(super) fn reach(&mut self, goal: &Goal) -> Option<Vec<Fr>> {
+        if self.is_exhausted() {
+            return None;
+        }
+        self.keep(|_| false);
+        self.goals = goal.zeros.iter().cloned().map(Relation::Linear).collect();
+        let first_goal = self.is_queued.len() as u32;
+        let old = |this: &Self, wire: u32| (wire, this.old[wire as usize]);
+        let mut first: Vec<(u32, Fr)> = goal.preferred.iter().map(|w| old(self, *w)).collect();
+        let mut found = None;
+        for attempt in 0..ATTEMPTS {
+            self.queue.extend((first_goal..).take(self.goals.len()));
+            if !self.assume(&goal.values) {
+                break;
+            }
+            let is_solved = if attempt == 2 {
+                self.complete(&goal.preferred)
+            } else if attempt == 3 {
+                let order = self
+                    .gaps
+                    .order
+                    .iter()
+                    .filter(|w| !self.is_only_compared(**w));
+                let order: Vec<_> = order.map(|wire| old(self, *wire)).collect();
+                self.complete_in_order(&order).is_ok()
+            } else if let Err(wire) = self.complete_in_order(&first) {
+                let shift = Fr::from(attempt.saturating_sub(3));
+                first.insert(0, (wire, old(self, wire).1 + shift));
+                false
+            } else {
+                true
+            };
+            found = self.finish(is_solved);
+            if found.is_some() {
+                break;
+            }
+        }
+        self.goals.clear();
+        found
+    }
+
+    /// Returns whether the wire is an input that only one linear relation uses, apart from copies.
+    /// An expected hash is such an input.
+    fn is_only_compared(&self, wire: u32) -> bool {
+        let system = &self.analysis.system;
+        let relations = system
+            .relations_of(wire)
+            .map(|(_, relation)| relation.parts());
+        let mut uses = relations.filter(|(a, _, c)| !a.is_empty() || c.len() > 2);
+        system.is_fixed(wire)
+            && uses.next().is_some_and(|(a, ..)| a.is_empty())
+            && uses.next().is_none()
+    }
+
+    fn finish(&mut self, is_solved: bool) -> Option<Vec<Fr>> {
         let found = is_solved.then(|| self.values.iter().copied().collect());
         self.forget(0);
         found.flatten()
     }
 
-    fn complete(&mut self) -> bool {
-        // A wire whose old value does not fit is left out at first: later wires may determine it.
+    /// Gives values to `first`, and then to all other wires. A wire for which no value fits is left
+    /// out: later wires may determine it.
+    fn complete(&mut self, first: &[u32]) -> bool {
         let mut left_out = Vec::new();
-        for &wire in self.order {
-            let old = self.old[wire as usize];
-            if self.values[wire as usize].is_none()
-                && !self.assume(&[(wire, old)])
-                && !(self.facts.is_bit(wire) && self.assume(&[(wire, Fr::ONE - old)]))
-            {
+        for &wire in first.iter().chain(&self.gaps.order) {
+            let may_solve = left_out.len() < MAX_UNSOLVED;
+            if !self.choose(wire, self.old[wire as usize], may_solve) {
                 left_out.push(wire);
                 if left_out.len() > MAX_LEFT_OUT {
                     return false;
@@ -109,15 +193,70 @@ impl<'a> Solver<'a> {
         left_out.iter().all(has_value)
     }
 
-    /// Sets wires and derives others. After a conflict, restores the previous state and returns
-    /// `false`.
+    /// Like [`Self::complete`], but also tries the edges of a wire's range. Returns the first wire
+    /// for which no value fits.
+    fn complete_in_order(&mut self, first: &[(u32, Fr)]) -> Result<(), u32> {
+        let (facts, gaps) = (&self.analysis.facts, self.gaps);
+        let first = first.iter().map(|&(wire, value)| (wire, Some(value)));
+        for (wire, value) in first.chain(gaps.order.iter().map(|wire| (*wire, None))) {
+            let value = value.unwrap_or(self.old[wire as usize]);
+            if !self.choose(wire, value, true) {
+                let ends = facts.ranges.get(wire).map(Range::ends);
+                let others = [Fr::ZERO, Fr::ONE, value + Fr::ONE].into_iter();
+                let mut others = others.chain(ends.into_iter().flatten());
+                others.find(|it| self.assume(&[(wire, *it)])).ok_or(wire)?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Gives a value to the wire, unless it has one: if possible `preferred`.
+    fn choose(&mut self, wire: u32, preferred: Fr, may_solve: bool) -> bool {
+        if self.values[wire as usize].is_some() {
+            return true;
+        }
+        if let Some(relations) = self.gaps.solved_systems.get(&wire)
+            && !self.propagate(|this| this.solve_system(relations))
+        {
+            return false;
+        }
+        if self.values[wire as usize].is_some() || self.assume(&[(wire, preferred)]) {
+            return true;
+        }
+        let others = if self.analysis.facts.is_bit(wire) {
+            vec![if preferred.is_zero() {
+                Fr::ONE
+            } else {
+                Fr::ZERO
+            }]
+        } else if may_solve && !self.is_exhausted() {
+            self.roots(wire).unwrap_or_default()
+        } else {
+            Vec::new()
+        };
+        others.into_iter().any(|it| self.assume(&[(wire, it)]))
+    }
+
     fn assume(&mut self, changes: &[(u32, Fr)]) -> bool {
-        let before = self.trail.len();
-        let set = |&(wire, value): &(u32, Fr)| self.set(wire, value);
-        let mut result = changes.iter().try_for_each(set);
+        self.propagate(|this| changes.iter().try_for_each(|&(w, x)| this.set(w, x)))
+    }
+
+    /// Calls `start` to set wires, and derives others. After a conflict, restores the previous
+    /// state and returns `false`.
+    fn propagate(&mut self, start: impl FnOnce(&mut Self) -> Result<(), Conflict>) -> bool {
+        let (before, relations) = (self.trail.len(), &self.analysis.system.relations);
+        let mut result = start(self);
         while let Some(index) = self.queue.pop_front() {
-            self.is_queued[index as usize] = false;
-            result = result.and_then(|()| self.follow(&self.system.relations[index as usize]));
+            result = match relations.get(index as usize) {
+                Some(relation) => {
+                    self.is_queued[index as usize] = false;
+                    result.and_then(|()| self.follow(relation))
+                }
+                None => {
+                    let goal = self.goals[index as usize - relations.len()].clone();
+                    result.and_then(|()| self.follow(&goal))
+                }
+            };
         }
         if result.is_err() {
             self.forget(before);
@@ -131,14 +270,27 @@ impl<'a> Solver<'a> {
         }
     }
 
+    /// Returns the indexes of the goals that contain a wire.
+    fn goals_of(&self, wire: u32) -> Vec<u32> {
+        let goals = (self.is_queued.len() as u32..).zip(&self.goals);
+        let goals = goals.filter(|(_, goal)| !coefficient(goal.parts().2, wire).is_zero());
+        goals.map(|(index, _)| index).collect()
+    }
+
     fn set(&mut self, wire: u32, value: Fr) -> Result<(), Conflict> {
-        let bound = self.facts.bound(wire);
-        if self.is_exhausted() || bound.is_some_and(|bound| BigUint::from(value) > *bound) {
+        if let Some(old) = self.values[wire as usize] {
+            return if old == value { Ok(()) } else { Err(Conflict) };
+        }
+        let range = self.analysis.facts.ranges.get(wire);
+        if self.is_exhausted() || range.is_some_and(|range| !range.contains(value)) {
             return Err(Conflict);
         }
         self.values[wire as usize] = Some(value);
         self.trail.push(wire);
-        for &(index, _) in &self.system.uses[wire as usize] {
+        for index in self.goals_of(wire) {
+            self.queue.push_front(index);
+        }
+        for &(index, _) in &self.analysis.system.uses[wire as usize] {
             if !std::mem::replace(&mut self.is_queued[index as usize], true) {
                 self.queue.push_back(index);
             }
@@ -152,6 +304,7 @@ impl<'a> Solver<'a> {
         let (mut total, mut open) = (Fr::ZERO, Lc::new());
         for &(wire, k) in lc {
             match self.values[wire as usize] {
+                Some(value) if value.is_zero() => {}
                 Some(value) => total += k * value,
                 None => open.push((wire, k)),
             }
@@ -159,44 +312,147 @@ impl<'a> Solver<'a> {
         (total, open)
     }
 
-    fn follow(&mut self, relation: &Relation) -> Result<(), Conflict> {
+    /// Returns the terms without values and their sum, if the relation is linear in them.
+    fn open_sum(&mut self, relation: &Relation) -> Option<(Lc, Fr)> {
         let (a, b, c) = relation.parts();
         let ((a, in_a), (b, in_b), (c, in_c)) = (self.split(a), self.split(b), self.split(c));
-        let open = match (in_a.is_empty(), in_b.is_empty()) {
-            (true, _) => sum(&in_b, a, &in_c),
-            (_, true) => sum(&in_a, b, &in_c),
-            _ => return Ok(()),
+        match (in_a.is_empty(), in_b.is_empty()) {
+            (true, true) => Some((in_c, a * b - c)),
+            (true, _) => Some((sum(&in_b, a, &in_c), c - a * b)),
+            (_, true) => Some((sum(&in_a, b, &in_c), c - a * b)),
+            _ => None,
+        }
+    }
+
+    /// Returns whether too many wires of a relation have no values. This test is quick, because the
+    /// last wires of a long sum usually get their values last.
+    fn must_wait(&self, relation: &Relation) -> bool {
+        let open = |lc: &'_ Lc| {
+            let mut wires = lc.iter().rev().map(|(wire, _)| *wire);
+            [(); 2].map(|()| wires.find(|wire| self.values[*wire as usize].is_none()))
         };
-        let total = c - a * b;
+        let has_open = |lc: &Lc| {
+            lc.iter()
+                .rev()
+                .any(|(w, _)| self.values[*w as usize].is_none())
+        };
+        let has_no_range = |wire| self.analysis.facts.ranges.get(wire).is_none();
+        let (a, b, c) = relation.parts();
+        has_open(a) && has_open(b)
+            || matches!(open(c), [Some(x), Some(y)] if has_no_range(x) || has_no_range(y))
+    }
+
+    fn follow(&mut self, relation: &Relation) -> Result<(), Conflict> {
+        self.work += 1;
+        if self.must_wait(relation) {
+            return Ok(());
+        }
+        let Some((open, total)) = self.open_sum(relation) else {
+            return Ok(());
+        };
         match *open.as_slice() {
             [] if total.is_zero() => Ok(()),
             [] => Err(Conflict),
+            [(wire, _)] if total.is_zero() => self.set(wire, total),
             [(wire, k)] => {
                 self.work += usize::from(k.square() != Fr::ONE) * DIVISION;
                 self.set(wire, total * inverse(k))
             }
-            _ => self.split_into_bits(&open, total),
+            _ => {
+                let Some(digits) = Digits::new(&open, &self.analysis.facts.ranges) else {
+                    return Ok(());
+                };
+                self.work += DIVISION + 8 * open.len();
+                let values = digits.spell(total, 0).ok_or(Conflict)?;
+                values.into_iter().try_for_each(|(w, x)| self.set(w, x))
+            }
         }
     }
 
-    /// Sets the bits if the terms are bits whose weights are powers of two, up to a common factor.
-    fn split_into_bits(&mut self, terms: &Lc, total: Fr) -> Result<(), Conflict> {
-        if !terms.iter().all(|(wire, _)| self.facts.is_bit(*wire)) {
-            return Ok(());
-        }
-        // Bits are usually numbered from the lowest or from the highest.
-        for (_, unit) in [terms[0], terms[terms.len() - 1]] {
-            self.work += DIVISION + terms.len();
-            let scale = inverse(unit);
-            let exponent = |(wire, k): (u32, Fr)| Some((*self.exponents.get(&k)?, wire));
-            let bits = scaled(terms, scale).into_iter().map(exponent);
-            let bits: Option<BTreeMap<usize, u32>> = bits.collect();
-            if let Some(bits) = bits.filter(|bits| bits.len() == terms.len()) {
-                let number = (total * scale).into_bigint();
-                let set = |(at, wire)| self.set(wire, Fr::from(number.get_bit(at)));
-                return bits.into_iter().try_for_each(set);
+    fn solve_system(&mut self, relations: &[u32]) -> Result<(), Conflict> {
+        let Analysis { system, facts, .. } = self.analysis;
+        let sums = relations.iter().map(|at| &system.relations[*at as usize]);
+        let sums = sums.filter_map(|relation| self.open_sum(relation));
+        let rows = sums.map(|(open, total)| merged([open, vec![(0, -total)]].concat()));
+        let rows = rows.collect();
+        let found = linear::consequences(rows, &facts.ranges, &mut self.work);
+        let follow = |row| self.follow(&Relation::Linear(row));
+        found.into_iter().try_for_each(follow)
+    }
+
+    /// Returns the roots of the nearest equation in which the wire is the only variable.
+    fn roots(&mut self, wire: u32) -> Option<Vec<Fr>> {
+        let system = &self.analysis.system;
+        let mut functions = HashMap::new();
+        let mut queue = VecDeque::new();
+        let mut next = Some((wire, Fraction::polynomial(&[Fr::ZERO, Fr::ONE])));
+        for _ in 0..MAX_EQUATION.1 {
+            if let Some((wire, function)) = next.take() {
+                functions.insert(wire, function);
+                let goals = self.goals_of(wire).into_iter();
+                goals.for_each(|index| queue.push_front(index));
+                queue.extend(system.relations_of(wire).map(|(index, _)| index));
+            }
+            let index = queue.pop_front()? as usize;
+            let goal = || &self.goals[index - system.relations.len()];
+            let relation = system.relations.get(index).unwrap_or_else(goal);
+            let length = relation.combinations().map(Vec::len).sum::<usize>();
+            let Some((open, function)) = self.as_function(relation, &functions) else {
+                self.work += length;
+                continue;
+            };
+            let degree = function.degree();
+            self.work += length * (4 + degree * degree);
+            match open {
+                _ if degree > MAX_EQUATION.0 => {}
+                Some(wire) => next = Some((wire, function)),
+                None if function.numerator.is_zero() => {}
+                None => {
+                    self.work += 200 * degree * degree;
+                    return Some(function.numerator.roots());
+                }
             }
         }
-        Ok(())
+        None
+    }
+
+    /// Solves a relation for its only wire that has neither a value nor a function. If there is no
+    /// such wire, returns the function that must be zero.
+    fn as_function(
+        &self,
+        relation: &Relation,
+        functions: &HashMap<u32, Fraction>,
+    ) -> Option<(Option<u32>, Fraction)> {
+        let is_open = |w: &u32| self.values[*w as usize].is_none() && !functions.contains_key(w);
+        let open = |lc: &'_ Lc| Vec::from_iter(lc.iter().map(|term| term.0).filter(is_open));
+        let known = |lc: &Lc| {
+            let values = lc
+                .iter()
+                .filter_map(|(w, k)| Some(self.values[*w as usize]? * k));
+            let functions = lc.iter().filter_map(|(w, k)| Some((*k, functions.get(w)?)));
+            let start = Fraction::polynomial(&[values.sum()]);
+            functions.fold(start, |total, (k, function)| total.plus(k, function))
+        };
+        let (a, b, c) = relation.parts();
+        let (factor, other) = if open(a).is_empty() { (a, b) } else { (b, a) };
+        let mut wires = open(c);
+        if !open(factor).is_empty() || wires.len() > 1 {
+            return None;
+        }
+        let factor = known(factor);
+        if !factor.numerator.is_zero() {
+            wires.extend(open(other));
+            wires.dedup();
+        }
+        let rest = || factor.times(&known(other)).plus(-Fr::ONE, &known(c));
+        match *wires.as_slice() {
+            [] => Some((None, rest())),
+            [wire] => {
+                let weight = Fraction::polynomial(&[coefficient(c, wire)]);
+                let weight = weight.plus(-coefficient(other, wire), &factor);
+                (!weight.numerator.is_zero()).then(|| (Some(wire), rest().divided(&weight)))
+            }
+            _ => None,
+        }
     }
 }

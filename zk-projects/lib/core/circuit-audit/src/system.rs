@@ -12,7 +12,7 @@ use proof::r1cs::{Matrix, R1cs, Term};
 pub(super) type Lc = Vec<(u32, Fr)>;
 
 /// One constraint.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub(super) enum Relation {
     /// The linear combination is zero. A product with a constant factor is also stored in this
     /// form.
@@ -51,11 +51,43 @@ impl Relation {
 
     /// Returns the linear combinations of the relation: one, or the three of a product.
     pub(super) fn combinations(&self) -> impl Iterator<Item = &Lc> {
+        let (a, b, c) = self.parts();
+        let skipped = if matches!(self, Self::Linear(_)) {
+            2
+        } else {
+            0
+        };
+        [a, b, c].into_iter().skip(skipped)
+    }
+
+    /// Returns the relation with each linear combination replaced.
+    pub(super) fn map(&self, change: impl Fn(&Lc) -> Lc) -> Self {
         match self {
-            Self::Linear(lc) => vec![lc],
-            Self::Product { a, b, c } => vec![a, b, c],
+            Self::Linear(lc) => Self::Linear(change(lc)),
+            Self::Product { a, b, c } => Self::Product {
+                a: change(a),
+                b: change(b),
+                c: change(c),
+            },
         }
-        .into_iter()
+    }
+
+    /// Returns `[divisor, dividend]` without the wire, such that the relation says `(wire + rest) *
+    /// divisor = dividend`. Returns `None` unless exactly one factor contains the wire.
+    pub(super) fn division(&self, wire: u32) -> Option<[Lc; 2]> {
+        let (a, b, c) = self.parts();
+        let (inside, factor) = match [a, b].map(|lc| coefficient(lc, wire).is_zero()) {
+            [false, true] => (a, b),
+            [true, false] => (b, a),
+            _ => return None,
+        };
+        // Subtracting `k * inside` from both sides removes the wire from `c`.
+        let k = match coefficient(c, wire) {
+            k if k.is_zero() => k,
+            k => k * inverse(coefficient(inside, wire)),
+        };
+        let divisor = sum(factor, Fr::ONE, &vec![(0, k)]);
+        Some([divisor, sum(c, Fr::ONE, &scaled(inside, k))])
     }
 
     /// Returns the relation's wires in ascending order, each with the parts of the relation that
@@ -363,8 +395,11 @@ pub(super) fn inverse(k: Fr) -> Fr {
 
 /// Returns `k * lc`.
 pub(super) fn scaled(lc: &Lc, k: Fr) -> Lc {
-    let terms = lc.iter().map(|&(wire, c)| (wire, c * k));
-    terms.filter(|(_, c)| !c.is_zero()).collect()
+    match k {
+        _ if k.is_zero() => Lc::new(),
+        _ if k == Fr::ONE => lc.clone(),
+        _ => lc.iter().map(|&(wire, c)| (wire, c * k)).collect(),
+    }
 }
 
 /// Returns the number `k`, which is not zero, for which `x = k * y`.

@@ -8,11 +8,18 @@
 //! |---|---|---|
 //! | *single* | only one wire is not known to be unique, and it is not inside a factor | that wire |
 //! | *quotient* | the only such wire is inside one factor, and divisor and dividend are never both zero ([`super::quotient`], [`super::curve`]) | that wire |
-//! | *root* | the square of a wire that is less than r / 2 | that wire |
+//! | *root* | the square of a wire that is less than r / 2, or whose sign is known ([`super::wide`]) | that wire |
 //! | *digits* | a sum of bounded wires in which different values give different sums ([`super::digits`], [`super::wide`]) | all of them |
 //! | *remainder* | a division of integers ([`super::remainder`]) | quotient and remainder |
 //! | *decoder* | a sum in which known wires determine which one can be nonzero | all of them |
 //! | *cases* | several products with one known factor ([`super::cases`]) | wires that are unique both if the factor is zero and if not |
+//!
+//! Two expensive rules run only when the others have stopped:
+//!
+//! | rule | constraints | makes unique |
+//! |---|---|---|
+//! | *linear* | several that are linear in the undecided wires ([`super::linear`]) | the wires that elimination determines |
+//! | *algebra* | those around a product ([`super::algebra`]) | a wire for which two different values are contradictory |
 //!
 //! [Picus]: https://eprint.iacr.org/2023/512
 //! [Ecne]: https://github.com/franklynwang/EcneProject
@@ -20,15 +27,24 @@
 use std::collections::{BTreeSet, HashMap, VecDeque};
 
 use ark_bn254::Fr;
-use ark_ff::{Field, Zero};
+use ark_ff::Zero;
 
-use super::digits::{self, OneHot};
-use super::facts::{Facts, modulus};
-use super::system::{Lc, Places, Relation, System, coefficient, inverse, monic, scaled, sum};
+use super::algebra::Algebra;
+use super::clock::Clock;
+use super::digits::{self, Digits, OneHot};
+use super::facts::Facts;
+use super::linear::{Solution, Systems};
+use super::ranges::MODULUS;
+use super::system::{Lc, Places, Relation, System, coefficient, monic};
 use super::tables::Tables;
 use super::wide::Chain;
 use super::{cases, quotient, remainder};
 
+/// Largest number of undecided wires in a product for the rule *algebra*.
+const MAX_OPEN_IN_PRODUCT: u32 = 3;
+/// Number of terms that the expensive rules may handle without success, in one call of
+/// [`Spread::allow_work`]: a fixed number, and a number for each relation.
+const MAX_FAILED_WORK: (usize, usize) = (2_000_000, 50);
 /// Sums with more undecided wires than this are skipped, to keep the audit's time linear. Bit
 /// decompositions stay below the limit.
 const MAX_OPEN: u32 = 512;
@@ -39,7 +55,7 @@ struct Left {
     all: u32,
     in_a: u32,
     in_b: u32,
-    without_bound: u32,
+    without_range: u32,
 }
 
 /// Wires that have only one possible value for given inputs.
@@ -70,10 +86,12 @@ impl Unique {
 }
 
 /// The state of a propagation.
+#[derive(Clone)]
 pub(super) struct Spread<'a> {
     pub(super) system: &'a System,
     pub(super) facts: &'a Facts,
-    pub(super) chains: &'a [Chain],
+    pub(super) chains: &'a HashMap<u32, Chain>,
+    pub(super) clock: &'a Clock<'a>,
     tables: &'a Tables,
     pub(super) unique: Unique,
     /// The unique wires in the order in which they were found. The first is the constant.
@@ -85,7 +103,16 @@ pub(super) struct Spread<'a> {
     is_queued: Vec<bool>,
     /// For each factor, the constraints that contain the factor or a multiple of it.
     by_factor: HashMap<Lc, Vec<u32>>,
-    one_hot: Vec<OneHot>,
+    /// Relations for the expensive rules, the most recently changed last.
+    stalled: Vec<u32>,
+    /// For each relation, whether it has changed since it was last added to `stalled`.
+    is_changed: Vec<bool>,
+    algebra: Algebra,
+    systems: Systems,
+    /// The work that the expensive rules may still do without success.
+    allowed_work: usize,
+    /// For the first wire that a linear system determined, the relations of this system.
+    pub(super) solved_systems: HashMap<u32, Vec<u32>>,
 }
 
 impl<'a> Spread<'a> {
@@ -94,7 +121,8 @@ impl<'a> Spread<'a> {
         system: &'a System,
         facts: &'a Facts,
         tables: &'a Tables,
-        chains: &'a [Chain],
+        chains: &'a HashMap<u32, Chain>,
+        clock: &'a Clock<'a>,
     ) -> Self {
         let mut left = vec![Left::default(); system.relations.len()];
         let mut by_factor: HashMap<Lc, Vec<u32>> = HashMap::new();
@@ -103,7 +131,7 @@ impl<'a> Spread<'a> {
                 count(
                     &mut left[index as usize],
                     places,
-                    !has_bound(facts, wire),
+                    !has_range(facts, wire),
                     |n| *n += 1,
                 );
             }
@@ -120,6 +148,7 @@ impl<'a> Spread<'a> {
             system,
             facts,
             chains,
+            clock,
             tables,
             unique: Unique {
                 known: (0..system.wires).map(|wire| wire == 0).collect(),
@@ -129,19 +158,78 @@ impl<'a> Spread<'a> {
             definitions: vec![None; system.wires as usize],
             queue: (0..).take(left.len()).collect(),
             is_queued: vec![true; left.len()],
+            stalled: Vec::new(),
+            is_changed: vec![false; left.len()],
             left,
             by_factor,
-            one_hot: digits::one_hot(system, facts),
+            algebra: Algebra::default(),
+            systems: Systems::default(),
+            allowed_work: 0,
+            solved_systems: HashMap::new(),
         }
     }
 
-    /// Takes the wires as unique, and finds all wires that are then unique too.
+    /// Enables the expensive rules, for a limited amount of work without success.
+    pub(super) fn allow_work(&mut self) {
+        self.allowed_work = MAX_FAILED_WORK.0 + MAX_FAILED_WORK.1 * self.left.len();
+    }
+
+    /// Takes the wires as unique, and finds the wires that are then unique too.
     pub(super) fn assume(&mut self, wires: &[u32]) {
         wires.iter().for_each(|wire| self.settle(*wire));
-        while let Some(index) = self.queue.pop_front() {
-            self.is_queued[index as usize] = false;
-            self.examine(index);
+        // A success may help at places where the expensive rules have failed before.
+        let (mut failed, mut has_succeeded) = (Vec::new(), false);
+        while !self.clock.is_over() {
+            if let Some(index) = self.queue.pop_front() {
+                self.is_queued[index as usize] = false;
+                self.examine(index);
+            } else if self.allowed_work == 0 {
+                break;
+            } else if let Some(index) = self.stalled.pop() {
+                if self.examine_stalled(index) {
+                    has_succeeded = true;
+                } else {
+                    failed.push(index);
+                }
+            } else if std::mem::take(&mut has_succeeded) {
+                failed.retain(|index| self.open_wires(*index) > 0);
+                self.stalled = std::mem::take(&mut failed);
+            } else {
+                break;
+            }
         }
+    }
+
+    /// Applies an expensive rule to a relation. Returns whether it has found a unique wire.
+    fn examine_stalled(&mut self, index: u32) -> bool {
+        let left = self.left[index as usize];
+        if left.all == 0 {
+            return false;
+        }
+        let work = |this: &Self| this.algebra.0.work + this.systems.0.work;
+        let before = work(self);
+        let found = if left.in_a + left.in_b == 0 {
+            let (solution, relations) = self.linear_system(index);
+            let first = solution.unique.first();
+            self.solved_systems.extend(first.map(|w| (*w, relations)));
+            solution.unique
+        } else {
+            let state = (self.system, self.facts, &self.unique);
+            let wires = self.system.relations[index as usize].wires().into_iter();
+            let mut open = wires.map(|(w, _)| w).filter(|w| !state.2.is_decided(*w));
+            Vec::from_iter(open.find(|wire| self.algebra.is_unique(state, *wire)))
+        };
+        if found.is_empty() {
+            self.allowed_work = self.allowed_work.saturating_sub(1 + work(self) - before);
+        }
+        found.iter().for_each(|wire| self.settle(*wire));
+        !found.is_empty()
+    }
+
+    /// Solves the linear system around a relation, as [`Systems::solve`] does.
+    pub(super) fn linear_system(&mut self, index: u32) -> (Solution, Vec<u32>) {
+        let state = (self.system, self.facts, &self.unique);
+        self.systems.solve(state, index)
     }
 
     /// Returns the number of wires of a relation that are not known to be unique.
@@ -155,10 +243,16 @@ impl<'a> Spread<'a> {
             return;
         }
         self.order.push(wire);
-        let loose = !has_bound(self.facts, wire);
+        if self.order.len().is_multiple_of(4096) {
+            let total = self.system.wires as usize;
+            self.clock
+                .report("proving uniqueness", self.order.len(), total);
+        }
+        let loose = !has_range(self.facts, wire);
         for &(index, places) in &self.system.uses[wire as usize] {
             let left = &mut self.left[index as usize];
             count(left, places, loose, |n| *n -= 1);
+            self.is_changed[index as usize] = true;
             self.enqueue(index);
         }
     }
@@ -187,6 +281,9 @@ impl<'a> Spread<'a> {
             if self.has_one_solution(relation, wire) {
                 return self.settle(wire);
             }
+            if self.is_inverse_of_test(relation, wire) {
+                self.unique.harmless.insert(wire);
+            }
             // The rule *decoder* may now apply to a sum that contains the wire.
             for (user, other) in self.system.relations_of(wire) {
                 if relation.parts().2.is_empty() && matches!(other, Relation::Linear(_)) {
@@ -207,7 +304,7 @@ impl<'a> Spread<'a> {
             && left.all <= MAX_OPEN
         {
             let terms = self.unique.open(sum);
-            if self.decides(index, &terms, left.without_bound == 0) {
+            if self.decides(index, &terms, left.without_range == 0) {
                 return terms.iter().for_each(|(wire, _)| self.settle(*wire));
             }
         }
@@ -218,20 +315,49 @@ impl<'a> Spread<'a> {
                 }
             }
         }
+        let has_known_factor = left.in_a == 0 || left.in_b == 0 || left.all == 1;
+        let limit = if sum.is_some() {
+            MAX_OPEN
+        } else {
+            MAX_OPEN_IN_PRODUCT
+        };
+        if has_known_factor
+            && left.all <= limit
+            && std::mem::take(&mut self.is_changed[index as usize])
+        {
+            self.stalled.push(index);
+        }
+    }
+
+    /// Returns whether the only relation of a private hint is `x * hint = flag`, where the flag is
+    /// a bit, or another product of `x` is zero. The hint is unique unless it is multiplied by
+    /// zero.
+    fn is_inverse_of_test(&self, relation: &Relation, hint: u32) -> bool {
+        let system = self.system;
+        let is_private = hint >= system.inputs.end;
+        let is_factor = matches!(*system.uses[hint as usize], [(_, at)] if !at.c);
+        let Some([x, flag]) = relation.division(hint).filter(|_| is_private && is_factor) else {
+            return false;
+        };
+        let mut products = self.by_factor.get(&monic(&x)).into_iter().flatten();
+        let is_zero = |index: &u32| system.relations[*index as usize].parts().2.is_empty();
+        matches!(*flag, [(bit, _)] if self.facts.is_bit(bit))
+            || !flag.is_empty() && products.any(is_zero)
     }
 
     /// Returns whether a known sum of the terms allows only one value for each of their wires.
     /// `index` is the relation that contains the sum. `are_bounded` is true if all these wires
-    /// have an upper bound.
+    /// have ranges.
     fn decides(&self, index: u32, terms: &Lc, are_bounded: bool) -> bool {
         if terms.len() < 2 {
             return false;
         }
         let by_digits = || {
             let is_one_hot = |group: &OneHot| group.decides(terms, &self.unique);
-            digits::are_unique(terms, self.facts)
-                || self.chains.iter().any(|chain| chain.decides(index, terms))
-                || self.one_hot.iter().any(is_one_hot)
+            let groups = || digits::one_hot(self.system, self.facts, terms[0].0);
+            self.chains.get(&index).is_some_and(|it| it.decides(terms))
+                || Digits::new(terms, &self.facts.ranges).is_some_and(|it| it.are_unique())
+                || groups().iter().any(is_one_hot)
         };
         are_bounded && by_digits() || digits::are_exclusive(terms, self.system, &self.unique)
     }
@@ -255,22 +381,22 @@ impl<'a> Spread<'a> {
     /// Returns whether a product has at most one solution for a wire inside its factors when all
     /// other wires are fixed.
     fn has_one_solution(&self, product: &Relation, wire: u32) -> bool {
-        let (a, b, c) = product.parts();
-        let (inside, factor) = match (coefficient(a, wire), coefficient(b, wire)) {
-            (_, in_b) if in_b.is_zero() => (a, b),
-            (in_a, _) if in_a.is_zero() => (b, a),
+        let Some([divisor, dividend]) = product.division(wire) else {
             // The roots of a square are x and r - x. Only one of them is less than r / 2.
-            _ => {
-                let is_square = a.len() == 1 && b.len() == 1 && coefficient(c, wire).is_zero();
-                let bound = self.facts.bound(wire);
-                return is_square && bound.is_some_and(|x| x * 2_u8 < *modulus().magnitude());
-            }
+            let (a, b, c) = product.parts();
+            let is_square = a.len() == 1 && b.len() == 1 && coefficient(c, wire).is_zero();
+            let bound = self.facts.bound(wire);
+            let mut signs = self.system.relations_of(wire).filter_map(|(index, _)| {
+                let chain = self
+                    .chains
+                    .get(&index)
+                    .filter(|it| !it.bits.contains(&wire))?;
+                chain.sign
+            });
+            return is_square
+                && (bound.is_some_and(|x| x * 2_u8 < *MODULUS.magnitude())
+                    || signs.any(|sign| self.unique.is_known(sign)));
         };
-        // Subtracting `k * inside` from both sides removes the wire from `c`: `inside * (factor -
-        // k) = c - k * inside`.
-        let k = coefficient(c, wire) * inverse(coefficient(inside, wire));
-        let divisor = sum(factor, Fr::ONE, &vec![(0, k)]);
-        let dividend = sum(c, Fr::ONE, &scaled(inside, k));
         let by_table = || {
             let table = self.tables.of([&divisor, &dividend]);
             table.is_some_and(|table| !table.rows.contains(&[Fr::zero(); 2]))
@@ -292,8 +418,8 @@ impl<'a> Spread<'a> {
     }
 }
 
-fn has_bound(facts: &Facts, wire: u32) -> bool {
-    facts.bound(wire).is_some()
+fn has_range(facts: &Facts, wire: u32) -> bool {
+    facts.ranges.get(wire).is_some()
 }
 
 fn count(left: &mut Left, places: Places, loose: bool, change: impl Fn(&mut u32)) {
@@ -305,6 +431,6 @@ fn count(left: &mut Left, places: Places, loose: bool, change: impl Fn(&mut u32)
         change(&mut left.in_b);
     }
     if loose {
-        change(&mut left.without_bound);
+        change(&mut left.without_range);
     }
 }

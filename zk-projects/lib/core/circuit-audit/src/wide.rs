@@ -10,32 +10,40 @@
 //! contradiction, no number above r - 1 is possible, whatever form the comparison has. A comparison
 //! by a sum has no such contradiction while the lower bits are unknown; [`super::residues`] covers
 //! it.
+//!
+//! The same test shows that a bit is the *sign* of a number: 1 exactly if the number is above r /
+//! 2. The sign tells the two roots of a square apart.
 
 use std::collections::{BTreeSet, HashMap, HashSet};
 
 use ark_bn254::Fr;
-use ark_ff::{AdditiveGroup, BigInteger, Field, PrimeField, Zero};
+use ark_ff::{AdditiveGroup, BigInt, BigInteger, Field, PrimeField, Zero};
 
+use super::clock::Clock;
 use super::facts::Facts;
-use super::residues::{Congruence, congruences};
+use super::residues::{Congruence, Equation, equations};
 use super::system::{Lc, Relation, System, inverse, sum};
 use super::tables::Tables;
+
+/// Largest number of bits of one equation that are tried as a sign.
+const MAX_SIGNS: usize = 4;
 
 /// A decomposition into at least as many bits as the field modulus r has.
 #[derive(Debug)]
 pub(super) struct Chain {
-    pub(super) constraint: u32,
     /// The wires of the bits, the lowest first.
     pub(super) bits: Vec<u32>,
     /// True if the bits can only represent numbers below r.
     pub(super) is_strict: bool,
+    /// If the bits are strict and represent a wire that is squared, the wire of its sign.
+    pub(super) sign: Option<u32>,
 }
 
 impl Chain {
     /// Returns whether this bit decomposition allows only one value for each wire of `terms`.
-    /// `terms` are those terms of `constraint` whose values are not known yet.
-    pub(super) fn decides(&self, constraint: u32, terms: &Lc) -> bool {
-        if !self.is_strict || self.constraint != constraint {
+    /// `terms` are those terms of its constraint whose values are not known yet.
+    pub(super) fn decides(&self, terms: &Lc) -> bool {
+        if !self.is_strict {
             return false;
         }
         let bits: BTreeSet<u32> = self.bits.iter().copied().collect();
@@ -43,23 +51,40 @@ impl Chain {
     }
 }
 
-/// Returns all bit decompositions with at least as many bits as r, the order of the field.
-pub(super) fn chains(system: &System, facts: &Facts, tables: &Tables) -> Vec<Chain> {
-    let mut chains = Vec::new();
-    for (constraint, relation) in (0..).zip(&system.relations) {
-        for bits in relation
-            .combinations()
-            .filter_map(|lc| longest_chain(lc, facts, Fr::MODULUS_BIT_SIZE as usize))
-        {
-            let is_strict = is_strict(system, &bits, &congruences(system, tables, &bits));
-            chains.push(Chain {
-                constraint,
+/// Returns all bit decompositions with at least as many bits as r, the order of the field, by
+/// the index of their relation.
+pub(super) fn chains(
+    system: &System,
+    facts: &Facts,
+    tables: &Tables,
+    clock: &Clock<'_>,
+) -> HashMap<u32, Chain> {
+    let chain = |(index, relation): (u32, &Relation)| {
+        let bits = longest_chain(relation.parts().2, facts, Fr::MODULUS_BIT_SIZE as usize)?;
+        clock.report(
+            "examining decompositions",
+            index as usize,
+            system.relations.len(),
+        );
+        if clock.is_over() {
+            return None;
+        }
+        let equations = equations(system, tables, &bits);
+        let congruences: Vec<_> = equations.iter().flat_map(Equation::at_fixed_bits).collect();
+        let largest = (-Fr::ONE).into_bigint();
+        let is_strict = Assumed::new(system).excludes_beyond(largest, true, &bits, &congruences);
+        let is_root = is_strict && is_squared(system, relation, &bits);
+        let sign = is_root.then(|| sign(system, &equations, &bits)).flatten();
+        Some((
+            index,
+            Chain {
                 bits,
                 is_strict,
-            });
-        }
-    }
-    chains
+                sign,
+            },
+        ))
+    };
+    (0..).zip(&system.relations).filter_map(chain).collect()
 }
 
 /// Returns the longest list of at least `least` bits in which each has twice the weight of the one
@@ -85,33 +110,33 @@ pub(super) fn longest_chain(lc: &Lc, facts: &Facts, least: usize) -> Option<Vec<
         .filter(|chain| chain.len() >= least)
 }
 
-/// Returns whether the constraints exclude that the bits represent a number above r - 1.
-fn is_strict(system: &System, bits: &[u32], congruences: &[Congruence]) -> bool {
-    let mut limit = Fr::MODULUS;
-    limit.sub_with_borrow(&1_u8.into());
-    let mut assumed = Assumed {
-        system,
-        values: HashMap::new(),
-        order: Vec::new(),
+/// Returns whether the relation says that the bits represent a multiple of a wire that is squared.
+fn is_squared(system: &System, relation: &Relation, bits: &[u32]) -> bool {
+    let is_number = |(wire, _): &(u32, Fr)| {
+        let mut uses = system.uses[*wire as usize].iter();
+        !bits.contains(wire) && uses.any(|(_, places)| places.a && places.b)
     };
-    for (index, bit) in bits.iter().enumerate().rev() {
-        if limit.get_bit(index) {
-            if assumed.assume(*bit, Fr::ONE).is_err() {
-                return true;
-            }
-            continue;
-        }
-        let before = assumed.order.len();
-        let is_possible = assumed.assume(*bit, Fr::ONE).is_ok();
-        if is_possible && !congruences.iter().any(|c| c.excludes(&assumed.values)) {
-            return false;
-        }
-        assumed.forget(before);
-        if assumed.assume(*bit, Fr::ZERO).is_err() {
-            return true;
-        }
-    }
-    true
+    matches!(relation, Relation::Linear(lc) if lc.len() == bits.len() + 1 && lc.iter().any(is_number))
+}
+
+/// Returns a wire that is 1 if the bits represent a number above r / 2, and otherwise 0.
+fn sign(system: &System, equations: &[Equation], bits: &[u32]) -> Option<u32> {
+    let half = Fr::MODULUS_MINUS_ONE_DIV_TWO;
+    let above = (Fr::from(half) + Fr::ONE).into_bigint();
+    equations.iter().find_map(|equation| {
+        let is_used = |(bit, _): &(u32, u64)| system.uses[*bit as usize].len() > 2;
+        let mut candidates = equation.bits().filter(is_used).take(MAX_SIGNS);
+        let found = candidates.find(|&(bit, exponent)| {
+            let congruence = [equation.up_to(exponent)];
+            let cases = [(Fr::ZERO, half, true), (Fr::ONE, above, false)];
+            cases.into_iter().all(|(value, limit, is_above)| {
+                let mut assumed = Assumed::new(system);
+                assumed.assume(bit, value).is_err()
+                    || assumed.excludes_beyond(limit, is_above, bits, &congruence)
+            })
+        });
+        found.map(|(bit, _)| bit)
+    })
 }
 
 /// Values of wires that were assumed, or derived from assumed values.
@@ -131,7 +156,40 @@ struct Known {
     open: Vec<(u32, Fr)>,
 }
 
-impl Assumed<'_> {
+impl<'a> Assumed<'a> {
+    fn new(system: &'a System) -> Self {
+        Self {
+            system,
+            values: HashMap::new(),
+            order: Vec::new(),
+        }
+    }
+
+    /// Returns whether the constraints exclude that the bits represent a number above `limit`, or
+    /// else below it.
+    fn excludes_beyond(
+        mut self,
+        limit: BigInt<4>,
+        is_above: bool,
+        bits: &[u32],
+        congruences: &[Congruence],
+    ) -> bool {
+        for (index, bit) in bits.iter().enumerate().rev() {
+            if limit.get_bit(index) != is_above {
+                let before = self.order.len();
+                let is_possible = self.assume(*bit, Fr::from(is_above)).is_ok();
+                if is_possible && !congruences.iter().any(|c| c.excludes(&self.values)) {
+                    return false;
+                }
+                self.forget(before);
+            }
+            if self.assume(*bit, Fr::from(limit.get_bit(index))).is_err() {
+                return true;
+            }
+        }
+        true
+    }
+
     /// Assumes a value for a wire, and derives the values of other wires from it.
     fn assume(&mut self, wire: u32, value: Fr) -> Result<(), Contradiction> {
         let mut next = self.order.len();
@@ -181,6 +239,10 @@ impl Assumed<'_> {
     }
 
     fn follow(&mut self, relation: &Relation) -> Result<(), Contradiction> {
+        let is_open = |(wire, _): &&(u32, Fr)| *wire != 0 && !self.values.contains_key(wire);
+        if matches!(relation, Relation::Linear(lc) if lc.iter().filter(is_open).nth(1).is_some()) {
+            return Ok(());
+        }
         let (a, b, c) = match relation {
             Relation::Linear(lc) => {
                 return self.solve(Fr::ZERO, &self.known(&Lc::new()), &self.known(lc));

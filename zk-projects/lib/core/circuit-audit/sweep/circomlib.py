@@ -16,6 +16,9 @@ from files import R, audit, build, install_circomlib
 
 # These templates do not determine their outputs.
 BROKEN = {"Decoder", "Bits2Point", "Point2Bits"}
+# Nor do these, for points that make a division 0 / 0. Their callers must exclude such points.
+BROKEN |= set("Edwards2Montgomery Montgomery2Edwards MontgomeryAdd MontgomeryDouble BitElementMulAny SegmentMulAny".split())
+BROKEN |= {"WindowMulFix", "SegmentMulFix", "Window4", "Segment"}
 
 BASE = [
     5299619240641551281634865583518297030282874472190772894086521144482721001553,
@@ -120,7 +123,7 @@ def templates(circuits):
             yield str(path.relative_to(circuits).with_suffix("")), name, re.findall(r"\w+", parameters), template
 
 
-def main(program, work, level="--O1", pattern=""):
+def main(program, work, level="--O0", pattern=""):
     work, counts = Path(work).resolve(), {}
     for file, name, parameters, body in templates(install_circomlib(work)):
         label = f"{file.replace('/', '-')}.{name}"

@@ -6,7 +6,7 @@ import subprocess
 from pathlib import Path
 
 R = 21888242871839275222246405745257275088548364400416034343698204186575808495617
-CIRCOM = Path(__file__).resolve().parents[3] / "node_modules/.bin/circom2"
+CIRCOM = Path(__file__).resolve().parents[4] / "node_modules/.bin/circom2"
 
 
 def install_circomlib(work):
@@ -91,17 +91,16 @@ class R1cs:
 
 
 def audit(program, r1cs, witness):
-    """Returns the report of the audit. If the audit calls the circuit underconstrained, checks its second witness."""
-    second = r1cs.with_name("second.wtns")
-    second.unlink(missing_ok=True)
-    command = [program, "--json", "audit", r1cs]
-    if witness.exists():
-        command += ["--wtns", witness, "--second-wtns", second]
-    ended = subprocess.run(command, capture_output=True, text=True)
+    """Returns the report of the audit. If the audit calls the circuit underconstrained, checks its two witnesses."""
+    paths = [r1cs.with_name("first.wtns"), r1cs.with_name("second.wtns")]
+    for path in paths:
+        path.unlink(missing_ok=True)
+    command = [program, "--json", "audit", r1cs, "--first-wtns", paths[0], "--second-wtns", paths[1]]
+    ended = subprocess.run(command + (["--wtns", witness] if witness.exists() else []), capture_output=True, text=True)
     assert ended.stdout, f"{r1cs}: {ended.stderr}"
     report = json.loads(ended.stdout)
-    if any(finding["class"] in ("freedom", "wide_decomposition") for finding in report["findings"]):
-        system, first, other = R1cs(r1cs), read_witness(witness), read_witness(second)
-        assert system.accepts(other) and first != other, f"{r1cs}: the second witness is wrong"
-        assert all(first[wire] == other[wire] for wire in system.inputs), f"{r1cs}: an input changed"
+    if report["verdict"] == "freedom":
+        system, (first, second) = R1cs(r1cs), map(read_witness, paths)
+        assert system.accepts(first) and system.accepts(second) and first != second, f"{r1cs}: a witness is wrong"
+        assert all(first[wire] == second[wire] for wire in system.inputs), f"{r1cs}: an input changed"
     return report

@@ -40,7 +40,7 @@ mod stored;
 /// ```
 ///
 /// A statement with points of Baby Jubjub has `uses_curve` in place of `computed`: see
-/// [`only_curve_divisions_are_undecided`]. Its tests with a contract create the real proofs,
+/// [`circuit_is_fully_constrained`]. Its tests with a contract create the real proofs,
 /// because its key takes seconds.
 #[macro_export]
 macro_rules! statement_tests {
@@ -61,8 +61,8 @@ macro_rules! statement_tests {
         $crate::statement_tests!(@common $statement, $count, $digest);
 
         #[test]
-        fn only_curve_divisions_are_undecided() {
-            $crate::only_curve_divisions_are_undecided::<$statement>();
+        fn circuit_is_fully_constrained() {
+            $crate::circuit_is_fully_constrained::<$statement>();
         }
     };
     (@common $statement:ty, $count:expr, $digest:expr) => {
@@ -103,7 +103,7 @@ use std::sync::{Mutex, OnceLock, PoisonError};
 
 use ark_bn254::Fr;
 use ark_ff::AdditiveGroup;
-use circuit_audit::{AuditOptions, LocalSearch, MissingRule, audit};
+use circuit_audit::{AuditOptions, LocalSearch, audit};
 use proof::circuit::{R1csCircuit, constraints, witness};
 use proof::prove::{Backend, Prover};
 use proof::r1cs::R1cs;
@@ -381,27 +381,17 @@ pub fn inputs_determine_every_wire<S: R1csCircuit>(computed: &[&str]) {
     assert_eq!(names, computed, "{report}");
 }
 
-/// Audits a circuit with points of Baby Jubjub. The audit cannot prove that the divisions of the
-/// curve's formulas are never 0 / 0, which `gadgets::babyjubjub::Multiples` explains instead. It
-/// must find no other gap, and no second witness.
+/// Audits the circuit: all inputs together must determine every other wire.
 ///
 /// # Panics
 ///
-/// If the prover may be able to choose another wire. The message contains the audit's report.
-pub fn only_curve_divisions_are_undecided<S: R1csCircuit>() {
+/// If the prover may be able to choose a wire. The message contains the audit's report.
+pub fn circuit_is_fully_constrained<S: R1csCircuit>() {
     let (constraints, wires) = synthesised::<S>(&sample::<S>(0));
-    let report = audit(
-        constraints,
-        &AuditOptions::from_statement::<S>(),
-        Some(&wires),
-    );
+    let options = AuditOptions::from_statement::<S>();
+    let report = audit(constraints, &options, Some(&wires));
     let report = report.expect("the sample satisfies the constraints");
-    let is_division = |rule| matches!(rule, MissingRule::Division | MissingRule::CurveSlope);
-    assert!(
-        report.findings.is_empty() && report.gaps.iter().all(|gap| is_division(gap.rule)),
-        "{report}"
-    );
-    assert_eq!(report.local_search, LocalSearch::NoneFound);
+    assert!(report.is_clean(), "{report}");
 }
 
 /// Returns a prover for a statement. A key can take seconds, so a test program creates it only

@@ -21,7 +21,7 @@ fn decomposition_into_254_bits_is_not_unique() {
     let report = circuit.audit();
     assert_eq!(free(&report)[0], bits[0]);
     assert_eq!(classes(&report), [FindingKind::WideDecomposition]);
-    let second = report.findings[0].second_witness(&circuit.values);
+    let second = report.findings[0].second_witness();
     let other = BigUint::from(Fr::MODULUS) + 77_u8;
     let expected: Vec<Fr> = (0..254).map(|i| Fr::from(other.bit(i))).collect();
     assert_eq!(second.expect("there is one")[2..], expected);
@@ -174,5 +174,5 @@ fn audit_recognises_a_bit_that_a_flag_can_force_to_zero() {
     }
     circuit.assert(weighted(&bits), one(), wire(1));
     assert!(circuit.audit().is_clean());
-    assert_eq!(circuit.without(0).audit().decided, 0);
+    assert_eq!(circuit.without(1).audit().decided, 0);
 }

@@ -30,6 +30,17 @@ fn select(circuit: &mut Circuit, bit: u32, choices: [Point; 2]) -> [Sum; 2] {
 
 fn montgomery_add(circuit: &mut Circuit, [x1, y1]: &[Sum; 2], [x2, y2]: &[Sum; 2]) -> [Sum; 2] {
     let slope = wire(circuit.quotient(&minus(y2, y1), &minus(x2, x1)));
+    on_line(circuit, slope, [x1, y1], x2)
+}
+
+fn montgomery_double(circuit: &mut Circuit, [x, y]: &[Sum; 2]) -> [Sum; 2] {
+    let square = wire(circuit.product(x, x));
+    let rise = plus(&plus(&times(3, &square), &times(2 * 168_698, x)), &one());
+    let slope = wire(circuit.quotient(&rise, &times(2, y)));
+    on_line(circuit, slope, [x, y], x)
+}
+
+fn on_line(circuit: &mut Circuit, slope: Sum, [x1, y1]: [&Sum; 2], x2: &Sum) -> [Sum; 2] {
     let rest = plus(&plus(x1, x2), &vec![(0, A)]);
     let x3 = wire(circuit.hint(circuit.value(&slope).square() - circuit.value(&rest)));
     circuit.assert(slope.clone(), slope.clone(), plus(&x3, &rest));
@@ -66,7 +77,9 @@ fn of_base(multiples: &[[u32; 2]], base: Point) -> Circuit {
 fn sum_of_different_multiples_of_a_fixed_point_is_unique() {
     let circuit = of_base(&[[1, 2], [4, 8], [16, 32]], base());
     assert!(circuit.audit().is_clean());
-    for row in 0..circuit.rows.len() - 1 {
+    // A selector need not be a bit for this: no other value makes two points equal.
+    let has_result = |row: &usize| !circuit.rows[*row].2.is_empty();
+    for row in (0..circuit.rows.len() - 1).filter(has_result) {
         let report = circuit.without(row).audit();
         assert_ne!(report.verdict, Verdict::FullyConstrained, "without {row}");
     }
@@ -87,11 +100,11 @@ fn bit_that_the_compiler_replaced_by_a_sum_still_selects_a_point() {
 }
 
 #[test]
-fn sum_of_points_that_can_be_equal_is_not_proved_unique() {
+fn sum_of_points_that_can_be_equal_is_underconstrained() {
     // 2 = 2 in the first addition, and 2 + 8 = 10 in the second.
     for multiples in [[[1, 2], [4, 2], [16, 32]], [[1, 2], [4, 8], [16, 10]]] {
         let report = of_base(&multiples, base()).audit();
-        assert!(!undecided(&report).is_empty());
+        assert_eq!(classes(&report), [FindingKind::Underconstrained]);
         assert_eq!(report.gaps[0].rule, MissingRule::CurveSlope);
     }
 }
@@ -100,7 +113,13 @@ fn sum_of_points_that_can_be_equal_is_not_proved_unique() {
 fn multiples_are_not_compared_for_a_point_of_another_order() {
     let of_order_two = [Fr::zero(); 2];
     let base = add(Some(base()), Some(of_order_two)).expect("not opposite");
-    assert!(!undecided(&of_base(&[[1, 2], [4, 8]], base).audit()).is_empty());
+    let system = System::new(
+        &of_base(&[[1, 2], [4, 8]], base).r1cs(),
+        &AuditOptions::default(),
+    );
+    let (system, environment) = (system.unwrap(), Environment::default());
+    let facts = Facts::new(&system, &[], &Clock::new(&environment));
+    assert!(curve::nonzero(&system, &facts, &Tables::new(&system, &facts)).is_empty());
 }
 
 /// Returns the addition of two points of the twisted Edwards curve with the coefficients `a` and
@@ -134,8 +153,40 @@ fn addition_on_an_edwards_curve_is_unique_only_if_the_curve_is_complete() {
         // d is a square.
         let report = edwards_add(168_700, 4, is_doubling).audit();
         assert_eq!(undecided(&report).len(), if is_doubling { 1 } else { 2 });
-        // a is not a square.
-        let report = edwards_add(5, 168_696, is_doubling).audit();
-        assert_eq!(undecided(&report).len(), 1);
+    }
+    // a is not a square.
+    assert_eq!(undecided(&edwards_add(5, 168_696, false).audit()).len(), 1);
+}
+
+/// Returns a circuit that converts a point to Montgomery form, doubles it three times, and adds
+/// the multiples with these exponents.
+fn ladder(exponents: &[usize]) -> Circuit {
+    let [u, v] = base();
+    let mut circuit = Circuit::new(&[], &[0, 0]);
+    (circuit.values[1], circuit.values[2]) = (u / v, (u - Fr::one()) / (u + Fr::one()));
+    let [xx, yy] = [1, 2].map(|it| wire(circuit.product(&wire(it), &wire(it))));
+    let left = minus(&plus(&times(168_700, &xx), &yy), &one());
+    circuit.assert(times(168_696, &xx), yy, left);
+    circuit.quotient(&one(), &wire(1));
+    let u = wire(circuit.quotient(&plus(&one(), &wire(2)), &minus(&one(), &wire(2))));
+    let mut powers = vec![[u.clone(), wire(circuit.quotient(&u, &wire(1)))]];
+    for at in 0..3 {
+        powers.push(montgomery_double(&mut circuit, &powers[at]));
+    }
+    let mut terms = exponents.iter().map(|exponent| powers[*exponent].clone());
+    let first = terms.next().expect("there is a term");
+    terms.fold(first, |total, term| {
+        montgomery_add(&mut circuit, &total, &term)
+    });
+    circuit
+}
+
+#[test]
+fn multiples_of_a_variable_point_need_the_curve_equation() {
+    let circuit = ladder(&[0, 1, 3]);
+    assert!(circuit.audit().is_clean());
+    for row in 0..circuit.rows.len() {
+        let report = circuit.without(row).audit();
+        assert_ne!(report.verdict, Verdict::FullyConstrained, "without {row}");
     }
 }

@@ -37,10 +37,10 @@ fn division(divisor: &Sum, quotient_bits: usize, slack: i64, in_one: bool) -> Ci
 fn division_is_unique_only_if_the_remainder_is_less_than_the_divisor() {
     for in_one in [true, false] {
         assert!(division(&wire(2), 16, 0, in_one).audit().is_clean());
-        assert!(undecided(&division(&wire(2), 16, 1, in_one).audit()).contains(&3));
+        assert!(free(&division(&wire(2), 16, 1, in_one).audit()).contains(&3));
     }
     assert!(division(&number(7), 16, 0, true).audit().is_clean());
-    assert!(undecided(&division(&number(7), 16, 1, true).audit()).contains(&3));
+    assert!(free(&division(&number(7), 16, 1, true).audit()).contains(&3));
 }
 
 #[test]
@@ -102,15 +102,17 @@ fn comparison_whose_result_is_unused_is_reported() {
     let report = circuit.audit();
     assert_eq!(classes(&report), [FindingKind::IgnoredComparison; 2]);
     assert_eq!(report.findings[0].wires, [is_less]);
-    circuit.product(&wire(is_less), &wire(is_zero));
+    let both = circuit.product(&wire(is_less), &wire(is_zero));
+    assert_eq!(
+        classes(&circuit.audit()),
+        [FindingKind::IgnoredComparison; 2]
+    );
+    circuit.consume(&wire(both));
     assert!(circuit.audit().is_clean());
 }
 
-/// Returns 254 bits of 77 with circomlib's comparison `CompConstant(limit)`, whose result must be
-/// 0.
-fn at_most(limit: &BigUint) -> Circuit {
-    let mut circuit = Circuit::new(&[], &[77]);
-    let bits = circuit.bits(&wire(1), 254);
+/// Adds circomlib's comparison `CompConstant(limit)`, and returns its result.
+fn is_above(circuit: &mut Circuit, bits: &[u32], limit: &BigUint) -> u32 {
     let mut total = Sum::new();
     for (i, pair) in (0..).zip(bits.chunks(2)) {
         let less = Fr::from(2_u8).pow([i]);
@@ -129,7 +131,14 @@ fn at_most(limit: &BigUint) -> Circuit {
         total.extend(part);
     }
     let total = circuit.product(&total, &one());
-    let result = circuit.bits(&wire(total), 135)[127];
+    circuit.bits(&wire(total), 135)[127]
+}
+
+/// Returns 254 bits of 77 that must not be above `limit`.
+fn at_most(limit: &BigUint) -> Circuit {
+    let mut circuit = Circuit::new(&[], &[77]);
+    let bits = circuit.bits(&wire(1), 254);
+    let result = is_above(&mut circuit, &bits, limit);
     circuit.assert(wire(result), one(), Sum::new());
     circuit
 }
@@ -139,11 +148,55 @@ fn comparison_by_a_sum_makes_254_bits_unique_only_below_the_modulus() {
     let modulus = BigUint::from(Fr::MODULUS);
     let strict = at_most(&(&modulus - 1_u8));
     assert!(strict.audit().is_clean());
-    assert!(!undecided(&at_most(&modulus).audit()).is_empty());
+    let report = at_most(&modulus).audit();
+    assert_eq!(report.findings[0].inputs[&1], Fr::zero());
     for loose in [
         at_most(&(modulus + 77_u8)),
         strict.without(strict.rows.len() - 1),
     ] {
         assert_eq!(classes(&loose.audit()), [FindingKind::WideDecomposition]);
+    }
+}
+
+#[test]
+fn sign_makes_a_square_root_unique() {
+    let modulus = BigUint::from(Fr::MODULUS);
+    for (limit, is_unique) in [(0_u8, true), (1, false), (2, false)] {
+        let mut circuit = Circuit::new(&[25, 0], &[]);
+        let root = wire(circuit.hint(Fr::from(5_u8)));
+        circuit.assert(root.clone(), root.clone(), wire(1));
+        let bits = circuit.bits(&root, 254);
+        let is_too_large = is_above(&mut circuit, &bits, &(&modulus - 1_u8));
+        circuit.assert(wire(is_too_large), one(), Sum::new());
+        let half = &modulus / 2_u8;
+        let limits = [half.clone(), &half - 1_u8, half + 1_u8];
+        let sign = is_above(&mut circuit, &bits, &limits[usize::from(limit)]);
+        circuit.assert(wire(sign), one(), wire(2));
+        assert_eq!(circuit.audit().is_clean(), is_unique, "limit {limit}");
+    }
+}
+
+#[test]
+fn range_checks_with_an_offset_make_signed_digits_unique() {
+    for (bits, is_unique) in [(4, true), (5, false)] {
+        let mut circuit = Circuit::new(&[35], &[]);
+        let [low, high] = [3_u8, 2].map(|value| wire(circuit.hint(Fr::from(value))));
+        circuit.assert(plus(&low, &times(16, &high)), one(), wire(1));
+        circuit.bits(&plus(&low, &number(5)), bits);
+        circuit.bits(&plus(&high, &number(100)), 8);
+        assert_eq!(circuit.audit().is_clean(), is_unique);
+    }
+}
+
+#[test]
+fn comparison_guards_a_division_only_if_it_is_strict() {
+    for (slack, is_unique) in [(0, true), (1, false)] {
+        let mut circuit = Circuit::new(&[3, 9, 12], &[]);
+        circuit.bits(&wire(1), 8);
+        circuit.bits(&wire(2), 8);
+        assert_less(&mut circuit, &wire(1), &plus(&wire(2), &number(slack)), 9);
+        let quotient = circuit.quotient(&wire(3), &minus(&wire(2), &wire(1)));
+        circuit.fifth_power(&wire(quotient));
+        assert_eq!(circuit.audit().is_clean(), is_unique);
     }
 }

@@ -5,7 +5,9 @@ mod bits;
 mod curves;
 mod integers;
 mod patterns;
+mod random;
 mod reports;
+mod search;
 mod uniqueness;
 mod whole;
 
@@ -120,6 +122,12 @@ impl Circuit {
         (inverse, out)
     }
 
+    /// Adds an assertion that depends on the sum.
+    fn consume(&mut self, sum: &Sum) {
+        let square = wire(self.product(sum, sum));
+        self.quotient(&one(), &plus(&square, &number(7)));
+    }
+
     /// Adds three products that compute `x^5`.
     fn fifth_power(&mut self, x: &Sum) -> u32 {
         let square = self.product(x, x);
@@ -156,11 +164,13 @@ impl Circuit {
         let report = audit(&self.r1cs(), scope, Some(&self.values)).expect("a sound circuit");
         println!("{report}");
         for finding in &report.findings {
-            if let Some(second) = finding.second_witness(&self.values) {
+            if let (Some(first), Some(second)) = (&finding.witness, finding.second_witness()) {
+                assert_eq!(self.r1cs().first_unsatisfied(first), None);
                 assert_eq!(self.r1cs().first_unsatisfied(&second), None);
                 let inputs = ..=(self.public + self.private) as usize;
-                let changes_an_input = finding.kind == FindingKind::UnboundedComparison;
-                assert_eq!(second[inputs] != self.values[inputs], changes_an_input);
+                let changes_an_input = finding.certainty == Certainty::Suspicion
+                    && finding.kind != FindingKind::RemovedInput;
+                assert_eq!(second[inputs] != first[inputs], changes_an_input);
             }
         }
         report

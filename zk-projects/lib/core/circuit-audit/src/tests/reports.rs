@@ -10,6 +10,15 @@ fn with_output(circuit: &Circuit) -> Report {
     audit(&r1cs, &AuditOptions::default(), Some(&circuit.values)).expect("well formed")
 }
 
+/// Divides the hashes of two wires. The audit cannot find inputs for which this is 0 / 0.
+fn hard_quotient(circuit: &mut Circuit, dividend: u32, divisor: u32) -> u32 {
+    let [dividend, divisor] = [dividend, divisor].map(|input| {
+        let round = |x: Sum, k| plus(&wire(circuit.fifth_power(&x)), &number(k));
+        (100..104).fold(wire(input), round)
+    });
+    circuit.quotient(&dividend, &divisor)
+}
+
 #[test]
 fn secret_that_a_commitment_determines_only_up_to_its_sign_is_reported() {
     let mut circuit = Circuit::new(&[27, 9], &[3]);
@@ -58,6 +67,25 @@ fn each_removed_input_excuses_one_wire_without_constraints() {
 }
 
 #[test]
+fn unused_output_is_a_suspicion_if_inputs_were_removed() {
+    let r1cs = R1cs {
+        wires: 2,
+        public_outputs: 1,
+        ..R1cs::default()
+    };
+    let scope = AuditOptions {
+        removed_inputs: 2,
+        ..AuditOptions::default()
+    };
+    let report = audit(&r1cs, &scope, None).expect("well formed");
+    assert_eq!(
+        (undecided(&report), classes(&report)),
+        (vec![1], vec![FindingKind::RemovedInput])
+    );
+    assert!(report.to_string().contains("suspicion"));
+}
+
+#[test]
 fn hint_is_not_reported_while_its_check_is_disabled() {
     let mut circuit = Circuit::new(&[0, 12, 3], &[]);
     circuit.make_bit(1);
@@ -71,19 +99,18 @@ fn hint_is_not_reported_while_its_check_is_disabled() {
 #[test]
 fn zero_test_of_an_undecided_value_is_not_reported() {
     let mut circuit = Circuit::new(&[0, 3], &[30, 40]);
-    let quotient = circuit.quotient(&wire(1), &wire(2));
+    let quotient = hard_quotient(&mut circuit, 1, 2);
     let (_, is_zero) = circuit.is_zero(&wire(quotient));
     let chosen = circuit.product(&wire(is_zero), &minus(&wire(4), &wire(3)));
-    circuit.fifth_power(&plus(&wire(3), &wire(chosen)));
+    circuit.consume(&plus(&wire(3), &wire(chosen)));
     assert_eq!(classes(&circuit.audit()), []);
 }
 
 #[test]
 fn undecided_signals_are_listed_by_template_with_the_missing_rule() {
     let mut circuit = Circuit::new(&[12, 3], &[]);
-    let first = circuit.quotient(&wire(1), &wire(2));
-    let power = circuit.fifth_power(&wire(first));
-    let second = circuit.quotient(&wire(power), &wire(1));
+    let first = hard_quotient(&mut circuit, 1, 2);
+    let second = hard_quotient(&mut circuit, first, 1);
     let sym = format!(
         "9,-1,1,main.gone\n{first},{first},0,main.div[0].q\n{second},{second},0,main.div[1].q\n"
     );

@@ -25,7 +25,7 @@ fn assigned_but_unconstrained_signal_is_found() {
     assert!(
         report.findings[0]
             .explanation
-            .contains("satisfies every constraint")
+            .contains("satisfy every constraint")
     );
 }
 
@@ -53,7 +53,7 @@ fn quotient_of_zero_by_zero_is_not_unique() {
     assert!(
         report.findings[0]
             .explanation
-            .contains("satisfies every constraint")
+            .contains("satisfy every constraint")
     );
 }
 
@@ -62,7 +62,7 @@ fn audit_accepts_a_correct_iszero_gadget() {
     for value in [0, 9] {
         let mut circuit = Circuit::new(&[value], &[]);
         let (inverse, out) = circuit.is_zero(&wire(1));
-        circuit.product(&wire(out), &wire(1));
+        circuit.consume(&wire(out));
         let report = circuit.audit();
         assert!(report.is_clean());
         assert_eq!(report.ignored_hints, BTreeSet::from([inverse]));
@@ -115,92 +115,12 @@ fn square_root_is_not_unique() {
 }
 
 #[test]
-fn freedom_that_ends_at_first_order_is_not_reported() {
+fn second_root_is_shown_for_an_input_other_than_zero() {
     let mut circuit = Circuit::new(&[0], &[]);
     let root = circuit.hint(Fr::zero());
     circuit.assert(wire(root), wire(root), wire(1));
     let report = circuit.audit();
-    assert_eq!((undecided(&report), classes(&report)), (vec![root], vec![]));
-}
-
-const SMALL: [i64; 4] = [-1, 0, 1, 2];
-
-/// Returns random constraints over the inputs 1 and 2 and the wires 3 to 5. Most of the wires are
-/// bits or products.
-fn random_circuit(random: &mut ChaCha12Rng) -> R1cs {
-    let mut circuit = Circuit::new(&[0], &[0]);
-    circuit.values.resize(6, Fr::zero());
-    let mut sum = |most: usize| -> Sum {
-        let terms = random.gen_range(0..=most);
-        (0..terms)
-            .map(|_| {
-                (
-                    random.gen_range(0..6),
-                    Fr::from(random.gen_range(-2..=2_i64)),
-                )
-            })
-            .collect()
-    };
-    let mut rows = Vec::new();
-    for hint in 3..6 {
-        rows.push((sum(2), sum(2), plus(&wire(hint), &sum(1))));
-        rows.push((sum(3), sum(1), sum(3)));
-    }
-    for (a, b, c) in rows {
-        if random.gen_bool(0.7) {
-            circuit.assert(a, b, c);
-        }
-    }
-    for bit in 1..6 {
-        if random.gen_bool(0.5) {
-            circuit.make_bit(bit);
-        }
-    }
-    circuit.r1cs()
-}
-
-/// Searches by brute force for two valid witnesses with the same inputs. Ignores differences in the
-/// `excused` wires.
-fn two_answers(r1cs: &R1cs, excused: &BTreeSet<u32>) -> Option<[Vec<Fr>; 2]> {
-    let mut answers: BTreeMap<Vec<Fr>, Vec<Fr>> = BTreeMap::new();
-    for choice in 0..4_usize.pow(5) {
-        let digit = |i: u32| Fr::from(SMALL[choice / 4_usize.pow(i) % 4]);
-        let values: Vec<Fr> = std::iter::once(Fr::one())
-            .chain((0..5).map(digit))
-            .collect();
-        if r1cs.first_unsatisfied(&values).is_some() {
-            continue;
-        }
-        let first = answers
-            .entry(values[..3].to_vec())
-            .or_insert_with(|| values.clone());
-        if (3..6)
-            .any(|wire| first[wire as usize] != values[wire as usize] && !excused.contains(&wire))
-        {
-            return Some([first.clone(), values]);
-        }
-    }
-    None
-}
-
-#[test]
-fn circuit_judged_unique_has_only_one_witness_per_input() {
-    let mut random = ChaCha12Rng::seed_from_u64(1);
-    let (mut unique, mut ambiguous) = (0, 0);
-    for case in 0..4000 {
-        let r1cs = random_circuit(&mut random);
-        let report = audit(&r1cs, &AuditOptions::default(), None).expect("well formed");
-        let found = two_answers(&r1cs, &report.ignored_hints);
-        ambiguous += u32::from(found.is_some());
-        if report.verdict == Verdict::FullyConstrained {
-            unique += 1;
-            assert_eq!(found, None, "case {case}: {report}\n{r1cs:?}");
-        }
-    }
-    assert!(
-        unique > 500 && ambiguous > 500,
-        "{unique} unique, {ambiguous} ambiguous"
-    );
+    assert_ne!(report.findings[0].inputs[&1], Fr::zero());
 }
 
 #[test]
@@ -222,4 +142,33 @@ fn index_determines_the_output_of_a_onehot_decoder() {
             "without {row}"
         );
     }
+}
+
+#[test]
+fn product_of_polynomials_needs_a_point_for_each_coefficient() {
+    let mut circuit = Circuit::new(&[], &[1, 2, 3, 4]);
+    let product = [3_u8, 10, 8].map(|value| circuit.hint(Fr::from(value)));
+    for x in 1..=3 {
+        let at = |wires: &[u32]| {
+            wires
+                .iter()
+                .rev()
+                .fold(Sum::new(), |sum, w| plus(&times(x, &sum), &wire(*w)))
+        };
+        circuit.assert(at(&[1, 2]), at(&[3, 4]), at(&product));
+    }
+    assert!(circuit.audit().is_clean());
+    assert_eq!(free(&circuit.without(1).audit()), product);
+}
+
+#[test]
+fn division_with_a_result_for_zero_is_unique() {
+    let mut circuit = Circuit::new(&[12, 3], &[]);
+    let (_, is_zero) = circuit.is_zero(&wire(2));
+    let dividend = circuit.product(&wire(1), &minus(&one(), &wire(is_zero)));
+    let quotient = circuit.quotient(&wire(dividend), &wire(2));
+    circuit.fifth_power(&wire(quotient));
+    assert!(free(&circuit.audit()).contains(&quotient));
+    circuit.assert(wire(quotient), wire(is_zero), Sum::new());
+    assert!(circuit.audit().is_clean());
 }

@@ -63,6 +63,8 @@ fn audit_report_can_be_converted_to_json() {
     assert_eq!(json["verdict"], "unique");
     assert_eq!(json["findings"][0]["class"], "unused_public_input");
     assert_eq!(json["findings"][0]["wires"][0], 2);
+    assert_eq!(json["findings"][0]["signal"], "context");
+    assert_eq!(json["findings"][0]["certainty"], "confirmed");
     assert_eq!(json["names"]["2"], "context");
 }
 
@@ -82,9 +84,9 @@ fn sampler() -> Circuit {
     let bits = circuit.bits(&wire(6), 4);
     let (_, zero) = circuit.is_zero(&minus(&wire(6), &wire(7)));
     circuit.assert(
-        plus(&wire(6), &one()),
+        minus(&wire(6), &number(21)),
         wire(7),
-        plus(&wire(zero), &times(49, &one())),
+        minus(&wire(zero), &number(105)),
     );
     circuit.values[1] = circuit.value(&plus(&wire(hash), &wire(bits[0])));
     circuit.assert(plus(&wire(hash), &wire(bits[0])), one(), wire(1));

@@ -1,0 +1,172 @@
+//! Systems of relations that are linear in their undecided wires.
+//!
+//! Circuits for big integers check the product of two polynomials at several points. No single
+//! relation determines a coefficient of the product, but Gaussian elimination does. Elimination
+//! also removes the partial sums between a number and its digits.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use ark_bn254::Fr;
+use ark_ff::{Field, Zero};
+
+use super::digits::Digits;
+use super::facts::Facts;
+use super::part::{Answers, Part};
+use super::ranges::{Range, Ranges};
+use super::system::{Lc, Relation, System, coefficient, inverse, scaled, sum};
+use super::unique::Unique;
+
+/// Largest number of wires that a system may have beside those of its first relation.
+const MAX_MORE_WIRES: usize = 700;
+/// Largest number of relations of one wire that are considered.
+const MAX_USES: usize = 512;
+
+/// The result of an elimination.
+#[derive(Debug, Clone, Default)]
+pub(super) struct Solution {
+    /// The wires that the system determines.
+    pub(super) unique: Vec<u32>,
+    /// A known sum of digits that can reach the field modulus r.
+    pub(super) wide: Option<Lc>,
+}
+
+/// Solves linear systems.
+#[derive(Clone, Default)]
+pub(super) struct Systems(pub(super) Answers<Solution>);
+
+impl Systems {
+    /// Solves the system around a relation. Returns the solution, and the relations that it uses.
+    pub(super) fn solve(
+        &mut self,
+        (system, facts, unique): (&System, &Facts, &Unique),
+        relation: u32,
+    ) -> (Solution, Vec<u32>) {
+        let mut result = (Solution::default(), Vec::new());
+        for more_wires in [0, MAX_MORE_WIRES] {
+            let rows = around(system, unique, relation, more_wires, &mut self.0.work);
+            let (relations, rows): (Vec<u32>, Vec<Relation>) = useful(rows, &facts.ranges).unzip();
+            let (part, wires) = Part::new(&rows, &[], facts);
+            let Solution { unique, wide } = self.0.get(part, solution);
+            let renamed = |lc: Lc| lc.iter().map(|&(w, k)| (wires[w as usize], k)).collect();
+            let solution = Solution {
+                unique: unique.iter().map(|w| wires[*w as usize]).collect(),
+                wide: result.0.wide.or(wide.map(renamed)),
+            };
+            result = (solution, relations);
+            if !result.0.unique.is_empty() {
+                break;
+            }
+        }
+        result
+    }
+}
+
+/// Returns the undecided terms of the relations that are linear in them, and connected to `first`.
+fn around(
+    system: &System,
+    unique: &Unique,
+    first: u32,
+    more_wires: usize,
+    work: &mut usize,
+) -> BTreeMap<u32, Lc> {
+    let (mut rows, mut seen) = (BTreeMap::new(), BTreeSet::from([first]));
+    let (mut wires, mut limit) = (BTreeSet::new(), None);
+    let mut queue = std::collections::VecDeque::from([first]);
+    while let Some(index) = queue.pop_front() {
+        let (a, b, c) = system.relations[index as usize].parts();
+        *work += 1 + c.len();
+        if a.iter().chain(b).any(|(wire, _)| !unique.is_known(*wire)) {
+            continue;
+        }
+        let row = unique.open(c);
+        let new = row.iter().map(|(wire, _)| *wire);
+        let new: Vec<u32> = new.filter(|wire| !wires.contains(wire)).collect();
+        if wires.len() + new.len() > *limit.get_or_insert(new.len() + more_wires) {
+            continue;
+        }
+        for wire in new {
+            wires.insert(wire);
+            let users = system.uses[wire as usize].iter().take(MAX_USES);
+            let users = users.filter(|(_, places)| !places.a && !places.b);
+            queue.extend(users.map(|(user, _)| *user).filter(|it| seen.insert(*it)));
+        }
+        rows.insert(index, row);
+    }
+    rows
+}
+
+/// Removes each row with a wire that has neither a range nor another row: any values of its other
+/// wires satisfy such a row.
+fn useful(mut rows: BTreeMap<u32, Lc>, ranges: &Ranges) -> impl Iterator<Item = (u32, Relation)> {
+    let mut users: BTreeMap<u32, BTreeSet<u32>> = BTreeMap::new();
+    for (index, row) in &rows {
+        for (wire, _) in row.iter().filter(|(wire, _)| ranges.get(*wire).is_none()) {
+            users.entry(*wire).or_default().insert(*index);
+        }
+    }
+    let mut queue: Vec<u32> = users.keys().copied().collect();
+    while let Some(wire) = queue.pop() {
+        let only = users.get(&wire).filter(|users| users.len() == 1);
+        let Some(&index) = only.and_then(BTreeSet::first) else {
+            continue;
+        };
+        for (wire, _) in rows.remove(&index).unwrap_or_default() {
+            users.entry(wire).or_default().remove(&index);
+            queue.push(wire);
+        }
+    }
+    rows.into_iter()
+        .map(|(at, row)| (at, Relation::Linear(row)))
+}
+
+fn solution(part: &Part, work: &mut usize) -> Solution {
+    let rows = part.relations.iter().map(|row| row.parts().2.clone());
+    let mut found = Solution::default();
+    for row in consequences(rows.collect(), &part.ranges, work) {
+        *work += row.len();
+        let digits = Digits::new(&row, &part.ranges);
+        if row.len() == 1 || digits.as_ref().is_some_and(Digits::are_unique) {
+            found.unique.extend(row.iter().map(|(wire, _)| *wire));
+        } else if digits.is_some() {
+            found.wide.get_or_insert(row);
+        }
+    }
+    found
+}
+
+/// Returns linear combinations of the rows: those with one wire, and those in which all wires have
+/// ranges.
+///
+/// Gauss-Jordan elimination removes first the wires without ranges, then numbers, then bits.
+pub(super) fn consequences(mut rows: Vec<Lc>, ranges: &Ranges, work: &mut usize) -> Vec<Lc> {
+    let class = |wire: u32| ranges.get(wire).map(Range::is_bit);
+    let (mut solved, mut found) = (Vec::<Lc>::new(), Vec::new());
+    for removed in [None, Some(false), Some(true)] {
+        let pivot = |row: &Lc| {
+            let mut terms = row.iter().copied();
+            terms.find(|(wire, _)| *wire != 0 && class(*wire) == removed)
+        };
+        let mut waiting = Vec::new();
+        rows.sort_by_key(|row| std::cmp::Reverse(row.len()));
+        while let Some(row) = rows.pop() {
+            let Some((wire, k)) = pivot(&row) else {
+                waiting.extend((!row.is_empty()).then_some(row));
+                continue;
+            };
+            let row = scaled(&row, inverse(k));
+            for other in rows.iter_mut().chain(&mut solved) {
+                let k = coefficient(other, wire);
+                if !k.is_zero() {
+                    *work += other.len() + row.len();
+                    *other = sum(other, Fr::ONE, &scaled(&row, k));
+                }
+            }
+            solved.push(row);
+        }
+        found.extend(waiting.iter().cloned());
+        rows = waiting;
+    }
+    solved.retain(|row| row.iter().filter(|(wire, _)| *wire != 0).count() == 1);
+    found.extend(solved);
+    found
+}

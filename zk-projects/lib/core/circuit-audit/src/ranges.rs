@@ -1,0 +1,161 @@
+//! Ranges of wires, and arithmetic on them. A range may contain negative numbers: a wire that fits
+//! into 8 bits after 128 was added has the range `-128..=127`.
+
+use std::sync::LazyLock;
+
+use ark_bn254::Fr;
+use ark_ff::{One, PrimeField, Zero};
+use num_bigint::{BigInt, BigUint, Sign};
+
+/// The order r of the scalar field.
+pub(super) static MODULUS: LazyLock<BigInt> = LazyLock::new(|| BigUint::from(Fr::MODULUS).into());
+
+/// The field elements that equal an integer in `low..=high` modulo r.
+#[derive(Debug, Clone, PartialEq, Eq, Hash)]
+pub(super) struct Range {
+    pub(super) low: BigInt,
+    pub(super) high: BigInt,
+}
+
+impl Range {
+    /// Returns a range that contains the values, or `None` if there are none.
+    pub(super) fn of(values: &[Fr]) -> Option<Self> {
+        Some(Self {
+            low: values.iter().copied().map(signed).min()?,
+            high: values.iter().copied().map(signed).max()?,
+        })
+    }
+
+    pub(super) fn width(&self) -> BigInt {
+        &self.high - &self.low
+    }
+
+    pub(super) fn is_bit(&self) -> bool {
+        self.low.sign() != Sign::Minus && (self.high.is_one() || self.high.is_zero())
+    }
+
+    pub(super) fn ends(&self) -> [Fr; 2] {
+        [element(&self.low), element(&self.high)]
+    }
+
+    pub(super) fn contains(&self, value: Fr) -> bool {
+        if self.low.is_zero() && self.high.is_one() {
+            return value.is_zero() || value.is_one();
+        }
+        reduced(&(signed(value) - &self.low)) <= self.width()
+    }
+
+    /// Returns whether the two ranges have a common element.
+    pub(super) fn meets(&self, other: &Self) -> bool {
+        let (low, high) = (&self.low - &other.high, &self.high - &other.low);
+        has_multiple(&low, &high, &MODULUS)
+    }
+
+    /// Returns the same elements with `low` nearest to zero, or `None` for the whole field.
+    pub(super) fn normalised(self) -> Option<Self> {
+        let width = self.width();
+        let low = match self.low.bits() {
+            ..=250 => self.low,
+            _ => signed(element(&self.low)),
+        };
+        let high = &low + &width;
+        (width + 1 < *MODULUS).then_some(Self { low, high })
+    }
+
+    /// Returns a smaller range that contains all elements that are also in `other`.
+    pub(super) fn narrowed(&self, other: Self) -> Option<Self> {
+        // Of all copies of `other` that are shifted by a multiple of r, this is the last one that
+        // begins in or before `self`.
+        let low = &self.high - reduced(&(&self.high - &other.low));
+        let high = &low + other.width();
+        let is_only_overlap = high >= self.low && &high - &*MODULUS < self.low;
+        let new = if is_only_overlap {
+            Self {
+                low: low.max(self.low.clone()),
+                high: high.min(self.high.clone()),
+            }
+        } else {
+            other.normalised()?
+        };
+        (new.width() < self.width()).then_some(new)
+    }
+}
+
+/// The range of each wire that has one.
+#[derive(Debug, Clone, PartialEq, Eq, Hash)]
+pub(super) struct Ranges(pub(super) Vec<Option<Range>>);
+
+impl Ranges {
+    pub(super) fn get(&self, wire: u32) -> Option<&Range> {
+        self.0.get(wire as usize)?.as_ref()
+    }
+
+    /// Returns whether the wire is known to be 0 or 1.
+    pub(super) fn is_bit(&self, wire: u32) -> bool {
+        self.get(wire).is_some_and(Range::is_bit)
+    }
+
+    /// Returns the least and the greatest sum of the terms as integers, or `None` if a wire has no
+    /// range.
+    pub(super) fn interval(&self, terms: &[(u32, Fr)]) -> Option<Range> {
+        if terms.iter().any(|(w, _)| *w != 0 && self.get(*w).is_none()) {
+            return None;
+        }
+        let (mut low, mut high) = (BigInt::zero(), BigInt::zero());
+        for &(wire, coefficient) in terms {
+            let weight = signed(coefficient);
+            let (least, most) = match self.get(wire).filter(|_| wire != 0) {
+                None => (weight.clone(), weight),
+                Some(range) if weight.sign() == Sign::Minus => {
+                    (&range.high * &weight, &range.low * weight)
+                }
+                Some(range) => (&range.low * &weight, &range.high * weight),
+            };
+            low += least;
+            high += most;
+        }
+        Some(Range { low, high })
+    }
+
+    /// Returns whether the ranges show that the sum of the terms is never zero.
+    pub(super) fn excludes_zero(&self, terms: &[(u32, Fr)]) -> bool {
+        let interval = self.interval(terms);
+        interval.is_some_and(|range| !range.contains(Fr::zero()))
+    }
+}
+
+/// Returns whether `low..=high` contains a multiple of the positive number `of`.
+pub(super) fn has_multiple(low: &BigInt, high: &BigInt, of: &BigInt) -> bool {
+    high - (high % of + of) % of >= *low
+}
+
+/// Returns the integer nearest to zero that is equal to the number modulo r.
+pub(super) fn signed(number: Fr) -> BigInt {
+    let plain = number.into_bigint();
+    if plain > Fr::MODULUS_MINUS_ONE_DIV_TWO {
+        -BigInt::from(BigUint::from(-number))
+    } else {
+        BigUint::from(plain).into()
+    }
+}
+
+/// Returns the integer in `0..r` that is equal to the number modulo r.
+pub(super) fn reduced(number: &BigInt) -> BigInt {
+    let rest = number % &*MODULUS;
+    match rest.sign() {
+        Sign::Minus => rest + &*MODULUS,
+        _ => rest,
+    }
+}
+
+/// Returns the integer modulo r.
+pub(super) fn element(number: &BigInt) -> Fr {
+    if number.is_zero() || number.is_one() {
+        return if number.is_one() {
+            Fr::one()
+        } else {
+            Fr::zero()
+        };
+    }
+    Fr::from(reduced(number).into_parts().1)
+}

@@ -1,0 +1,135 @@
+//! Faults that show only for special inputs, the witness program, and the time limit.
+
+use std::time::Instant;
+
+use super::*;
+
+/// Adds a division whose result is used. Returns the inputs for which the audit finds it free.
+fn zero_by_zero(mut circuit: Circuit, dividend: &Sum, divisor: &Sum) -> Vec<Fr> {
+    let quotient = wire(circuit.quotient(dividend, divisor));
+    circuit.product(&quotient, &quotient);
+    let report = circuit.audit();
+    assert!(free(&report).contains(&quotient[0].0));
+    let witness = report.findings[0].witness.as_ref().expect("it has one");
+    witness[1..=(circuit.public + circuit.private) as usize].to_vec()
+}
+
+#[test]
+fn inputs_that_solve_two_linear_equations_are_found() {
+    let total = minus(&plus(&wire(1), &wire(2)), &number(700));
+    let difference = minus(&minus(&wire(1), &wire(2)), &number(100));
+    let inputs = zero_by_zero(Circuit::new(&[], &[5, 7]), &total, &difference);
+    assert_eq!(inputs, [400, 300].map(Fr::from));
+}
+
+#[test]
+fn root_of_a_fifth_power_is_found() {
+    let mut circuit = Circuit::new(&[], &[5, 7]);
+    let power = wire(circuit.fifth_power(&wire(1)));
+    let divisor = minus(&power, &number(1234_i64.pow(5)));
+    let inputs = zero_by_zero(circuit, &minus(&wire(2), &power), &divisor);
+    assert_eq!(inputs, [1234, 1234_i64.pow(5)].map(Fr::from));
+}
+
+#[test]
+fn public_hash_follows_the_special_inputs() {
+    let mut circuit = Circuit::new(&[0], &[5, 7]);
+    let hash = (0..6).fold(wire(2), |x, _| {
+        wire(circuit.fifth_power(&plus(&x, &wire(3))))
+    });
+    circuit.values[1] = circuit.value(&hash);
+    circuit.assert(hash, one(), wire(1));
+    let [x, y] = [(2, 77), (3, 88)].map(|(input, root)| minus(&wire(input), &number(root)));
+    assert_eq!(zero_by_zero(circuit, &x, &y)[1..], [77, 88].map(Fr::from));
+}
+
+#[test]
+fn limbs_that_can_hold_more_than_the_modulus_are_found() {
+    // For -1, the limbs are too small for x + r, so the audit must choose another input.
+    let mut circuit = Circuit::new(&[], &[0]);
+    circuit.values[1] = -Fr::one();
+    let mut total = Sum::new();
+    for limb in (0..2).rev() {
+        let digit = (BigUint::from(-Fr::one()) >> (127 * limb)) % (BigUint::from(1_u8) << 127);
+        let digit = wire(circuit.hint(Fr::from(digit)));
+        circuit.bits(&digit, 127);
+        let shifted = circuit.product(&total, &vec![(0, Fr::from(1_u128 << 127))]);
+        total = plus(&wire(shifted), &digit);
+    }
+    circuit.assert(total, one(), wire(1));
+    let report = circuit.audit();
+    assert_eq!(classes(&report), [FindingKind::WideDecomposition]);
+    assert!(report.findings[0].inputs.contains_key(&1));
+}
+
+#[test]
+fn packed_inputs_need_range_checks() {
+    for (bits, is_reported) in [(None, true), (Some(9), true), (Some(8), false)] {
+        let mut circuit = Circuit::new(&[0], &[70, 82]);
+        let packed = wire(circuit.product(&plus(&wire(2), &times(256, &wire(3))), &one()));
+        let hash = wire(circuit.fifth_power(&packed));
+        circuit.values[1] = circuit.value(&hash);
+        circuit.assert(hash, one(), wire(1));
+        for (input, bits) in [2, 3].into_iter().filter_map(|input| Some((input, bits?))) {
+            circuit.bits(&wire(input), bits);
+        }
+        let expected = Vec::from_iter(is_reported.then_some(FindingKind::UnboundedPacking));
+        assert_eq!(classes(&circuit.audit()), expected);
+    }
+}
+
+/// Returns a circuit that squares a byte.
+fn square_of_byte(byte: Fr) -> Circuit {
+    let mut circuit = Circuit::new(&[], &[0]);
+    circuit.values[1] = byte;
+    circuit.bits(&wire(1), 8);
+    circuit.product(&wire(1), &wire(1));
+    circuit
+}
+
+/// Audits [`square_of_byte`] with a program that accepts the numbers below `limit`.
+fn with_program(limit: u16) -> Vec<(FindingKind, Fr)> {
+    let program = |inputs: &[Fr]| match inputs[0] {
+        byte if byte < Fr::from(limit) => Answer::Witness(square_of_byte(byte).values),
+        _ => Answer::Refused("too large".to_owned()),
+    };
+    let environment = Environment {
+        program: Some(&program),
+        ..Environment::default()
+    };
+    let r1cs = square_of_byte(Fr::one()).r1cs();
+    let report = audit_in(&environment, &r1cs, &AuditOptions::default(), None).unwrap();
+    report
+        .findings
+        .iter()
+        .map(|it| (it.kind, it.inputs[&1]))
+        .collect()
+}
+
+#[test]
+fn program_must_accept_what_the_constraints_accept() {
+    assert_eq!(with_program(256), []);
+    assert_eq!(
+        with_program(255),
+        [(FindingKind::ProgramRefuses, Fr::from(255))]
+    );
+    assert_eq!(
+        with_program(257),
+        [(FindingKind::Overconstrained, Fr::from(256))]
+    );
+}
+
+#[test]
+fn audit_without_time_reports_that_it_is_incomplete() {
+    let environment = Environment {
+        deadline: Some(Instant::now()),
+        ..Environment::default()
+    };
+    let Circuit { values, .. } = square_of_byte(Fr::one());
+    for witness in [None, Some(values.as_slice())] {
+        let r1cs = square_of_byte(Fr::one()).r1cs();
+        let report = audit_in(&environment, &r1cs, &AuditOptions::default(), witness).unwrap();
+        assert!(report.timed_out && report.to_string().contains("INCOMPLETE"));
+        assert_eq!((undecided(&report).len(), classes(&report)), (9, vec![]));
+    }
+}

@@ -1,0 +1,130 @@
+//! Compiles a `.circom` file for the audit, and finds the lines of its signals.
+
+use std::collections::BTreeSet;
+use std::fs::{self, File};
+use std::path::{Path, PathBuf};
+use std::process::{Command, Stdio};
+use std::time::{Duration, Instant};
+
+use application::{Error, find_program};
+
+use crate::error::CliError;
+use crate::paths;
+use crate::progress::Bar;
+
+const NOT_INSTALLED: &str = "the compiler circom is not installed: run `npm install circom2` in your project, or see https://docs.circom.io/getting-started/installation/";
+
+/// A `.circom` file, and the directories in which the compiler searches for included files.
+pub(super) struct Sources {
+    main: PathBuf,
+    libraries: Vec<PathBuf>,
+}
+
+impl Sources {
+    /// Adds each `node_modules` above the file to the libraries.
+    pub(super) fn new(main: &Path, libraries: &[PathBuf]) -> Self {
+        let absolute = fs::canonicalize(main).unwrap_or_default();
+        let packages = absolute.ancestors().map(|it| it.join("node_modules"));
+        let packages = packages.filter(|it| it.is_dir());
+        Self {
+            main: main.to_owned(),
+            libraries: libraries.iter().cloned().chain(packages).collect(),
+        }
+    }
+
+    /// Writes the constraints, the names and the witness program into `directory`. Returns the path
+    /// of the constraints.
+    pub(super) fn compile(&self, directory: &Path, deadline: Instant) -> Result<PathBuf, CliError> {
+        File::open(&self.main).map_err(CliError::io("read", &self.main))?;
+        let mut installed = self.libraries.iter().map(|it| it.join(".bin/circom2"));
+        let compiler = installed.find(|it| it.is_file());
+        let compiler =
+            compiler.or_else(|| ["circom", "circom2"].into_iter().find_map(find_program));
+        let compiler = compiler.ok_or_else(|| Error::new(NOT_INSTALLED))?;
+        let log = directory.join("circom.log");
+        let mut command = Command::new(&compiler);
+        // circom2 does not find all included files if their paths begin with `..`.
+        command.current_dir("/");
+        let absolute = |path: &Path| fs::canonicalize(path).map_err(CliError::io("read", path));
+        // With --O0, the compiler keeps all signals, also the inputs that no constraint uses.
+        command
+            .arg(absolute(&self.main)?)
+            .args(["--r1cs", "--wasm", "--sym", "--O0", "-o"]);
+        command.arg(absolute(directory)?);
+        for library in &self.libraries {
+            command.arg("-l").arg(absolute(library)?);
+        }
+        let errors = File::create(&log).map_err(CliError::io("write", &log))?;
+        command
+            .stdin(Stdio::null())
+            .stdout(Stdio::null())
+            .stderr(errors);
+
+        let _spinner = Bar::spinner("compiling");
+        let mut child = command.spawn().map_err(CliError::io("run", &compiler))?;
+        let status = loop {
+            match child.try_wait().map_err(CliError::io("run", &compiler))? {
+                Some(status) => break status,
+                None if Instant::now() < deadline => std::thread::sleep(Duration::from_millis(20)),
+                None => {
+                    let ended = child.kill().and_then(|()| child.wait());
+                    ended.map_err(CliError::io("stop", &compiler))?;
+                    return Err(Error::new(
+                        "the time limit stopped the compiler: raise --time-limit",
+                    )
+                    .into());
+                }
+            }
+        };
+        if !status.success() {
+            let (main, log) = (self.main.display(), paths::read(&log)?);
+            let log = String::from_utf8_lossy(&log);
+            return Err(
+                Error::new(format!("circom cannot compile {main}:\n{}", log.trim())).into(),
+            );
+        }
+        let name = self.main.file_name().unwrap_or_default();
+        Ok(directory.join(name).with_extension("r1cs"))
+    }
+
+    /// Returns the file that contains a template, and the number of the template's first line that
+    /// mentions the signal. The search reads only the words of each line, so the result is a guess.
+    pub(super) fn locate(&self, template: &str, signal: &str) -> Option<(PathBuf, usize)> {
+        let signal = words(signal.rsplit('.').next()?).next()?;
+        let (mut files, mut seen) = (vec![self.main.clone()], BTreeSet::new());
+        while let Some(file) = files.pop() {
+            let is_new = fs::canonicalize(&file).is_ok_and(|path| seen.insert(path));
+            let Some(text) = fs::read_to_string(&file).ok().filter(|_| is_new) else {
+                continue;
+            };
+            let code = text
+                .lines()
+                .map(|line| line.split("//").next().unwrap_or(line));
+            let has = |line: &str, word: &str| words(line).any(|other| other == word);
+            let mut lines = (1..).zip(code.clone());
+            if let Some((start, _)) = lines.find(|(_, it)| has(it, "template") && has(it, template))
+            {
+                let mention = lines.find(|(_, line)| has(line, signal));
+                return Some((file, mention.map_or(start, |(number, _)| number)));
+            }
+            for name in code
+                .filter(|line| has(line, "include"))
+                .filter_map(|it| it.split('"').nth(1))
+            {
+                let in_libraries = self.libraries.iter().map(|library| library.join(name));
+                let beside = file.parent().map(|directory| directory.join(name));
+                files.extend(
+                    beside
+                        .into_iter()
+                        .chain(in_libraries)
+                        .find(|it| it.is_file()),
+                );
+            }
+        }
+        None
+    }
+}
+
+fn words(line: &str) -> impl Iterator<Item = &str> {
+    line.split(|letter: char| !letter.is_alphanumeric() && !"_$".contains(letter))
+}

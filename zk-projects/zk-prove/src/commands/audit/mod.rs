@@ -1,0 +1,283 @@
+//! `audit`: searches a circuit for underconstrained signals.
+
+mod compiler;
+mod sarif;
+
+use std::collections::BTreeMap;
+use std::path::{Path, PathBuf};
+use std::time::{Duration, Instant};
+
+use ark_bn254::Fr;
+use circom::{Calculator, CircomError, Limits};
+use circuit_audit::{
+    Answer, AuditOptions, Environment, LocalSearch, Report, WitnessProgram, audit_in,
+    read_templates,
+};
+use program::ProgramError;
+use proof::files::wtns;
+use proof::r1cs::R1cs;
+use ptau::ceremony::Progress;
+use zeroize::Zeroizing;
+
+use self::compiler::Sources;
+use super::Outcome;
+use super::groth16::compute_witness;
+use crate::error::CliError;
+use crate::formats::{read_labelled_r1cs, read_names, read_witness};
+use crate::output::Output;
+use crate::paths;
+use crate::progress::Bar;
+use crate::source::{self, Source};
+
+const EXAMPLES: &str = "\
+Examples:
+  zk-prove audit my.circom --sarif audit.sarif
+  zk-prove audit my.r1cs --input input.json --second-wtns second.wtns
+  zk-prove audit mixer
+  zk-prove audit target/my.json --input Prover.toml
+
+The exit code is 0 only if every signal is proved to be unique, there are no findings or suspicions, and the audit has finished in time. For Noir, it is 0 unless the audit finds a fault.";
+
+/// Number of steps of the witness program for one input that the audit tries: a fixed number, and a
+/// number for each wire. Unusual inputs can make a program run forever.
+const STEPS: (u64, u64) = (200_000_000, 20_000);
+
+const NO_PRIVATE_INPUTS: &str = "the circuit declares no private inputs, so the audit reports its secrets as faults. In an arkworks circuit, mark them with `private_input` or `mark_private` from `gadgets::inputs`, and repeat the audit";
+
+#[derive(Debug, clap::Args)]
+#[command(after_help = EXAMPLES)]
+pub(crate) struct Audit {
+    #[arg(help = format!("FILE.circom. {}", source::HELP), required_unless_present = "r1cs")]
+    circuit: Option<PathBuf>,
+    /// CIRCUIT as an option
+    #[arg(long, hide = true, conflicts_with = "circuit")]
+    r1cs: Option<PathBuf>,
+    /// Valid inputs as for `prove`, from which the search for faults starts. Use test values:
+    /// findings show them. Default: inputs that the audit finds itself
+    #[arg(long, value_name = "FILE", group = "witness")]
+    input: Option<PathBuf>,
+    /// Valid witness of a .r1cs file, instead of --input
+    #[arg(long, value_name = "FILE", group = "witness")]
+    wtns: Option<PathBuf>,
+    /// Names of the signals, from `circom --sym`. Default: the .sym file beside the .r1cs file
+    #[arg(long, value_name = "FILE")]
+    sym: Option<PathBuf>,
+    /// Write the first witness of the first finding that has one to this new file
+    #[arg(long, value_name = "FILE")]
+    first_wtns: Option<PathBuf>,
+    /// Write the second witness of that finding to this new file
+    #[arg(long, value_name = "FILE")]
+    second_wtns: Option<PathBuf>,
+    /// Also write the report to this file, in the format SARIF for code scanning
+    #[arg(long, value_name = "FILE")]
+    sarif: Option<PathBuf>,
+    /// Time after which the audit stops and reports what it knows. It includes the compilation
+    #[arg(long, value_name = "SECONDS", default_value_t = 600)]
+    time_limit: u32,
+    /// Directory with files that the .circom file includes; repeat for each one. Each
+    /// `node_modules` above the file is used too
+    #[arg(short, long, value_name = "DIRECTORY")]
+    library: Vec<PathBuf>,
+    /// Directory that keeps the files compiled from the .circom file
+    #[arg(long, value_name = "DIRECTORY")]
+    out: Option<PathBuf>,
+}
+
+pub(super) fn run(arguments: &Audit, output: Output) -> Result<Outcome, CliError> {
+    let deadline = Instant::now() + Duration::from_secs(arguments.time_limit.into());
+    let name = arguments.circuit.as_ref().or(arguments.r1cs.as_ref());
+    let name = name.expect("the parser requires a circuit");
+    let witness_files = [&arguments.first_wtns, &arguments.second_wtns];
+    for path in witness_files.into_iter().flatten() {
+        paths::refuse_existing(path)?;
+    }
+    let sources = Sources::new(&name.with_extension("circom"), &arguments.library);
+    let report = if name.extension().is_some_and(|it| it == "circom") {
+        let temporary = paths::temporary_directory()?;
+        let directory = arguments.out.as_deref().unwrap_or(temporary.path());
+        paths::create_dir(directory)?;
+        audit_r1cs(&sources.compile(directory, deadline)?, arguments, deadline)?
+    } else {
+        let mut needs_r1cs = [&arguments.wtns, &arguments.sym]
+            .into_iter()
+            .chain(witness_files);
+        let input = arguments.input.as_deref();
+        match Source::open(name)? {
+            _ if arguments.out.is_some() => {
+                return Err(CliError::Misuse("--out needs a .circom file"));
+            }
+            Source::R1cs(path) => audit_r1cs(&path, arguments, deadline)?,
+            _ if needs_r1cs.any(Option::is_some) => {
+                return Err(CliError::Misuse(
+                    "--wtns, --sym, --first-wtns and --second-wtns need a .r1cs or .circom file",
+                ));
+            }
+            Source::BuiltIn(statement) => {
+                let program = statement.program()?;
+                let example = || Ok(statement.sample().as_bytes().to_vec().into());
+                let input = input.map_or_else(example, paths::read_private)?;
+                let wires = program.witness(&input).map_err(ProgramError::Witness)?;
+                let circuit = program.circuit().expect("a statement has its circuit");
+                audit(
+                    &circuit.r1cs,
+                    &statement.audit_options(),
+                    Some(&wires),
+                    None,
+                    deadline,
+                )?
+            }
+            #[cfg(feature = "noir")]
+            Source::Noir(_) if arguments.sarif.is_some() => {
+                return Err(CliError::Misuse(
+                    "--sarif does not support Noir: use --json",
+                ));
+            }
+            #[cfg(feature = "noir")]
+            Source::Noir(program) => return super::noir::audit::run(&program, input, output),
+        }
+    };
+    if let Some(path) = &arguments.sarif {
+        let document = sarif::document(&report, name, &sources);
+        paths::write(path, format!("{document:#}\n").as_bytes())?;
+    }
+    output.print(&report)?;
+    Ok(Outcome::of(report.is_clean()))
+}
+
+/// Runs the audit with a progress bar.
+fn audit(
+    circuit: &R1cs,
+    options: &AuditOptions,
+    witness: Option<&[Fr]>,
+    program: Option<&WitnessProgram<'_>>,
+    deadline: Instant,
+) -> Result<Report, CliError> {
+    let bar = Bar::new();
+    let environment = Environment {
+        program,
+        deadline: Some(deadline),
+        progress: Some(&|step, done, total| bar.report(step, done, total)),
+    };
+    let mut report = audit_in(&environment, circuit, options, witness)?;
+    if report.timed_out {
+        report
+            .notes
+            .push("to finish the audit, raise --time-limit".to_owned());
+    } else if report.local_search == LocalSearch::NotTried {
+        let note = "the audit found no valid inputs, and has not searched for faults that need them: pass --input or --wtns";
+        report.notes.push(note.to_owned());
+    }
+    Ok(report)
+}
+
+fn audit_r1cs(path: &Path, arguments: &Audit, deadline: Instant) -> Result<Report, CliError> {
+    let (circuit, labels) = read_labelled_r1cs(path)?;
+    let witness = match &arguments.input {
+        Some(input) => Some(compute_witness(&source::require_wasm(path)?, input)?),
+        None => arguments.wtns.as_deref().map(read_witness).transpose()?,
+    };
+    let mut notes = Vec::new();
+    let beside = path.with_extension("sym");
+    let names = match &arguments.sym {
+        Some(sym) => read_names(sym, &labels)?,
+        None if beside.exists() => read_names(&beside, &labels).unwrap_or_else(|error| {
+            notes.push(format!("the signals have no names: {error}"));
+            BTreeMap::new()
+        }),
+        None => BTreeMap::new(),
+    };
+    let sym = arguments.sym.as_ref().unwrap_or(&beside);
+    let templates = templates(path, sym).filter(|_| !names.is_empty());
+    let options = AuditOptions {
+        names,
+        templates: templates.unwrap_or_default(),
+        removed_inputs: labels.private_inputs - circuit.private_inputs,
+        ..AuditOptions::default()
+    };
+    let program = witness_program(path, &circuit, &options.names);
+    let witness = witness.as_deref().map(Vec::as_slice);
+    let program = program.as_ref().map(|it| it as &WitnessProgram<'_>);
+    let mut report = audit(&circuit, &options, witness, program, deadline)?;
+    notes.extend(write_witnesses(&report, arguments)?);
+    if arguments.sym.is_none() && !beside.exists() && !report.is_clean() {
+        notes.push("to see the names of the signals, compile with `circom --sym`".to_owned());
+    }
+    if labels.private_inputs == 0 && circuit.public_outputs == 0 && !report.is_clean() {
+        notes.push(NO_PRIVATE_INPUTS.to_owned());
+    }
+    report.notes.extend(notes);
+    Ok(report)
+}
+
+/// Writes the witnesses of a finding, preferably of one that has two. Returns a note for each file.
+fn write_witnesses(report: &Report, arguments: &Audit) -> Result<Vec<String>, CliError> {
+    let shown = report.findings.iter().filter(|it| it.witness.is_some());
+    let Some(finding) = shown.min_by_key(|finding| finding.changes.is_empty()) else {
+        return Ok(Vec::new());
+    };
+    let mut notes = Vec::new();
+    for (name, path, witness) in [
+        (
+            "first",
+            &arguments.first_wtns,
+            finding.witness.as_deref().map(Vec::from),
+        ),
+        ("second", &arguments.second_wtns, finding.second_witness()),
+    ] {
+        if let (Some(path), Some(witness)) = (path, witness.map(Zeroizing::new)) {
+            let mut bytes = Zeroizing::new(Vec::new());
+            wtns::write(&witness, &mut *bytes).map_err(CliError::io("write", path))?;
+            secrets::write_new(path, &bytes)?;
+            let file = path.display();
+            notes.push(format!(
+                "the {name} witness is in {file}, as input for `zk-prove groth16 prove`"
+            ));
+        }
+    }
+    Ok(notes)
+}
+
+/// Returns the witness program that circom writes beside `r1cs`, or `None` if it cannot be read or
+/// an input has no name.
+fn witness_program(
+    r1cs: &Path,
+    circuit: &R1cs,
+    names: &BTreeMap<u32, String>,
+) -> Option<impl Fn(&[Fr]) -> Answer + use<>> {
+    let signal = |wire: u32| {
+        let mut name = names.get(&wire)?.strip_prefix("main.")?;
+        while let Some((array, _)) = name.strip_suffix(']').and_then(|it| it.rsplit_once('[')) {
+            name = array;
+        }
+        Some(name.to_owned())
+    };
+    let inputs = 1 + circuit.public_outputs..=circuit.public() + circuit.private_inputs;
+    let signals: Vec<String> = inputs.map(signal).collect::<Option<_>>()?;
+    let limits = Limits {
+        steps: STEPS.0 + STEPS.1 * u64::from(circuit.wires),
+        ..Limits::default()
+    };
+    let calculator = Calculator::new(&paths::map(&source::wasm_path(r1cs)).ok()?, limits).ok()?;
+    Some(move |values: &[Fr]| {
+        let mut inputs: BTreeMap<String, Vec<Fr>> = BTreeMap::new();
+        for (signal, value) in signals.iter().zip(values) {
+            inputs.entry(signal.clone()).or_default().push(*value);
+        }
+        match calculator.witness(&inputs.into_iter().collect()) {
+            Ok(wires) => Answer::Witness(wires.to_vec()),
+            Err(error @ (CircomError::Refused { .. } | CircomError::Failed(_))) => {
+                Answer::Refused(error.to_string().replace('\n', "; "))
+            }
+            Err(_) => Answer::Unknown,
+        }
+    })
+}
+
+/// Returns the template of each wire, or `None` if `sym` or the witness program that circom writes
+/// beside `r1cs` cannot be read.
+fn templates(r1cs: &Path, sym: &Path) -> Option<BTreeMap<u32, String>> {
+    let wasm = paths::map(&source::wasm_path(r1cs)).ok()?;
+    let sym = paths::map(sym).ok()?;
+    let templates = circom::template_names(&wasm);
+    Some(read_templates(&String::from_utf8_lossy(&sym), &templates))
+}

@@ -1,0 +1,103 @@
+//! The report of an audit in the format SARIF 2.1.0 (OASIS, 2020), which code scanning services
+//! read.
+
+use std::collections::BTreeMap;
+use std::path::Path;
+
+use circuit_audit::{Certainty, Report};
+use serde_json::{Value, json};
+
+use super::compiler::Sources;
+
+/// Returns each finding as an error or a warning, and each undecided place as a note. A result that
+/// is not found in the `sources` points to the first line of `circuit`.
+pub(super) fn document(report: &Report, circuit: &Path, sources: &Sources) -> Value {
+    let location = |template: Option<&String>, signal: Option<&String>| {
+        let found = template
+            .zip(signal)
+            .and_then(|(template, signal)| sources.locate(template, signal));
+        let (file, line) = found.unwrap_or_else(|| (circuit.to_owned(), 1));
+        let logical = signal.map(|name| json!({ "fullyQualifiedName": name, "kind": "variable" }));
+        json!([{
+            "physicalLocation": { "artifactLocation": { "uri": uri(&file) }, "region": { "startLine": line } },
+            "logicalLocations": Vec::from_iter(logical),
+        }])
+    };
+    let (mut rules, mut results) = (BTreeMap::new(), Vec::new());
+    let mut add = |rule: Value, title: String, level, text: String, locations, properties| {
+        results.push(json!({
+            "ruleId": rule, "level": level, "message": { "text": text },
+            "locations": locations, "properties": properties,
+        }));
+        rules.insert(
+            title.clone(),
+            json!({ "id": rule, "shortDescription": { "text": title } }),
+        );
+    };
+    for finding in &report.findings {
+        let (level, label) = match finding.certainty {
+            Certainty::Confirmed => ("error", ""),
+            Certainty::Suspicion => ("warning", "suspicion: "),
+        };
+        let signal = finding.signal.as_ref();
+        let subject = signal.map_or_else(String::new, |name| format!("{name}: "));
+        let text = format!("{label}{subject}{}", finding.explanation);
+        let locations = location(finding.template.as_ref(), signal);
+        add(
+            json!(finding.kind),
+            finding.kind.to_string(),
+            level,
+            text,
+            locations,
+            json!(finding),
+        );
+    }
+    for gap in &report.gaps {
+        let signal = gap.wire.and_then(|wire| report.names.get(&wire));
+        let (title, text) = ("not proved".to_owned(), format!("not proved: {}", gap.rule));
+        let locations = location(gap.template.as_ref(), signal);
+        add(
+            json!("undecided"),
+            title,
+            "note",
+            text,
+            locations,
+            json!(gap),
+        );
+    }
+    json!({
+        "$schema": "https://json.schemastore.org/sarif-2.1.0.json",
+        "version": "2.1.0",
+        "runs": [{
+            "tool": { "driver": {
+                "name": "zk-prove audit",
+                "version": env!("CARGO_PKG_VERSION"),
+                "rules": Vec::from_iter(rules.into_values()),
+            } },
+            "invocations": [{ "executionSuccessful": !report.timed_out }],
+            "results": results,
+        }],
+    })
+}
+
+/// Returns the path as a URI, relative to the working directory if the file is inside it.
+fn uri(file: &Path) -> String {
+    let absolute = file.canonicalize().unwrap_or_else(|_| file.to_owned());
+    let directory = std::env::current_dir().unwrap_or_default();
+    let path = absolute.strip_prefix(directory).unwrap_or(&absolute);
+    let escaped = |byte: &u8| match *byte {
+        byte if byte.is_ascii_alphanumeric() || b"/-._~".contains(&byte) => char::from(byte).into(),
+        byte => format!("%{byte:02X}"),
+    };
+    let text: String = path
+        .as_os_str()
+        .as_encoded_bytes()
+        .iter()
+        .map(escaped)
+        .collect();
+    if path.is_absolute() {
+        format!("file://{text}")
+    } else {
+        text
+    }
+}
