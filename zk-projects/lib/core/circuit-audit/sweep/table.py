@@ -6,11 +6,11 @@ Build both programs with the same profile. Both get the constraints and a witnes
 """
 
 import json
-import resource
+import os
 import subprocess
 import sys
-import tempfile
 from collections import Counter
+from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 from circomlib import templates, wrapped
@@ -21,11 +21,10 @@ VERDICTS = {"unique": "fully constrained", "undecided": "undecided", "freedom": 
 
 def measure(program, arguments):
     """Returns the report of an audit, and its processor time in seconds."""
-    before = resource.getrusage(resource.RUSAGE_CHILDREN)
-    ended = subprocess.run([program, "--json", "audit", *arguments], capture_output=True, text=True)
-    after = resource.getrusage(resource.RUSAGE_CHILDREN)
-    assert ended.stdout, f"{arguments}: {ended.stderr}"
-    return json.loads(ended.stdout), after.ru_utime + after.ru_stime - before.ru_utime - before.ru_stime
+    with subprocess.Popen([program, "--json", "audit", *arguments], stdout=subprocess.PIPE) as audit:
+        report = json.load(audit.stdout)
+        usage = os.wait4(audit.pid, 0)[2]
+    return report, usage.ru_utime + usage.ru_stime
 
 
 def own_circuits(program):
@@ -39,20 +38,22 @@ def circomlib(work):
     for file, name, parameters, body in templates(install_circomlib(work)):
         r1cs = build(work, f"{file.replace('/', '-')}.{name}", *wrapped(file, name, parameters, body), "--O0")
         if r1cs:
-            with tempfile.TemporaryDirectory() as place:
-                alone, witness = Path(place) / r1cs.name, r1cs.with_suffix(".wtns")
-                alone.symlink_to(r1cs)
-                yield f"{file}: {name}", [alone] + (["--wtns", witness] if witness.exists() else [])
+            alone, witness = r1cs.with_name("alone.r1cs"), r1cs.with_suffix(".wtns")
+            alone.unlink(missing_ok=True)
+            alone.symlink_to(r1cs.name)
+            yield f"{file}: {name}", [alone] + (["--wtns", witness] if witness.exists() else [])
 
 
 def table(title, circuits, programs):
     """Prints the table of some circuits. Returns the names of those whose verdict became worse."""
     print(f"\n## {title}\n\n| circuit | constraints | before | seconds | after | seconds |\n|---|--:|---|--:|---|--:|")
     counts, totals, worse = [Counter(), Counter()], [0, 0], []
-    for name, arguments in circuits:
+    with ThreadPoolExecutor() as pool:
+        runs = [(name, [pool.submit(measure, program, arguments) for program in programs]) for name, arguments in circuits]
+    for name, both in runs:
         cells, verdicts = [], []
-        for at, program in enumerate(programs):
-            report, seconds = measure(program, arguments)
+        for at, run in enumerate(both):
+            report, seconds = run.result()
             verdicts.append(VERDICTS[report["verdict"]])
             counts[at][verdicts[at]] += 1
             totals[at] += seconds

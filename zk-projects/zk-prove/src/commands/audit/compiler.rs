@@ -102,8 +102,7 @@ impl Sources {
                 .map(|line| line.split("//").next().unwrap_or(line));
             let has = |line: &str, word: &str| words(line).any(|other| other == word);
             let mut lines = (1..).zip(code.clone());
-            if let Some((start, _)) = lines.find(|(_, it)| has(it, "template") && has(it, template))
-            {
+            if let Some((start, _)) = lines.find(|(_, it)| declares(it, template)) {
                 let mention = lines.find(|(_, line)| has(line, signal));
                 return Some((file, mention.map_or(start, |(number, _)| number)));
             }
@@ -123,6 +122,14 @@ impl Sources {
         }
         None
     }
+}
+
+/// Returns whether the line contains `template NAME`, possibly with a keyword between.
+fn declares(line: &str, template: &str) -> bool {
+    let words = words(line).filter(|word| !["", "custom", "parallel"].contains(word));
+    Vec::from_iter(words)
+        .windows(2)
+        .any(|pair| pair == ["template", template])
 }
 
 fn words(line: &str) -> impl Iterator<Item = &str> {
