@@ -239,7 +239,7 @@ const SHARED: Rule = Rule {
     why: "writes that arrive during a sync must share the next sync. In this stage, each sync takes 200 ms longer.",
     hint: Hint {
         question: "While one sync runs, 31 more writes arrive. How many syncs do they need?",
-        idea: "One. Put all requests into a queue. One thread or task takes all waiting requests, executes them, writes their changes, syncs once, and then releases all replies.",
+        idea: "One. Put all requests into a queue. One thread or task takes all waiting requests, executes them, writes their changes, syncs once, and then releases all replies. With an event loop, sync on another thread, so that the tasks can fill the queue.",
         solution: ("5/python/server.py", "async def commit"),
     },
 };
