@@ -15,7 +15,7 @@ use crate::{
 
 pub(super) const LESSONS: &[Lesson] = &[Lesson {
     name: "noir",
-    title: "Zero knowledge 6: Noir",
+    title: "Zero knowledge: Noir",
     page: "zk-noir.md",
     series: "noir",
     stages: &[

@@ -267,3 +267,39 @@ fn lessons_work_without_the_clone() {
     expect(&store, "list", 0, "next lesson is 1:");
     expect(home.path(), "repair raft-1", 2, "needs a clone");
 }
+
+#[test]
+fn each_lesson_has_a_page_that_teaches() {
+    let readme = read("README.md");
+    let mut missing = Vec::new();
+    for lesson in lessons::all() {
+        let page = read(lesson.page);
+        let has = |parts: &[&str]| parts.iter().any(|part| page.contains(part));
+        let parts = [
+            ("a figure", has(&["```mermaid", "```text", "!["])),
+            ("an example that CI computes", has(&["\n```rust\n"])),
+            ("common mistakes", has(&["## Common mistakes"])),
+            ("hidden answers", has(&["<summary>Answer"])),
+            ("a link in README.md", readme.contains(lesson.page)),
+        ];
+        let lacking = parts.iter().filter(|(_, is_there)| !is_there);
+        missing.extend(lacking.map(|(part, _)| format!("{} needs {part}", lesson.page)));
+    }
+    assert!(missing.is_empty(), "{missing:#?}");
+}
+
+#[test]
+fn pages_check_the_program_of_the_learner() {
+    for item in items(&[]) {
+        let name = item["page"].as_str().unwrap();
+        // The page of the zkVM puts the learner's guest under our tests.
+        if name.contains(['#', '/']) || name == "zk-zkvm.md" {
+            continue;
+        }
+        if let Some((_, rest)) = read(name).split_once("## Check your solution") {
+            let section = rest.split("\n## ").next().unwrap();
+            let has_stages = lessons::all().any(|lesson| lesson.page == name);
+            assert!(has_stages && section.contains("lesson"), "{name}");
+        }
+    }
+}

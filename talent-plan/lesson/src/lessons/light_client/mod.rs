@@ -11,7 +11,7 @@ use crate::{Hint, Lesson, Outcome, Rule, Stage, Trial};
 
 pub(super) const LESSONS: &[Lesson] = &[Lesson {
     name: "light-client",
-    title: "Zero knowledge 10: a light client",
+    title: "Zero knowledge: a light client",
     page: "zk-light-client.md",
     series: "light-client",
     stages: &[

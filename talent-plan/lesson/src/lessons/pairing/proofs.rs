@@ -12,7 +12,7 @@ use crate::{Hint, Lesson, Outcome, Rule, Stage, Trial};
 
 pub(super) const LESSON: Lesson = Lesson {
     name: "proofs",
-    title: "Zero knowledge 1: the proof system",
+    title: "Zero knowledge: the proof system",
     page: "zk-proof.md",
     series: "pairing",
     stages: &[

@@ -10,7 +10,7 @@ use crate::{Lesson, Stage};
 
 pub(super) const LESSON: Lesson = Lesson {
     name: "login",
-    title: "Zero knowledge 7: login with a credential",
+    title: "Zero knowledge: login with a credential",
     page: "zk-login.md",
     series: "circuit",
     stages: &[

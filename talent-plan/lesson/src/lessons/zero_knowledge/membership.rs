@@ -8,7 +8,7 @@ use crate::{Lesson, Stage};
 
 pub(super) const LESSON: Lesson = Lesson {
     name: "membership",
-    title: "Zero knowledge 3: anonymous membership",
+    title: "Zero knowledge: anonymous membership",
     page: "zk-merkle.md",
     series: "circuit",
     stages: &[

@@ -11,7 +11,7 @@ use crate::{Lesson, Outcome, Stage, Trial};
 
 pub(super) const LESSON: Lesson = Lesson {
     name: "mixer",
-    title: "Zero knowledge 4: a mixer",
+    title: "Zero knowledge: a mixer",
     page: "zk-mixer.md",
     series: "circuit",
     stages: &[

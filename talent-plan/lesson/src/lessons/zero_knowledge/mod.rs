@@ -12,6 +12,7 @@ mod password;
 mod rollup;
 mod stages;
 mod statement;
+mod token;
 mod vote;
 
 use crate::Lesson;
@@ -22,6 +23,7 @@ pub(super) const LESSONS: &[Lesson] = &[
     mixer::LESSON,
     vote::LESSON,
     budget::LESSON,
+    token::LESSON,
     rollup::LESSON,
     login::LESSON,
     forge::LESSON,
@@ -33,12 +35,13 @@ mod tests {
     use super::*;
     use crate::Hint;
 
-    const STATEMENTS: [statement::Statement; 8] = [
+    const STATEMENTS: [statement::Statement; 9] = [
         password::STATEMENT,
         membership::STATEMENT,
         mixer::STATEMENT,
         vote::STATEMENT,
         budget::STATEMENT,
+        token::STATEMENT,
         rollup::STATEMENT,
         login::STATEMENT,
         audit::STATEMENT,

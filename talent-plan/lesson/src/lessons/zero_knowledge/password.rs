@@ -8,7 +8,7 @@ use crate::{Lesson, Stage};
 
 pub(super) const LESSON: Lesson = Lesson {
     name: "password",
-    title: "Zero knowledge 2: log in without sending the password",
+    title: "Zero knowledge: log in without sending the password",
     page: "zk-password.md",
     series: "circuit",
     stages: &[

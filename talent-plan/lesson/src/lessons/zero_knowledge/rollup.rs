@@ -9,7 +9,7 @@ use crate::{Lesson, Stage};
 
 pub(super) const LESSON: Lesson = Lesson {
     name: "rollup",
-    title: "Zero knowledge 9: a rollup",
+    title: "Zero knowledge: a rollup",
     page: "zk-rollup.md",
     series: "circuit",
     stages: &[

@@ -9,7 +9,7 @@ use crate::{Lesson, Stage};
 
 pub(super) const LESSON: Lesson = Lesson {
     name: "vote",
-    title: "Zero knowledge 8: private voting",
+    title: "Zero knowledge: private voting",
     page: "zk-vote.md",
     series: "circuit",
     stages: &[
