@@ -2,14 +2,20 @@
 
 mod command_line;
 mod go_track;
+mod halo2;
+mod light_client;
+mod noir;
+mod ownership;
+mod pairing;
 mod percolator;
+mod properties;
+mod protocols;
 mod raft;
 pub mod server;
+mod table;
 mod zero_knowledge;
 
-pub use raft::story;
-
-use crate::Stage;
+use crate::{Outcome, Stage, Trial};
 
 /// A page of the course with stages.
 pub struct Lesson {
@@ -29,16 +35,30 @@ pub struct Lesson {
 
 /// The lessons of each module, in the order of the course.
 const GROUPS: &[&[Lesson]] = &[
+    // Exercises in Rust
+    ownership::LESSONS,
     // Milestones 1 and 2
     command_line::LESSONS,
-    // Milestones 3 to 5
+    // Milestones 3 to 5, and metrics
     server::LESSONS,
     // Raft
     raft::LESSONS,
     // Percolator
     percolator::LESSONS,
+    // Property tests
+    properties::LESSONS,
+    // A table with indexes
+    table::LESSONS,
     // Zero knowledge
     zero_knowledge::LESSONS,
+    noir::LESSONS,
+    halo2::LESSONS,
+    // A light client
+    light_client::LESSONS,
+    // Fiat-Shamir, PLONK and FRI
+    protocols::LESSONS,
+    // A proof system with pairings
+    pairing::LESSONS,
     // The Go track
     go_track::LESSONS,
 ];
@@ -58,6 +78,15 @@ pub fn find(name: &str) -> Result<&'static Lesson, String> {
             names.join(", ")
         )
     })
+}
+
+/// Runs a typical scenario of `lesson`. Returns the events that changed something, and the result
+/// of the run. Returns `None` if the lesson has no simulator.
+pub fn story(lesson: &Lesson, trial: &Trial, seed: u64) -> Option<(Vec<String>, Outcome<()>)> {
+    match lesson.series {
+        "percolator" => Some(percolator::story(trial, seed)),
+        _ => raft::story(lesson, trial, seed),
+    }
 }
 
 impl Lesson {

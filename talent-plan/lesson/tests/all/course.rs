@@ -141,12 +141,17 @@ fn list_shows_ticks_and_the_current_lesson() {
     let lesson = |line: &str| run(&root, home.path(), &Vec::from_iter(line.split(' ')));
     let third = lessons::find("3").unwrap();
     Repository::create(&home.path().join("store"), third, &[], "empty").unwrap();
-    for line in ["done ownership", "done errors", "done errors --undo"] {
+    for line in ["done raft-paper", "done txn-paper", "done txn-paper --undo"] {
         assert_eq!(lesson(line).0, 0, "{line}");
     }
     assert_eq!([lesson("done 3").0, lesson("done typo").0], [2, 2]);
     let (_, list) = lesson("list");
-    for part in ["[x] ownership", "[ ] errors", "[x] 2 ", "next lesson is 3:"] {
+    for part in [
+        "[x] raft-paper",
+        "[ ] txn-paper",
+        "[x] 2 ",
+        "next lesson is 3:",
+    ] {
         assert!(list.contains(part), "{part}: {list}");
     }
     assert!(list.lines().count() <= 24, "{list}");
@@ -228,5 +233,73 @@ fn planted_bug_is_hidden_and_fails_until_it_is_fixed() {
     ] {
         fs::write(copy.join("src/lib.rs"), source).unwrap();
         expect(&copy.join("src"), &[], code, text);
+    }
+}
+
+#[test]
+fn story_of_percolator_depends_on_the_moment_of_the_crash() {
+    let root = course::root().unwrap();
+    if lesson::tools::find("python3").is_none() {
+        return lesson::run::skip("`lesson story` needs python3");
+    }
+    for (seed, value) in [("1", "new"), ("2", "old")] {
+        let (code, printed) = run(&root, &root, &["story", "percolator", "--seed", seed]);
+        let last = printed.lines().last().unwrap();
+        assert!(code == 0 && last.contains(value), "{printed}");
+    }
+}
+
+#[test]
+fn lessons_work_without_the_clone() {
+    let home = tempfile::tempdir().unwrap();
+    let (missing, store) = (home.path().join("deleted"), home.path().join("store"));
+    let expect = |directory: &Path, line: &str, code: i32, text: &str| {
+        let got = run(&missing, directory, &Vec::from_iter(line.split(' ')));
+        assert!(got.0 == code && got.1.contains(text), "{line}: {got:?}");
+        got.1
+    };
+    let created = expect(home.path(), "new store --rust", 0, ".state/keyproof/");
+    let page = created.split_whitespace().find(|it| it.ends_with(".md"));
+    let page = fs::read_to_string(page.unwrap()).unwrap();
+    assert_eq!(page, read("project-1.md"));
+    expect(&store, "--lesson 1", 1, "FAILED");
+    expect(&store, "hint 3", 0, "kvs 0.1.0");
+    expect(&store, "list", 0, "next lesson is 1:");
+    expect(home.path(), "repair raft-1", 2, "needs a clone");
+}
+
+#[test]
+fn each_lesson_has_a_page_that_teaches() {
+    let readme = read("README.md");
+    let mut missing = Vec::new();
+    for lesson in lessons::all() {
+        let page = read(lesson.page);
+        let has = |parts: &[&str]| parts.iter().any(|part| page.contains(part));
+        let parts = [
+            ("a figure", has(&["```mermaid", "```text", "!["])),
+            ("an example that CI computes", has(&["\n```rust\n"])),
+            ("common mistakes", has(&["## Common mistakes"])),
+            ("hidden answers", has(&["<summary>Answer"])),
+            ("a link in README.md", readme.contains(lesson.page)),
+        ];
+        let lacking = parts.iter().filter(|(_, is_there)| !is_there);
+        missing.extend(lacking.map(|(part, _)| format!("{} needs {part}", lesson.page)));
+    }
+    assert!(missing.is_empty(), "{missing:#?}");
+}
+
+#[test]
+fn pages_check_the_program_of_the_learner() {
+    for item in items(&[]) {
+        let name = item["page"].as_str().unwrap();
+        // The page of the zkVM puts the learner's guest under our tests.
+        if name.contains(['#', '/']) || name == "zk-zkvm.md" {
+            continue;
+        }
+        if let Some((_, rest)) = read(name).split_once("## Check your solution") {
+            let section = rest.split("\n## ").next().unwrap();
+            let has_stages = lessons::all().any(|lesson| lesson.page == name);
+            assert!(has_stages && section.contains("lesson"), "{name}");
+        }
     }
 }
