@@ -1,6 +1,7 @@
 //! `lesson`: the command line for learners.
 
 mod compare;
+mod embedded;
 mod hint;
 mod new;
 mod plan;
@@ -14,8 +15,8 @@ use clap::{Parser, Subcommand};
 
 /// Tests the programs that you write for the keyproof course.
 ///
-/// Without a command, it builds your program and runs the stages of your current lesson up to the
-/// first failure.
+/// Without a command, it builds your program and runs the stages of your lesson, from the current
+/// one up to the first failure.
 #[derive(Parser)]
 #[command(name = "lesson", args_conflicts_with_subcommands = true, after_help = EXAMPLES)]
 #[group(skip)]
@@ -43,7 +44,7 @@ enum Command {
     Hint(hint::Arguments),
     /// Measure your store and the project's under the same load
     Compare(compare::Arguments),
-    /// Print what happens in one simulated run of a Raft cluster
+    /// Print what happens in one simulated run of Raft or Percolator
     Story(story::Arguments),
     /// Show your progress on one screen
     List(plan::ListArguments),
@@ -59,6 +60,7 @@ fn main() -> ExitCode {
     // The lessons also work without the cleaner.
     let _cleaner = lesson::start_cleaner();
     let arguments: Arguments = command_line::parse();
+    lesson::course::set_fallback(embedded::unpack);
     let result =
         lesson::repository::check_current_directory().and_then(|()| match arguments.command {
             None if arguments.test.program.is_empty() && repair::is_in_copy() => repair::check(),
