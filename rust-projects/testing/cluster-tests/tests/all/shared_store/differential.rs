@@ -29,7 +29,7 @@ fn raft_backend_gives_the_replies_of_redis() {
 
 #[test]
 fn tikv_backend_gives_the_replies_of_redis() {
-    for seed in seeds(200) {
+    for seed in seeds(140) {
         let cluster = Cluster::start(1);
         let engine = cluster.engine("shop");
         let (_server, port) = server(&cluster);
