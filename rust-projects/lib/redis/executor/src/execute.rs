@@ -142,10 +142,11 @@ pub fn execute(
         // A single command checks the size of its reply itself, before it builds the reply.
         budget.check_size(0, written_bytes)?;
         effects.written_bytes += written_bytes;
+        let takes_element = effects.batch.frees_space();
         commands::messages::extract(&mut effects.batch, before, &mut effects.messages);
         let grows = |op: &Op| matches!(op, Op::Put { key, .. } if !keyspace::is_garbage(key));
         let changes = &effects.batch.ops()[before..];
-        effects.needs_space |= changes.iter().any(grows) && !effects.batch.frees_space();
+        effects.needs_space |= changes.iter().any(grows) && !takes_element;
         Ok(reply)
     });
     // The mark is about this request, and the batch can hold several.

@@ -10,6 +10,7 @@ fn request_that_takes_an_element_needs_no_space() {
         ("LPOP jobs".to_owned(), false),
         ("MULTI; LPOP jobs; DEL other; EXEC".to_owned(), false),
         ("MULTI; SET lock 1; LPOP jobs; EXEC".to_owned(), false),
+        ("MULTI; LPOP jobs; PUBLISH news 1; EXEC".to_owned(), false),
         (format!("EVAL {take}{lock} 1 jobs"), false),
         (format!("EVAL {take}{lock} 1 empty"), true),
         ("MULTI; LPOP empty; RPUSH jobs c; EXEC".to_owned(), true),
