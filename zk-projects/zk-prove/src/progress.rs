@@ -1,9 +1,19 @@
 //! A progress bar for long computations, shown only on a terminal.
 
+use std::io::{IsTerminal, Write};
 use std::time::Duration;
 
 use indicatif::{ProgressBar, ProgressDrawTarget, ProgressStyle};
 use ptau::ceremony::Progress;
+
+/// Prints a line of a circuit's log to standard error. A bar is drawn again below it.
+pub(crate) fn print_log(line: &str) {
+    let mut stderr = std::io::stderr().lock();
+    if stderr.is_terminal() {
+        let _erased = stderr.write_all(b"\r\x1b[K");
+    }
+    command_line::print_to_stderr(line);
+}
 
 /// A progress bar, removed when dropped.
 pub(crate) struct Bar(ProgressBar);

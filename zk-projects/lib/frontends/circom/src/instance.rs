@@ -1,47 +1,17 @@
-//! One run of a witness program: its instance, the functions that it may call, and the numbers in
-//! its shared memory.
+//! One run of a witness program: its instance, and the numbers in its shared memory.
 
 use ark_bn254::Fr;
 use ark_ff::{BigInt, PrimeField};
-use wasmi::errors::{ErrorKind, HostError, InstantiationError, LinkerError};
-use wasmi::{
-    Caller, Extern, Instance, Linker, Module, Store, StoreLimits, StoreLimitsBuilder, WasmParams,
-    WasmResults,
-};
+use wasmi::errors::{ErrorKind, InstantiationError};
+use wasmi::{Instance, Module, Store, StoreLimitsBuilder, TypedFunc, WasmParams, WasmResults};
 use zeroize::Zeroize;
 
-use super::{CircomError, Exception, Limits, WORDS, failed, native, number_of};
+use super::host::{Host, linker};
+use super::{CircomError, Limits, Log, WORDS, failed, native, number_of};
 
-/// Largest total number of characters that are kept from the messages of a witness program.
-const MAX_CHARACTERS: usize = 1000;
 /// Largest size of a witness program's table of functions. circom needs one element for each
 /// template.
 const MAX_TABLE_ELEMENTS: usize = 1 << 20;
-/// circom's exception number for a constraint or an assertion that does not hold.
-const ASSERTION_FAILED: i32 = 4;
-
-/// The exception that the witness program threw, passed through the interpreter.
-#[derive(Debug)]
-pub(super) struct Thrown(pub(super) Exception);
-
-impl std::fmt::Display for Thrown {
-    fn fmt(&self, out: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        self.0.fmt(out)
-    }
-}
-
-impl HostError for Thrown {}
-
-struct Host {
-    limits: StoreLimits,
-    message: String,
-}
-
-impl Host {
-    fn is_full(&self) -> bool {
-        self.message.len() >= MAX_CHARACTERS
-    }
-}
 
 /// A running witness program.
 pub(super) struct Run {
@@ -52,17 +22,18 @@ pub(super) struct Run {
 
 impl Run {
     /// Starts the witness program `module` with new memory and with the given limits.
-    pub(super) fn start(module: &Module, limits: Limits) -> Result<Self, CircomError> {
-        let host = Host {
-            limits: StoreLimitsBuilder::new()
-                .memory_size(limits.memory_bytes)
-                .memories(1)
-                .table_elements(MAX_TABLE_ELEMENTS)
-                .instances(1)
-                .build(),
-            message: String::new(),
-        };
-        let mut store = Store::new(module.engine(), host);
+    pub(super) fn start(
+        module: &Module,
+        limits: Limits,
+        log: Option<Log>,
+    ) -> Result<Self, CircomError> {
+        let store_limits = StoreLimitsBuilder::new()
+            .memory_size(limits.memory_bytes)
+            .memories(1)
+            .table_elements(MAX_TABLE_ELEMENTS)
+            .instances(1)
+            .build();
+        let mut store = Store::new(module.engine(), Host::new(store_limits, log));
         store.limiter(|host| &mut host.limits);
         store.set_fuel(limits.steps).map_err(CircomError::Program)?;
         let linker = linker(module).map_err(|error| CircomError::Program(error.into()))?;
@@ -81,17 +52,27 @@ impl Run {
         })
     }
 
+    /// Returns whether the witness program has the function `name`.
+    pub(super) fn exports(&self, name: &str) -> bool {
+        self.instance.get_func(&self.store, name).is_some()
+    }
+
+    fn function<Params: WasmParams, Results: WasmResults>(
+        &self,
+        name: &str,
+    ) -> Result<TypedFunc<Params, Results>, CircomError> {
+        let missing = |_| wasmi::Error::new(format!("it lacks circom's function {name}"));
+        let function = self.instance.get_typed_func(&self.store, name);
+        function.map_err(missing).map_err(CircomError::Program)
+    }
+
     /// Calls the function `name` of the witness program.
     pub(super) fn call<Params: WasmParams, Results: WasmResults>(
         &mut self,
         name: &str,
         params: Params,
     ) -> Result<Results, CircomError> {
-        let function = self
-            .instance
-            .get_typed_func::<Params, Results>(&self.store, name)
-            .map_err(CircomError::Program)?;
-        function
+        self.function(name)?
             .call(&mut self.store, params)
             .map_err(|error| failed(error, self.limits, &self.store.data().message))
     }
@@ -127,15 +108,13 @@ impl Run {
         wires: &mut Vec<Fr>,
     ) -> Result<(), CircomError> {
         let shared: u32 = self.call("getSharedRWMemoryStart", ())?;
-        let get = self
-            .instance
-            .get_typed_func::<u32, ()>(&self.store, "getWitness");
-        let get = get.map_err(CircomError::Program)?;
+        let get = self.function::<u32, ()>("getWitness")?;
         for wire in 0..count {
             get.call(&mut self.store, wire)
                 .map_err(|error| failed(error, self.limits, ""))?;
             let number = native::read(self.memory(), shared).and_then(Fr::from_bigint);
-            wires.push(number.ok_or(CircomError::Field)?);
+            let invalid = || CircomError::Damaged(format!("wire {wire} is not a field element"));
+            wires.push(number.ok_or_else(invalid)?);
         }
         Ok(())
     }
@@ -152,49 +131,4 @@ impl Run {
     pub(super) fn wipe(mut self) {
         self.memory().zeroize();
     }
-}
-
-/// Defines the functions that the witness program may call: one stops it with an exception, and one
-/// reports an error message. The functions for log messages do nothing.
-fn linker(module: &Module) -> Result<Linker<Host>, LinkerError> {
-    let mut linker = Linker::new(module.engine());
-    linker.func_wrap("runtime", "exceptionHandler", |code: i32| {
-        let exception = match code {
-            ASSERTION_FAILED => Exception::AssertionFailed,
-            code => Exception::Other(code),
-        };
-        Err::<(), _>(wasmi::Error::host(Thrown(exception)))
-    })?;
-    linker.func_wrap("runtime", "printErrorMessage", keep_message)?;
-    linker.func_wrap("runtime", "writeBufferMessage", || {})?;
-    linker.func_wrap("runtime", "showSharedRWMemory", || {})?;
-    Ok(linker)
-}
-
-/// Receives an error message from the witness program, character by character up to a zero.
-///
-/// The witness program can send any number of messages, and its memory limit does not cover the
-/// messages. Therefore the total length of all messages has its own limit. Messages are shown on a
-/// terminal, so that only printable characters are kept.
-fn keep_message(mut caller: Caller<'_, Host>) -> Result<(), wasmi::Error> {
-    let Some(Extern::Func(next)) = caller.get_export("getMessageChar") else {
-        return Ok(());
-    };
-    let next = next.typed::<(), i32>(&caller)?;
-    for _ in 0..MAX_CHARACTERS {
-        if caller.data().is_full() {
-            return Ok(());
-        }
-        let character = next.call(&mut caller, ())?;
-        let Some(character) = u8::try_from(character).ok().filter(|c| *c != 0) else {
-            break;
-        };
-        if matches!(character, b' '..=b'~') {
-            caller.data_mut().message.push(char::from(character));
-        }
-    }
-    if !caller.data().is_full() {
-        caller.data_mut().message.push('\n');
-    }
-    Ok(())
 }

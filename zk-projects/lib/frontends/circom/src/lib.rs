@@ -7,11 +7,13 @@
 //!
 //! Before the circuit runs, the crate checks that each input is present once and has as many values
 //! as the circuit declares. A hostile program cannot run forever, because its steps and its memory
-//! are limited. It has no access to files or the network. Log messages of the program are not
-//! shown, because they may be secret. The program's memory is wiped afterwards.
+//! are limited. It has no access to files or the network. The output of circom's `log()` may be
+//! secret, so it is dropped unless the caller asks for it. The program's memory is wiped
+//! afterwards.
 //!
 //! The crate does not check that the witness satisfies the constraints: the prover does that by
-//! verifying its own proof. Programs of circom 1 are refused.
+//! verifying its own proof. It accepts the programs of circom 2.0.0 to 2.2.3, and refuses those of
+//! circom 1.
 //!
 //! The calls for an input `{"a": "3"}`:
 //!
@@ -25,10 +27,12 @@
 //!
 //! A name is passed as its 64-bit FNV-1a hash, in two halves.
 
+mod host;
 mod input;
 mod instance;
 mod names;
 mod native;
+mod sizes;
 
 use std::fmt;
 
@@ -42,9 +46,13 @@ pub use self::input::{Inputs, read_inputs};
 pub use self::names::template_names;
 
 use self::instance::Run;
+use self::sizes::{InputSizes, halves_of_hash};
 
 /// Number of 32-bit words in a field element.
 const WORDS: usize = 8;
+
+/// A function that receives each line that a circuit writes with `log()`.
+pub type Log = fn(&str);
 
 /// The limits for memory and time of a witness program.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -71,6 +79,11 @@ pub enum CircomError {
     /// The file is not a witness program of circom 2.
     #[error("the file is not a witness program of circom 2: {0}")]
     Program(#[source] wasmi::Error),
+    /// The file is WebAssembly, but it is malformed. Contains the reason.
+    #[error(
+        "the witness program is damaged or incomplete: {0}. Copy the file again, or compile the circuit with `circom --wasm`"
+    )]
+    Damaged(String),
     /// The witness program was written by another version of circom.
     #[error("the witness program was compiled with circom {0}, but only version 2 is supported")]
     Version(i32),
@@ -153,6 +166,7 @@ pub struct Calculator {
     limits: Limits,
     /// Names of the main component's signals, if they are known.
     signals: Vec<String>,
+    log: Option<Log>,
 }
 
 impl Calculator {
@@ -160,19 +174,27 @@ impl Calculator {
     ///
     /// # Errors
     ///
-    /// [`CircomError::Program`].
+    /// [`CircomError::Program`], [`CircomError::Damaged`], [`CircomError::Version`].
     pub fn new(wasm: &[u8], limits: Limits) -> Result<Self, CircomError> {
+        if !wasm.starts_with(b"\0asm") {
+            let reason = wasmi::Error::new("it is not WebAssembly");
+            return Err(CircomError::Program(reason));
+        }
         let mut config = wasmi::Config::default();
         config.consume_fuel(true).allow_start_fn(false);
         let engine = Engine::new(&config);
         let patched = native::patch(wasm).and_then(|wasm| Module::new(&engine, wasm).ok());
         let module = patched
             .map_or_else(|| Module::new(&engine, wasm), Ok)
-            .map_err(CircomError::Program)?;
+            .map_err(|error| CircomError::Damaged(error.to_string()))?;
+        if module.get_export("getSignalOffset32").is_some() {
+            return Err(CircomError::Version(1));
+        }
         Ok(Self {
             module,
             limits,
             signals: Vec::new(),
+            log: None,
         })
     }
 
@@ -185,13 +207,20 @@ impl Calculator {
         }
     }
 
+    /// Passes the output of circom's `log()` to `log`, line by line, without control characters.
+    #[must_use]
+    pub fn with_log(self, log: Log) -> Self {
+        let log = Some(log);
+        Self { log, ..self }
+    }
+
     /// Computes the values of all wires. The first wire is the constant 1.
     ///
     /// # Errors
     ///
     /// [`CircomError`].
     pub fn witness(&self, inputs: &Inputs) -> Result<Zeroizing<Vec<Fr>>, CircomError> {
-        let mut program = Run::start(&self.module, self.limits)?;
+        let mut program = Run::start(&self.module, self.limits, self.log)?;
         let wires = self.run(&mut program, inputs);
         program.wipe();
         wires
@@ -210,7 +239,7 @@ impl Calculator {
         program.call::<_, ()>("init", (0_i32,))?;
         check_inputs(program, inputs, &self.signals)?;
         for (signal, values) in inputs.iter() {
-            let (high, low) = hash(signal);
+            let (high, low) = halves_of_hash(signal);
             for (index, value) in (0_i32..).zip(values) {
                 program.set_shared_number(*value)?;
                 program.call::<_, ()>("setInputSignal", (high, low, index))?;
@@ -249,11 +278,10 @@ impl Program for Calculator {
 /// Checks names and numbers of values before any input is set, because the last input starts the
 /// computation.
 fn check_inputs(program: &mut Run, inputs: &Inputs, signals: &[String]) -> Result<(), CircomError> {
+    let sizes = InputSizes::read(program)?;
     let mut found = 0;
     for (signal, values) in inputs.iter() {
-        let size: i32 = program.call("getInputSignalSize", hash(signal))?;
-        // The size is zero for an unknown name and for an empty array.
-        let expected = usize::try_from(size).unwrap_or(0);
+        let expected = sizes.of(program, signal)?;
         if expected == 0 && !values.is_empty() {
             return Err(CircomError::UnknownSignal {
                 signal: signal.to_owned(),
@@ -269,14 +297,14 @@ fn check_inputs(program: &mut Run, inputs: &Inputs, signals: &[String]) -> Resul
         }
         found += values.len();
     }
-    let expected = program.call::<_, i32>("getInputSize", ())?.cast_unsigned() as usize;
+    let expected = sizes.total;
     if found == expected {
         return Ok(());
     }
     let mut missing = Vec::new();
     for signal in signals {
         let is_given = inputs.iter().any(|(given, _)| given == signal);
-        if !is_given && program.call::<_, i32>("getInputSignalSize", hash(signal))? > 0 {
+        if !is_given && sizes.of(program, signal)? > 0 {
             missing.push(signal.clone());
         }
     }
@@ -287,16 +315,8 @@ fn check_inputs(program: &mut Run, inputs: &Inputs, signals: &[String]) -> Resul
     }
 }
 
-/// Returns the FNV-1a hash of a name: its upper and its lower half.
-fn hash(name: &str) -> (i32, i32) {
-    let hash = name.bytes().fold(0xcbf2_9ce4_8422_2325_u64, |hash, byte| {
-        (hash ^ u64::from(byte)).wrapping_mul(0x100_0000_01b3)
-    });
-    ((hash >> 32) as u32 as i32, hash as u32 as i32)
-}
-
 fn failed(error: wasmi::Error, limits: Limits, message: &str) -> CircomError {
-    if let Some(exception) = error.downcast_ref::<instance::Thrown>() {
+    if let Some(exception) = error.downcast_ref::<host::Thrown>() {
         return CircomError::Refused {
             exception: exception.0,
             message: message.trim().to_owned(),

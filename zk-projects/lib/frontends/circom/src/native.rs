@@ -351,7 +351,12 @@ mod tests {
         let original = with_exports(&golden("circuit.wasm"));
         let engine = Engine::new(wasmi::Config::default().consume_fuel(true));
         let [mut native, mut interpreted] = [patch(&original).unwrap(), original].map(|wasm| {
-            Run::start(&Module::new(&engine, wasm).unwrap(), Limits::default()).unwrap()
+            Run::start(
+                &Module::new(&engine, wasm).unwrap(),
+                Limits::default(),
+                None,
+            )
+            .unwrap()
         });
         let powers = [0, 1, 64, 128, 253].map(|exponent| Fr::from(2).pow([exponent]));
         let others = [

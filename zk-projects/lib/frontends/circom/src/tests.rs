@@ -1,6 +1,7 @@
 //! Tests of a witness program that circom wrote, whose results are compared with snarkjs, and tests
 //! of hostile programs.
 
+use std::cell::RefCell;
 use std::fs;
 
 use ark_ff::Field;
@@ -163,11 +164,78 @@ fn nested_input_lists_are_flattened_in_order() {
 
 #[test]
 fn file_that_is_not_wasm_is_refused() {
-    let wasm = golden("circuit.wasm");
-    for bytes in [&b"{}"[..], &[], &wasm[..8000], &golden("circuit.r1cs")] {
+    for bytes in [&b"{}"[..], &[], &golden("circuit.r1cs")] {
         let error = Calculator::new(bytes, Limits::default()).expect_err("no program");
         assert!(matches!(error, CircomError::Program(_)), "{error}");
     }
+}
+
+#[test]
+fn truncated_program_is_reported_as_damaged() {
+    let wasm = golden("circuit.wasm");
+    for length in [4, 100, 8000, wasm.len() - 1] {
+        let error = Calculator::new(&wasm[..length], Limits::default()).expect_err("incomplete");
+        assert!(matches!(error, CircomError::Damaged(_)), "{error}");
+    }
+}
+
+thread_local! {
+    static LOG: RefCell<Vec<String>> = const { RefCell::new(Vec::new()) };
+}
+
+/// Runs a program of `golden/weighted.circom` with the weight 3. Its log goes to [`LOG`].
+fn weighted(wasm: &[u8], inputs: &str) -> Result<Vec<Fr>, CircomError> {
+    let calculator = Calculator::new(wasm, Limits::default())?
+        .with_log(|line| LOG.with_borrow_mut(|log| log.push(line.to_owned())));
+    let inputs = read_inputs(format!(r#"{{"weight":3,{inputs}}}"#).as_bytes());
+    let wires = calculator.witness(&inputs.expect("well formed"))?;
+    Ok(wires.to_vec())
+}
+
+const GOOD_INPUTS: &str = r#""values":[4,5],"limit":10"#;
+const CIRCOM_2_0_3: &[u8] = include_bytes!("../golden/weighted-2.0.3.wasm");
+const CIRCOM_2_0_8: &[u8] = include_bytes!("../golden/labelled-2.0.8.wasm");
+
+/// Returns programs of old releases. The first is like one of circom 2.0.0, which has no function
+/// `getInputSize`.
+fn old_programs() -> [Vec<u8>; 3] {
+    let mut oldest = CIRCOM_2_0_3.to_vec();
+    let export = oldest.windows(12).position(|name| name == b"getInputSize");
+    oldest[export.expect("circom 2.0.3 exports it")] = b'_';
+    [oldest, CIRCOM_2_0_3.to_vec(), CIRCOM_2_0_8.to_vec()]
+}
+
+#[test]
+fn programs_of_old_releases_compute_witnesses() {
+    for wasm in old_programs() {
+        let wires = weighted(&wasm, GOOD_INPUTS).expect("the input is good");
+        assert_eq!(wires, [1, 27, 10, 3, 4, 5].map(Fr::from));
+    }
+}
+
+#[test]
+fn programs_of_old_releases_refuse_wrong_inputs() {
+    for wasm in old_programs() {
+        for (inputs, expected) in [
+            (r#""values":[4,5]"#, "takes 4 values in all"),
+            (r#""values":[4,5,6]"#, "values: the circuit takes 2 values"),
+            (r#""values":4,"limit":[9,9]"#, "limit: the circuit takes 1"),
+            (r#""values":[4,5],"total":9"#, "total: the circuit has no"),
+            (r#""values":[4,5],"limit":9"#, "line: 11"),
+        ] {
+            let error = weighted(&wasm, inputs).expect_err(expected).to_string();
+            assert!(error.contains(expected), "{error}");
+        }
+    }
+}
+
+#[test]
+fn log_has_one_line_for_each_call() {
+    let minus_one = &(-Fr::ONE).to_string();
+    weighted(CIRCOM_2_0_3, GOOD_INPUTS).expect("the input is good");
+    assert_eq!(LOG.take(), ["27", minus_one]);
+    weighted(CIRCOM_2_0_8, GOOD_INPUTS).expect("the input is good");
+    assert_eq!(LOG.take(), ["total: 27 é", "", minus_one]);
 }
 
 /// Returns a WebAssembly module with these sections, each with its number.
@@ -241,6 +309,30 @@ fn witness_program_with_unknown_imports_is_refused() {
     let error = run(&program(TWO, true, 1));
     assert!(matches!(error, CircomError::Program(_)), "{error}");
     assert!(error.to_string().contains("exec"), "{error}");
+}
+
+#[test]
+fn import_of_circom_2_2_0_is_accepted() {
+    let types = b"\x01\x60\x01\x7f\0".to_vec();
+    let imports = b"\x01\x07runtime\x0aprintDebug\0\0".to_vec();
+    let error = run(&wasm(&[(1, types), (2, imports)])).to_string();
+    assert!(error.contains("function getVersion"), "{error}");
+}
+
+#[test]
+fn message_within_a_message_is_an_error() {
+    // One function is both exports. It prints a message, for which the host calls it again.
+    let error = run(&wasm(&[
+        (1, b"\x02\x60\0\x01\x7f\x60\0\0".to_vec()),
+        (2, b"\x01\x07runtime\x11printErrorMessage\0\x01".to_vec()),
+        (3, vec![1, 0]),
+        (
+            7,
+            b"\x02\x0agetVersion\0\x01\x0egetMessageChar\0\x01".to_vec(),
+        ),
+        (10, vec![1, 6, 0, 0x10, 0, 0x41, 2, 0x0b]),
+    ]));
+    assert!(error.to_string().contains("within a message"), "{error}");
 }
 
 #[test]
