@@ -1,12 +1,14 @@
 //! Groth16 keys, and the checks that they must pass before they are used.
 
-mod check;
+pub(crate) mod check;
+pub(crate) mod stream;
 
 use ark_bn254::{Bn254, Fr, G1Affine, G2Affine};
 use ptau::source::Source;
 use serde::{Deserialize, Serialize};
 
 pub use check::{Element, KeyError, ShapeError};
+pub use stream::ReadError;
 
 /// log2 of the largest evaluation domain. The scalar field must have roots of unity for twice the
 /// domain's size.
@@ -77,16 +79,17 @@ pub enum Origin {
 }
 
 /// The matrix that a coefficient belongs to.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub enum MatrixName {
     /// The matrix A of the left factors.
+    #[default]
     A,
     /// The matrix B of the right factors.
     B,
 }
 
 /// One coefficient of the matrix A or B, as a `.zkey` lists them.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct Coefficient {
     /// The matrix that contains the coefficient.
     pub matrix: MatrixName,

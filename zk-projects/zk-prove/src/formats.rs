@@ -8,6 +8,7 @@ use std::path::{Path, PathBuf};
 use ark_bn254::Fr;
 use circom::{Calculator, Limits};
 use program::KeyDirectory;
+use proof::files::zkey::KeyFile;
 use proof::files::{json, r1cs, wtns, zkey};
 use proof::key::{ProvingKey, VerifyingKey};
 use proof::r1cs::R1cs;
@@ -17,6 +18,7 @@ use zeroize::Zeroizing;
 
 use crate::error::CliError;
 use crate::paths;
+use crate::progress::print_log;
 
 /// The kinds of files that users can confuse.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -131,11 +133,11 @@ pub(crate) fn read_labelled_r1cs(path: &Path) -> Result<(R1cs, r1cs::Labels), Cl
 }
 
 /// Reads the witness program `NAME_js/NAME.wasm`, and the names of its inputs from `NAME.sym` if
-/// this file exists.
+/// this file exists. The program prints the output of circom's `log()`.
 pub(crate) fn read_calculator(path: &Path) -> Result<Calculator, CliError> {
     let read = |bytes| Calculator::new(bytes, Limits::default());
     let bytes = paths::read(path)?;
-    let calculator = parse(path, &bytes, Kind::WitnessProgram, read)?;
+    let calculator = parse(path, &bytes, Kind::WitnessProgram, read)?.with_log(print_log);
     let name = path.file_name().unwrap_or_default();
     let sym = path.with_file_name("..").join(name).with_extension("sym");
     Ok(match paths::map(&sym) {
@@ -166,6 +168,11 @@ pub(crate) fn parse_powers<'a>(path: &Path, bytes: &'a [u8]) -> Result<Ptau<'a>,
 /// Parses the content of the `.zkey` file at `path`.
 pub(crate) fn parse_key(path: &Path, bytes: &[u8]) -> Result<ProvingKey, CliError> {
     parse(path, bytes, Kind::ProvingKey, zkey::read)
+}
+
+/// Like [`parse_key`], but leaves the long lists in the file.
+pub(crate) fn parse_key_file<'a>(path: &Path, bytes: &'a [u8]) -> Result<KeyFile<'a>, CliError> {
+    parse(path, bytes, Kind::ProvingKey, KeyFile::parse)
 }
 
 pub(crate) fn read_key(path: &Path) -> Result<ProvingKey, CliError> {

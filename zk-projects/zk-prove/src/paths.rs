@@ -5,9 +5,10 @@
 
 use std::fs::{self, File, OpenOptions};
 use std::io::{self, Read, Write};
+use std::ops::Range;
 use std::path::{Path, PathBuf};
 
-use memmap2::Mmap;
+use memmap2::{Mmap, UncheckedAdvice};
 use tempfile::TempDir;
 use zeroize::Zeroizing;
 
@@ -49,6 +50,16 @@ pub(crate) fn map(path: &Path) -> Result<Mmap, CliError> {
     // If another process changes the file meanwhile, numbers can be wrong, which the checks on
     // the copies detect. If another process truncates the file, this process is killed.
     unsafe { Mmap::map(&file) }.map_err(CliError::io("map", path))
+}
+
+/// Gives the memory of a part of a mapped file back to the operating system.
+pub(crate) fn release(file: &Mmap, range: Range<usize>) {
+    // SAFETY: `map` creates shared mappings of files, which are never written. So a page that is
+    // used again is read from the file again, and has the same content.
+    let released =
+        unsafe { file.unchecked_advise_range(UncheckedAdvice::DontNeed, range.start, range.len()) };
+    // An error only means that the process needs more memory.
+    drop(released);
 }
 
 /// Returns an error if the path exists.

@@ -7,15 +7,22 @@
 //! and that its points of G2 are in the subgroup.
 
 use std::io::{self, Write};
+use std::ops::Range;
 
 use ark_bn254::{Fq, Fr, G1Affine, G2Affine};
+use sha2::{Digest as _, Sha256};
 
+use crate::digest::Digest;
+use crate::key::check::{self, PublicRows};
+use crate::key::stream::{KeyStream, Pieces};
 use crate::key::{
-    Ceremony, Coefficient, Contribution, MAX_DOMAIN_LOG2, MatrixName, ProvingKey, VerifyingKey,
+    Ceremony, Coefficient, Contribution, KeyError, MAX_DOMAIN_LOG2, MatrixName, ProvingKey,
+    ReadError, VerifyingKey,
 };
 use bn254::curve::{NUMBER_BYTES, Point, read_doubled_montgomery, write_doubled_montgomery};
-use ptau::binary::{Cursor, FormatError, Sections, Writer};
-use ptau::elements::{read_modulus, read_point, read_points, write_modulus, write_point_section};
+use bn254::msm::PIECE;
+use ptau::binary::{Cursor, FormatError, List, Sections, Writer};
+use ptau::elements::{read_modulus, read_point, write_modulus, write_point_section};
 use ptau::source::{HASH_BYTES, read_hash, read_source, write_source};
 
 const MAGIC: &str = "zkey";
@@ -42,58 +49,186 @@ const COEFFICIENT_BYTES: usize = 3 * 4 + NUMBER_BYTES;
 /// Size in bytes of a contribution without its optional parameters (a name, a beacon's value).
 const EMPTY_CONTRIBUTION_BYTES: usize = 3 * G1Affine::BYTES + G2Affine::BYTES + HASH_BYTES + 2 * 4;
 
-/// Reads a proving key.
+/// Reads a whole proving key. To create a single proof, [`KeyFile`] needs far less memory.
 ///
 /// # Errors
 ///
 /// [`FormatError`] with the offset of the error.
 pub fn read(bytes: &[u8]) -> Result<ProvingKey, FormatError> {
-    let sections = Sections::parse(MAGIC, VERSION, bytes)?;
-    read_protocol(sections.section(PROTOCOL)?)?;
-    sections.expect_only(&CONTRIBUTED)?;
-    let header = read_header(sections.section(HEADER)?)?;
-    let lengths = Lengths::of(&header);
-    lengths.check(&sections)?;
-    // Read the short sections first, so that errors in them are found before the long sections are
-    // read.
-    let ceremony = read_ceremony(sections.section(CEREMONY)?)?;
-    let coefficients = read_coefficients(sections.section(COEFFICIENTS)?, &header)?;
-    let ic = read_points(&mut sections.section(IC)?, lengths.ic)?;
+    let file = KeyFile::parse(bytes)?;
+    let (header, lists) = (file.header, file.lists);
+    let coefficient = |cursor: &mut Cursor<'_>| header.read_coefficient(cursor);
     Ok(ProvingKey {
-        verifying: VerifyingKey {
-            ic,
-            ..header.verifying
-        },
+        coefficients: lists.coefficients.read(coefficient)?,
+        a_g1: lists.a_g1.read(read_point)?,
+        b_g1: lists.b_g1.read(read_point)?,
+        b_g2: lists.b_g2.read(read_point)?,
+        l_g1: lists.l_g1.read(read_point)?,
+        h_g1: lists.h_g1.read(read_point)?,
+        verifying: header.verifying,
         beta_g1: header.beta_g1,
         delta_g1: header.delta_g1,
         wires: header.wires,
         domain_size: header.domain_size,
-        coefficients,
-        a_g1: read_points(&mut sections.section(A)?, lengths.wires)?,
-        b_g1: read_points(&mut sections.section(B_G1)?, lengths.wires)?,
-        b_g2: read_points(&mut sections.section(B_G2)?, lengths.wires)?,
-        l_g1: read_points(&mut sections.section(L)?, lengths.l)?,
-        h_g1: read_points(&mut sections.section(H)?, lengths.h)?,
-        ceremony,
+        ceremony: file.ceremony,
     })
 }
 
-/// Reads the verification key in a proving key. Only the lengths of the other parts are checked.
+/// Reads the verification key in a proving key. Of the long lists, only the lengths are checked.
 ///
 /// # Errors
 ///
 /// [`FormatError`] with the offset of the error.
 pub fn read_verifying_key(bytes: &[u8]) -> Result<VerifyingKey, FormatError> {
-    let sections = Sections::parse(MAGIC, VERSION, bytes)?;
-    read_protocol(sections.section(PROTOCOL)?)?;
-    let header = read_header(sections.section(HEADER)?)?;
-    let lengths = Lengths::of(&header);
-    lengths.check(&sections)?;
-    let ic = read_points(&mut sections.section(IC)?, lengths.ic)?;
-    Ok(VerifyingKey {
-        ic,
-        ..header.verifying
-    })
+    Ok(KeyFile::parse(bytes)?.header.verifying)
+}
+
+/// A proving key whose long lists stay in the file. [`crate::prove::prove_from_file`] reads, checks
+/// and uses them piece by piece.
+pub struct KeyFile<'a> {
+    header: Header,
+    ceremony: Ceremony,
+    lists: Lists<'a>,
+    release: &'a Release<'a>,
+}
+
+/// A function that is called with each range of a file's bytes after the range was read.
+pub type Release<'a> = dyn Fn(Range<usize>) + Sync + 'a;
+
+impl<'a> KeyFile<'a> {
+    /// Reads the short sections of a proving key, and checks the lengths of the others.
+    ///
+    /// # Errors
+    ///
+    /// [`FormatError`] with the offset of the error.
+    pub fn parse(bytes: &'a [u8]) -> Result<Self, FormatError> {
+        let sections = Sections::parse(MAGIC, VERSION, bytes)?;
+        read_protocol(sections.section(PROTOCOL)?)?;
+        sections.expect_only(&CONTRIBUTED)?;
+        let mut header = read_header(sections.section(HEADER)?)?;
+        let (wires, inputs) = (header.wires as usize, header.public as usize + 1);
+        let points =
+            |section, count, bytes| List::new(sections.section(section)?, count, bytes, "points");
+        let ic = points(IC, inputs, G1Affine::BYTES)?;
+        let mut terms = sections.section(COEFFICIENTS)?;
+        let count = terms.u32()? as usize;
+        let lists = Lists {
+            a_g1: points(A, wires, G1Affine::BYTES)?,
+            b_g1: points(B_G1, wires, G1Affine::BYTES)?,
+            b_g2: points(B_G2, wires, G2Affine::BYTES)?,
+            l_g1: points(L, wires - inputs, G1Affine::BYTES)?,
+            h_g1: points(H, header.domain_size as usize, G1Affine::BYTES)?,
+            coefficients: List::new(terms, count, COEFFICIENT_BYTES, "coefficients")?,
+        };
+        let ceremony = read_ceremony(sections.section(CEREMONY)?)?;
+        header.verifying.ic = ic.read(read_point)?;
+        Ok(Self {
+            header,
+            ceremony,
+            lists,
+            release: &|_| {},
+        })
+    }
+
+    /// Reports the bytes that were read to `release`. If the file is mapped into memory, `release`
+    /// can give their pages back to the operating system. The bytes must stay readable.
+    #[must_use]
+    pub fn with_release(self, release: &'a Release<'a>) -> Self {
+        Self { release, ..self }
+    }
+
+    /// Returns the number of wires, including the wire of the constant 1.
+    #[must_use]
+    pub fn wires(&self) -> u32 {
+        self.header.wires
+    }
+
+    /// Returns the number of public inputs.
+    #[must_use]
+    pub fn public(&self) -> usize {
+        self.header.verifying.public()
+    }
+
+    /// Returns a digest of the points that [`Self::check_subgroup`] checks, for a cache of its
+    /// result.
+    #[must_use]
+    pub fn subgroup_digest(&self) -> Digest {
+        let mut hasher = Sha256::new_with_prefix("keyproof: B in G2\0");
+        for piece in self.lists.b_g2.chunks(PIECE) {
+            hasher.update(piece.bytes());
+            (self.release)(piece.range());
+        }
+        Digest(hasher.finalize().into())
+    }
+
+    /// Makes the check of [`ProvingKey::check_subgroup`].
+    ///
+    /// # Errors
+    ///
+    /// [`ReadError`] for the first invalid point.
+    pub fn check_subgroup(&self) -> Result<(), ReadError> {
+        let pieces = self.pieces(&self.lists.b_g2, read_point);
+        for (first_wire, points) in (0..).step_by(PIECE).zip(pieces) {
+            check::subgroup(&points?, first_wire)?;
+        }
+        Ok(())
+    }
+
+    /// Makes the checks of [`ProvingKey::check`]: those of the short sections at once, and those of
+    /// each long list while it is read.
+    pub(crate) fn stream(&self) -> Result<KeyStream<'_>, ReadError> {
+        let Self { header, lists, .. } = self;
+        let verifying = &header.verifying;
+        check::secrets(verifying, header.beta_g1, header.delta_g1, &self.ceremony)?;
+        Ok(KeyStream {
+            verifying,
+            beta_g1: header.beta_g1,
+            delta_g1: header.delta_g1,
+            domain_size: header.domain_size,
+            coefficients: self.coefficients()?,
+            a_g1: self.pieces(&lists.a_g1, read_point),
+            b_g1: self.pieces(&lists.b_g1, read_point),
+            b_g2: self.pieces(&lists.b_g2, read_point),
+            l_g1: self.pieces(&lists.l_g1, read_point),
+            h_g1: self.pieces(&lists.h_g1, read_point),
+        })
+    }
+
+    fn coefficients(&self) -> Result<Pieces<'_, Coefficient>, ReadError> {
+        let read = |cursor: &mut Cursor<'_>| self.header.read_coefficient(cursor);
+        let mut rest = self.lists.coefficients.clone();
+        let of_circuit = rest.take(rest.count().saturating_sub(self.public() + 1));
+        let added = rest.read(read)?;
+        let rows = PublicRows::new(&added, self.public()).map_err(KeyError::Shape)?;
+        let checked = self.pieces(&of_circuit, read).map(move |terms| {
+            let terms = terms?;
+            rows.check_before(&terms).map_err(KeyError::Shape)?;
+            Ok(terms)
+        });
+        Ok(Box::new(checked.chain([Ok(added.into())])))
+    }
+
+    fn pieces<'s, T: Clone + Default + Send>(
+        &'s self,
+        list: &List<'a>,
+        read: impl Fn(&mut Cursor<'_>) -> Result<T, FormatError> + Send + Sync + 's,
+    ) -> Pieces<'s, T> {
+        Box::new(list.chunks(PIECE).map(move |piece| {
+            let items = piece.read(&read)?;
+            (self.release)(piece.range());
+            Ok(items.into())
+        }))
+    }
+}
+
+/// The long sections of a key.
+struct Lists<'a> {
+    coefficients: List<'a>,
+    a_g1: List<'a>,
+    b_g1: List<'a>,
+    b_g2: List<'a>,
+    l_g1: List<'a>,
+    h_g1: List<'a>,
 }
 
 fn read_protocol(mut cursor: Cursor<'_>) -> Result<(), FormatError> {
@@ -108,7 +243,7 @@ fn read_protocol(mut cursor: Cursor<'_>) -> Result<(), FormatError> {
 }
 
 struct Header {
-    /// The verification key. Its list `ic` is still empty.
+    /// The verification key. [`read_header`] leaves its list `ic` empty.
     verifying: VerifyingKey,
     beta_g1: G1Affine,
     delta_g1: G1Affine,
@@ -163,90 +298,31 @@ fn read_header(mut cursor: Cursor<'_>) -> Result<Header, FormatError> {
     })
 }
 
-/// Number of points that each section must contain.
-struct Lengths {
-    ic: usize,
-    wires: usize,
-    l: usize,
-    h: usize,
-}
-
-impl Lengths {
-    fn of(header: &Header) -> Self {
-        let (wires, ic) = (header.wires as usize, header.public as usize + 1);
-        Self {
-            ic,
-            wires,
-            l: wires - ic,
-            h: header.domain_size as usize,
-        }
-    }
-
-    fn check(&self, sections: &Sections<'_>) -> Result<(), FormatError> {
-        for (section, count, bytes) in [
-            (IC, self.ic, G1Affine::BYTES),
-            (A, self.wires, G1Affine::BYTES),
-            (B_G1, self.wires, G1Affine::BYTES),
-            (B_G2, self.wires, G2Affine::BYTES),
-            (L, self.l, G1Affine::BYTES),
-            (H, self.h, G1Affine::BYTES),
-        ] {
-            sections
-                .section(section)?
-                .expect_left(count, bytes, "points")?;
-        }
-        Ok(())
-    }
-}
-
-fn read_coefficients(
-    mut cursor: Cursor<'_>,
-    header: &Header,
-) -> Result<Vec<Coefficient>, FormatError> {
-    let count = cursor.u32()? as usize;
-    cursor.expect_left(count, COEFFICIENT_BYTES, "coefficients")?;
-    let mut coefficients = Vec::with_capacity(count);
-    for _ in 0..count {
-        let at = cursor.offset();
-        let side = match cursor.u32()? {
-            0 => MatrixName::A,
-            1 => MatrixName::B,
-            other => {
-                return Err(cursor.error_at(
-                    at,
-                    format!("there is no matrix {other}, only 0 (A) and 1 (B)"),
-                ));
+impl Header {
+    fn read_coefficient(&self, cursor: &mut Cursor<'_>) -> Result<Coefficient, FormatError> {
+        let (at, wires, size) = (cursor.offset(), self.wires, self.domain_size);
+        let (matrix, constraint, wire) = (cursor.u32()?, cursor.u32()?, cursor.u32()?);
+        let value = read_doubled_montgomery(cursor.take(NUMBER_BYTES)?);
+        let problem = match value {
+            _ if matrix > 1 => format!("there is no matrix {matrix}, only 0 (A) and 1 (B)"),
+            _ if constraint >= size => {
+                format!("constraint {constraint} is beyond the domain's size {size}")
+            }
+            _ if wire >= wires => {
+                format!("there is no wire {wire}: the circuit has only {wires} wires")
+            }
+            Err(error) => error.to_string(),
+            Ok(value) => {
+                return Ok(Coefficient {
+                    matrix: [MatrixName::A, MatrixName::B][matrix as usize],
+                    constraint,
+                    wire,
+                    value,
+                });
             }
         };
-        let (constraint, wire) = (cursor.u32()?, cursor.u32()?);
-        if constraint >= header.domain_size {
-            return Err(cursor.error_at(
-                at,
-                format!(
-                    "constraint {constraint} is beyond the domain's size {}",
-                    header.domain_size
-                ),
-            ));
-        }
-        if wire >= header.wires {
-            return Err(cursor.error_at(
-                at,
-                format!(
-                    "there is no wire {wire}: the circuit has only {} wires",
-                    header.wires
-                ),
-            ));
-        }
-        let value = read_doubled_montgomery(cursor.take(NUMBER_BYTES)?)
-            .map_err(|error| cursor.error_at(at, error.to_string()))?;
-        coefficients.push(Coefficient {
-            matrix: side,
-            constraint,
-            wire,
-            value,
-        });
+        Err(cursor.error_at(at, problem))
     }
-    Ok(coefficients)
 }
 
 fn read_ceremony(mut cursor: Cursor<'_>) -> Result<Ceremony, FormatError> {

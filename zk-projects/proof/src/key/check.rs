@@ -26,7 +26,7 @@ use ark_ec::AffineRepr;
 use ark_ec::pairing::Pairing;
 use ark_ff::One;
 
-use super::{Coefficient, MatrixName, ProvingKey, VerifyingKey};
+use super::{Ceremony, Coefficient, MatrixName, ProvingKey, VerifyingKey};
 use bn254::curve::{EncodingError, Point};
 use ptau::ratio::have_small_ratio;
 
@@ -218,19 +218,8 @@ impl ProvingKey {
     ///
     /// [`KeyError`].
     pub fn check(&self) -> Result<(), KeyError> {
-        self.verifying.check()?;
-        self.check_shape().map_err(KeyError::Shape)?;
-        if !same(self.beta_g1, self.verifying.beta_g2) {
-            return Err(KeyError::Differs(Element::Beta));
-        }
-        if !same(self.delta_g1, self.verifying.delta_g2) {
-            return Err(KeyError::Differs(Element::Delta));
-        }
-        match self.ceremony.contributions.last() {
-            None => Err(KeyError::NoContribution),
-            Some(last) if last.delta_after != self.delta_g1 => Err(KeyError::ForeignContribution),
-            Some(_) => Ok(()),
-        }
+        secrets(&self.verifying, self.beta_g1, self.delta_g1, &self.ceremony)?;
+        self.check_shape().map_err(KeyError::Shape)
     }
 
     /// Checks that the points of all wires in G2 are in the subgroup of prime order. This takes
@@ -241,13 +230,7 @@ impl ProvingKey {
     ///
     /// [`KeyError::Point`] with the first invalid wire.
     pub fn check_subgroup(&self) -> Result<(), KeyError> {
-        match Point::find_non_subgroup_point(&self.b_g2) {
-            None => Ok(()),
-            Some(wire) => Err(KeyError::Point {
-                element: Element::WireInG2(wire),
-                error: EncodingError::NotInSubgroup,
-            }),
-        }
+        subgroup(&self.b_g2, 0)
     }
 
     fn check_shape(&self) -> Result<(), ShapeError> {
@@ -272,34 +255,74 @@ impl ProvingKey {
         }
         let fits =
             |term: &Coefficient| term.wire < self.wires && term.constraint < self.domain_size;
-        match self.coefficients.iter().position(|term| !fits(term)) {
-            Some(index) => Err(ShapeError::Coefficient(index)),
-            None => self.check_public_rows(),
+        if let Some(index) = self.coefficients.iter().position(|term| !fits(term)) {
+            return Err(ShapeError::Coefficient(index));
+        }
+        let start = self.coefficients.len().saturating_sub(public + 1);
+        let (of_circuit, added) = self.coefficients.split_at(start);
+        PublicRows::new(added, public)?.check_before(of_circuit)
+    }
+}
+
+/// Checks the parts of a proving key that are not long lists.
+pub(crate) fn secrets(
+    verifying: &VerifyingKey,
+    beta_g1: G1Affine,
+    delta_g1: G1Affine,
+    ceremony: &Ceremony,
+) -> Result<(), KeyError> {
+    verifying.check()?;
+    if !same(beta_g1, verifying.beta_g2) {
+        return Err(KeyError::Differs(Element::Beta));
+    }
+    if !same(delta_g1, verifying.delta_g2) {
+        return Err(KeyError::Differs(Element::Delta));
+    }
+    match ceremony.contributions.last() {
+        None => Err(KeyError::NoContribution),
+        Some(last) if last.delta_after != delta_g1 => Err(KeyError::ForeignContribution),
+        Some(_) => Ok(()),
+    }
+}
+
+/// Checks that the points of the wires from `first_wire` on are in the subgroup.
+pub(crate) fn subgroup(b_g2: &[G2Affine], first_wire: usize) -> Result<(), KeyError> {
+    match Point::find_non_subgroup_point(b_g2) {
+        None => Ok(()),
+        Some(index) => Err(KeyError::Point {
+            element: Element::WireInG2(first_wire + index),
+            error: EncodingError::NotInSubgroup,
+        }),
+    }
+}
+
+/// The rows at the end of the matrix A: one for the constant 1 and one for each public input.
+/// Without such a row, the point of an input that no constraint uses would be the identity, and the
+/// input could have any value.
+pub(crate) struct PublicRows {
+    first: u32,
+}
+
+impl PublicRows {
+    /// Checks that `added`, the last coefficients of a key, are these rows.
+    pub(crate) fn new(added: &[Coefficient], public: usize) -> Result<Self, ShapeError> {
+        let first = added.first().map_or(0, |term| term.constraint);
+        let expected = (0..=public as u32).map(|wire| Coefficient {
+            matrix: MatrixName::A,
+            constraint: first.saturating_add(wire),
+            wire,
+            value: One::one(),
+        });
+        if added.iter().copied().eq(expected) {
+            Ok(Self { first })
+        } else {
+            Err(ShapeError::PublicRows)
         }
     }
 
-    /// Checks that the matrix A ends with one row for the constant 1 and one for each public input.
-    /// Without such a row, the point of an input that no constraint uses would be the identity,
-    /// and the input could have any value.
-    fn check_public_rows(&self) -> Result<(), ShapeError> {
-        let rows = self.public() + 1;
-        let start = self
-            .coefficients
-            .len()
-            .checked_sub(rows)
-            .ok_or(ShapeError::PublicRows)?;
-        let added = &self.coefficients[start..];
-        let first = added[0].constraint as usize;
-        let as_expected = added.iter().enumerate().all(|(wire, term)| {
-            term.matrix == MatrixName::A
-                && term.wire as usize == wire
-                && term.constraint as usize == first + wire
-                && term.value.is_one()
-        });
-        let alone = self.coefficients[..start]
-            .iter()
-            .all(|term| (term.constraint as usize) < first);
-        if as_expected && alone {
+    /// Checks that other coefficients are in earlier rows.
+    pub(crate) fn check_before(&self, others: &[Coefficient]) -> Result<(), ShapeError> {
+        if others.iter().all(|term| term.constraint < self.first) {
             Ok(())
         } else {
             Err(ShapeError::PublicRows)

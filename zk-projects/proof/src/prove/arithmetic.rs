@@ -3,7 +3,8 @@
 //! The first transform goes from values to coefficients by decimation in frequency ([Gentleman,
 //! Sande][gs]), the second from coefficients to values by decimation in time ([Cooley, Tukey][ct]).
 //! The first leaves the coefficients in bit-reversed order, which the second expects, so that
-//! nothing must be reordered. All powers of roots are computed once for a key.
+//! nothing must be reordered. Both split the values in the same way, so one recursion computes
+//! both, and each small part is finished while it is in the processor's cache.
 //!
 //! [ct]: https://doi.org/10.1090/S0025-5718-1965-0178586-1
 //! [gs]: https://doi.org/10.1145/1464291.1464352
@@ -21,11 +22,8 @@ pub(super) struct CosetDomain {
     /// Twiddle factors. For each power of two h below n, `roots[h..2h]` holds the first h powers
     /// of the primitive 2h-th root of unity.
     roots: Vec<Fr>,
-    /// The inverses of `roots`.
-    inverse_roots: Vec<Fr>,
-    /// The factor of each coefficient, in bit-reversed order: `w^i / n`, where w is the primitive
-    /// 2n-th root of unity.
-    factors: Vec<Fr>,
+    /// w, w^2, w^4 and so on, where w is the primitive 2n-th root of unity.
+    shifts: Vec<Fr>,
 }
 
 impl CosetDomain {
@@ -37,23 +35,18 @@ impl CosetDomain {
     pub(super) fn for_domain(size: u32) -> Self {
         let root = Fr::get_root_of_unity(2 * u64::from(size))
             .expect("a power of two up to 2^27, as keys were checked for");
-        debug_assert!(root.pow([u64::from(size)]) == -Fr::ONE);
-        let inverse = inverse(root);
-        let count = size as usize;
-        let mut factors = vec![Fr::ONE; count];
-        let shift = usize::BITS - size.trailing_zeros();
-        let mut factor = self::inverse(Fr::from(size));
-        for at in 0..count {
-            // For a domain of size 1, the shift is as wide as the type, which `>>` does not allow.
-            // The only index is 0.
-            let reversed = at.reverse_bits().checked_shr(shift).unwrap_or(0);
-            factors[reversed] = factor;
-            factor *= root;
+        let squares = std::iter::successors(Some(root), |shift| Some(shift.square()));
+        let (mut roots, half) = (vec![Fr::ONE; size as usize], size as usize / 2);
+        let step = root.square();
+        for at in half + 1..2 * half {
+            roots[at] = roots[at - 1].times(&step);
+        }
+        for at in (1..half).rev() {
+            roots[at] = roots[2 * at];
         }
         Self {
-            roots: powers(root.square(), count),
-            inverse_roots: powers(inverse.square(), count),
-            factors,
+            roots,
+            shifts: squares.take(size.ilog2() as usize).collect(),
         }
     }
 
@@ -63,73 +56,55 @@ impl CosetDomain {
     ///
     /// If the number of values is not the size of the domain.
     pub(super) fn extend(&self, values: &mut [Fr]) {
-        assert_eq!(values.len(), self.factors.len(), "a value for each root");
-        to_coefficients(values, &self.inverse_roots);
-        for (coefficient, factor) in values.iter_mut().zip(&self.factors) {
-            *coefficient = coefficient.times(factor);
+        assert_eq!(values.len(), self.roots.len(), "a value for each root");
+        self.transform(
+            values,
+            Fr::ONE / Fr::from(values.len() as u64),
+            &self.shifts,
+        );
+    }
+
+    /// Transforms values to coefficients, multiplies coefficient i by `factor * shifts[0]^i`, and
+    /// transforms them back. The result is also multiplied by the number of values.
+    fn transform(&self, values: &mut [Fr], factor: Fr, shifts: &[Fr]) {
+        let Some((shift, shifts)) = shifts.split_first() else {
+            values[0] = values[0].times(&factor);
+            return;
+        };
+        let half = values.len() / 2;
+        let (even, odd) = values.split_at_mut(half);
+        let roots = &self.roots[half + 1..2 * half];
+        separate(even, odd, roots);
+        let mut first = || self.transform(even, factor, shifts);
+        let mut second = || self.transform(odd, factor.times(shift), shifts);
+        if half < PARALLEL {
+            first();
+            second();
+        } else {
+            rayon::join(first, second);
         }
-        to_values(values, &self.roots);
+        combine(even, odd, roots);
     }
 }
 
-fn inverse(number: Fr) -> Fr {
-    number
-        .inverse()
-        .expect("roots of unity and powers of two are not zero")
-}
-
-/// Returns a table of n twiddle factors. For each power of two h below n, `table[h..2h]` holds the
-/// first h powers of `root^(n / 2h)`. `root` must be a primitive n-th root of unity.
-fn powers(root: Fr, n: usize) -> Vec<Fr> {
-    let mut table = vec![Fr::ONE; n];
-    let (mut half, mut root) = (n / 2, root);
-    while half > 0 {
-        for at in 1..half {
-            table[half + at] = table[half + at - 1] * root;
-        }
-        root.square_in_place();
-        half /= 2;
-    }
-    table
-}
-
-/// Transforms n values to n coefficients, which are in bit-reversed order and multiplied by n.
-fn to_coefficients(values: &mut [Fr], inverse_roots: &[Fr]) {
-    let half = values.len() / 2;
-    if half == 0 {
-        return;
-    }
-    let (low, high) = values.split_at_mut(half);
-    for ((low, high), root) in low
-        .iter_mut()
-        .zip(high.iter_mut())
-        .zip(&inverse_roots[half..])
-    {
-        (*low, *high) = (low.plus(high), low.minus(high).times(root));
-    }
-    in_both(low, high, |part| to_coefficients(part, inverse_roots));
-}
-
-/// Transforms coefficients in bit-reversed order to values in order.
-fn to_values(coefficients: &mut [Fr], roots: &[Fr]) {
-    let half = coefficients.len() / 2;
-    if half == 0 {
-        return;
-    }
-    let (low, high) = coefficients.split_at_mut(half);
-    in_both(low, high, |part| to_values(part, roots));
-    for ((low, high), root) in low.iter_mut().zip(high.iter_mut()).zip(&roots[half..]) {
-        let product = high.times(root);
-        (*low, *high) = (low.plus(&product), low.minus(&product));
+/// Turns the two halves of a polynomial's values into twice the values of the polynomials with its
+/// even and with its odd coefficients. `roots` are the twiddle factors after the first, which is 1.
+fn separate(low: &mut [Fr], high: &mut [Fr], roots: &[Fr]) {
+    (low[0], high[0]) = (low[0].plus(&high[0]), low[0].minus(&high[0]));
+    // The inverse of the k-th twiddle factor is minus the k-th from the end.
+    let pairs = low[1..].iter_mut().zip(&mut high[1..]);
+    for ((low, high), root) in pairs.zip(roots.iter().rev()) {
+        (*low, *high) = (low.plus(high), high.minus(low).times(root));
     }
 }
 
-fn in_both(low: &mut [Fr], high: &mut [Fr], work: impl Fn(&mut [Fr]) + Sync) {
-    if low.len() < PARALLEL {
-        work(low);
-        work(high);
-    } else {
-        rayon::join(|| work(low), || work(high));
+/// Reverses [`separate`], except for its factor 2.
+fn combine(even: &mut [Fr], odd: &mut [Fr], roots: &[Fr]) {
+    (even[0], odd[0]) = (even[0].plus(&odd[0]), even[0].minus(&odd[0]));
+    let pairs = even[1..].iter_mut().zip(&mut odd[1..]);
+    for ((even, odd), root) in pairs.zip(roots) {
+        let product = odd.times(root);
+        (*even, *odd) = (even.plus(&product), even.minus(&product));
     }
 }
 

@@ -20,6 +20,10 @@
 //! coset), each times its Lagrange point. These values are the h_i. The key needs no matrix C,
 //! because on the domain C is the product of A and B.
 //!
+//! Each list of the key is needed only once, and in order. So [`prove_from_file`] holds only a
+//! piece of each list. Its memory is the witness, three values and a root of unity for each point
+//! of the domain, and buffers whose size does not depend on the circuit.
+//!
 //! The prover verifies each proof before it returns the proof. For a witness that does not satisfy
 //! the circuit it returns an error. If the constraints are given, the error names the first
 //! constraint that is not satisfied. r and s come from the caller's cryptographic source:
@@ -36,19 +40,22 @@
 mod arithmetic;
 mod arkworks;
 
-use ark_bn254::{Fr, G1Projective};
+use ark_bn254::{Fr, G1Affine, G1Projective, G2Projective};
 use ark_ec::CurveGroup;
+use ark_ec::short_weierstrass::{Affine, Projective};
 use ark_ff::{One, Zero};
 use rand_chacha::rand_core::CryptoRngCore;
 use zeroize::Zeroizing;
 
-use crate::key::{KeyError, MatrixName, ProvingKey};
+use crate::files::zkey::KeyFile;
+use crate::key::stream::{KeyStream, Pieces};
+use crate::key::{Coefficient, KeyError, MatrixName, ProvingKey, ReadError};
 use crate::r1cs::R1cs;
 use crate::verify::{Proof, Verifier, VerifyError};
 use arithmetic::CosetDomain;
 pub use arkworks::ArkworksKey;
 use bn254::field::Arithmetic;
-use bn254::msm::{self, MsmTerm, SignedDigits, best_window, long_products};
+use bn254::msm::{Curve, Sum, long_scalars};
 use ptau::ceremony::secret;
 
 /// Reasons why proving fails.
@@ -81,6 +88,9 @@ pub enum ProveError {
         "the proof does not verify ({0}): the witness does not satisfy the circuit of this key"
     )]
     Rejected(VerifyError),
+    /// The file of the key is refused. Only [`prove_from_file`] returns this error.
+    #[error(transparent)]
+    Key(#[from] ReadError),
 }
 
 /// The implementation that computes a proof. Both use the same keys, and the same checks.
@@ -92,19 +102,18 @@ pub enum Backend {
     Arkworks,
 }
 
-/// A proving key with its precomputed tables.
+/// A checked proving key in memory, for any number of proofs.
 #[derive(Debug, Clone)]
 pub struct Prover {
     key: ProvingKey,
     verifier: Verifier,
-    coset: CosetDomain,
     /// The backend. As a function, ark-groth16's prover stays out of programs that never choose
     /// it, such as the prover for browsers.
-    compute: fn(&Self, &[Fr], &Fr, &Fr) -> Proof,
+    compute: fn(&Self, &[Fr], &Fr, &Fr) -> Result<Proof, ReadError>,
 }
 
 impl Prover {
-    /// Checks a proving key, and computes the tables that the prover needs.
+    /// Checks a proving key.
     ///
     /// # Errors
     ///
@@ -124,7 +133,6 @@ impl Prover {
         key.check()?;
         Ok(Self {
             verifier: Verifier::from_checked(key.verifying.clone()),
-            coset: CosetDomain::for_domain(key.domain_size),
             compute: Self::assemble,
             key,
         })
@@ -168,17 +176,8 @@ impl Prover {
     ///
     /// [`ProveError`].
     pub fn prove(&self, wires: &[Fr], random: &mut dyn CryptoRngCore) -> Result<Proof, ProveError> {
-        let (found, expected) = (wires.len(), self.key.wires as usize);
-        if found != expected {
-            return Err(ProveError::Wires { found, expected });
-        }
-        if !wires[0].is_one() {
-            return Err(ProveError::NoConstant);
-        }
-        let (r, s) = (secret(random), secret(random));
-        let proof = (self.compute)(self, wires, &r, &s);
-        let verdict = self.verifier.verify(self.public(wires), &proof);
-        verdict.map(|()| proof).map_err(ProveError::Rejected)
+        let compute = |r: &Fr, s: &Fr| (self.compute)(self, wires, r, s);
+        checked_proof(&self.verifier, self.key.wires, wires, random, compute)
     }
 
     /// Creates a proof like [`Self::prove`]. If the witness is wrong, the error names the first
@@ -205,75 +204,160 @@ impl Prover {
         })
     }
 
-    fn assemble_with_arkworks(&self, wires: &[Fr], r: &Fr, s: &Fr) -> Proof {
-        ArkworksKey::new(self.key.clone()).prove(wires, r, s)
+    fn assemble_with_arkworks(&self, wires: &[Fr], r: &Fr, s: &Fr) -> Result<Proof, ReadError> {
+        Ok(ArkworksKey::new(self.key.clone()).prove(wires, r, s))
     }
 
-    fn assemble(&self, wires: &[Fr], r: &Fr, s: &Fr) -> Proof {
-        let key = &self.key;
-        let a = || {
-            let plain = msm::msm(&key.a_g1, wires) + key.verifying.alpha_g1;
-            if plain.is_zero() {
-                // A malicious setup can cause this for a witness that it has guessed, and dividing
-                // by r would not hide it. A0 = delta gives a valid proof too, if B0
-                // is added to C0.
-                let b = msm::msm(&key.b_g1, wires) + key.beta_g1;
-                return (key.delta_g1 * (Fr::one() / r), key.delta_g1 * s + b);
-            }
-            (plain * (Fr::one() / r), plain * s)
-        };
-        let b = || {
-            let plain = msm::msm(&key.b_g2, wires) + key.verifying.beta_g2;
-            (plain + key.verifying.delta_g2 * s) * r
-        };
-        let ((b, (a, added_to_c)), c) = rayon::join(|| rayon::join(b, a), || self.plain_c(wires));
-        Proof {
-            a: a.into_affine(),
-            b: b.into_affine(),
-            c: (c + added_to_c).into_affine(),
+    fn assemble(&self, wires: &[Fr], r: &Fr, s: &Fr) -> Result<Proof, ReadError> {
+        assemble(self.key.stream(), wires, r, s)
+    }
+}
+
+/// Creates and verifies one proof like [`Prover::prove`], without loading the key into memory.
+///
+/// Makes all checks of the key except [`KeyFile::check_subgroup`]. Use this function only for a key
+/// that passed that check.
+///
+/// # Errors
+///
+/// [`ProveError`].
+pub fn prove_from_file(
+    file: &KeyFile<'_>,
+    wires: &[Fr],
+    random: &mut dyn CryptoRngCore,
+) -> Result<Proof, ProveError> {
+    let key = file.stream()?;
+    let verifier = Verifier::from_checked(key.verifying.clone());
+    let compute = |r: &Fr, s: &Fr| assemble(key, wires, r, s);
+    checked_proof(&verifier, file.wires(), wires, random, compute)
+}
+
+/// Checks the shape of the witness, calls `compute` with r and s, and verifies its proof.
+fn checked_proof(
+    verifier: &Verifier,
+    key_wires: u32,
+    wires: &[Fr],
+    random: &mut dyn CryptoRngCore,
+    compute: impl FnOnce(&Fr, &Fr) -> Result<Proof, ReadError>,
+) -> Result<Proof, ProveError> {
+    let (found, expected) = (wires.len(), key_wires as usize);
+    if found != expected {
+        return Err(ProveError::Wires { found, expected });
+    }
+    if !wires[0].is_one() {
+        return Err(ProveError::NoConstant);
+    }
+    let proof = compute(&secret(random), &secret(random))?;
+    let verdict = verifier.verify(&wires[1..=verifier.key().public()], &proof);
+    verdict.map(|()| proof).map_err(ProveError::Rejected)
+}
+
+/// Computes the three points of a proof at the same time. While one of them has work for only one
+/// core, the others use the remaining cores.
+fn assemble(key: KeyStream<'_>, wires: &[Fr], r: &Fr, s: &Fr) -> Result<Proof, ReadError> {
+    let verifying = key.verifying;
+    let a = || -> Result<(G1Projective, G1Projective), ReadError> {
+        let plain = msm(key.a_g1, wires)? + verifying.alpha_g1;
+        if plain.is_zero() {
+            // A malicious setup can cause this for a witness that it has guessed, and dividing by r
+            // would not hide it. A0 = delta gives a valid proof too, if B0 is added to C0.
+            let b = msm(key.b_g1, wires)? + key.beta_g1;
+            return Ok((key.delta_g1 * (Fr::one() / r), key.delta_g1 * s + b));
         }
-    }
+        // Check the unused list too: otherwise the witness would decide whether a key is refused.
+        for points in key.b_g1 {
+            points?;
+        }
+        Ok((plain * (Fr::one() / r), plain * s))
+    };
+    let b = || -> Result<G2Projective, ReadError> {
+        let plain = msm(key.b_g2, wires)? + verifying.beta_g2;
+        Ok((plain + verifying.delta_g2 * s) * r)
+    };
+    let c = || {
+        let quotient = quotient(key.coefficients, key.domain_size, wires)?;
+        let private = &wires[verifying.public() + 1..];
+        plain_c(key.h_g1, quotient, key.l_g1, private)
+    };
+    let ((b, a), c) = rayon::join(|| rayon::join(b, a), c);
+    let (a, added_to_c) = a?;
+    Ok(Proof {
+        a: a.into_affine(),
+        b: b?.into_affine(),
+        c: (c? + added_to_c).into_affine(),
+    })
+}
 
-    /// Returns `sum of w_i L_i + sum of h_i H_i`. For speed, a single multi-scalar multiplication
-    /// computes both sums.
-    fn plain_c(&self, wires: &[Fr]) -> G1Projective {
-        let key = &self.key;
-        let private = &wires[key.public() + 1..];
-        let window = best_window(long_products(&key.l_g1, private) + key.h_g1.len());
-        let private = SignedDigits::new(private, window);
-        let quotient = SignedDigits::new(&self.quotient(wires), window);
-        msm::sum(&[
-            MsmTerm::new(&key.l_g1, &private),
-            MsmTerm::new(&key.h_g1, &quotient),
-        ])
-    }
+/// Returns `sum of h_i H_i + sum of w_i L_i`. For speed, a single multi-scalar multiplication
+/// computes both sums.
+fn plain_c(
+    h_g1: Pieces<'_, G1Affine>,
+    quotient: Zeroizing<Vec<Fr>>,
+    l_g1: Pieces<'_, G1Affine>,
+    private: &[Fr],
+) -> Result<G1Projective, ReadError> {
+    let mut sum = Sum::new(quotient.len() + long_scalars(private));
+    add_products(&mut sum, h_g1, &quotient)?;
+    drop(quotient);
+    add_products(&mut sum, l_g1, private)?;
+    Ok(sum.finish())
+}
 
-    /// Returns the values of A(X) B(X) - C(X) on a coset of the domain.
-    fn quotient(&self, wires: &[Fr]) -> Zeroizing<Vec<Fr>> {
-        let (mut a, mut b) = rayon::join(
-            || self.rows(MatrixName::A, wires),
-            || self.rows(MatrixName::B, wires),
-        );
-        let mut c: Zeroizing<Vec<Fr>> =
-            Zeroizing::new(a.iter().zip(b.iter()).map(|(a, b)| a.times(b)).collect());
+fn msm<P: Curve>(
+    points: Pieces<'_, Affine<P>>,
+    scalars: &[Fr],
+) -> Result<Projective<P>, ReadError> {
+    let mut sum = Sum::new(long_scalars(scalars));
+    add_products(&mut sum, points, scalars)?;
+    Ok(sum.finish())
+}
+
+fn add_products<P: Curve>(
+    sum: &mut Sum<P>,
+    pieces: Pieces<'_, Affine<P>>,
+    mut scalars: &[Fr],
+) -> Result<(), ReadError> {
+    for points in pieces {
+        let points = points?;
+        let (these, rest) = scalars.split_at(points.len());
+        sum.add(&points, these);
+        scalars = rest;
+    }
+    Ok(())
+}
+
+/// Returns the values of A(X) B(X) - C(X) on a coset of the domain.
+fn quotient(
+    coefficients: Pieces<'_, Coefficient>,
+    domain_size: u32,
+    wires: &[Fr],
+) -> Result<Zeroizing<Vec<Fr>>, ReadError> {
+    let zeros = || Zeroizing::new(vec![Fr::zero(); domain_size as usize]);
+    let (mut a, mut b) = rayon::join(zeros, zeros);
+    for terms in coefficients {
+        let terms = terms?;
         rayon::join(
-            || self.coset.extend(&mut a),
-            || rayon::join(|| self.coset.extend(&mut b), || self.coset.extend(&mut c)),
+            || add_to_rows(&mut a, MatrixName::A, &terms, wires),
+            || add_to_rows(&mut b, MatrixName::B, &terms, wires),
         );
-        for ((a, b), c) in a.iter_mut().zip(b.iter()).zip(c.iter()) {
-            *a = a.times(b).minus(c);
-        }
-        a
     }
+    let mut c: Zeroizing<Vec<Fr>> =
+        Zeroizing::new(a.iter().zip(b.iter()).map(|(a, b)| a.times(b)).collect());
+    let coset = CosetDomain::for_domain(domain_size);
+    rayon::join(
+        || coset.extend(&mut a),
+        || rayon::join(|| coset.extend(&mut b), || coset.extend(&mut c)),
+    );
+    for ((a, b), c) in a.iter_mut().zip(b.iter()).zip(c.iter()) {
+        *a = a.times(b).minus(c);
+    }
+    Ok(a)
+}
 
-    /// Multiplies the matrix `side` by the witness. Returns one value for each point of the domain.
-    fn rows(&self, side: MatrixName, wires: &[Fr]) -> Zeroizing<Vec<Fr>> {
-        let mut rows = Zeroizing::new(vec![Fr::default(); self.key.domain_size as usize]);
-        let terms = self.key.coefficients.iter();
-        for term in terms.filter(|term| term.matrix == side) {
-            let row = &mut rows[term.constraint as usize];
-            *row = row.plus(&term.value.times(&wires[term.wire as usize]));
-        }
-        rows
+/// Multiplies the terms of the matrix `side` by their wires, and adds each product to its row.
+fn add_to_rows(rows: &mut [Fr], side: MatrixName, terms: &[Coefficient], wires: &[Fr]) {
+    for term in terms.iter().filter(|term| term.matrix == side) {
+        let row = &mut rows[term.constraint as usize];
+        *row = row.plus(&term.value.times(&wires[term.wire as usize]));
     }
 }

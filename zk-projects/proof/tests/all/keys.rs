@@ -7,16 +7,17 @@ use bn254::curve::EncodingError;
 use proof::files::{json, zkey};
 use proof::key::Element::{self, Alpha, Beta, Delta, Gamma};
 use proof::key::KeyError::{self, Identity, KnownSecret, Shape};
-use proof::key::{Coefficient, ProvingKey, ShapeError, VerifyingKey};
-use proof::prove::Prover;
+use proof::key::{Coefficient, ProvingKey, ReadError, ShapeError, VerifyingKey};
+use proof::prove::{ProveError, Prover};
 use proof::verify::{Proof, Verifier};
 
 use crate::ceremony::outside_of_subgroup;
-use crate::common::{golden, key};
+use crate::common::{golden, key, witness};
+use crate::prove::{bytes_of, prove_from_bytes};
 
 /// Checks that the key can neither prove nor verify, and is not exported.
 fn assert_refused(key: &ProvingKey, error: &KeyError) {
-    assert_eq!(Prover::new(key.clone()).unwrap_err(), *error);
+    assert_cannot_prove(key, error);
     assert_eq!(Verifier::new(key.verifying.clone()).unwrap_err(), *error);
     assert_eq!(
         json::write_verifying_key(&key.verifying).unwrap_err(),
@@ -36,7 +37,16 @@ fn refused(error: &KeyError, change: impl FnOnce(&mut VerifyingKey)) {
 fn cannot_prove(error: &KeyError, change: impl FnOnce(&mut ProvingKey)) {
     let mut key = key("ranges");
     change(&mut key);
-    assert_eq!(Prover::new(key).unwrap_err(), *error);
+    assert_cannot_prove(&key, error);
+}
+
+/// Checks that the key is refused in memory, and as a file.
+fn assert_cannot_prove(key: &ProvingKey, error: &KeyError) {
+    assert_eq!(Prover::new(key.clone()).unwrap_err(), *error);
+    let bytes = bytes_of(key);
+    let expected = zkey::read(&bytes).map_or_else(ReadError::Format, |_| error.clone().into());
+    let result = prove_from_bytes(&bytes, &witness("ranges"));
+    assert_eq!(result, Err(ProveError::Key(expected)));
 }
 
 /// Anyone can forge proofs for a key without a contribution (bug class Z1 in `docs/security.md`).

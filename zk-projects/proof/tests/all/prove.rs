@@ -4,12 +4,88 @@ use ark_bn254::{Fr, G1Affine, G2Affine};
 use ark_ec::{AffineRepr, CurveGroup};
 use ark_ff::{Field, UniformRand};
 use bn254::curve::EncodingError;
-use bn254::msm::msm;
-use proof::prove::{ProveError, Prover};
+use bn254::msm::{PIECE, msm};
+use proof::files::zkey::{self, KeyFile};
+use proof::key::{Element, KeyError, ProvingKey, ReadError};
+use proof::prove::{ProveError, Prover, prove_from_file};
 use proof::verify::{Proof, Verifier, VerifyError};
 
 use crate::ceremony::{outside_of_subgroup, seeded};
-use crate::common::{CIRCUITS, constraints, key, proof_of_snarkjs, witness};
+use crate::common::{CIRCUITS, constraints, golden, key, proof_of_snarkjs, witness};
+
+/// Returns the content of a key's file.
+pub(crate) fn bytes_of(key: &ProvingKey) -> Vec<u8> {
+    let mut bytes = Vec::new();
+    zkey::write(key, &mut bytes).unwrap();
+    bytes
+}
+
+/// Creates a proof from the content of a key's file, with all checks.
+pub(crate) fn prove_from_bytes(bytes: &[u8], wires: &[Fr]) -> Result<Proof, ProveError> {
+    let file = KeyFile::parse(bytes).map_err(ReadError::Format)?;
+    file.check_subgroup()?;
+    prove_from_file(&file, wires, &mut seeded(1))
+}
+
+/// Returns a key and a witness whose lists are longer than one piece. Unused wires and coefficients
+/// of zero come before the private ones of a golden circuit.
+fn long_key() -> (ProvingKey, Vec<Fr>) {
+    fn pad<T: Clone>(list: &mut Vec<T>, at: usize, unused: T) {
+        list.splice(at..at, vec![unused; PIECE - 10]);
+    }
+    let (mut key, mut wires) = (key("ranges"), witness("ranges"));
+    let private = key.public() + 1;
+    for term in &mut key.coefficients {
+        term.wire += (PIECE as u32 - 10) * u32::from(term.wire as usize >= private);
+    }
+    pad(&mut key.coefficients, 0, Default::default());
+    pad(&mut key.a_g1, private, G1Affine::zero());
+    pad(&mut key.b_g1, private, G1Affine::zero());
+    pad(&mut key.b_g2, private, G2Affine::zero());
+    pad(&mut key.l_g1, 0, G1Affine::zero());
+    pad(&mut wires, private, Fr::from(0));
+    key.wires = wires.len() as u32;
+    (key, wires)
+}
+
+#[test]
+fn key_in_a_file_gives_the_same_proof_as_in_memory() {
+    let golden = CIRCUITS.map(|circuit| (key(circuit), witness(circuit)));
+    for (key, wires) in golden.into_iter().chain([long_key()]) {
+        let from_file = prove_from_bytes(&bytes_of(&key), &wires).unwrap();
+        let in_memory = Prover::new(key).unwrap().prove(&wires, &mut seeded(1));
+        assert_eq!(Ok(from_file), in_memory);
+    }
+}
+
+#[test]
+fn invalid_point_in_a_later_piece_is_found() {
+    let (mut key, wires) = long_key();
+    let digest = |key: &ProvingKey| KeyFile::parse(&bytes_of(key)).unwrap().subgroup_digest();
+    let valid = digest(&key);
+    key.b_g2[PIECE + 3] = outside_of_subgroup();
+    assert_ne!(digest(&key), valid);
+    let (element, error) = (Element::WireInG2(PIECE + 3), EncodingError::NotInSubgroup);
+    let expected = ProveError::Key(KeyError::Point { element, error }.into());
+    assert_eq!(prove_from_bytes(&bytes_of(&key), &wires), Err(expected));
+}
+
+#[test]
+fn damaged_key_file_is_refused_with_the_error_of_its_reader() {
+    let (bytes, wires) = (golden("multiplier", "final.zkey"), witness("multiplier"));
+    let mut refused = 0;
+    // The step is shorter than any point or coefficient.
+    for at in (0..bytes.len()).step_by(37) {
+        let mut changed = bytes.clone();
+        changed[at] ^= 0x80;
+        if let Err(error) = zkey::read(&changed) {
+            let result = prove_from_bytes(&changed, &wires);
+            assert_eq!(result, Err(ProveError::Key(error.into())), "byte {at}");
+            refused += 1;
+        }
+    }
+    assert!(refused > 50, "{refused}");
+}
 
 #[test]
 fn proofs_verify_only_with_their_own_inputs() {

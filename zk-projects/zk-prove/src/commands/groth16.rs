@@ -8,8 +8,9 @@ use ark_bn254::Fr;
 use ark_std::rand::rngs::OsRng;
 use circom::read_inputs;
 use proof::files::wtns;
-use proof::key::{Origin, ProvingKey};
-use proof::prove::Prover;
+use proof::files::zkey::KeyFile;
+use proof::key::{Origin, ReadError};
+use proof::prove::{ProveError, prove_from_file};
 use proof::verify::Verifier;
 use serde_json::json;
 use zeroize::Zeroizing;
@@ -69,14 +70,21 @@ fn prove(arguments: &Groth16Prove, output: Output) -> Result<Outcome, CliError> 
     };
     let spinner = Bar::spinner("computing the proof");
     let began = Instant::now();
-    let prover = Prover::with_subgroup_checked(read_checked(&arguments.zkey)?)?;
+    let path = &arguments.zkey;
+    let bytes = paths::map(path)?;
+    let release = |range| paths::release(&bytes, range);
+    let key = formats::parse_key_file(path, &bytes)?.with_release(&release);
+    check_subgroup(&key).map_err(CliError::file(path))?;
     let loaded = Instant::now();
-    let proof = prover.prove(wires, &mut OsRng)?;
+    let proof = prove_from_file(&key, wires, &mut OsRng).map_err(|error| match error {
+        ProveError::Key(error) => CliError::file(path)(error),
+        other => other.into(),
+    })?;
     let proved = Instant::now();
     drop(spinner);
-    let [proof, public] = save_proof(&arguments.out, &proof, prover.public(wires))?;
+    let count = key.public();
+    let [proof, public] = save_proof(&arguments.out, &proof, &wires[1..=count])?;
     let [loading, proving] = [loaded - began, proved - loaded].map(milliseconds);
-    let count = prover.public(wires).len();
     let text = format!(
         "proved and verified: {proof}, {public}\n\
          values that the key makes public: {count}\n\
@@ -89,15 +97,12 @@ fn prove(arguments: &Groth16Prove, output: Output) -> Result<Outcome, CliError> 
     output.report(&text, &json)
 }
 
-/// Reads a key and checks that its points are in the subgroup, unless this file was checked before.
-fn read_checked(path: &Path) -> Result<ProvingKey, CliError> {
-    let bytes = paths::map(path)?;
-    let key = formats::parse_key(path, &bytes)?;
-    let remembered = checked_keys();
-    let digest = proof::digest::Digest::of(&bytes);
+/// Checks that the points of a key are in the subgroup, unless they were checked before.
+fn check_subgroup(key: &KeyFile<'_>) -> Result<(), ReadError> {
+    let (remembered, digest) = (checked_keys(), key.subgroup_digest());
     if !remembered.contains(&digest) {
         key.check_subgroup()?;
         remembered.add(&digest);
     }
-    Ok(key)
+    Ok(())
 }

@@ -22,6 +22,9 @@ use ark_ec::AffineRepr;
 use ark_ec::short_weierstrass::Affine;
 use ark_ff::{BigInt, BigInteger, Field, PrimeField, Zero};
 
+use crate::field::Arithmetic;
+use crate::msm::Curve;
+
 /// Size in bytes of an element of the base field or the scalar field.
 pub const NUMBER_BYTES: usize = 32;
 /// Size in bytes of a point of G1 in the Montgomery form and in the uncompressed form.
@@ -98,10 +101,7 @@ impl Point for Affine<ark_bn254::g1::Config> {
             return Ok(Self::zero());
         }
         let (x, y) = bytes.split_at(NUMBER_BYTES);
-        on_curve(
-            Self::new_unchecked(read_fq(x)?, read_fq(y)?),
-            Self::is_on_curve,
-        )
+        on_curve(read_fq(x)?, read_fq(y)?)
     }
 
     fn write_montgomery(&self, out: &mut Vec<u8>) {
@@ -138,10 +138,7 @@ impl Point for Affine<ark_bn254::g2::Config> {
             let c1 = read_fq(&bytes[at + NUMBER_BYTES..at + 2 * NUMBER_BYTES])?;
             Ok(Fq2::new(c0, c1))
         };
-        on_curve(
-            Self::new_unchecked(coordinate(0)?, coordinate(2 * NUMBER_BYTES)?),
-            Self::is_on_curve,
-        )
+        on_curve(coordinate(0)?, coordinate(2 * NUMBER_BYTES)?)
     }
 
     fn write_montgomery(&self, out: &mut Vec<u8>) {
@@ -167,9 +164,10 @@ impl Point for Affine<ark_bn254::g2::Config> {
     }
 }
 
-fn on_curve<P>(point: P, holds: impl Fn(&P) -> bool) -> Result<P, EncodingError> {
-    if holds(&point) {
-        Ok(point)
+/// Returns the point (x, y) if `y^2 = x^3 + b`.
+fn on_curve<P: Curve>(x: P::BaseField, y: P::BaseField) -> Result<Affine<P>, EncodingError> {
+    if y.squared() == x.squared().times(&x).plus(&P::COEFF_B) {
+        Ok(Affine::new_unchecked(x, y))
     } else {
         Err(EncodingError::NotOnCurve)
     }
@@ -248,7 +246,7 @@ pub fn read_doubled_montgomery(bytes: &[u8]) -> Result<Fr, EncodingError> {
     }
     // Interpreted as the Montgomery form, the bytes are the number times 2^256. The inverse of
     // 2^256 has the Montgomery form 1.
-    Ok(Fr::new_unchecked(number) * Fr::new_unchecked(BigInt::one()))
+    Ok(Fr::new_unchecked(number).times(&Fr::new_unchecked(BigInt::one())))
 }
 
 /// Appends a number of the scalar field in the doubled Montgomery form: little-endian, times 2^512.

@@ -1,8 +1,8 @@
 //! A cache of keys whose points were checked to be in the subgroup.
 //!
 //! The check takes long for a large key, and always has the same result for the same file. So the
-//! digest of each file that passed the check is stored in a directory of the user, as the name of
-//! an empty file.
+//! digest of each file that passed the check, or of its checked points, is stored in a directory of
+//! the user, as the name of an empty file.
 //!
 //! The result is not stored beside the key, because an attacker who distributes a bad key could
 //! distribute the result with it. An attacker who can write into the user's directory could also

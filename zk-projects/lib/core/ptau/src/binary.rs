@@ -15,6 +15,8 @@
 use std::collections::BTreeMap;
 use std::ops::Range;
 
+use rayon::prelude::*;
+
 /// The error for a malformed file. Offsets are in bytes from its beginning.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("{file}: {problem} (at byte {offset})")]
@@ -162,6 +164,7 @@ impl<'a> Cursor<'a> {
     /// # Errors
     ///
     /// Fewer bytes are left.
+    #[inline]
     pub fn take(&mut self, count: usize) -> Result<&'a [u8], FormatError> {
         let rest = &self.bytes[self.position..];
         let Some(taken) = rest.get(..count) else {
@@ -203,6 +206,7 @@ impl<'a> Cursor<'a> {
     /// # Errors
     ///
     /// Fewer bytes are left.
+    #[inline]
     pub fn u32(&mut self) -> Result<u32, FormatError> {
         let bytes = self.take(4)?;
         Ok(u32::from_le_bytes(bytes.try_into().expect("four bytes")))
@@ -226,6 +230,7 @@ impl<'a> Cursor<'a> {
 
     /// Returns the offset of the next byte in the file.
     #[must_use]
+    #[inline]
     pub fn offset(&self) -> u64 {
         self.position as u64
     }
@@ -298,6 +303,88 @@ impl<'a> Cursor<'a> {
                 "the section has {left} unexpected bytes at its end"
             ))),
         }
+    }
+}
+
+/// Items of equal size in a file, which are not read yet.
+#[derive(Debug, Clone)]
+pub struct List<'a> {
+    cursor: Cursor<'a>,
+    item_bytes: usize,
+}
+
+impl<'a> List<'a> {
+    /// Number of items that one thread reads at a time.
+    const TOGETHER: usize = 1 << 10;
+
+    /// Takes the rest of a section as `count` items of `item_bytes` bytes each.
+    ///
+    /// # Errors
+    ///
+    /// More or fewer bytes are left. `what` names the items.
+    pub fn new(
+        cursor: Cursor<'a>,
+        count: usize,
+        item_bytes: usize,
+        what: &str,
+    ) -> Result<Self, FormatError> {
+        cursor.expect_left(count, item_bytes, what)?;
+        Ok(Self { cursor, item_bytes })
+    }
+
+    /// Returns the number of items.
+    #[must_use]
+    pub fn count(&self) -> usize {
+        self.cursor.left() / self.item_bytes
+    }
+
+    /// Returns the position of the items in the file, in bytes.
+    #[must_use]
+    pub fn range(&self) -> Range<usize> {
+        self.cursor.position..self.cursor.bytes.len()
+    }
+
+    /// Returns the bytes of all items.
+    #[must_use]
+    pub fn bytes(&self) -> &'a [u8] {
+        &self.cursor.bytes[self.range()]
+    }
+
+    /// Splits off the first `count` items, or all if there are fewer.
+    pub fn take(&mut self, count: usize) -> Self {
+        let part = self.cursor.part(count.min(self.count()) * self.item_bytes);
+        Self {
+            cursor: part.expect("at most the items that are left"),
+            item_bytes: self.item_bytes,
+        }
+    }
+
+    /// Splits the list into lists of `count` items. The last one can be shorter.
+    pub fn chunks(&self, count: usize) -> impl Iterator<Item = Self> + use<'a> {
+        let mut rest = self.clone();
+        std::iter::from_fn(move || (rest.count() > 0).then(|| rest.take(count)))
+    }
+
+    /// Reads each item with the function `read`, on all cores.
+    ///
+    /// # Errors
+    ///
+    /// The error of the first invalid item.
+    pub fn read<T: Clone + Default + Send>(
+        &self,
+        read: impl Fn(&mut Cursor<'_>) -> Result<T, FormatError> + Sync,
+    ) -> Result<Vec<T>, FormatError> {
+        let fill = |items: &mut [T], mut cursor| {
+            for item in items {
+                *item = read(&mut cursor)?;
+            }
+            Ok(())
+        };
+        let mut items = vec![T::default(); self.count()];
+        let parts: Vec<_> = self.chunks(Self::TOGETHER).collect();
+        let parts = items.par_chunks_mut(Self::TOGETHER).zip(parts);
+        let error = parts.find_map_first(|(items, part)| fill(items, part.cursor).err());
+        error.map_or(Ok(items), Err)
     }
 }
 

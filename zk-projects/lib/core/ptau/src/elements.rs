@@ -4,9 +4,8 @@
 use std::io::{self, Write};
 
 use ark_ff::{BigInteger, PrimeField};
-use rayon::prelude::*;
 
-use crate::binary::{Cursor, FormatError, Writer};
+use crate::binary::{Cursor, FormatError, List, Writer};
 use bn254::curve::{NUMBER_BYTES, Point};
 
 /// Reads the size of a field's elements in bytes and the field's modulus, and checks that both are
@@ -58,21 +57,10 @@ pub fn read_point<P: Point>(cursor: &mut Cursor<'_>) -> Result<P, FormatError> {
 ///
 /// The errors of [`read_point`], for the first invalid point.
 pub fn read_points<P: Point>(cursor: &mut Cursor<'_>, count: usize) -> Result<Vec<P>, FormatError> {
-    let mut one_by_one = cursor.clone();
     let Some(bytes) = count.checked_mul(P::BYTES) else {
         return Err(cursor.error(format!("{count} points do not fit into memory")));
     };
-    let all: Result<Vec<P>, _> = cursor
-        .take(bytes)?
-        .par_chunks_exact(P::BYTES)
-        .map(P::read_montgomery)
-        .collect();
-    match all {
-        Ok(points) => Ok(points),
-        // The threads do not read the points in order. Read them again, one after the other, to
-        // find the first invalid point.
-        Err(_) => (0..count).map(|_| read_point(&mut one_by_one)).collect(),
-    }
+    List::new(cursor.part(bytes)?, count, P::BYTES, "points")?.read(read_point)
 }
 
 /// Number of points that are encoded at a time.

@@ -57,7 +57,7 @@ pub(crate) struct Pair {
 }
 
 /// A point in the format of a backend, which copies, sorts and adds points in this format.
-pub(crate) trait PointRepr: Copy + Send + Sync {
+pub(crate) trait PointRepr: Copy + PartialEq + Send + Sync {
     /// The curve of the point.
     type Curve: SWCurveConfig;
     /// Proof that the processor has the instructions that `add_pairs` needs.

@@ -1,17 +1,83 @@
-//! Computes the sums of a multi-scalar multiplication for a few windows of digits: sorts points
-//! into buckets by their digits, adds up each bucket, and weights the sums.
-
-use std::ops::Range;
+//! The buckets of a multi-scalar multiplication: sorts points into them by their digits, adds up
+//! each bucket, and weights the sums.
 
 use ark_ec::short_weierstrass::{Affine, Projective, SWCurveConfig};
 use ark_ec::{AdditiveGroup, AffineRepr};
 use rayon::prelude::*;
 
+use super::SignedDigits;
 use super::backend::{Pair, PointRepr};
-use super::{MsmTerm, SignedDigits};
 
-/// The points of one list in the representation of the backend, without points at infinity.
-pub(super) struct PreparedPoints<'a, F> {
+/// Number of points that are processed together. A point counts once for each window that is
+/// processed at the same time. More points at once are faster, because they share inversions, as
+/// long as they fit into the processor's cache.
+const POINTS_TOGETHER: usize = 1 << 15;
+
+/// The buckets of all windows, for any backend.
+pub(super) trait Buckets<P: SWCurveConfig>: Send {
+    /// Adds each point to the bucket of its digit, in each window.
+    fn add(&mut self, points: &[Affine<P>], digits: &SignedDigits);
+    /// Returns the sum of `digit * point` over all added points, for each window.
+    fn weigh(&self) -> Vec<WindowSum<P>>;
+}
+
+/// The buckets of a backend whose points have the type `F`.
+pub(super) struct BucketsOf<F: PointRepr> {
+    processor: F::Processor,
+    /// A window has `2^bits` buckets.
+    bits: usize,
+    /// The sum of each bucket, one window after the other.
+    sums: Vec<F>,
+}
+
+impl<F: PointRepr> BucketsOf<F> {
+    /// Creates empty buckets for scalars that are split like `digits`.
+    pub(super) fn new(processor: F::Processor, digits: &SignedDigits) -> Self {
+        let bits = digits.window() - 1;
+        Self {
+            processor,
+            bits,
+            sums: vec![F::infinity(); digits.windows() << bits],
+        }
+    }
+
+    /// Returns how many windows of `points` points each a thread processes together.
+    fn together(&self, points: usize) -> usize {
+        let windows = self.sums.len() >> self.bits;
+        let for_each_thread = windows.div_ceil(rayon::current_num_threads());
+        let most = (POINTS_TOGETHER / points.max(1)).clamp(1, for_each_thread);
+        windows.div_ceil(windows.div_ceil(most))
+    }
+}
+
+impl<F: PointRepr> Buckets<F::Curve> for BucketsOf<F> {
+    fn add(&mut self, points: &[Affine<F::Curve>], digits: &SignedDigits) {
+        let points = PreparedPoints::new(points, digits);
+        let count = points.places.len();
+        let (processor, bits, together) = (self.processor, self.bits, self.together(count));
+        let tasks = self.sums.par_chunks_mut(together << bits).enumerate();
+        tasks.for_each(|(task, sums)| {
+            let mut groups = Groups {
+                points: Vec::with_capacity(together * count + sums.len()),
+                sizes: Vec::with_capacity(sums.len()),
+            };
+            for (index, sums) in (task * together..).zip(sums.chunks(1 << bits)) {
+                groups.sort_in(&points, index, sums);
+            }
+            groups.write_sums(processor, sums);
+        });
+    }
+
+    fn weigh(&self) -> Vec<WindowSum<F::Curve>> {
+        let (processor, bits) = (self.processor, self.bits);
+        let tasks = self.sums.par_chunks(self.together(1 << bits) << bits);
+        let weighed = tasks.map(|sums| weigh(processor, sums.to_vec(), sums.len() >> bits, bits));
+        weighed.collect::<Vec<_>>().into_iter().flatten().collect()
+    }
+}
+
+/// Points in the representation of the backend, without points at infinity.
+struct PreparedPoints<'a, F> {
     /// Each point and its negative.
     points: Vec<[F; 2]>,
     /// Index of each point in the original list.
@@ -20,21 +86,18 @@ pub(super) struct PreparedPoints<'a, F> {
 }
 
 impl<'a, F: PointRepr> PreparedPoints<'a, F> {
-    pub(super) fn new(part: &MsmTerm<'a, F::Curve>) -> Self {
-        let finite = |point: &&Affine<F::Curve>| !point.is_zero();
-        let points: Vec<_> = part.points.iter().filter(finite).collect();
-        let places = (0..).zip(part.points).filter(|(_, point)| finite(point));
-        let points = points.into_par_iter().map(F::from_affine);
+    fn new(points: &[Affine<F::Curve>], digits: &'a SignedDigits) -> Self {
+        let finite = (0..).zip(points).filter(|(_, point)| !point.is_zero());
+        let places: Vec<u32> = finite.map(|(place, _)| place).collect();
+        let signed = |place: &u32| {
+            let point = F::from_affine(&points[*place as usize]);
+            [point, point.negated()]
+        };
         Self {
-            points: points.map(|point| [point, point.negated()]).collect(),
-            places: places.map(|(place, _)| place).collect(),
-            digits: part.digits,
+            points: places.par_iter().map(signed).collect(),
+            places,
+            digits,
         }
-    }
-
-    /// Returns the number of points.
-    pub(super) fn len(&self) -> usize {
-        self.points.len()
     }
 
     /// Returns each point with its digit in the window with the number `index`.
@@ -64,26 +127,6 @@ impl<P: SWCurveConfig> WindowSum<P> {
     }
 }
 
-/// Returns the sum of `digit * point` over all points, for each window in `windows`.
-pub(super) fn window_sums<F: PointRepr>(
-    processor: F::Processor,
-    parts: &[PreparedPoints<'_, F>],
-    windows: Range<usize>,
-    window: usize,
-) -> Vec<WindowSum<F::Curve>> {
-    let bits = window - 1;
-    let count = windows.len();
-    let points: usize = parts.iter().map(PreparedPoints::len).sum();
-    let mut groups = Groups {
-        points: Vec::with_capacity(count * points),
-        sizes: Vec::with_capacity(count << bits),
-    };
-    for index in windows {
-        groups.sort_in(parts, index, 1 << bits);
-    }
-    weigh(processor, groups.into_sums(processor), count, bits)
-}
-
 /// Groups of points. The points of each group are added up.
 pub(super) struct Groups<F> {
     /// The points of all groups, one group after the other.
@@ -97,43 +140,47 @@ pub(super) fn bucket(digit: i16) -> usize {
 
 impl<F: PointRepr> Groups<F> {
     /// Adds the buckets of one window as groups. A point's bucket is the absolute value of its
-    /// digit. Points with the digit 0 are left out.
-    fn sort_in(&mut self, parts: &[PreparedPoints<'_, F>], index: usize, buckets: usize) {
+    /// digit. Points with the digit 0 are left out. A group that is not empty also gets the earlier
+    /// sum of its bucket from `sums`.
+    fn sort_in(&mut self, points: &PreparedPoints<'_, F>, index: usize, sums: &[F]) {
         let first = self.sizes.len();
-        self.sizes.resize(first + buckets, 0);
+        self.sizes.resize(first + sums.len(), 0);
         let sizes = &mut self.sizes[first..];
-        let all = || parts.iter().flat_map(|part| part.with_digits(index));
-        let nonzero = || all().filter(|(digit, _)| *digit != 0);
+        let nonzero = || points.with_digits(index).filter(|(digit, _)| *digit != 0);
         nonzero().for_each(|(digit, _)| sizes[bucket(digit)] += 1);
-        let mut next = Vec::with_capacity(buckets);
-        let mut total = self.points.len();
-        for size in sizes {
-            next.push(total);
+        // Sort references and copy the points afterwards: far more references fit into the cache.
+        let infinity = F::infinity();
+        let mut sorted = vec![&infinity; points.places.len() + sums.len()];
+        let (mut next, mut total) = (Vec::with_capacity(sums.len()), 0);
+        for (size, sum) in sizes.iter_mut().zip(sums) {
+            // If the group does not need the sum, another point replaces it.
+            sorted[total] = sum;
+            let earlier = u32::from(*size > 0 && *sum != infinity);
+            next.push(total + earlier as usize);
+            *size += earlier;
             total += *size as usize;
         }
-        self.points.resize(total, F::infinity());
-        let points = &mut self.points;
         nonzero().for_each(|(digit, signed)| {
             let at = &mut next[bucket(digit)];
-            points[*at] = signed[usize::from(digit < 0)];
+            sorted[*at] = &signed[usize::from(digit < 0)];
             *at += 1;
         });
+        self.points.extend(sorted[..total].iter().copied());
     }
 
-    /// Returns the sum of each group. The sum of an empty group is infinity.
-    pub(super) fn into_sums(mut self, processor: F::Processor) -> Vec<F> {
+    /// Writes the sum of each group to `sums`. Does not change the entries of empty groups.
+    pub(super) fn write_sums(mut self, processor: F::Processor, sums: &mut [F]) {
         let mut spare = Spare::default();
         while self.sizes.iter().any(|size| *size > 1) {
             self.halve(processor, &mut spare);
         }
-        let mut points = self.points.into_iter();
-        let sum = |size: &u32| match size {
-            0 => F::infinity(),
-            _ => points
-                .next()
-                .expect("one point for each group that is not empty"),
-        };
-        self.sizes.iter().map(sum).collect()
+        let filled = sums
+            .iter_mut()
+            .zip(self.sizes)
+            .filter(|(_, size)| *size > 0);
+        for ((sum, _), point) in filled.zip(self.points) {
+            *sum = point;
+        }
     }
 
     /// Adds neighbours in all groups at once, which halves the number of points in each group.

@@ -46,7 +46,8 @@ fn multiples_in<F: PointRepr<Curve = P>, P: Curve>(
                 }
             }
         }
-        let sums = Groups { points, sizes }.into_sums(processor);
+        let mut sums = vec![F::infinity(); numbers.len()];
+        Groups { points, sizes }.write_sums(processor, &mut sums);
         sums.into_iter().map(F::to_affine)
     };
     numbers

@@ -16,8 +16,8 @@
 //! Almost all additions are of affine points that share an inversion (`batch`): they take six
 //! multiplications each, where the usual formulas need eleven and more. All buckets are added up
 //! together: each round adds neighbouring points, which halves every bucket. The buckets' sums are
-//! weighted by the same method (`buckets`). Several lists of points use the same buckets, so that
-//! the buckets are weighted only once ([`sum`]).
+//! weighted by the same method (`buckets`). The buckets keep their sums, so the points can come in
+//! pieces ([`Sum`]). Only one piece is sorted at a time, which bounds the memory.
 //!
 //! ```text
 //!   scalars  --digits-->  3 -1 0 2 ...      one row of digits for each window
@@ -34,71 +34,72 @@ mod buckets;
 mod digits;
 mod fixed_base;
 
-use ark_ec::short_weierstrass::{Affine, Projective, SWCurveConfig};
-use ark_ec::{AdditiveGroup, AffineRepr};
+use ark_bn254::Fr;
+use ark_ec::AdditiveGroup;
+use ark_ec::short_weierstrass::{Affine, Projective};
 use ark_ff::{One, Zero};
-use rayon::prelude::*;
 
-use backend::PointRepr;
-use buckets::{PreparedPoints, WindowSum};
+use buckets::{Buckets, BucketsOf, WindowSum};
 
 pub use backend::{Backend, Curve};
 pub use digits::{SignedDigits, best_window};
 pub use fixed_base::multiples;
 
-/// A list of points, and their scalars as signed digits.
-#[derive(Debug)]
-pub struct MsmTerm<'a, P: SWCurveConfig> {
-    points: &'a [Affine<P>],
-    digits: &'a SignedDigits,
+/// Number of points that are sorted into the buckets at a time. A sum is slower if its points come
+/// in smaller pieces.
+pub const PIECE: usize = 1 << 16;
+
+/// A sum of `scalar * point`, to which points are added piece by piece.
+pub struct Sum<P: Curve> {
+    window: usize,
+    buckets: Box<dyn Buckets<P>>,
 }
 
-impl<'a, P: SWCurveConfig> MsmTerm<'a, P> {
-    /// Pairs points with their scalars.
+impl<P: Curve> Sum<P> {
+    /// Creates an empty sum that is fastest for this number of [`long_scalars`].
     #[must_use]
-    pub fn new(points: &'a [Affine<P>], digits: &'a SignedDigits) -> Self {
-        Self { points, digits }
+    pub fn new(long_scalars: usize) -> Self {
+        Self::with_backend(Backend::best(), best_window(long_scalars))
+    }
+
+    fn with_backend(backend: Backend, window: usize) -> Self {
+        let buckets = buckets(backend, &SignedDigits::new(&[], window));
+        Self { window, buckets }
+    }
+
+    /// Adds the product of each point and its scalar, on all cores.
+    ///
+    /// # Panics
+    ///
+    /// If there are not as many scalars as points.
+    pub fn add(&mut self, points: &[Affine<P>], scalars: &[Fr]) {
+        assert_eq!(scalars.len(), points.len(), "a number for each point");
+        for (points, scalars) in points.chunks(PIECE).zip(scalars.chunks(PIECE)) {
+            let digits = SignedDigits::new(scalars, self.window);
+            self.buckets.add(points, &digits);
+        }
+    }
+
+    /// Returns the sum of all products.
+    #[must_use]
+    pub fn finish(self) -> Projective<P> {
+        let mut sum = Projective::ZERO;
+        for weighed in self.buckets.weigh().iter().rev() {
+            weighed.add_to_double(&mut sum);
+        }
+        sum
     }
 }
 
-/// Returns the sum of `scalar * point` over the points of all parts.
+/// Returns the sum of `scalar * point` over all points.
 ///
 /// # Panics
 ///
-/// If a part does not have one number for each point, or the parts have windows of different
-/// widths.
-pub fn sum<P: Curve>(parts: &[MsmTerm<'_, P>]) -> Projective<P> {
-    sum_with(Backend::best(), parts)
-}
-
-/// Computes [`sum`] with the given backend.
-///
-/// # Panics
-///
-/// If a part does not have one number for each point, or the parts have windows of different
-/// widths.
-pub fn sum_with<P: Curve>(backend: Backend, parts: &[MsmTerm<'_, P>]) -> Projective<P> {
-    let Some(first) = parts.first() else {
-        return Projective::ZERO;
-    };
-    let window = first.digits.window();
-    for part in parts {
-        assert_eq!(
-            part.digits.window(),
-            window,
-            "all parts have windows of the same width"
-        );
-        assert_eq!(
-            part.digits.len(),
-            part.points.len(),
-            "a number for each point"
-        );
-    }
-    let mut sum = Projective::ZERO;
-    for weighed in windows(backend, parts, window).iter().rev() {
-        weighed.add_to_double(&mut sum);
-    }
-    sum
+/// If there are not as many scalars as points.
+pub fn msm<P: Curve>(points: &[Affine<P>], scalars: &[Fr]) -> Projective<P> {
+    let mut sum = Sum::new(long_scalars(scalars));
+    sum.add(points, scalars);
+    sum.finish()
 }
 
 /// Returns the sum of `digit * point` over all points, for each window.
@@ -108,77 +109,35 @@ pub fn sum_with<P: Curve>(backend: Backend, parts: &[MsmTerm<'_, P>]) -> Project
 /// If there are not as many scalars as points.
 pub fn window_sums<P: Curve>(points: &[Affine<P>], digits: &SignedDigits) -> Vec<Projective<P>> {
     assert_eq!(digits.len(), points.len(), "a number for each point");
-    let parts = [MsmTerm::new(points, digits)];
+    let mut buckets = buckets(Backend::best(), digits);
+    buckets.add(points, digits);
     let sum = |weighed: &WindowSum<P>| {
         let mut sum = Projective::ZERO;
         weighed.add_to_double(&mut sum);
         sum
     };
-    let windows = windows(Backend::best(), &parts, digits.window());
-    windows.iter().map(sum).collect()
+    buckets.weigh().iter().map(sum).collect()
 }
 
-fn windows<P: Curve>(
-    backend: Backend,
-    parts: &[MsmTerm<'_, P>],
-    window: usize,
-) -> Vec<WindowSum<P>> {
-    match backend {
-        Backend::Portable => windows_in::<Affine<P>>((), parts, window),
-        #[cfg(target_arch = "x86_64")]
-        Backend::Ifma(ifma) => windows_in::<P::Wide>(ifma, parts, window),
-    }
-}
-
-/// Number of points that are processed together. A point counts once for each window that is
-/// processed at the same time. More points at once are faster, because they share inversions, as
-/// long as they fit into the processor's cache.
-const POINTS_TOGETHER: usize = 1 << 15;
-
-fn windows_in<F: PointRepr>(
-    processor: F::Processor,
-    parts: &[MsmTerm<'_, F::Curve>],
-    window: usize,
-) -> Vec<WindowSum<F::Curve>> {
-    let entered: Vec<_> = parts.iter().map(PreparedPoints::<F>::new).collect();
-    let points: usize = entered.iter().map(PreparedPoints::len).sum();
-    let windows = parts[0].digits.windows();
-    let together = (POINTS_TOGETHER / points.max(1)).clamp(1, windows);
-    let together = windows.div_ceil(windows.div_ceil(together));
-    let sums: Vec<_> = (0..windows.div_ceil(together))
-        .into_par_iter()
-        .map(|chunk| {
-            let from = chunk * together;
-            let range = from..windows.min(from + together);
-            buckets::window_sums(processor, &entered, range, window)
-        })
-        .collect();
-    sums.into_iter().flatten().collect()
-}
-
-/// Returns the sum of `scalar * point` over all points.
-///
-/// # Panics
-///
-/// If there are not as many scalars as points.
-pub fn msm<P: Curve>(points: &[Affine<P>], numbers: &[ark_bn254::Fr]) -> Projective<P> {
-    let digits = SignedDigits::new(numbers, best_window(long_products(points, numbers)));
-    sum(&[MsmTerm::new(points, &digits)])
-}
-
-/// Counts the products that need an addition in most windows: the point is not infinity, and the
-/// scalar is neither 0 nor 1.
+/// Counts the scalars that need an addition in most windows: all except 0 and 1.
 #[must_use]
-pub fn long_products<P: Curve>(points: &[Affine<P>], numbers: &[ark_bn254::Fr]) -> usize {
-    let pairs = points.iter().zip(numbers);
-    let long =
-        pairs.filter(|(point, number)| !(point.is_zero() || number.is_zero() || number.is_one()));
-    long.count()
+pub fn long_scalars(scalars: &[Fr]) -> usize {
+    let is_long = |scalar: &&Fr| !(scalar.is_zero() || scalar.is_one());
+    scalars.iter().filter(is_long).count()
+}
+
+/// Returns empty buckets for scalars that are split like `digits`.
+fn buckets<P: Curve>(backend: Backend, digits: &SignedDigits) -> Box<dyn Buckets<P>> {
+    match backend {
+        Backend::Portable => Box::new(BucketsOf::<Affine<P>>::new((), digits)),
+        #[cfg(target_arch = "x86_64")]
+        Backend::Ifma(ifma) => Box::new(BucketsOf::<P::Wide>::new(ifma, digits)),
+    }
 }
 
 #[cfg(test)]
 mod tests {
-    use ark_bn254::Fr;
+    use ark_ec::short_weierstrass::SWCurveConfig;
     use ark_ec::{CurveGroup, PrimeGroup};
     use ark_ff::{Field, UniformRand};
     use ark_std::rand::Rng;
@@ -225,10 +184,14 @@ mod tests {
         let mut random = ark_std::test_rng();
         for count in [0, 1, 2, 3, 7, 64, 65, 300] {
             let (points, numbers) = crowded::<P>(count, &mut random);
-            let digits = SignedDigits::new(&numbers, best_window(count));
-            let part = MsmTerm::new(&points, &digits);
             let expected = one_by_one(&points, &numbers);
-            assert_eq!(sum_with(backend, &[part]), expected, "{count} points");
+            for piece in [300, 50, 2] {
+                let mut sum = Sum::with_backend(backend, best_window(count));
+                for (points, numbers) in points.chunks(piece).zip(numbers.chunks(piece)) {
+                    sum.add(points, numbers);
+                }
+                assert_eq!(sum.finish(), expected, "{count} points, {piece} at a time");
+            }
         }
     }
 
@@ -260,14 +223,14 @@ mod tests {
     }
 
     #[test]
-    fn msm_of_several_point_lists_matches_the_naive_sum() {
+    fn msm_of_more_points_than_one_piece_matches_the_naive_sum() {
         let mut random = ark_std::test_rng();
-        let (left, left_numbers) = crowded::<ark_bn254::g1::Config>(100, &mut random);
-        let (right, right_numbers) = crowded(50, &mut random);
-        let digits = SignedDigits::new(&left_numbers, 6);
-        let others = SignedDigits::new(&right_numbers, 6);
-        let together = sum(&[MsmTerm::new(&left, &digits), MsmTerm::new(&right, &others)]);
-        let expected = one_by_one(&left, &left_numbers) + one_by_one(&right, &right_numbers);
-        assert_eq!(together, expected);
+        let (few, _) = crowded::<ark_bn254::g1::Config>(7, &mut random);
+        let points: Vec<_> = few.iter().copied().cycle().take(PIECE + 100).collect();
+        let small = |_| Fr::from(random.gen_range(0..1000_u32));
+        let numbers: Vec<Fr> = points.iter().map(small).collect();
+        let total = |first| numbers.iter().skip(first).step_by(few.len()).sum();
+        let totals: Vec<Fr> = (0..few.len()).map(total).collect();
+        assert_eq!(msm(&points, &numbers), one_by_one(&few, &totals));
     }
 }
