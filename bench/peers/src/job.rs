@@ -140,7 +140,7 @@ pub(crate) fn crash(order: &Order) -> Result<()> {
 }
 
 /// Waits until the disk is idle, and returns the command that runs `order`.
-fn command(order: &Order) -> Result<Command> {
+pub(crate) fn command(order: &Order) -> Result<Command> {
     quiet_disk();
     fs::create_dir_all(&order.dir).map_err(doing("create a directory"))?;
     // Start the program that is running now, even if its file was replaced in the meantime.

@@ -89,6 +89,13 @@ struct Arguments {
     #[cfg(feature = "zk")]
     #[command(flatten)]
     wallet: wallet::Options,
+    #[cfg(feature = "zk")]
+    #[command(flatten)]
+    scaling: zk::scaling::ScalingOptions,
+    /// The zk-prove to measure [default: a new optimised build]
+    #[cfg(feature = "zk")]
+    #[arg(long, value_name = "FILE")]
+    program: Option<PathBuf>,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, clap::ValueEnum)]
@@ -114,6 +121,9 @@ enum Target {
     /// The prover, compared with snarkjs and ark-groth16
     #[cfg(feature = "zk")]
     Zk,
+    /// Time and memory of the provers, from 2^14 to 2^21 constraints
+    #[cfg(feature = "zk")]
+    ZkScaling,
     /// A mixer's user on anvil, with a large pool and an empty one
     #[cfg(feature = "zk")]
     Wallet,
@@ -137,6 +147,8 @@ impl Target {
             Self::SharedStore => &[("shared-store", shared_store::section)],
             #[cfg(feature = "zk")]
             Self::Zk => &[("zk", zk::section)],
+            #[cfg(feature = "zk")]
+            Self::ZkScaling => &[("zk-scaling", zk::scaling::section)],
             #[cfg(feature = "zk")]
             Self::Wallet => &[("wallet", wallet::section)],
         }
@@ -203,6 +215,10 @@ pub(crate) struct Bench {
     pub(crate) trials: usize,
     #[cfg(feature = "zk")]
     pub(crate) wallet: wallet::Options,
+    #[cfg(feature = "zk")]
+    pub(crate) scaling: zk::scaling::ScalingOptions,
+    #[cfg(feature = "zk")]
+    program: Option<PathBuf>,
     dir: PathBuf,
 }
 
@@ -246,7 +262,20 @@ impl Bench {
             trials: arguments.trials.map_or(trials, |trials| trials as usize),
             #[cfg(feature = "zk")]
             wallet: arguments.wallet.clone(),
+            #[cfg(feature = "zk")]
+            scaling: arguments.scaling.clone(),
+            #[cfg(feature = "zk")]
+            program: arguments.program.clone(),
             dir,
+        })
+    }
+
+    /// Returns the path of the `zk-prove` to measure, and builds it if the user named none.
+    #[cfg(feature = "zk")]
+    pub(crate) fn zk_prove(&self) -> Result<PathBuf> {
+        Ok(match &self.program {
+            Some(program) => std::path::absolute(program)?,
+            None => test_support::build("zk-prove")?,
         })
     }
 

@@ -102,7 +102,7 @@ impl Section {
 
     /// Returns the values of `figure`, such as `get_per_s`, for one subject, such as an engine. The
     /// key is the number of the run.
-    fn values(&self, subject: &str, figure: &str) -> BTreeMap<usize, f64> {
+    pub(crate) fn values(&self, subject: &str, figure: &str) -> BTreeMap<usize, f64> {
         self.samples
             .iter()
             .filter(|sample| sample.subject == subject)

@@ -4,7 +4,7 @@
 //! to decrypt a keystore does not hide the difference. Requests go through a proxy that counts
 //! them.
 
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::process::Command;
 
 use alloy_primitives::{Bytes, U64, U256};
@@ -31,17 +31,11 @@ pub(crate) struct Options {
     /// Size of the large pool of `wallet` [default: 10000, with --quick 50]
     #[arg(long, value_name = "N")]
     deposits: Option<u64>,
-    /// The zk-prove that `wallet` measures [default: a new optimised build]
-    #[arg(long, value_name = "FILE")]
-    program: Option<PathBuf>,
 }
 
 /// Measures the commands with both pools.
 pub(crate) fn section(bench: &Bench, section: &mut Section) -> Result<()> {
-    let program = match &bench.wallet.program {
-        Some(program) => std::path::absolute(program)?,
-        None => test_support::build("zk-prove")?,
-    };
+    let program = bench.zk_prove()?;
     let deposits = bench
         .wallet
         .deposits

@@ -6,6 +6,7 @@ use std::path::Path;
 use ark_bn254::Fr;
 use ark_ff::UniformRand;
 use ark_std::rand::rngs::OsRng;
+use proof::files::json;
 use proof::prove::{ArkworksKey, Prover};
 use proof::setup::insecure_setup;
 use proof::verify::Verifier;
@@ -29,6 +30,9 @@ pub(crate) enum Task {
     Keyproof { repeats: usize },
     /// Measure ark-groth16.
     Arkworks { repeats: usize },
+    /// Prove once with ark-groth16, which has no command of its own. Write `proof.json` and
+    /// `public.json` to the current directory.
+    ArkworksCommand,
 }
 
 /// Runs `task` for a circuit, whose files are in `dir`.
@@ -37,6 +41,7 @@ pub(crate) fn run(circuit: Circuit, task: Task, dir: &Path) -> Result<Figures> {
     let mut all;
     match task {
         Task::Prepare => return files::prepare(circuit, dir),
+        Task::ArkworksCommand => return arkworks_command(&files),
         Task::Keyproof { repeats } => {
             let load = || Ok(Prover::new(files.key()?)?);
             let (prover, wires) = (load()?, files.wires()?);
@@ -65,6 +70,15 @@ pub(crate) fn run(circuit: Circuit, task: Task, dir: &Path) -> Result<Figures> {
         }
     }
     Ok(all)
+}
+
+fn arkworks_command(files: &Files) -> Result<Figures> {
+    let (key, wires) = (files.key()?, files.wires()?);
+    fs::write("public.json", json::write_public(&wires[1..=key.public()]))?;
+    let [r, s] = [(); 2].map(|()| Fr::rand(&mut OsRng));
+    let proof = ArkworksKey::new(key).prove(&wires, &r, &s);
+    fs::write("proof.json", json::write_proof(&proof))?;
+    Ok(Figures::new())
 }
 
 /// Measures the time and the memory for a proof, and the time to verify it.

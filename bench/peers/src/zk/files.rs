@@ -21,6 +21,8 @@ pub(super) struct Files {
     pub(super) zkey: PathBuf,
     pub(super) wtns: PathBuf,
     pub(super) vkey: PathBuf,
+    /// The public inputs of the witness.
+    public: PathBuf,
 }
 
 impl Files {
@@ -30,6 +32,7 @@ impl Files {
             zkey: path("zkey"),
             wtns: path("wtns"),
             vkey: path("vkey.json"),
+            public: path("public.json"),
         }
     }
 
@@ -42,11 +45,11 @@ impl Files {
     }
 
     /// Verifies a proof, and checks that `public` contains the public inputs of the witness in
-    /// these files.
+    /// these files. Does not read the witness, because this process must use little memory.
     pub(super) fn verify(&self, proof: &Path, public: &Path) -> Result<()> {
         let proof = json::read_proof(&read(proof)?)?;
         let public = json::read_public(&read(public)?)?;
-        if self.wires()?.get(1..=public.len()) != Some(&public) {
+        if public != json::read_public(&read(&self.public)?)? {
             return Err(wrong("a proof for other public inputs"));
         }
         let verifier = Verifier::new(json::read_verifying_key(&read(&self.vkey)?)?)?;
@@ -66,6 +69,7 @@ pub(super) fn prepare(circuit: Circuit, dir: &Path) -> Result<Figures> {
     zkey::write(&key, &mut BufWriter::new(fs::File::create(&files.zkey)?))?;
     wtns::write(&wires, BufWriter::new(fs::File::create(&files.wtns)?))?;
     fs::write(&files.vkey, json::write_verifying_key(&key.verifying)?)?;
+    fs::write(&files.public, json::write_public(&wires[1..=key.public()]))?;
     Ok(figures([
         ("constraints", r1cs.constraints() as f64),
         ("zkey_bytes", fs::metadata(&files.zkey)?.len() as f64),

@@ -8,7 +8,9 @@ mod arkworks;
 mod child;
 mod circuits;
 mod files;
+mod plot;
 pub(crate) mod process;
+pub(crate) mod scaling;
 
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -33,12 +35,8 @@ enum Side {
 
 /// Measures all provers with all circuits.
 pub(crate) fn section(bench: &Bench, section: &mut Section) -> Result<()> {
-    let zk_prove = test_support::build("zk-prove")?;
-    let mut sides = vec![Side::Keyproof(zk_prove), Side::Arkworks];
-    match snarkjs() {
-        Some(package) => sides.push(Side::Snarkjs(package)),
-        None => section.note("SKIPPED: snarkjs needs Node.js, and `npm ci` in zk-projects"),
-    }
+    let mut sides = vec![Side::Keyproof(bench.zk_prove()?), Side::Arkworks];
+    sides.extend(snarkjs(section).map(Side::Snarkjs));
     let domain_log2 = if bench.quick { 8 } else { 18 };
     // Within a process, a short proof is repeated more often.
     for (circuit, repeats) in [
@@ -77,15 +75,19 @@ pub(crate) fn section(bench: &Bench, section: &mut Section) -> Result<()> {
     Ok(())
 }
 
-/// Returns the directory of the npm package snarkjs. Returns `None` if the package or Node.js is
-/// not installed.
-fn snarkjs() -> Option<PathBuf> {
+/// Returns the directory of the npm package snarkjs. If the package or Node.js is not installed,
+/// adds a note to the section and returns `None`.
+fn snarkjs(section: &mut Section) -> Option<PathBuf> {
     let modules = std::env::var_os("KEYPROOF_NODE_MODULES").map_or_else(
         || root().join("zk-projects").join("node_modules"),
         PathBuf::from,
     );
-    let folder = modules.join("snarkjs").canonicalize().ok()?;
-    test_support::is_installed("node").then_some(folder)
+    let folder = modules.join("snarkjs").canonicalize().ok();
+    let folder = folder.filter(|_| test_support::is_installed("node"));
+    if folder.is_none() {
+        section.note("SKIPPED: snarkjs needs Node.js, and `npm ci` in zk-projects");
+    }
+    folder
 }
 
 /// Measures `zk-prove` in two runs: the first one checks the key's points, and the second one uses
@@ -114,14 +116,19 @@ fn measure_snarkjs(package: &Path, files: &Files, repeats: usize, dir: &Path) ->
     let mut figures: Figures = serde_json::from_slice(&std::fs::read(output)?)
         .map_err(doing("parse the results of snarkjs"))?;
 
+    let mut command = snarkjs_command(package, files);
+    figures.extend(measure_command("process", &mut command, files, dir)?);
+    Ok(figures)
+}
+
+fn snarkjs_command(package: &Path, files: &Files) -> Command {
     let mut command = Command::new("node");
     command
         .arg(package.join("build/cli.cjs"))
         .args(["groth16", "prove"])
         .args([&files.zkey, &files.wtns])
         .args(["proof.json", "public.json"]);
-    figures.extend(measure_command("process", &mut command, files, dir)?);
-    Ok(figures)
+    command
 }
 
 /// Measures a command that writes proof.json and public.json to `dir`, and verifies the proof.
@@ -136,6 +143,7 @@ fn measure_command(
     files.verify(&dir.join("proof.json"), &dir.join("public.json"))?;
     Ok(Figures::from([
         (format!("{name}_s"), taken.seconds),
+        (format!("{name}_cpu_s"), taken.cpu_seconds),
         (format!("{name}_peak_bytes"), taken.peak_bytes),
     ]))
 }

@@ -14,6 +14,8 @@ use crate::{Result, doing};
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Taken {
     pub(crate) seconds: f64,
+    /// Processor time of all threads, in the program and in the kernel.
+    pub(crate) cpu_seconds: f64,
     /// Peak resident memory, in bytes.
     pub(crate) peak_bytes: f64,
 }
@@ -35,22 +37,25 @@ pub(crate) fn run(command: &mut Command, output: &Path) -> Result<Taken> {
         .stderr(create(&errors)?)
         .spawn()
         .map_err(doing(format!("run {program}")))?;
-    let (status, peak_bytes) = wait(child.id()).map_err(doing(format!("wait for {program}")))?;
+    let (status, usage) = wait(child.id()).map_err(doing(format!("wait for {program}")))?;
     let seconds = began.elapsed().as_secs_f64();
     if status != 0 {
         let said = std::fs::read_to_string(errors).unwrap_or_default();
         return Err(format!("`{program}`: failed: {}", said.trim()).into());
     }
+    let in_seconds = |time: libc::timeval| time.tv_sec as f64 + time.tv_usec as f64 / 1e6;
     Ok(Taken {
         seconds,
-        peak_bytes,
+        cpu_seconds: in_seconds(usage.ru_utime) + in_seconds(usage.ru_stime),
+        // On Linux, `ru_maxrss` is in KiB.
+        peak_bytes: usage.ru_maxrss as f64 * 1024.0,
     })
 }
 
 /// Waits for a child process. No other code may wait for this process. Returns its wait status and
-/// its peak memory use in bytes. Uses the system call directly, because std and rustix do not
+/// the resources that it used. Uses the system call directly, because std and rustix do not
 /// return the memory use.
-fn wait(child: u32) -> io::Result<(i32, f64)> {
+fn wait(child: u32) -> io::Result<(i32, libc::rusage)> {
     let mut status = 0;
     // SAFETY: `rusage` consists of integers, for which zeros are valid.
     let mut usage: libc::rusage = unsafe { std::mem::zeroed() };
@@ -59,8 +64,7 @@ fn wait(child: u32) -> io::Result<(i32, f64)> {
         // writes.
         let waited = unsafe { libc::wait4(child.cast_signed(), &mut status, 0, &mut usage) };
         if waited >= 0 {
-            // On Linux, `ru_maxrss` is in KiB.
-            return Ok((status, usage.ru_maxrss as f64 * 1024.0));
+            return Ok((status, usage));
         }
         let error = io::Error::last_os_error();
         if error.kind() != io::ErrorKind::Interrupted {

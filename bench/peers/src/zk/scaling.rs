@@ -1,0 +1,166 @@
+//! `zk-scaling`: how the time and the memory of a whole command grow with the circuit.
+//!
+//! Each prover reads the same key and witness of the synthetic circuit, and writes a proof, which
+//! must verify. The time includes reading the files, and all checks that the prover makes.
+
+use std::path::{Path, PathBuf};
+use std::process::Command;
+
+use super::files::Files;
+use super::plot::{self, Line};
+use super::{Circuit, Task, measure_command, measure_zk_prove, snarkjs, snarkjs_command};
+use crate::job::{self, Figures, Job};
+use crate::report::{Section, median};
+use crate::{Bench, Result, doing, in_turn};
+
+/// The name of the measured quantity, the title of its plot, its unit, and the plot's file.
+const PLOTS: [(&str, &str, f64, &str); 3] = [
+    (
+        "process_s",
+        "Time of the whole command, in seconds",
+        1.0,
+        "zk-scaling-time.svg",
+    ),
+    (
+        "process_cpu_s",
+        "Processor time of the whole command, in seconds",
+        1.0,
+        "zk-scaling-cpu.svg",
+    ),
+    (
+        "process_peak_bytes",
+        "Peak memory of the whole command, in MiB",
+        1_048_576.0,
+        "zk-scaling-memory.svg",
+    ),
+];
+
+/// The options of `zk-scaling`.
+#[derive(Debug, Clone, clap::Args)]
+pub(crate) struct ScalingOptions {
+    /// Largest circuit of `zk-scaling`, as the binary logarithm of its constraints
+    #[arg(long, value_name = "N", default_value_t = 21, value_parser = clap::value_parser!(u32).range(14..=27))]
+    largest_log2: u32,
+    /// Processor seconds of one proof after which `zk-scaling` gives another project's prover no
+    /// larger circuit
+    #[arg(long, value_name = "SECONDS", default_value_t = 300.0)]
+    prover_limit_s: f64,
+    /// Directory to which `zk-scaling` writes its plots
+    #[arg(long, value_name = "DIR")]
+    plots: Option<PathBuf>,
+}
+
+/// The compared provers, with the paths of their programs.
+#[derive(Clone, PartialEq)]
+enum Prover {
+    Keyproof(PathBuf),
+    Arkworks,
+    Snarkjs(PathBuf),
+    Rapidsnark(PathBuf),
+}
+
+impl Prover {
+    fn name(&self) -> &'static str {
+        match self {
+            Self::Keyproof(_) => "zk-prove",
+            Self::Arkworks => "ark-groth16",
+            Self::Snarkjs(_) => "snarkjs",
+            Self::Rapidsnark(_) => "rapidsnark",
+        }
+    }
+
+    /// Measures one proof of the circuit whose files are in `dir`.
+    fn measure(&self, bench: &Bench, circuit: Circuit, dir: &Path) -> Result<Figures> {
+        let (files, output) = (Files::of(circuit, dir), bench.temporary()?);
+        let mut command = match self {
+            Self::Keyproof(program) => return measure_zk_prove(program, &files, output.path()),
+            Self::Arkworks => {
+                let task = Task::ArkworksCommand;
+                job::command(&bench.order(0, Job::Zk { circuit, task }, dir))?
+            }
+            Self::Snarkjs(package) => snarkjs_command(package, &files),
+            Self::Rapidsnark(program) => {
+                let mut command = Command::new(program);
+                command.args([&files.zkey, &files.wtns]);
+                command.args(["proof.json", "public.json"]);
+                command
+            }
+        };
+        measure_command("process", &mut command, &files, output.path())
+    }
+}
+
+/// Measures all installed provers with circuits of growing size.
+pub(crate) fn section(bench: &Bench, section: &mut Section) -> Result<()> {
+    let options = &bench.scaling;
+    let mut provers = installed(bench, section)?;
+    let names: Vec<_> = provers.iter().map(Prover::name).collect();
+    let sizes: Vec<u32> = if bench.quick {
+        vec![5, 6]
+    } else {
+        (14..=options.largest_log2).collect()
+    };
+    for &domain_log2 in &sizes {
+        let (circuit, dir) = (Circuit::Synthetic { domain_log2 }, bench.temporary()?);
+        let named = |(what, value): (String, f64)| (figure(&what, domain_log2), value);
+        let task = Task::Prepare;
+        let prepared = job::measure(&bench.order(0, Job::Zk { circuit, task }, dir.path()))?;
+        section.sizes.extend(prepared.into_iter().map(named));
+        let mut slow = Vec::new();
+        for run in 0..bench.runs {
+            for prover in in_turn(run, &provers) {
+                let name = prover.name();
+                eprintln!("bench: run {}: {name}, 2^{domain_log2}", run + 1);
+                let figures = prover.measure(bench, circuit, dir.path())?;
+                if figures["process_cpu_s"] > options.prover_limit_s {
+                    slow.push(prover);
+                }
+                section.add(run, name, figures.into_iter().map(named).collect());
+            }
+        }
+        provers.retain(|prover| matches!(prover, Prover::Keyproof(_)) || !slow.contains(prover));
+    }
+    match &options.plots {
+        Some(dir) => write_plots(section, &names, &sizes, dir),
+        None => Ok(()),
+    }
+}
+
+fn installed(bench: &Bench, section: &mut Section) -> Result<Vec<Prover>> {
+    let mut provers = vec![Prover::Keyproof(bench.zk_prove()?), Prover::Arkworks];
+    provers.extend(snarkjs(section).map(Prover::Snarkjs));
+    let path = std::env::var_os("PATH").unwrap_or_default();
+    let mut candidates = std::env::split_paths(&path).map(|dir| dir.join("rapidsnark"));
+    match candidates.find(|program| program.is_file()) {
+        Some(program) => provers.push(Prover::Rapidsnark(std::path::absolute(program)?)),
+        None => section.note("SKIPPED: put rapidsnark's `prover` into the PATH as `rapidsnark`"),
+    }
+    Ok(provers)
+}
+
+/// Returns the name of a measured quantity at one size.
+fn figure(what: &str, domain_log2: u32) -> String {
+    format!("{what} 2^{domain_log2}")
+}
+
+fn write_plots(
+    section: &Section,
+    provers: &[&'static str],
+    sizes: &[u32],
+    dir: &Path,
+) -> Result<()> {
+    std::fs::create_dir_all(dir).map_err(doing("create the directory of the plots"))?;
+    for (what, title, unit, file) in PLOTS {
+        let line = |name: &&'static str| {
+            let point = |log2: &u32| {
+                let values = section.values(name, &figure(what, *log2));
+                Some((*log2, median(values.into_values().collect())? / unit))
+            };
+            let points = sizes.iter().filter_map(point).collect();
+            Line { name, points }
+        };
+        let lines: Vec<_> = provers.iter().map(line).collect();
+        std::fs::write(dir.join(file), plot::svg(title, &lines)).map_err(doing("write a plot"))?;
+    }
+    Ok(())
+}
