@@ -73,6 +73,13 @@ impl Program {
         kill_marked(|mark| mark == self.mark);
     }
 
+    /// Returns the same program with more arguments.
+    pub(crate) fn with_arguments(&self, arguments: &[&str]) -> Self {
+        let mut program = self.clone();
+        program.words.extend(arguments.iter().map(|&it| it.into()));
+        program
+    }
+
     /// Returns a command that starts the program.
     pub fn command(&self) -> Command {
         let mut command = Command::new(&self.executable);
@@ -183,9 +190,9 @@ impl fmt::Display for Status {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Code(code) => write!(formatter, "exit code {code}"),
-            Self::Signal(signal) if *signal == Signal::XFSZ.as_raw() => {
-                formatter.write_str("killed because a file or its output exceeded 1 GiB")
-            }
+            Self::Signal(signal) if *signal == Signal::XFSZ.as_raw() => formatter.write_str(
+                "killed because a file or its output exceeded 1 GiB, as in an endless loop",
+            ),
             Self::Signal(signal) if *signal == Signal::SEGV.as_raw() => {
                 formatter.write_str("crashed with a segmentation fault")
             }
@@ -248,8 +255,12 @@ impl Process {
 
     /// Runs `command` without input, and kills it after `limit`.
     pub fn run(command: &mut Command, limit: Duration) -> io::Result<Output> {
+        Self::run_with_input(command.stdin(Stdio::null()), limit)
+    }
+
+    /// Like [`Self::run`], but keeps the standard input that `command` has.
+    pub(crate) fn run_with_input(command: &mut Command, limit: Duration) -> io::Result<Output> {
         let (mut stdout, mut stderr) = (tempfile::tempfile()?, tempfile::tempfile()?);
-        command.stdin(Stdio::null());
         command
             .stdout(stdout.try_clone()?)
             .stderr(stderr.try_clone()?);

@@ -2,9 +2,17 @@
 
 mod command_line;
 mod go_track;
+mod halo2;
+mod light_client;
+mod noir;
+mod ownership;
+mod pairing;
 mod percolator;
+mod properties;
+mod protocols;
 mod raft;
 pub mod server;
+mod table;
 mod zero_knowledge;
 
 use crate::{Outcome, Stage, Trial};
@@ -27,16 +35,30 @@ pub struct Lesson {
 
 /// The lessons of each module, in the order of the course.
 const GROUPS: &[&[Lesson]] = &[
+    // Exercises in Rust
+    ownership::LESSONS,
     // Milestones 1 and 2
     command_line::LESSONS,
-    // Milestones 3 to 5
+    // Milestones 3 to 5, and metrics
     server::LESSONS,
     // Raft
     raft::LESSONS,
     // Percolator
     percolator::LESSONS,
+    // Property tests
+    properties::LESSONS,
+    // A table with indexes
+    table::LESSONS,
     // Zero knowledge
     zero_knowledge::LESSONS,
+    noir::LESSONS,
+    halo2::LESSONS,
+    // A light client
+    light_client::LESSONS,
+    // Fiat-Shamir, PLONK and FRI
+    protocols::LESSONS,
+    // A proof system with pairings
+    pairing::LESSONS,
     // The Go track
     go_track::LESSONS,
 ];
