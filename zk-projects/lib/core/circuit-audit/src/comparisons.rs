@@ -167,9 +167,8 @@ impl<'a> Comparisons<'a> {
         checks.filter_map(only_wire).collect()
     }
 
-    /// Finds private inputs that are compared although no constraint limits their range. With a
-    /// search, reports only inputs for which a negative value is accepted. If the user has given
-    /// the witness, all other inputs must then stay.
+    /// Finds private inputs that are compared although no constraint limits their range. If the
+    /// user has given a witness, reports only inputs that can be -1 while all other inputs stay.
     pub(super) fn unbounded(
         &self,
         mut search: Option<&mut Search<'_>>,
@@ -202,8 +201,12 @@ impl<'a> Comparisons<'a> {
                 let finding = Finding::new(kind, vec![input], vec![found.relation], explanation);
                 findings.extend(match &mut search {
                     Some(search) if signed(search.value(input)) >= BigInt::zero() => {
-                        let changes = with_negative(search, input, is_given);
-                        changes.map(|changes| search.shown(finding, changes))
+                        let range = self.facts.ranges.get(input);
+                        let may_be_negative = range.is_none_or(|it| it.contains(-Fr::ONE));
+                        match with_negative(search, input, is_given) {
+                            Some(changes) => Some(search.shown(finding, changes)),
+                            None => (!is_given && may_be_negative).then_some(finding),
+                        }
                     }
                     _ => Some(finding),
                 });

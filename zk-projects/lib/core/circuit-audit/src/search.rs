@@ -237,6 +237,10 @@ impl<'a> Search<'a> {
                     self.solver.keep(|_| false);
                     self.solver.keep_also(&gaps.order[..gap.position]);
                     self.at_gap(gap, true);
+                    // One 0 / 0 often causes others, which may reach an output if it does not.
+                    if !goal.zeros.is_empty() && !self.has_free_output() {
+                        self.at_all_gaps(true);
+                    }
                     self.move_to(usual);
                 }
             }
