@@ -1,10 +1,13 @@
 //! The learner's repository, and its file `lesson.toml`.
 
 use std::fs::{self, File};
-use std::io::{ErrorKind, Write};
+use std::io::{ErrorKind, IsTerminal, Write};
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
+use std::sync::mpsc::{self, RecvTimeoutError};
+use std::thread;
+use std::time::Duration;
 
 use serde::Deserialize;
 
@@ -18,6 +21,8 @@ const FILE: &str = "lesson.toml";
 const FAILURES: &str = ".lesson";
 /// The file that marks a directory of `lesson repair`. It contains the name of the bug.
 pub const REPAIR_MARKER: &str = ".lesson-repair";
+/// After this time, a terminal shows that the build is still running.
+const SLOW_BUILD: Duration = Duration::from_secs(5);
 
 /// The end of `lesson.toml`, after the part that comes from the starter.
 const PROGRESS: &str =
@@ -226,7 +231,15 @@ impl Repository {
         let mut shell = Command::new("sh");
         shell.args(["-c", &self.build]).current_dir(&self.directory);
         shell.stdin(Stdio::null()).stdout(std::io::stderr());
+        let (finished, waiting) = mpsc::channel::<()>();
+        thread::spawn(move || {
+            let is_slow = waiting.recv_timeout(SLOW_BUILD) == Err(RecvTimeoutError::Timeout);
+            if is_slow && std::io::stderr().is_terminal() {
+                eprintln!("Building your program. The first time, this can take some minutes.");
+            }
+        });
         let status = Process::start(&mut shell)?.child.wait()?;
+        drop(finished);
         // The shell exits with 127 if it cannot find a program.
         match (status.code(), tools::first_missing(&self.build)) {
             (Some(0), _) => self.program(),

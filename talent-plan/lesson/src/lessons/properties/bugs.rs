@@ -17,6 +17,17 @@ pub(super) const CORRECT: Bug = Bug {
     hint: FALSE_ALARM,
 };
 
+/// Explains a run that hangs or crashes, with whichever version.
+pub(super) const NO_RESULT: Bug = Bug {
+    name: "none",
+    why: "a property must end by itself, and report a bug with a panic. Our components neither hang nor end the program.",
+    hint: Hint {
+        question: "How much work does one case take, and does each of your loops end?",
+        idea: "proptest runs 256 cases, and more while it shrinks. Keep values below 400 bytes and lists below 40 operations, and print nothing in a loop.",
+        solution: ("properties/rust/src/properties.rs", "pub fn damage"),
+    },
+};
+
 pub(super) const ROUND_TRIP: &[Bug] = &[
     Bug {
         name: "empty-value",

@@ -12,7 +12,7 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::Duration;
 
-use self::bugs::{Bug, CORRECT, DAMAGE, MERKLE, MODEL, ROUND_TRIP, SHRINKING};
+use self::bugs::{Bug, CORRECT, DAMAGE, MERKLE, MODEL, NO_RESULT, ROUND_TRIP, SHRINKING};
 use crate::process::last_lines;
 use crate::{Failure, Lesson, Outcome, Process, Stage, Status, Stop, Trial, quote};
 
@@ -91,7 +91,13 @@ fn find_bugs(trial: &Trial, stage: &str, bugs: &[Bug]) -> Outcome {
             (_, None) => return Err(run.failure("your property fails", "it passes", bug)),
             (_, Some(reason)) => {
                 let input = reason.rsplit("minimal failing input: ").next();
-                found += &format!("\n{:9}{:16}{:.90}", "", bug.name, input.unwrap_or(reason));
+                let input = input.unwrap_or(reason);
+                let rest = if input.chars().count() > 80 {
+                    " ..."
+                } else {
+                    ""
+                };
+                found += &format!("\n{:9}{:16}{input:.80}{rest}", "", bug.name);
             }
         }
     }
@@ -163,7 +169,7 @@ impl Run {
         };
         if output.status != Status::Code(0) {
             let got = format!("{}{}", output.status, last_lines(&output.stderr, 6, ""));
-            return Err(run.failure("your property returns or panics", &got, &CORRECT));
+            return Err(run.failure("your property returns or panics", &got, &NO_RESULT));
         }
         Ok(run)
     }

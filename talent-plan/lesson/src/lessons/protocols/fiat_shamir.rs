@@ -155,7 +155,9 @@ fn histories() -> Vec<Vec<Value>> {
         vec![one.clone(), challenge.clone(), challenge.clone()],
         vec![two.clone(), challenge.clone()],
         vec![one.clone(), challenge.clone(), two.clone()],
-        vec![two.clone(), challenge, two],
+        vec![one.clone(), two.clone(), challenge.clone()],
+        vec![two.clone(), challenge.clone(), two],
+        vec![challenge],
         vec![one, append("", &[2])],
         vec![append("a", &[]), append("", &[])],
         vec![append("a", &[]), append("b", &[])],
@@ -175,7 +177,9 @@ fn histories() -> Vec<Vec<Value>> {
         &[letters],
     ];
     histories.extend(lists.map(|values| vec![append("a", values)]));
-    histories.extend(["", "b", "a1", "aAAAA"].map(|label| vec![append(label, &[])]));
+    // A message can imitate the record of a challenge.
+    let labels = ["", "b", "a1", "aAAAA", "challenge", "Challenge"];
+    histories.extend(labels.map(|label| vec![append(label, &[])]));
     histories.extend([vec![append("b", &[1])], vec![append("a1", &[2])]]);
     // A label can imitate what lies between two labels: the length of an empty list, and a
     // separator or a tag.
@@ -217,15 +221,42 @@ fn repair(trial: &Trial) -> Outcome {
             return Err(learner.fail("a challenge that changes with each number", &got, &REPAIR));
         }
     }
+    let mut seen = HashMap::from([(x, json!(start))]);
+    for claim in similar_claims(&start) {
+        let x: F = learner.ask(json!({"challenge": claim}))?;
+        if let Some(other) = seen.insert(x, json!(claim)) {
+            let expected = format!("another challenge than for {other}");
+            return Err(learner.fail(&expected, &format!("{x:?} for both"), &REPAIR));
+        }
+    }
+    Ok(None)
+}
+
+/// Returns different claims that a careless challenge confuses with `start`. They are so many that
+/// a short challenge repeats.
+fn similar_claims(start: &Evaluation) -> Vec<Evaluation> {
     // The same numbers in the same order, but the first of the quotient moves to the statement.
     let mut moved = start.clone();
     moved.polynomial.0.push(start.point);
     (moved.point, moved.value) = (start.value, moved.quotient.0.remove(0));
-    if learner.ask::<F>(json!({"challenge": moved}))? == x {
-        let expected = format!("another challenge than for {}", json!(start));
-        return Err(learner.fail(&expected, &format!("{x:?} for both"), &TRANSCRIPT));
+    // Other polynomials with the same values at the point.
+    let divisor = Polynomial(vec![F::ZERO - start.point, F::ONE]);
+    let mut claims = vec![moved, start.clone(), start.clone()];
+    claims[1].polynomial = start.polynomial.clone() + divisor.clone();
+    claims[2].quotient = start.quotient.clone() + divisor;
+    // Two numbers change, but keep their sum.
+    for second in 0..numbers(&mut start.clone()).len() {
+        for first in 0..second {
+            let mut claim = start.clone();
+            let [a, b] = [first, second].map(|index| *numbers(&mut claim)[index].1);
+            for (a, b) in [(b, a), (a + F::ONE, b - F::ONE), (a - F::ONE, b + F::ONE)] {
+                *numbers(&mut claim)[first].1 = a;
+                *numbers(&mut claim)[second].1 = b;
+                claims.push(claim.clone());
+            }
+        }
     }
-    Ok(None)
+    claims
 }
 
 /// Returns each number of a claim, with the name of its field.
@@ -280,8 +311,8 @@ fn check_square(
     );
     let bits = Vec::from_iter((0..rounds).map(|round| challenge.number() >> round & 1));
     let got = format!(
-        "a = {:?}\ns = {:?}\nbits = {bits:?}",
-        proof.commitments, proof.responses
+        "y = {:?}\na = {:?}\ns = {:?}\nbits = {bits:?}",
+        proof.y, proof.commitments, proof.responses
     );
     Err(learner.fail(&expected, &got, rule))
 }
@@ -341,10 +372,10 @@ const REPEATABLE: Rule = Rule {
 };
 
 const REPAIR: Rule = Rule {
-    why: "the challenge must depend on each number in the verifier's equation.",
+    why: "the challenge must depend on each number in the verifier's equation. If two claims share a challenge, a prover can choose between them after it knows the challenge.",
     hint: Hint {
         question: "Which fields does `Evaluation::passes` read, and which of them does your transcript record?",
-        idea: "Append the polynomial, the point, the value and the quotient as four messages. Then take the challenge.",
+        idea: "Append the polynomial, the point, the value and the quotient as four messages. Then take the challenge, and keep all its bits.",
         solution: ("fiat-shamir/rust/src/fiat_shamir.rs", "fn challenge(claim"),
     },
 };

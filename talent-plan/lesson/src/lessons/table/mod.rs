@@ -261,7 +261,7 @@ const OWN_EMAIL: Rule = Rule {
 };
 
 const ONE_TRANSACTION: Rule = Rule {
-    why: "a statement reads and writes in one transaction. After a conflict, it starts again with `begin`, and repeats its reads.",
+    why: "a statement reads and writes in one transaction. After a conflict, it starts again with `begin`, and repeats its reads, as often as it takes.",
     hint: Hint {
         question: "Which of the values that you read before the other client's commit are still true after it?",
         idea: "Put the whole statement into a loop: begin, read, decide, write, commit. Keep nothing from an earlier attempt, and do not limit the attempts.",

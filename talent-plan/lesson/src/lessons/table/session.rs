@@ -5,13 +5,17 @@ use simulation::Random;
 
 use super::model::{Statement, Tables, index_prefix};
 use super::store::{Call, Store, differences, show};
-use super::{NARROW_SCAN, ONE_TRANSACTION, TABLES, Workload};
+use super::{NARROW_SCAN, NUMBERS, ONE_TRANSACTION, TABLES, Workload};
 use crate::{Failure, JsonLines, Outcome, Rule, Stop, Trial};
 
 /// The maximum number of calls for one statement.
 const CALLS: usize = 1000;
-/// The maximum number of statements that another client runs during one statement.
+/// The maximum number of random statements that another client runs during one statement.
 const RIVALS: usize = 6;
+/// With another client, this many statements at the end of a stage meet a series of conflicts.
+const CONTENDED: usize = 15;
+/// The length of such a series. It exceeds the usual limits on attempts.
+const SERIES: usize = 12;
 
 pub(super) struct Session<'a> {
     workload: &'a Workload,
@@ -38,14 +42,16 @@ impl<'a> Session<'a> {
         };
         for number in 0..workload.length {
             let statement = (workload.statement)(&mut session.random, number);
-            session.statement(&statement)?;
+            let is_contended = workload.has_rival && number + CONTENDED >= workload.length;
+            session.statement(&statement, if is_contended { SERIES } else { 0 })?;
         }
         Ok(None)
     }
 
     /// Checks that the statement takes effect at one moment: at its commit if it changes the store,
-    /// and otherwise at any moment between its start and its return.
-    fn statement(&mut self, statement: &Statement) -> Outcome<()> {
+    /// and otherwise at any moment between its start and its return. Its first `conflicts` commits
+    /// fail.
+    fn statement(&mut self, statement: &Statement, mut conflicts: usize) -> Outcome<()> {
         let mut event = json!(statement);
         self.timeline = vec![statement.to_line()];
         let (mut allowed, mut has_written) = (Vec::new(), false);
@@ -66,7 +72,15 @@ impl<'a> Session<'a> {
                 self.check_result(statement, &result, &allowed)?;
                 return self.check_store();
             }
-            let before = matches!(call, Call::Commit).then(|| self.store.committed.clone());
+            let is_commit = matches!(call, Call::Commit);
+            if is_commit && conflicts > 0 && self.store.contend() {
+                conflicts -= 1;
+                let line = "ANOTHER CLIENT changes the same keys, and changes them back";
+                self.timeline.push(line.into());
+            } else if is_commit && self.workload.has_rival && self.random.chance(250) {
+                self.take_email(statement);
+            }
+            let before = is_commit.then(|| self.store.committed.clone());
             event = self.serve(call, scan_limit)?;
             if before.is_some_and(|before| before != self.store.committed) {
                 if !std::mem::replace(&mut has_written, true) {
@@ -75,7 +89,8 @@ impl<'a> Session<'a> {
                 self.check_store()?;
             } else if self.workload.has_rival && rivals < RIVALS && self.random.chance(200) {
                 rivals += 1;
-                self.rival();
+                let other = (self.workload.statement)(&mut self.random, self.workload.length);
+                self.rival(&other);
             }
         }
         let got = format!("{CALLS} calls without `return`");
@@ -96,10 +111,18 @@ impl<'a> Session<'a> {
         Ok(reply)
     }
 
+    /// Lets another client give the email of `statement` to another row, if it is free.
+    fn take_email(&mut self, statement: &Statement) {
+        if let Statement::Insert { table, row } | Statement::Update { table, row } = statement {
+            let (table, mut row) = (*table, row.clone());
+            row.id = NUMBERS[usize::from(row.id == NUMBERS[0])];
+            self.rival(&Statement::Update { table, row });
+        }
+    }
+
     /// Lets another client run a statement. The timeline shows it only if it changes a table.
-    fn rival(&mut self) {
-        let statement = (self.workload.statement)(&mut self.random, self.workload.length);
-        if self.tables.execute(&statement) == "done" {
+    fn rival(&mut self, statement: &Statement) {
+        if self.tables.execute(statement) == "done" {
             self.store.replace(self.tables.pairs());
             let line = format!("ANOTHER CLIENT commits {}", statement.to_line());
             self.timeline.push(line);

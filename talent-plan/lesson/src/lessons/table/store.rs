@@ -105,6 +105,15 @@ impl Store {
         self.committed = pairs;
     }
 
+    /// Makes the open transaction conflict on each key that it has written. Returns false if there
+    /// is no such key.
+    pub(super) fn contend(&mut self) -> bool {
+        self.open.as_mut().is_some_and(|open| {
+            open.outdated.extend(open.written.iter().cloned());
+            !open.written.is_empty()
+        })
+    }
+
     pub(super) fn roll_back(&mut self) {
         self.open = None;
     }

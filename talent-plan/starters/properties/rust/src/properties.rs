@@ -32,7 +32,8 @@ pub fn model(new_store: &dyn Fn() -> Box<dyn Store>) {
 /// Applies the operations to the store and to a model. Panics if their answers differ.
 fn compare(_store: &mut dyn Store, _operations: &[Operation]) {}
 
-/// Computes 60 operations from one random number. You replace this in the stage `shrinking`.
+/// Computes 60 operations from one random number. The stage `model` needs more varied values, and
+/// the stage `shrinking` a strategy that can shrink.
 fn operations() -> impl Strategy<Value = Vec<Operation>> {
     any::<u64>().prop_map(|mut state| {
         let mut next = || {
