@@ -134,7 +134,7 @@ impl JsonLines {
             )],
             expected: format!("an answer to {event:.300}"),
             got: format!("no complete line within {} s", TIME_LIMIT.as_secs()),
-            why: "each event needs one line as its answer, and the line must be flushed".into(),
+            why: "each event needs one line as its answer, and the line must be flushed. A loop that takes too long or never ends has the same effect".into(),
             hint: ONE_LINE,
         };
         if error.kind() != io::ErrorKind::TimedOut {
