@@ -248,7 +248,7 @@ impl<'a> Store<'a> {
         match output.status {
             Status::Code(_) => {}
             Status::Signal(_) => {
-                self.why += "\nThe program must also end by itself, with an exit code."
+                self.why += "\nThe program must also end by itself, with an exit code.";
             }
             Status::TimedOut(_) => {
                 self.why += "\nThe program hangs: look for an endless loop, or for a lock that it waits for.";

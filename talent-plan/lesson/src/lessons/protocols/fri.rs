@@ -146,7 +146,7 @@ fn shape(trial: &Trial) -> Outcome {
         ("the last query is missing", |it| drop(it.queries.pop())),
         ("a query has no rounds", |it| it.queries[1].clear()),
         ("a query lacks its last round", |it| {
-            drop(it.queries[1].pop())
+            drop(it.queries[1].pop());
         }),
         ("the first root is missing", |it| _ = it.roots.remove(0)),
         ("the proof has an extra root", |it| it.roots.push(F::ONE)),

@@ -74,7 +74,7 @@ impl Digits {
                     wide = wide
                         .into_iter()
                         .chain(other)
-                        .min_by_key(|it| it.span.bits())
+                        .min_by_key(|it| it.span.bits());
                 }
             }
         }

@@ -103,7 +103,7 @@ impl Gaps {
             gap.signals += spread.unique.harmless.len() - before;
             match gaps.last_mut() {
                 Some(last) if last.relation == gap.relation && !is_by_number => {
-                    last.signals += gap.signals
+                    last.signals += gap.signals;
                 }
                 _ => gaps.push(gap),
             }

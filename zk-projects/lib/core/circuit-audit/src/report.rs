@@ -411,7 +411,7 @@ impl Report {
         writeln!(out, "\n{label}{}: {}", finding.kind, finding.explanation)?;
         match (&finding.signal, &finding.template) {
             (Some(signal), Some(template)) => {
-                writeln!(out, "  at {signal} in template {template}")?
+                writeln!(out, "  at {signal} in template {template}")?;
             }
             (Some(signal), None) => writeln!(out, "  at {signal}")?,
             (None, _) => {}
