@@ -371,6 +371,13 @@ fn compare_counts_the_syncs_of_both_programs() {
     // One sync covers at most one write of each of the 64 clients.
     assert!(syncs("yours") >= 1000.0 / 64.0, "{results}");
     assert!(syncs("other") < 1000.0 / 64.0, "{results}");
+
+    let mut command = Command::new(env!("CARGO_BIN_EXE_lesson"));
+    command.args(["compare", "--lesson", "5", "--json"]);
+    let output = command.current_dir(&yours).output().unwrap();
+    let results: serde_json::Value = serde_json::from_slice(&output.stdout).unwrap();
+    let syncs = results["other"]["syncs_per_1000_writes"].as_f64().unwrap();
+    assert!(syncs >= 1000.0 / 64.0, "our solution: {results}");
 }
 
 #[test]

@@ -1,15 +1,15 @@
-//! `lesson compare`: measures the learner's store and the project's under the same load.
+//! `lesson compare`: measures the learner's store and our solution under the same load.
 
 use std::fs;
 use std::io::Write;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
-use std::process::{Command, ExitCode, Stdio};
+use std::process::{Command, ExitCode};
 use std::time::{Duration, Instant};
 
 use lesson::lessons::server::{Connection, Server, bulk, request};
 use lesson::repository::{DONE, Repository};
-use lesson::{Error, Lesson, Process, Program, Status, course, lessons};
+use lesson::{Error, Lesson, Process, Program, Status, lessons};
 use serde_json::{Value, json};
 
 #[derive(clap::Args)]
@@ -22,7 +22,7 @@ pub(crate) struct Arguments {
     /// The milestone, from 2 to 5 [default: the last one that you finished]
     #[arg(long, value_name = "LESSON", value_parser = lessons::find)]
     lesson: Option<&'static Lesson>,
-    /// An executable file to compare with [default: the project's program for the milestone]
+    /// An executable file to compare with [default: our solution, in your language]
     #[arg(long, value_name = "PROGRAM")]
     with: Option<String>,
     /// Print one JSON object
@@ -30,11 +30,9 @@ pub(crate) struct Arguments {
     json: bool,
 }
 
-/// The load of a milestone, and the project's program for it.
+/// The load of a milestone.
 struct Load {
     lesson: &'static str,
-    package: &'static str,
-    program: &'static str,
     /// The number of connections. With 0, each operation is a run of the program.
     clients: usize,
     /// The number of writes, and also of reads. Each key is written four times.
@@ -45,15 +43,13 @@ struct Load {
 const LOADS: [Load; 4] = [
     Load {
         lesson: "2",
-        package: "project-2",
-        program: "kvs-2",
         clients: 0,
         operations: 128,
         value_bytes: 16_000,
     },
-    Load::server("3", "project-3", "kvs-server-3", 1),
-    Load::server("4", "project-4", "kvs-server-4", 8),
-    Load::server("5", "project-5", "kvs-server-5", 64),
+    Load::server("3", 1),
+    Load::server("4", 8),
+    Load::server("5", 64),
 ];
 
 /// The key for `--json` and the heading of each result of [`Load::measure`].
@@ -79,13 +75,15 @@ pub(crate) fn run(arguments: &Arguments) -> Result<ExitCode, Error> {
         "`lesson compare` works for milestones 2 to 5; finish milestone 2, or pass one of them with --lesson",
     )?;
     let yours = repository.build()?;
-    let path = match &arguments.with {
-        Some(path) if Path::new(path).is_file() => path.clone(),
+    let solution = tempfile::tempdir()?;
+    let (name, other) = match &arguments.with {
+        Some(path) if Path::new(path).is_file() => (
+            path.rsplit('/').next().unwrap_or_default(),
+            Program::new(&[path], Path::new(".")).ok_or("there is no program")?,
+        ),
         Some(path) => return Err(format!("{path} is not a file; correct --with").into()),
-        None => load.build()?,
+        None => ("ours", load.build_solution(&repository, solution.path())?),
     };
-    let other = Program::new(&[&path], Path::new(".")).ok_or("there is no program")?;
-    let name = path.rsplit('/').next().unwrap_or_default();
     // The directory for temporary files may be in memory, where a sync takes no time.
     fs::create_dir_all(repository.failures())?;
     let measure = |program: &Program| {
@@ -125,38 +123,26 @@ fn plot(results: &Results<'_>) -> String {
 }
 
 impl Load {
-    const fn server(
-        lesson: &'static str,
-        package: &'static str,
-        program: &'static str,
-        clients: usize,
-    ) -> Self {
+    const fn server(lesson: &'static str, clients: usize) -> Self {
         Self {
             lesson,
-            package,
-            program,
             clients,
             operations: 2048,
             value_bytes: 1000,
         }
     }
 
-    /// Builds the project's program, and returns its path.
-    fn build(&self) -> Result<String, Error> {
-        let (root, name) = (course::root()?, self.program);
-        eprintln!("Building {name}. The first time, this takes some minutes.");
-        let mut cargo = Command::new("cargo");
-        cargo.args(["build", "--release", "-p", self.package, "--bin", name]);
-        cargo.arg("--message-format=json-render-diagnostics");
-        let output = cargo.current_dir(&root).stderr(Stdio::inherit()).output();
-        let output = output.map(|output| output.stdout).unwrap_or_default();
-        let messages = serde_json::Deserializer::from_slice(&output).into_iter();
-        let executable = |message: Value| Some(message["executable"].as_str()?.to_owned());
-        let path = messages.map_while(Result::ok).find_map(executable);
-        Ok(path.ok_or_else(|| {
-            let root = root.display();
-            format!("cargo cannot build {name} in {root}; pass a program with --with")
-        })?)
+    /// Builds our solution in `directory`, in the language of `yours` if we have it.
+    fn build_solution(&self, yours: &Repository, directory: &Path) -> Result<Program, Error> {
+        let has = |file| yours.directory.join(file).exists();
+        let language = match (has("Cargo.toml"), has("go.mod")) {
+            (true, _) => "rust",
+            (_, true) => "go",
+            _ => "python",
+        };
+        let lesson = lessons::find(self.lesson)?;
+        let solved = [lesson.earlier(), vec![lesson]].concat();
+        Repository::create(directory, lesson, &solved, language)?.build()
     }
 
     fn describe(&self) -> String {
