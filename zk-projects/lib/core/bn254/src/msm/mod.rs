@@ -81,7 +81,6 @@ impl<P: Curve> Sum<P> {
     }
 
     /// Returns the sum of all products.
-    #[must_use]
     pub fn finish(self) -> Projective<P> {
         let mut sum = Projective::ZERO;
         for weighed in self.buckets.weigh().iter().rev() {
