@@ -95,7 +95,7 @@ fn install_circom(repository: &Path) {
 /// The version of a program that a test builds.
 #[derive(Clone, Copy)]
 enum Version<'a> {
-    /// What a learner begins with: the starter, and the solutions of the earlier lessons.
+    /// The starter, with the solutions of the earlier lessons.
     Starter,
     Solution,
     WithBug(&'a Bug),

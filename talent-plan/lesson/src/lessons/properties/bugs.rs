@@ -6,7 +6,7 @@ use crate::Hint;
 pub(super) struct Bug {
     /// The name in `planted.rs`.
     pub name: &'static str,
-    /// What is wrong with the component.
+    /// A description of the bug.
     pub why: &'static str,
     pub hint: Hint,
 }

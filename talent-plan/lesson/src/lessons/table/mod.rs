@@ -51,7 +51,7 @@ struct Workload {
     length: usize,
     /// The indexes whose entries this stage does not check.
     later_indexes: &'static [i64],
-    /// Whether another client commits between the calls of the program.
+    /// True if another client commits between the calls of the program.
     has_rival: bool,
     /// The rule for wrong keys or values in the store.
     content: &'static Rule,

@@ -1,4 +1,4 @@
-//! What a circuit must prove: its inputs and its rules.
+//! The statement of a circuit: its inputs, and the rules that it must enforce.
 //!
 //! A [`Statement`] is a function that declares each input with a default value, and checks each
 //! rule. An [`Example`] replaces some values. The defaults of later values follow from the earlier
@@ -24,7 +24,7 @@ pub(super) type Case = (&'static str, &'static [(&'static str, i128)]);
 pub(super) struct Rule {
     /// The behaviour of a correct circuit.
     pub(super) formula: &'static str,
-    /// What happens if the circuit does not enforce the rule.
+    /// The harm if the circuit does not enforce the rule.
     pub(super) danger: &'static str,
     /// Examples that follow all rules.
     pub(super) honest: &'static [Case],

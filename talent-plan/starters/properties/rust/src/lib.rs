@@ -1,4 +1,4 @@
-//! What three components promise. Do not change this file: write your tests in properties.rs.
+//! The promises of three components. Do not change this file: write your tests in properties.rs.
 
 pub mod properties;
 
