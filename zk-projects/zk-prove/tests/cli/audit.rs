@@ -89,7 +89,9 @@ fn compiler_errors_and_the_time_limit_are_reported() {
         return;
     };
     let at = place.path();
-    assert!(ends_with(1, at, "audit my.circom").contains("Non quadratic"));
+    let error = ends_with(1, at, "audit my.circom");
+    assert!(error.contains("Non quadratic"), "{error}");
+    assert!(!error.contains("[0m"), "codes for colours in {error}");
     assert!(ends_with(1, at, "audit my.circom --time-limit 0").contains("raise --time-limit"));
     let report = json(&ends_with(1, at, "audit password --time-limit 0 --json"));
     assert_eq!(report["timed_out"], true);

@@ -78,7 +78,7 @@ impl Sources {
         };
         if !status.success() {
             let (main, log) = (self.main.display(), paths::read(&log)?);
-            let log = String::from_utf8_lossy(&log);
+            let log = without_colours(&String::from_utf8_lossy(&log));
             return Err(
                 Error::new(format!("circom cannot compile {main}:\n{}", log.trim())).into(),
             );
@@ -122,6 +122,14 @@ impl Sources {
         }
         None
     }
+}
+
+/// Removes the sequences `ESC [ ... m`, which circom also writes to a file.
+fn without_colours(text: &str) -> String {
+    let mut parts = text.split("\x1b[");
+    let first = parts.next();
+    let others = parts.map(|part| part.split_once('m').map_or(part, |(_, rest)| rest));
+    first.into_iter().chain(others).collect()
 }
 
 /// Returns whether the line contains `template NAME`, possibly with a keyword between.
