@@ -10,7 +10,7 @@ use ark_ff::{Field, Zero};
 use num_bigint::BigInt;
 
 use super::facts::Facts;
-use super::ranges::signed;
+use super::ranges::{Range, signed};
 use super::report::{Change, Finding, FindingKind};
 use super::search::{Search, WORK_NEAR};
 use super::solver::Goal;
@@ -65,7 +65,7 @@ impl<'a> Comparisons<'a> {
                 .zip(&system.relations)
                 .filter_map(decomposition)
                 .collect(),
-            unused: unused_definitions(system),
+            unused: unused_definitions(system, facts),
         }
     }
 
@@ -73,14 +73,13 @@ impl<'a> Comparisons<'a> {
     fn is_unused(&self, wire: u32, own: &[u32]) -> bool {
         wire >= self.system.inputs.end
             && self.system.relations_of(wire).all(|(index, relation)| {
-                let is_range = || relation.wires().len() == 1 && !relation.parts().0.is_empty();
-                own.contains(&index) || self.unused.contains_key(&index) || is_range()
+                own.contains(&index) || self.unused.contains_key(&index) || is_range(relation)
             })
     }
 
     /// Finds comparisons and zero tests on whose result no assertion and no output depends.
     pub(super) fn ignored(&self) -> Vec<Finding> {
-        let comparisons = self.decompositions.iter().filter_map(|found| {
+        let negated = |found: &Decomposition| {
             let highest = *found.bits.last()?;
             // The highest bit of a range check is unused too, but it is not negated.
             let is_negated = |lc: &Lc| {
@@ -92,7 +91,9 @@ impl<'a> Comparisons<'a> {
             let result = users.find_map(|(index, _)| self.unused.get(&index))?;
             let is_unused = self.is_unused(highest, &[found.relation]);
             is_unused.then_some((*result, found.relation))
-        });
+        };
+        let comparisons = self.decompositions.iter();
+        let comparisons = comparisons.filter_map(|it| negated(it).or_else(|| self.singled_out(it)));
         let tests = self.facts.zero_tests.iter();
         let tests: Vec<_> = tests
             .filter(|it| self.is_unused(it.result, &it.relations))
@@ -109,6 +110,36 @@ impl<'a> Comparisons<'a> {
         };
         let tests = tests.map(|test| (test.result, test.relations[0]));
         comparisons.chain(tests).map(finding).collect()
+    }
+
+    /// Finds the result of a comparison such as `CompConstant`: no bit of a decomposition is used,
+    /// but one is passed on further than all others. Returns a copy of this bit, and the relation.
+    fn singled_out(&self, found: &Decomposition) -> Option<(u32, u32)> {
+        let is_unused = |bit: &u32| self.is_unused(*bit, &[found.relation]);
+        if found.bits.len() < 3 || !found.bits.iter().all(is_unused) {
+            return None;
+        }
+        let followers = Vec::from_iter(found.bits.iter().map(|bit| self.followers(*bit)));
+        let usual = followers[0].len();
+        let mut others = followers.iter().filter(|it| it.len() != usual);
+        let only = others
+            .next()
+            .filter(|it| it.len() > usual && others.next().is_none())?;
+        Some((*only.iter().min()?, found.relation))
+    }
+
+    /// Returns the wire, and the first unused wires that are computed from it.
+    fn followers(&self, wire: u32) -> Vec<u32> {
+        let mut wires = vec![wire];
+        for at in 0..MAX_FOLLOWED {
+            let Some(&wire) = wires.get(at) else { break };
+            let defined = self
+                .system
+                .relations_of(wire)
+                .filter_map(|it| self.unused.get(&it.0));
+            wires.extend(defined.filter(|next| **next != wire));
+        }
+        wires
     }
 
     /// Returns whether an unused result is combined with a computed bit that is used. A comparison
@@ -148,10 +179,8 @@ impl<'a> Comparisons<'a> {
             );
             number.len() == 2 && signed(coefficient(&number, 0)) == half
         };
-        is_original
-            && wires(self.original) == wires(self.system)
-            && found.bits.last().is_some_and(is_unused)
-            || is_signed()
+        let has_all_bits = wires(self.original) == wires(self.system);
+        has_all_bits && (is_original && found.bits.last().is_some_and(is_unused) || is_signed())
     }
 
     /// Returns the inputs that have a range check of their own.
@@ -167,7 +196,8 @@ impl<'a> Comparisons<'a> {
         checks.filter_map(only_wire).collect()
     }
 
-    /// Finds private inputs that are compared although no constraint limits their range. If the
+    /// Finds private inputs, and products of them, that are compared although no constraint limits
+    /// their range. If the
     /// user has given a witness, reports only inputs that can be -1 while all other inputs stay.
     pub(super) fn unbounded(
         &self,
@@ -194,11 +224,22 @@ impl<'a> Comparisons<'a> {
             if signed(coefficient(&number, 0)) <= BigInt::zero() {
                 continue;
             }
-            let inputs = number.into_iter().map(|(wire, _)| wire).filter(is_suspect);
-            for input in inputs.filter(|input| seen.insert(*input)) {
-                let explanation = "it is compared, but the audit found no constraint that limits its range: a huge value such as r - 1 counts as less than 0. Check its range first, for example with Num2Bits";
-                let kind = FindingKind::UnboundedComparison;
-                let finding = Finding::new(kind, vec![input], vec![found.relation], explanation);
+            let explanation = "it is compared, but the audit found no constraint that limits its range: a huge value such as r - 1 counts as less than 0. Check its range first, for example with Num2Bits";
+            let kind = FindingKind::UnboundedComparison;
+            let finding = |wire| Finding::new(kind, vec![wire], vec![found.relation], explanation);
+            let wires = number.into_iter().map(|(wire, _)| wire);
+            for wire in wires
+                .clone()
+                .filter(|wire| self.is_unbounded_product(*wire))
+            {
+                if let Some(search) = search.as_mut().filter(|_| seen.insert(wire))
+                    && let Some(changes) = with_negative(search, wire, false)
+                {
+                    findings.push(search.shown(finding(wire), changes));
+                }
+            }
+            for input in wires.filter(|input| is_suspect(input) && seen.insert(*input)) {
+                let finding = finding(input);
                 findings.extend(match &mut search {
                     Some(search) if signed(search.value(input)) >= BigInt::zero() => {
                         let range = self.facts.ranges.get(input);
@@ -213,6 +254,19 @@ impl<'a> Comparisons<'a> {
             }
         }
         findings
+    }
+
+    /// Returns whether a wire without a range is a multiple of a private input without a range.
+    fn is_unbounded_product(&self, wire: u32) -> bool {
+        let is_unbounded = |wire: u32| self.facts.ranges.get(wire).is_none();
+        let is_suspect =
+            |(it, _): &(u32, Fr)| self.system.private_inputs().contains(it) && is_unbounded(*it);
+        let mut products = self.system.relations_of(wire).map(|(_, it)| it.parts());
+        !self.system.is_fixed(wire)
+            && is_unbounded(wire)
+            && products.any(|(a, b, c)| {
+                !coefficient(c, wire).is_zero() && a.iter().chain(b).any(is_suspect)
+            })
     }
 
     /// Returns the number of a decomposition in terms of the wires from which it is computed.
@@ -241,9 +295,9 @@ impl<'a> Comparisons<'a> {
     }
 }
 
-/// Searches for a witness in which the input is -1.
-fn with_negative(search: &mut Search<'_>, input: u32, keeps_inputs: bool) -> Option<Vec<Change>> {
-    let values = vec![(input, -Fr::ONE)];
+/// Searches for a witness in which the wire is -1.
+fn with_negative(search: &mut Search<'_>, wire: u32, keeps_inputs: bool) -> Option<Vec<Change>> {
+    let values = vec![(wire, -Fr::ONE)];
     if keeps_inputs {
         return search.with_inputs(&values);
     }
@@ -254,18 +308,40 @@ fn with_negative(search: &mut Search<'_>, input: u32, keeps_inputs: bool) -> Opt
     Some(search.changes(&other))
 }
 
+/// Returns whether a relation is a product with only one wire, such as `x (x - 1) = 0`.
+fn is_range(relation: &Relation) -> bool {
+    !relation.parts().0.is_empty() && relation.wires().len() == 1
+}
+
 /// Repeatedly removes a relation that is the only one of a private wire, and has a solution for it.
-fn unused_definitions(system: &System) -> HashMap<u32, u32> {
+/// A check that the wire is a bit does not count if the relation computes a bit from bits.
+fn unused_definitions(system: &System, facts: &Facts) -> HashMap<u32, u32> {
     let mut unused = HashMap::new();
+    let mut checks = vec![0; system.wires as usize];
+    for relation in system.relations.iter().filter(|it| is_range(it)) {
+        let wire = relation.wires()[0].0;
+        let bit = Range::of(&[Fr::zero(), Fr::ONE]);
+        checks[wire as usize] += usize::from(facts.range_from(relation, wire) == bit);
+    }
+    let results: BTreeSet<u32> = facts.zero_tests.iter().map(|it| it.result).collect();
+    let computes_bit = |relation: &Relation, wire: u32| {
+        let is_bit = |(it, _): &(u32, _)| checks[*it as usize] > 0 || results.contains(it);
+        relation.wires().iter().all(is_bit)
+            && facts
+                .range_from(relation, wire)
+                .is_some_and(|it| it.is_bit())
+    };
     let mut left: Vec<usize> = system.uses.iter().map(Vec::len).collect();
     let mut queue: Vec<u32> = (system.inputs.end..system.wires).collect();
     while let Some(wire) = queue.pop() {
-        if wire < system.inputs.end || left[wire as usize] != 1 {
+        if wire < system.inputs.end || left[wire as usize] != 1 + checks[wire as usize] {
             continue;
         }
         let mut uses = system.uses[wire as usize].iter();
-        let last = uses.find(|(index, _)| !unused.contains_key(index));
-        if let Some(&(index, _)) = last.filter(|(_, places)| !places.a && !places.b) {
+        let last = uses.find(|(index, at)| !unused.contains_key(index) && !at.a && !at.b);
+        if let Some(&(index, _)) = last
+            && (checks[wire as usize] == 0 || computes_bit(&system.relations[index as usize], wire))
+        {
             unused.insert(index, wire);
             for (other, _) in system.relations[index as usize].wires() {
                 left[other as usize] -= 1;

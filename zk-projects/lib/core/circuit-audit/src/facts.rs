@@ -6,7 +6,7 @@
 //! none. A constraint can also narrow a range, as the comparison `x < 7` does for a number of three
 //! bits.
 
-use std::collections::{HashSet, VecDeque};
+use std::collections::{HashMap, HashSet, VecDeque};
 
 use ark_bn254::Fr;
 use ark_ff::{One, Zero};
@@ -15,7 +15,7 @@ use num_bigint::{BigInt, BigUint, Sign};
 use super::clock::Clock;
 use super::polynomial::Polynomial;
 use super::ranges::{MODULUS, Range, Ranges};
-use super::system::{Lc, Relation, System, coefficient, constant, inverse, monic, ratio, scaled};
+use super::system::{Lc, Relation, System, coefficient, constant, inverse, monic, scaled};
 
 /// Maximum number of bits in a constraint for a brute-force search for a wire's range.
 const TRIED_BITS: usize = 4;
@@ -51,18 +51,34 @@ fn zero_tests(system: &System) -> Vec<ZeroTest> {
         [(0, offset), (wire, k)] => Some((wire, -offset * inverse(k))),
         _ => None,
     };
+    let zero_products = system
+        .relations
+        .iter()
+        .map(Relation::parts)
+        .filter(|it| it.2.is_empty());
+    let factors = zero_products.flat_map(|(a, b, _)| [a, b]);
+    let in_zero_products: HashSet<u32> = factors.filter_map(|lc| Some(root(lc)?.0)).collect();
+    // The products that can be the second one, by their factor `x` and their result.
+    let mut seconds = HashMap::new();
+    for (index, relation) in (0..).zip(&system.relations) {
+        if let Relation::Product { a, b, c } = relation
+            && let Some((result, if_zero)) = root(c).filter(|it| in_zero_products.contains(&it.0))
+        {
+            for (x, hint) in [(a, b), (b, a)] {
+                seconds
+                    .entry((monic(x), result))
+                    .or_insert((index, hint, if_zero));
+            }
+        }
+    }
     let test = |first: u32, x: &Lc, other: &Lc| {
         let (result, if_not_zero) = root(other)?;
-        system.relations_of(result).find_map(|(second, relation)| {
-            let (a, b, c) = relation.parts();
-            let (_, if_zero) = root(c).filter(|(wire, _)| *wire == result)?;
-            let hint = ratio(a, x).map(|_| b).or_else(|| ratio(b, x).map(|_| a))?;
-            Some(ZeroTest {
-                result,
-                inverse: root(hint).map(|(wire, _)| wire),
-                relations: [first, second],
-                values: [if_zero, if_not_zero],
-            })
+        let &(second, hint, if_zero) = seconds.get(&(monic(x), result))?;
+        Some(ZeroTest {
+            result,
+            inverse: root(hint).map(|(wire, _)| wire),
+            relations: [first, second],
+            values: [if_zero, if_not_zero],
         })
     };
     let relations = (0..).zip(&system.relations);
@@ -178,7 +194,7 @@ impl Facts {
     }
 
     /// Computes a range of a wire from the ranges of the relation's other wires.
-    fn range_from(&self, relation: &Relation, wire: u32) -> Option<Range> {
+    pub(super) fn range_from(&self, relation: &Relation, wire: u32) -> Option<Range> {
         if let Relation::Product { .. } = relation {
             let wires = relation.wires().into_iter().map(|(wire, _)| wire);
             let others: Vec<u32> = wires.filter(|other| *other != wire).collect();

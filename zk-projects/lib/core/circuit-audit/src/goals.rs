@@ -13,6 +13,8 @@ use super::solver::Goal;
 
 /// Largest number of wires of a gap, and of divisions of a wire, that give goals.
 const MAX_PER_GAP: usize = 3;
+/// Largest number of inputs that [`with_flags`] sets.
+const MAX_FLAGS: usize = 64;
 /// Number of entries of [`edge`].
 const EDGES: usize = 8;
 
@@ -67,6 +69,23 @@ pub(super) fn at_gap(analysis: &Analysis, gap: &Gap) -> Vec<Goal> {
     let has_edges = gap.rule != MissingRule::CurveSlope && gap.rule != MissingRule::Division;
     let edges = edges.filter(|_| has_edges).map(with_values);
     zeros.chain(edges).collect()
+}
+
+/// Returns the goal with all inputs that are bits set to 1, and to 0. Returns nothing if there are
+/// no such inputs, or so many that they are rather the bits of a number.
+pub(super) fn with_flags(analysis: &Analysis, goal: &Goal) -> Vec<Goal> {
+    let inputs = analysis.system.inputs.clone();
+    let flags = Vec::from_iter(inputs.filter(|wire| analysis.facts.is_bit(*wire)));
+    let with_value = |value: Fr| {
+        let mut goal = goal.clone();
+        goal.values.extend(flags.iter().map(|flag| (*flag, value)));
+        goal
+    };
+    let values = [Fr::ONE, Fr::ZERO].into_iter();
+    values
+        .filter(|_| (1..=MAX_FLAGS).contains(&flags.len()))
+        .map(with_value)
+        .collect()
 }
 
 /// Returns goals that turn a division for the wire into 0 / 0.

@@ -220,7 +220,7 @@ pub fn audit_in(
         notes.push(removed_inputs(scope.removed_inputs, !findings.is_empty()));
         findings = as_suspicions(&original, findings);
     }
-    let unused = lints::unused(&original, scope.removed_inputs).into_iter();
+    let unused = lints::unused(&original, system, scope.removed_inputs).into_iter();
     findings.extend(unused.map(|finding| match &search {
         Some(search) => search.with_free_wires(finding),
         None => finding,
@@ -248,6 +248,7 @@ pub fn audit_in(
         decided: (r1cs.wires - 1 - inputs) as usize - undecided.len(),
         verdict: verdict(undecided, &findings),
         local_search,
+        compared_with_program: search.is_some_and(|it| it.has_program_answered()),
         computed: analysis.computed.clone(),
         ignored_hints: analysis.unique.harmless.clone(),
         names: mentioned_names(system, &scope.names, &findings, &gaps),
@@ -273,7 +274,7 @@ struct Analysis {
 impl Analysis {
     fn new(original: &System, scope: &AuditOptions, clock: &Clock<'_>) -> Self {
         clock.report("deriving ranges", 0, 1);
-        let system = simplify::simplified(original);
+        let system = simplify::simplified(original, clock);
         let mut facts = Facts::new(&system, &[], clock);
         let given: Vec<(u32, BigUint)> = given(&system, scope, &facts).collect();
         if !given.is_empty() {
@@ -324,7 +325,7 @@ fn suspicions(
 ) -> Vec<Finding> {
     clock.report("searching for suspicious patterns", 0, 1);
     let Analysis { system, facts, .. } = analysis;
-    let mut findings = lints::selectors(system, facts);
+    let mut findings = lints::selectors(system, facts, clock);
     findings.extend(lints::not_computed(&scope.computed, &analysis.computed));
     if !scope.ranges.is_empty() {
         let own_facts = Facts::new(system, &[], clock);

@@ -3,12 +3,13 @@
 //! Uniqueness does not restrict the inputs themselves: a selector that is an input is unique, even
 //! if it is neither 0 nor 1. These rules check how a wire is used.
 
-use std::collections::{BTreeSet, HashMap, HashSet};
+use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 
 use ark_bn254::Fr;
 use ark_ff::{Field, Zero};
 use num_bigint::BigUint;
 
+use super::clock::Clock;
 use super::digits::sum_to_one;
 use super::facts::Facts;
 use super::report::{Finding, FindingKind, list};
@@ -20,13 +21,20 @@ const MAX_POLYNOMIAL_WIRES: usize = 32;
 /// The explanation of [`FindingKind::RemovedInput`].
 pub(super) const FREE_OR_REMOVED: &str = "the remaining inputs do not determine it. That is a fault, unless it stands for an input that the compiler removed";
 
-/// Finds public inputs and other wires that no constraint depends on.
+/// Finds public inputs and other wires that no constraint depends on. A public input also counts if
+/// it is only multiplied by a constant zero, so that `simplified` does not contain it.
 ///
 /// The compiler may have replaced each of the `removed_inputs` by one other wire, which then needs
 /// no constraint.
-pub(super) fn unused(system: &System, removed_inputs: u32) -> Vec<Finding> {
-    let unused = (1..system.own_wires).filter(|wire| system.uses[*wire as usize].is_empty());
-    let (public, mut other): (Vec<u32>, _) = unused.partition(|w| system.public_inputs.contains(w));
+pub(super) fn unused(system: &System, simplified: &System, removed_inputs: u32) -> Vec<Finding> {
+    let is_unused = |system: &System, wire: &u32| system.uses[*wire as usize].is_empty();
+    let public = system
+        .public_inputs
+        .clone()
+        .filter(|wire| is_unused(simplified, wire))
+        .collect();
+    let other = (1..system.own_wires).filter(|wire| !system.public_inputs.contains(wire));
+    let mut other: Vec<u32> = other.filter(|wire| is_unused(system, wire)).collect();
     let computed = other.iter().filter(|wire| !system.is_fixed(**wire));
     let mut outputs = Vec::new();
     if computed.count() <= removed_inputs as usize {
@@ -116,15 +124,26 @@ pub(super) fn idle(system: &System) -> Option<String> {
 }
 
 /// Finds selectors that can have other values than 0 and 1. A selector is the wire `s` in `out =
-/// left + s (right - left)`, or one of several wires whose sum must be 1.
+/// left + s (right - left)` or in `out = (1 - s) left + s right`, or one of several wires whose sum
+/// must be 1.
 ///
 /// Considers only inputs. If the prover can choose another wire, that wire is not unique.
-pub(super) fn selectors(system: &System, facts: &Facts) -> Vec<Finding> {
-    let is_suspect = |wire: u32| {
-        system.inputs.contains(&wire) && !facts.is_bit(wire) && !is_in_polynomial(system, wire)
+pub(super) fn selectors(system: &System, facts: &Facts, clock: &Clock<'_>) -> Vec<Finding> {
+    let is_suspect = |wire: u32| system.inputs.contains(&wire) && !facts.is_bit(wire);
+    let relations = || {
+        (0..)
+            .zip(&system.relations)
+            .take_while(|_| !clock.is_over())
     };
     let mut uses: HashMap<u32, Vec<u32>> = HashMap::new();
-    for (index, relation) in (0..).zip(&system.relations) {
+    for wire in system
+        .inputs
+        .clone()
+        .filter(|it| is_suspect(*it) && !clock.is_over())
+    {
+        uses.extend(weighted_choice(system, wire).map(|index| (wire, vec![index])));
+    }
+    for (index, relation) in relations() {
         let Relation::Product { a, b, c } = relation else {
             continue;
         };
@@ -143,15 +162,16 @@ pub(super) fn selectors(system: &System, facts: &Facts) -> Vec<Finding> {
             }
         }
     }
-    for (index, relation) in (0..).zip(&system.relations) {
+    for (index, relation) in relations() {
         if let Relation::Linear(lc) = relation {
-            for wire in sum_to_one(lc).unwrap_or_default() {
+            for wire in sum_to_one(lc)
+                .unwrap_or_default()
+                .into_iter()
+                .filter(|it| is_suspect(*it))
+            {
                 // With `wire (index - i) = 0` for each i, only one of the wires can differ from 0.
                 let products = Vec::from_iter(products_with_factor(system, wire));
-                if is_suspect(wire)
-                    && !products.is_empty()
-                    && products.iter().all(|c| !c.is_empty())
-                {
+                if !products.is_empty() && products.iter().all(|c| !c.is_empty()) {
                     uses.entry(wire).or_default().push(index);
                 }
             }
@@ -159,6 +179,7 @@ pub(super) fn selectors(system: &System, facts: &Facts) -> Vec<Finding> {
     }
     let mut findings: Vec<Finding> = uses
         .into_iter()
+        .filter(|(wire, _)| !clock.is_over() && !is_in_polynomial(system, *wire))
         .map(|(wire, constraints)| {
             let explanation = "it selects one of two values, but the audit found no constraint that forces it to be 0 or 1: with another value, the result can be any number";
             Finding::new(FindingKind::SelectorNotBoolean, vec![wire], constraints, explanation)
@@ -166,6 +187,40 @@ pub(super) fn selectors(system: &System, facts: &Facts) -> Vec<Finding> {
         .collect();
     findings.sort_by(|x, y| x.wires.cmp(&y.wires));
     findings
+}
+
+/// Returns the index of a relation that adds a product of `selector` to one of `1 - selector`.
+fn weighted_choice(system: &System, selector: u32) -> Option<u32> {
+    // The products with a factor that is zero if the selector is `root`, and their results.
+    let products = |root: Fr| -> BTreeMap<u32, &Lc> {
+        let has_factor = |(left, right): (&Lc, &Lc)| {
+            single(left).is_some_and(|(wire, k, offset)| wire == selector && k * root == -offset)
+                && coefficient(right, selector).is_zero()
+        };
+        let all = system
+            .relations_of(selector)
+            .map(|(index, it)| (index, it.parts()));
+        let found = all.filter(|(_, (a, b, _))| has_factor((a, b)) || has_factor((b, a)));
+        found.map(|(index, (_, _, c))| (index, c)).collect()
+    };
+    let result = |c: &&Lc| match *c.as_slice() {
+        [(wire, _)] if !system.is_fixed(wire) => Some(wire),
+        _ => None,
+    };
+    let both = [Fr::zero(), Fr::ONE].map(products);
+    [[0, 1], [1, 0]].into_iter().find_map(|[one, other]| {
+        let others: HashSet<u32> = both[other].values().filter_map(result).collect();
+        both[one].values().filter_map(result).find_map(|first| {
+            let adds_other = |index: &u32, lc: &Lc| {
+                !coefficient(lc, first).is_zero()
+                    && (both[other].contains_key(index)
+                        || lc.iter().any(|it| others.contains(&it.0)))
+            };
+            let mut users = system.relations_of(first);
+            let found = users.find(|(index, it)| it.combinations().any(|lc| adds_other(index, lc)));
+            found.map(|(index, _)| index)
+        })
+    })
 }
 
 /// Returns whether `selector * difference = result` selects between two values, in this constraint
@@ -249,7 +304,9 @@ fn is_in_polynomial(system: &System, wire: u32) -> bool {
             match others[..] {
                 // A repeated constraint restricts nothing.
                 [] if seen.insert(relation.normalised()) => return true,
-                [(next, places)] if !places.a && !places.b => {
+                [(next, places)]
+                    if !places.a && !places.b && powers.len() < MAX_POLYNOMIAL_WIRES =>
+                {
                     powers.push(next);
                     seen.insert(relation.normalised());
                 }

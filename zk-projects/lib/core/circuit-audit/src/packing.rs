@@ -1,40 +1,73 @@
-//! Finds private inputs that are packed into one number, as in `a + 256 b`, although nothing limits
-//! them to their digits. Then `a + 256` and `b - 1` give the same number: they pass a check of the
-//! packed number as one value, and a check of the digits as another.
+//! Finds inputs that are packed into one number, as in `a + 256 b`, although other inputs give the
+//! same number. Such inputs pass a check of the packed number as one value, and a check of the
+//! digits as another. There are two causes:
+//!
+//! - Nothing limits an input to its digit. Then `a + 256` and `b - 1` give the same number.
+//! - The digits can hold more than the field. Then those of `x + r` give the same number.
 
 use std::collections::{BTreeSet, HashMap, HashSet};
 
 use ark_bn254::Fr;
-use ark_ff::Field;
+use ark_ff::{Field, Zero};
 use num_bigint::{BigInt, Sign};
 
 use super::Analysis;
 use super::comparisons::Comparisons;
-use super::ranges::{element, signed};
-use super::report::{Finding, FindingKind};
+use super::digits::Digits;
+use super::ranges::{MODULUS, element, signed};
+use super::report::{Change, Finding, FindingKind};
 use super::search::{Search, WORK_FOR_INPUTS};
-use super::system::{Lc, Relation, coefficient, inverse, merged, scaled};
+use super::system::{Lc, Relation, coefficient, inverse, merged, scaled, value};
 
 /// Largest number of inputs in a packed number.
 const MAX_DIGITS: usize = 256;
 /// In a sum of at most so many inputs, the digits may come in any order.
 const MAX_UNORDERED: usize = 8;
-/// Largest number of pairs of inputs whose weights are compared.
+/// Largest number of sums, and of pairs of inputs, whose weights are compared.
 const MAX_PAIRS: usize = 20_000;
 /// Largest number of findings.
 const MAX_FOUND: usize = 8;
+/// Least base that shows that a sum packs its inputs, even if public signals reveal them.
+const CLEAR_BASE: u16 = 256;
 
 /// Two inputs in a sum in which the weight of `high` is `base` times that of `low`.
 struct Pair {
     low: u32,
     high: u32,
     base: BigInt,
+    /// True if the base is a power of two from [`CLEAR_BASE`] on, and no weight lies between.
+    is_clear: bool,
 }
 
-/// Returns findings for packed inputs that can change while all public signals stay.
+/// Returns findings for packed inputs that can change while their packed number stays.
 pub(super) fn unbounded(
     analysis: &Analysis,
     comparisons: &Comparisons<'_>,
+    search: &mut Search<'_>,
+) -> Vec<Finding> {
+    let sums = used_sums(analysis, &search.solver.old);
+    let mut findings = overlapping(analysis, comparisons, &sums, search);
+    search.solver.allow_work(WORK_FOR_INPUTS);
+    let mut reported: BTreeSet<u32> = findings.iter().flat_map(|it| it.wires.clone()).collect();
+    for sum in &sums {
+        if findings.len() >= MAX_FOUND || search.solver.is_exhausted() {
+            break;
+        }
+        if !reported.contains(&sum[0].0)
+            && let Some(finding) = too_wide(analysis, sum, search)
+        {
+            reported.extend(finding.wires.iter().copied());
+            findings.push(finding);
+        }
+    }
+    findings
+}
+
+/// Finds pairs of digits of which the lower one can reach the base.
+fn overlapping(
+    analysis: &Analysis,
+    comparisons: &Comparisons<'_>,
+    sums: &[Lc],
     search: &mut Search<'_>,
 ) -> Vec<Finding> {
     let Analysis { system, facts, .. } = analysis;
@@ -50,25 +83,26 @@ pub(super) fn unbounded(
     };
     let (mut findings, mut reported) = (Vec::new(), BTreeSet::new());
     search.solver.allow_work(WORK_FOR_INPUTS);
-    for Pair { low, high, base } in pairs(analysis).into_iter().filter(may_overflow) {
+    for pair in pairs(analysis, sums).into_iter().filter(may_overflow) {
+        let (low, high, base) = (pair.low, pair.high, element(&pair.base));
         if findings.len() == MAX_FOUND || search.solver.is_exhausted() {
             break;
         }
         if reported.contains(&low) || reported.contains(&high) {
             continue;
         }
-        let base = element(&base);
+        let is_clear = pair.is_clear && facts.ranges.get(low).is_none();
+        let is_hidden = |change: &Change| !system.is_public(change.wire) || change.wire == high;
         let steps = [[base, -Fr::ONE], [Fr::ONE, -inverse(base)]];
         let mut steps = steps.into_iter().flat_map(|[x, y]| [[x, y], [-x, -y]]);
         let changes = steps.find_map(|[x, y]| {
             let inputs = [(low, search.value(low) + x), (high, search.value(high) + y)];
             let changes = search.with_inputs(&inputs)?;
-            let is_hidden = changes.iter().all(|change| !system.is_public(change.wire));
-            is_hidden.then_some(changes)
+            (is_clear || changes.iter().all(is_hidden)).then_some(changes)
         });
         if let Some(changes) = changes {
             reported.extend([low, high]);
-            let explanation = "these inputs are packed into one number, but are not limited to their digits: other values give the same number and the same public signals. Check their ranges, for example with Num2Bits";
+            let explanation = "these inputs are packed into one number, but are not limited to their digits: other values give the same number. Check their ranges, for example with Num2Bits";
             let kind = FindingKind::UnboundedPacking;
             let finding = Finding::new(kind, vec![low, high], Vec::new(), explanation);
             findings.push(search.shown(finding, changes));
@@ -77,25 +111,31 @@ pub(super) fn unbounded(
     findings
 }
 
-/// Returns the pairs of private inputs that are digits of a sum in some relation.
-fn pairs(analysis: &Analysis) -> Vec<Pair> {
-    if analysis
-        .system
-        .private_inputs()
-        .all(|wire| analysis.facts.is_bit(wire))
-    {
-        return Vec::new();
-    }
-    let sums = sums_of_inputs(analysis);
+/// Returns a finding if the terms of the sum are digits that can also spell the sum plus r.
+fn too_wide(analysis: &Analysis, sum: &Lc, search: &mut Search<'_>) -> Option<Finding> {
+    let Analysis { system, facts, .. } = analysis;
+    // A short sum can look wide if it is scaled by an inverse.
+    facts
+        .ranges
+        .interval(sum)
+        .filter(|it| it.width() * 2 > *MODULUS)?;
+    let digits = Digits::new(sum, &facts.ranges).filter(|it| !it.are_unique())?;
+    let total = value(sum, &search.solver.old);
+    let changes = (0..2).find_map(|wraps| {
+        let changes = search.with_inputs(&digits.spell(total, wraps)?)?;
+        let is_hidden = changes.iter().all(|change| !system.is_public(change.wire));
+        (is_hidden && !changes.is_empty()).then_some(changes)
+    })?;
+    let explanation = "these inputs are packed into a number that can exceed the field: the digits of x + r give the same number as those of x. Pack at most 253 bits, or compare the digits with r";
+    let (kind, wires) = (FindingKind::UnboundedPacking, digits.wires().collect());
+    Some(search.shown(Finding::new(kind, wires, Vec::new(), explanation), changes))
+}
+
+/// Returns the pairs of inputs that are digits of a sum, the most likely first. The lower digit is
+/// private: the verifier can check the range of a public input.
+fn pairs(Analysis { system, facts, .. }: &Analysis, sums: &[Lc]) -> Vec<Pair> {
     let (mut pairs, mut seen) = (Vec::new(), HashSet::new());
-    let used = analysis
-        .system
-        .relations
-        .iter()
-        .flat_map(Relation::combinations);
-    // A sum cancels in the relation that defines it, which is the only relation of an output.
-    let outputs = (1..analysis.system.public_inputs.end).filter_map(|w| sums.get(&w).cloned());
-    for sum in outputs.chain(used.map(|lc| expanded(lc, &sums))) {
+    for sum in sums {
         let reach = if sum.len() <= MAX_UNORDERED {
             sum.len()
         } else {
@@ -104,53 +144,93 @@ fn pairs(analysis: &Analysis) -> Vec<Pair> {
         let with_next = |at: usize| sum[at + 1..].iter().take(reach).map(move |next| (at, next));
         for (at, &second) in (0..sum.len()).flat_map(with_next) {
             let first = sum[at];
-            let are_bits = [first, second].iter().all(|it| analysis.facts.is_bit(it.0));
-            if are_bits || first.1.square() == second.1.square() || !seen.insert([first, second]) {
-                continue;
+            let are_bits = [first, second].iter().all(|it| facts.is_bit(it.0));
+            let is_new = !are_bits
+                && first.1.square() != second.1.square()
+                && seen.len() < MAX_PAIRS
+                && seen.insert([first, second]);
+            if is_new {
+                pairs.extend(digits(sum, first, second).or_else(|| digits(sum, second, first)));
             }
-            if seen.len() > MAX_PAIRS {
-                return pairs;
-            }
-            pairs.extend(digits(&sum, first, second).or_else(|| digits(&sum, second, first)));
         }
     }
+    pairs.retain(|pair| !system.is_public(pair.low));
+    pairs.sort_by_key(|pair| !pair.is_clear);
     pairs
 }
 
-/// Returns two terms of a sum as digits if the ratio of their weights is a power of 2 or of 10. A
-/// ratio of 2 or 4 is common in other sums, and needs a third digit.
+/// Returns two terms of a sum as digits if the ratio of their weights is a power of 2 or of 10 from
+/// 8 on. Other ratios are common in other sums, and need a third digit.
 fn digits(sum: &Lc, (low, k): (u32, Fr), (high, l): (u32, Fr)) -> Option<Pair> {
-    let ratio = l * inverse(k);
-    let base = signed(ratio);
+    let unit = inverse(k);
+    let (ratio, base) = (l * unit, signed(l * unit));
     let is_power = |radix: u32| {
         let text = base.to_str_radix(radix);
         text.len() > 1 && text.trim_end_matches('0') == "1"
     };
-    let has_third = || sum.iter().any(|(_, other)| *other == l * ratio);
-    let is_base = (is_power(2) || is_power(10)) && (base >= BigInt::from(8) || has_third());
-    is_base.then_some(Pair { low, high, base })
+    let has_third = || {
+        sum.iter()
+            .any(|(_, it)| *it == l * ratio || *it * ratio == k)
+    };
+    let is_small = base.sign() == Sign::Plus && base.bits() <= u32::BITS.into();
+    let is_round = is_power(2) || is_power(10);
+    let is_base = is_round && base >= BigInt::from(8) || (is_round || is_small) && has_third();
+    let is_between = |(_, other): &(u32, Fr)| {
+        let weight = signed(*other * unit);
+        weight > BigInt::from(1) && weight < base
+    };
+    let is_clear =
+        is_base && is_power(2) && base >= CLEAR_BASE.into() && !sum.iter().any(is_between);
+    is_base.then_some(Pair {
+        low,
+        high,
+        base,
+        is_clear,
+    })
 }
 
-/// Returns the private inputs in each wire that linear relations compute from such inputs.
-fn sums_of_inputs(
-    Analysis {
+/// Returns the sums of several inputs that the relations and the outputs contain, each once.
+fn used_sums(analysis: &Analysis, witness: &[Fr]) -> Vec<Lc> {
+    let (system, sums) = (&analysis.system, sums_of_inputs(analysis, witness));
+    let used = system.relations.iter().flat_map(Relation::combinations);
+    // A sum cancels in the relation that defines it, which is the only relation of an output.
+    let outputs = (1..system.inputs.start).filter_map(|w| sums.get(&w).cloned());
+    let mut seen = HashSet::new();
+    let all = outputs.chain(used.map(|lc| expanded(lc, &sums)));
+    all.filter(|sum| sum.len() > 1 && seen.insert(sum.clone()))
+        .take(MAX_PAIRS)
+        .collect()
+}
+
+/// Returns the inputs in each wire that is a sum of inputs. A factor that consists of bits, such as
+/// a mask or a selector, counts as its value in the witness.
+fn sums_of_inputs(analysis: &Analysis, witness: &[Fr]) -> HashMap<u32, Lc> {
+    let Analysis {
         system,
         facts,
         gaps,
         ..
-    }: &Analysis,
-) -> HashMap<u32, Lc> {
-    let inputs = system.private_inputs();
+    } = analysis;
+    let inputs = system.inputs.clone();
     let mut sums: HashMap<u32, Lc> = inputs.map(|w| (w, vec![(w, Fr::ONE)])).collect();
     let position = |wire: u32| gaps.positions[wire as usize];
     let is_number = |wire: &&u32| !system.is_fixed(**wire) && !facts.is_bit(**wire);
+    let has_only_bits = |lc: &Lc| lc.iter().all(|(wire, _)| *wire == 0 || facts.is_bit(*wire));
     for &wire in gaps.order.iter().filter(is_number) {
         let is_earlier = |(other, _): &(u32, Fr)| position(*other) <= position(wire);
-        let mut relations = system.linear_relations_of(wire);
-        if let Some(lc) = relations.find(|lc| lc.iter().all(is_earlier)) {
-            let sum = expanded(lc, &sums);
+        let linear = |(_, relation): (u32, &Relation)| {
+            let (a, b, c) = relation.parts();
+            let mut factors = [(a, b), (b, a)].into_iter();
+            let (mask, other) = factors.find(|(mask, _)| has_only_bits(mask))?;
+            let is_definition = !coefficient(c, wire).is_zero()
+                && coefficient(other, wire).is_zero()
+                && c.iter().chain(other).all(is_earlier);
+            is_definition.then(|| super::system::sum(other, value(mask, witness), c))
+        };
+        if let Some(lc) = system.relations_of(wire).find_map(linear) {
+            let sum = expanded(&lc, &sums);
             if (1..=MAX_DIGITS).contains(&sum.len()) {
-                sums.insert(wire, scaled(&sum, -inverse(coefficient(lc, wire))));
+                sums.insert(wire, scaled(&sum, -inverse(coefficient(&lc, wire))));
             }
         }
     }

@@ -117,6 +117,17 @@ impl Ranges {
         Some(Range { low, high })
     }
 
+    /// If `total` is the least or the greatest sum of the terms, returns the values of their wires.
+    pub(super) fn at_extreme(&self, terms: &[(u32, Fr)], total: Fr) -> Option<Vec<(u32, Fr)>> {
+        let interval = self.interval(terms).filter(|it| it.width() < *MODULUS)?;
+        let end = interval.ends().iter().position(|end| *end == total)?;
+        let value = |&(wire, k): &(u32, Fr)| {
+            let is_negative = signed(k).sign() == Sign::Minus;
+            Some((wire, self.get(wire)?.ends()[end ^ usize::from(is_negative)]))
+        };
+        terms.iter().map(value).collect()
+    }
+
     /// Returns whether the ranges show that the sum of the terms is never zero.
     pub(super) fn excludes_zero(&self, terms: &[(u32, Fr)]) -> bool {
         let interval = self.interval(terms);

@@ -17,8 +17,8 @@ pub(super) const LISTED: usize = 8;
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[serde(rename_all = "snake_case")]
 pub enum FindingKind {
-    /// A public input that no constraint depends on (bug class Z11 in `docs/security.md`): a proof
-    /// for one value is a proof for all.
+    /// A public input that no constraint depends on (bug class Z11 in `docs/security.md`): a prover
+    /// who can prove one value can prove all.
     UnusedPublicInput,
     /// A wire that no constraint depends on, other than a public input (bug class Z8 in
     /// `docs/security.md`).
@@ -45,7 +45,7 @@ pub enum FindingKind {
     /// A public input should be computed from the private inputs, but a step of the computation is
     /// not constrained (bug class Z8 in `docs/security.md`).
     NotComputed,
-    /// A private input that is compared although its range is not limited, so that a huge value
+    /// A private value that is compared although its range is not limited, so that a huge value
     /// counts as small (bug class Z9 in `docs/security.md`).
     UnboundedComparison,
     /// A comparison whose result no constraint uses.
@@ -310,6 +310,8 @@ pub struct Report {
     /// The result of the search for a second witness.
     #[serde(rename = "kernel")]
     pub local_search: LocalSearch,
+    /// True if the witness program has accepted or refused at least one input.
+    pub compared_with_program: bool,
     /// Public inputs that the private inputs alone determine, in other words outputs. If a public
     /// input should be computed but is missing here, the prover can choose its value.
     pub computed: BTreeSet<u32>,

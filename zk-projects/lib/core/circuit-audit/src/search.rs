@@ -12,6 +12,7 @@
 //!
 //! The changes are tried at each [`Gap`], and [`Solver`] adapts the other wires.
 
+use std::cell::Cell;
 use std::collections::{BTreeMap, BTreeSet, HashSet};
 use std::sync::Arc;
 
@@ -51,6 +52,7 @@ pub(super) struct Search<'a> {
     /// `solver.old` is the first witness with these wires.
     pub(super) solver: Solver<'a>,
     found: Found,
+    has_program_answered: Cell<bool>,
 }
 
 impl<'a> Search<'a> {
@@ -69,6 +71,7 @@ impl<'a> Search<'a> {
             first: Arc::new([]),
             solver: Solver::new(analysis, clock),
             found: Found::default(),
+            has_program_answered: Cell::new(false),
         };
         let mut orders = [&analysis.gaps].into_iter().chain(&analysis.other_gaps);
         let found = || orders.find_map(|gaps| search.any_witness(gaps));
@@ -129,8 +132,17 @@ impl<'a> Search<'a> {
         match program.map(|program| program(self.inputs(wires))) {
             Some(Answer::Witness(it)) if it.len() != self.r1cs.wires as usize => Answer::Unknown,
             Some(Answer::Witness(it)) if self.inputs(&it) != self.inputs(wires) => Answer::Unknown,
-            answer => answer.unwrap_or(Answer::Unknown),
+            None | Some(Answer::Unknown) => Answer::Unknown,
+            Some(answer) => {
+                self.has_program_answered.set(true);
+                answer
+            }
         }
+    }
+
+    /// Returns whether the witness program has accepted or refused any inputs.
+    pub(super) fn has_program_answered(&self) -> bool {
+        self.has_program_answered.get()
     }
 
     /// Searches for two witnesses with the same inputs, and for inputs on which the witness program
@@ -230,21 +242,32 @@ impl<'a> Search<'a> {
                 if self.has_free_output() || self.solver.is_exhausted() {
                     return;
                 }
-                if self.found.wants(&gap.wires)
-                    && let Some(special) = self.reach(&goal)
-                {
-                    let usual = self.move_to(special);
-                    self.solver.keep(|_| false);
-                    self.solver.keep_also(&gaps.order[..gap.position]);
-                    self.at_gap(gap, true);
-                    // One 0 / 0 often causes others, which may reach an output if it does not.
-                    if !goal.zeros.is_empty() && !self.has_free_output() {
-                        self.at_all_gaps(true);
+                // The free wire may reach an output only if a selector or a flag lets it.
+                if self.at_goal(gap, &goal) && !goal.zeros.is_empty() {
+                    for goal in goals::with_flags(self.analysis, &goal) {
+                        self.at_goal(gap, &goal);
                     }
-                    self.move_to(usual);
                 }
             }
         }
+    }
+
+    /// Searches at a witness that satisfies the goal. Returns whether it has reached one.
+    fn at_goal(&mut self, gap: &Gap, goal: &Goal) -> bool {
+        let is_wanted = self.found.wants(&gap.wires) && !self.has_free_output();
+        let Some(special) = is_wanted.then(|| self.reach(goal)).flatten() else {
+            return false;
+        };
+        let (usual, gaps) = (self.move_to(special), self.solver.gaps);
+        self.solver.keep(|_| false);
+        self.solver.keep_also(&gaps.order[..gap.position]);
+        self.at_gap(gap, true);
+        // One 0 / 0 often causes others, which may reach an output if it does not.
+        if !goal.zeros.is_empty() && !self.has_free_output() {
+            self.at_all_gaps(true);
+        }
+        self.move_to(usual);
+        true
     }
 
     /// Tries the edges of ranges and other unusual inputs, with the solver and with the program.
@@ -291,27 +314,34 @@ impl<'a> Search<'a> {
         wires: &[Fr],
         valid: Option<Arc<[Fr]>>,
     ) -> Option<Arc<[Fr]>> {
+        let is_new = |kind| self.found.findings.iter().all(|it| it.kind != kind);
         let finding = match (self.run(wires), valid.clone()) {
-            (Answer::Refused(reason), Some(valid)) => {
+            (Answer::Refused(reason), Some(valid)) if is_new(FindingKind::ProgramRefuses) => {
                 let explanation = format!(
                     "the constraints accept these inputs, but the witness program refuses them. Either a check is only an `assert`, or an honest prover cannot prove a true statement. The program says: {reason}"
                 );
                 Finding::new(
                     FindingKind::ProgramRefuses,
-                    Vec::new(),
+                    self.refused_inputs(wires),
                     Vec::new(),
                     explanation,
                 )
                 .at(valid)
             }
             (Answer::Witness(computed), _) => match self.r1cs.first_unsatisfied(&computed) {
+                Some(_) if !is_new(FindingKind::Overconstrained) => return valid,
                 Some(constraint) => {
                     let explanation = "the witness program accepts these inputs, but its witness violates a constraint";
-                    let constraints = vec![constraint as u32];
+                    let relation = &self.analysis.system.relations[constraint];
                     Finding::new(
                         FindingKind::Overconstrained,
-                        Vec::new(),
-                        constraints,
+                        relation
+                            .wires()
+                            .iter()
+                            .rev()
+                            .map(|(wire, _)| *wire)
+                            .collect(),
+                        vec![constraint as u32],
                         explanation,
                     )
                     .at(computed.into())
@@ -328,10 +358,24 @@ impl<'a> Search<'a> {
             },
             _ => return valid,
         };
-        if self.found.findings.iter().all(|it| it.kind != finding.kind) {
-            self.found.findings.push(finding);
-        }
+        self.found.findings.push(finding);
         valid
+    }
+
+    /// Returns the likely cause of a refusal: an input with whose first value the program accepts
+    /// the others. Without one, returns all inputs.
+    fn refused_inputs(&self, wires: &[Fr]) -> Vec<u32> {
+        let inputs = self.analysis.system.inputs.clone();
+        let is_cause = |input: &u32| {
+            let mut wires = wires.to_vec();
+            wires[*input as usize] = self.first[*input as usize];
+            matches!(self.run(&wires), Answer::Witness(_))
+        };
+        let changed = inputs
+            .clone()
+            .filter(|it| wires[*it as usize] != self.first[*it as usize]);
+        let cause = changed.take(TRIALS.0).find(is_cause);
+        cause.map_or_else(|| inputs.collect(), |input| vec![input])
     }
 
     fn has_free_output(&self) -> bool {

@@ -9,49 +9,55 @@ use std::collections::VecDeque;
 use ark_bn254::Fr;
 use ark_ff::{Field, Zero};
 
+use super::clock::Clock;
 use super::system::{Lc, Relation, System, inverse, merged};
 
 /// A term that replaces a wire: another wire with the coefficient 1, or a multiple of the constant
 /// wire.
 type Replacement = (u32, Fr);
 
-/// Returns an equivalent system in which each constant wire and each copy of a wire occurs in only
-/// one relation.
-pub(super) fn simplified(system: &System) -> System {
+/// Returns an equivalent system in which each constant wire and each copy of a wire occurs only in
+/// the relations that replace wires.
+pub(super) fn simplified(system: &System, clock: &Clock<'_>) -> System {
     let mut relations = system.relations.clone();
     let mut replaced: Vec<Option<Replacement>> = vec![None; system.wires as usize];
-    let indexes = |uses: &Vec<(u32, _)>| uses.iter().map(|(index, _)| *index).collect();
-    let mut users: Vec<Vec<u32>> = system.uses.iter().map(indexes).collect();
-    let mut queue: VecDeque<usize> = (0..relations.len()).collect();
+    // For each wire, the relations that contained it when they last left the queue.
+    let mut users: Vec<Vec<u32>> = vec![Vec::new(); system.wires as usize];
+    let mut queue: VecDeque<u32> = (0..).take(relations.len()).collect();
     // A relation that defines a replacement stays marked, so that it never changes again.
     let mut is_marked = vec![true; relations.len()];
-    while let Some(index) = queue.pop_front() {
-        let (a, b, c) = relations[index].parts();
-        let [a, b, c] = [a, b, c].map(|lc| substituted(lc, &replaced));
-        relations[index] = match relations[index] {
+    while let Some(index) = queue.pop_front().filter(|_| !clock.is_over()) {
+        let relation = &mut relations[index as usize];
+        let (a, b, c) = relation.parts();
+        let [a, b, c] = [a, b, c].map(|lc| substituted(lc, &mut replaced));
+        *relation = match relation {
             Relation::Linear(_) => Relation::Linear(c),
             Relation::Product { .. } => Relation::new(a, b, c),
         };
-        let Some((wire, by)) = replacement(system, &relations[index]) else {
-            is_marked[index] = false;
-            continue;
-        };
-        replaced[wire as usize] = Some(by);
-        let moved = std::mem::take(&mut users[wire as usize]);
-        for user in &moved {
-            if !std::mem::replace(&mut is_marked[*user as usize], true) {
-                queue.push_back(*user as usize);
+        if let Some((wire, by)) = replacement(system, relation) {
+            replaced[wire as usize] = Some(by);
+            for user in std::mem::take(&mut users[wire as usize]) {
+                if !std::mem::replace(&mut is_marked[user as usize], true) {
+                    queue.push_back(user);
+                }
+            }
+        } else {
+            is_marked[index as usize] = false;
+            for (wire, _) in relation.combinations().flatten().filter(|term| term.0 != 0) {
+                users[*wire as usize].push(index);
             }
         }
-        users[by.0 as usize].extend(moved);
     }
     system.with_relations(relations)
 }
 
-fn substituted(lc: &Lc, replaced: &[Option<Replacement>]) -> Lc {
+fn substituted(lc: &Lc, replaced: &mut [Option<Replacement>]) -> Lc {
     let follow = |&(mut wire, mut k): &(u32, Fr)| {
-        while let Some((other, factor)) = replaced[wire as usize] {
-            (wire, k) = (other, k * factor);
+        while let Some((next, factor)) = replaced[wire as usize] {
+            // Halve the path, as in union-find. If `next` is replaced too, the factor is 1.
+            let step = replaced[next as usize].unwrap_or((next, factor));
+            replaced[wire as usize] = Some(step);
+            (wire, k) = (step.0, k * step.1);
         }
         (wire, k)
     };

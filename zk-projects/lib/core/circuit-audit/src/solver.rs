@@ -359,8 +359,10 @@ impl<'a> Solver<'a> {
                 self.set(wire, total * inverse(k))
             }
             _ => {
-                let Some(digits) = Digits::new(&open, &self.analysis.facts.ranges) else {
-                    return Ok(());
+                let ranges = &self.analysis.facts.ranges;
+                let Some(digits) = Digits::new(&open, ranges) else {
+                    let values = ranges.at_extreme(&open, total).unwrap_or_default();
+                    return values.into_iter().try_for_each(|(w, x)| self.set(w, x));
                 };
                 self.work += DIVISION + 8 * open.len();
                 let values = digits.spell(total, 0).ok_or(Conflict)?;

@@ -155,8 +155,9 @@ pub(super) struct System {
     pub(super) public_inputs: std::ops::Range<u32>,
     pub(super) relations: Vec<Relation>,
     /// For each relation that the audit added at the end of `relations`, the index of its
-    /// constraint. Every other relation has the same index as its constraint.
-    added: Vec<u32>,
+    /// constraint, and the sum that its new wire equals. Every other relation has the same index
+    /// as its constraint.
+    added: Vec<(u32, Lc)>,
     /// For each wire, the relations that contain it, ascending.
     pub(super) uses: Vec<Vec<(u32, Places)>>,
 }
@@ -246,27 +247,15 @@ impl System {
         let own = self.relations.len() - self.added.len();
         match (relation as usize).checked_sub(own) {
             None => relation,
-            Some(added) => self.added[added],
+            Some(added) => self.added[added].0,
         }
     }
 
     /// Returns the values of all wires, including the wires that the audit added. `witness`
     /// contains the values of the other wires.
     pub(super) fn extended(&self, witness: &[Fr]) -> Vec<Fr> {
-        let mut values = witness.to_vec();
-        let own = self.relations.len() - self.added.len();
-        for relation in &self.relations[own..] {
-            let Relation::Linear(lc) = relation else {
-                unreachable!("the added relations are linear");
-            };
-            let ((_, k), rest) = lc.split_last().expect("the bit is its last wire");
-            let rest: Fr = rest
-                .iter()
-                .map(|&(wire, k)| k * values[wire as usize])
-                .sum();
-            values.push(-rest / k);
-        }
-        values
+        let added = self.added.iter().map(|(_, sum)| value(sum, witness));
+        witness.iter().copied().chain(added).collect()
     }
 
     /// Returns whether the wire is an input or the constant, so that the prover does not compute
@@ -286,9 +275,9 @@ fn uses(relations: &[Relation], wires: u32) -> Vec<Vec<(u32, Places)>> {
     uses
 }
 
-/// Adds a wire for each sum that is constrained to be a bit. Returns the indexes of the constraints
-/// that contain these sums.
-fn name_bits(relations: &mut Vec<Relation>, wires: u32) -> Result<Vec<u32>, AuditError> {
+/// Adds a wire for each sum that is constrained to be a bit. Returns these sums, with the indexes
+/// of their constraints.
+fn name_bits(relations: &mut Vec<Relation>, wires: u32) -> Result<Vec<(u32, Lc)>, AuditError> {
     let mut added = Vec::new();
     let mut sums = Vec::new();
     for (index, relation) in (0..).zip(relations.iter_mut()) {
@@ -302,9 +291,9 @@ fn name_bits(relations: &mut Vec<Relation>, wires: u32) -> Result<Vec<u32>, Audi
             b: vec![(0, -Fr::ONE), (bit, Fr::ONE)],
             c: Lc::new(),
         };
+        added.push((index, sum.clone()));
         sum.push((bit, -Fr::ONE));
         sums.push(Relation::Linear(sum));
-        added.push(index);
     }
     if !sums.is_empty() {
         let uses = uses(

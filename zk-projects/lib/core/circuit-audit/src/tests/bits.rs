@@ -160,6 +160,19 @@ fn audit_recognises_a_bit_written_as_a_linear_combination() {
 }
 
 #[test]
+fn sum_that_is_a_bit_may_be_constant() {
+    let mut circuit = Circuit::new(&[], &[1, 0, 1]);
+    let sum = plus(&wire(1), &wire(2));
+    for (input, value) in [(1, 1), (2, 0), (3, 1)] {
+        circuit.assert(wire(input), one(), number(value));
+    }
+    circuit.assert(sum.clone(), minus(&sum, &one()), Vec::new());
+    let result = circuit.product(&sum, &wire(3));
+    circuit.assert(wire(result), one(), one());
+    assert!(circuit.audit().is_clean());
+}
+
+#[test]
 fn audit_recognises_a_bit_that_a_flag_can_force_to_zero() {
     // x (1 - all - x) = 0: if `all` is 1, x is 0; otherwise it is a bit.
     let mut circuit = Circuit::new(&[2], &[0]);

@@ -86,6 +86,68 @@ fn comparison_of_a_private_input_without_a_range_is_reported() {
 }
 
 #[test]
+fn comparison_with_half_of_the_range_is_no_range_check() {
+    let mut circuit = Circuit::new(&[], &[5]);
+    assert_less(&mut circuit, &wire(1), &number(128), 8);
+    assert_eq!(
+        classes(&circuit.audit()),
+        [FindingKind::UnboundedComparison]
+    );
+}
+
+#[test]
+fn comparison_of_a_product_without_a_range_is_reported() {
+    let mut circuit = Circuit::new(&[90], &[5, 7]);
+    let total = circuit.product(&wire(2), &wire(3));
+    assert_less(&mut circuit, &wire(total), &wire(1), 16);
+    let report = circuit.audit();
+    assert_eq!(classes(&report), [FindingKind::UnboundedComparison]);
+    assert_eq!(
+        report.findings[0].second_witness().unwrap()[total as usize],
+        -Fr::one()
+    );
+    circuit.bits(&wire(2), 8);
+    circuit.bits(&wire(3), 8);
+    assert!(circuit.audit().is_clean());
+}
+
+#[test]
+fn check_that_a_result_is_a_bit_does_not_use_it() {
+    let mut circuit = Circuit::new(&[], &[7]);
+    circuit.bits(&wire(1), 8);
+    let results = [18, 3].map(|limit| less_than(&mut circuit, &wire(1), &number(limit), 8));
+    results
+        .into_iter()
+        .for_each(|result| circuit.make_bit(result));
+    let [x, y] = results.map(wire);
+    let both = circuit.product(&x, &y);
+    circuit.make_bit(both);
+    assert_eq!(
+        classes(&circuit.audit()),
+        [FindingKind::IgnoredComparison; 2]
+    );
+    // This check says that not both are true.
+    let count = circuit.product(&plus(&x, &y), &one());
+    circuit.make_bit(count);
+    assert!(circuit.audit().is_clean());
+}
+
+#[test]
+fn only_bit_that_is_passed_on_must_be_used() {
+    let mut circuit = Circuit::new(&[], &[7]);
+    circuit.bits(&wire(1), 8);
+    let bits = circuit.bits(&plus(&wire(1), &number(100)), 10);
+    for bit in &bits {
+        circuit.product(&wire(*bit), &one());
+    }
+    assert!(circuit.audit().is_clean());
+    let result = circuit.product(&wire(bits[8]), &one());
+    assert_eq!(classes(&circuit.audit()), [FindingKind::IgnoredComparison]);
+    circuit.consume(&wire(result));
+    assert!(circuit.audit().is_clean());
+}
+
+#[test]
 fn range_checks_with_an_offset_are_not_reported() {
     let mut circuit = Circuit::new(&[], &[20, 20]);
     assert_less(&mut circuit, &number(17), &wire(1), 8);

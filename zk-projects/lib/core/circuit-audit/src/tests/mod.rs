@@ -183,6 +183,13 @@ impl Circuit {
     }
 }
 
+/// Audits a circuit whose first public input is an output.
+fn with_output(circuit: &Circuit) -> Report {
+    let mut r1cs = circuit.r1cs();
+    (r1cs.public_outputs, r1cs.public_inputs) = (1, circuit.public - 1);
+    audit(&r1cs, &AuditOptions::default(), Some(&circuit.values)).expect("well formed")
+}
+
 fn weighted(bits: &[u32]) -> Sum {
     let weights = std::iter::successors(Some(Fr::one()), |k| Some(*k + k));
     bits.iter().copied().zip(weights).collect()

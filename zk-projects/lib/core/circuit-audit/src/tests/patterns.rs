@@ -32,6 +32,28 @@ fn selector_without_a_bit_constraint_is_reported() {
     }
 }
 
+#[test]
+fn selector_that_weights_two_values_must_be_a_bit() {
+    for in_two in [true, false] {
+        let mut circuit = Circuit::new(&[], &[1, 30, 40]);
+        let (first, other) = (
+            wire(circuit.product(&wire(1), &wire(2))),
+            minus(&one(), &wire(1)),
+        );
+        if in_two {
+            let out = wire(circuit.hint(Fr::from(30_u8)));
+            circuit.assert(other, wire(3), minus(&out, &first));
+        } else {
+            let second = wire(circuit.product(&other, &wire(3)));
+            assert!(circuit.audit().is_clean(), "the products are not added");
+            circuit.fifth_power(&plus(&first, &second));
+        }
+        assert_eq!(classes(&circuit.audit()), [FindingKind::SelectorNotBoolean]);
+        circuit.make_bit(1);
+        assert!(circuit.audit().is_clean());
+    }
+}
+
 /// With `--O0`, circom copies each signal that it passes to a component.
 #[test]
 fn copied_selector_without_a_bit_constraint_is_reported() {
@@ -109,6 +131,17 @@ fn unused_public_input_is_found() {
     circuit.rows.pop();
     circuit.product(&wire(2), &wire(2));
     assert!(circuit.audit().is_clean());
+}
+
+#[test]
+fn public_input_of_a_check_that_a_constant_disables_is_unused() {
+    for (enabled, expected) in [(0, vec![FindingKind::UnusedPublicInput]), (1, vec![])] {
+        let mut circuit = Circuit::new(&[25], &[5]);
+        let square = wire(circuit.product(&wire(2), &wire(2)));
+        let enabled = wire(circuit.product(&number(enabled), &one()));
+        circuit.assert(enabled, minus(&square, &wire(1)), Vec::new());
+        assert_eq!(classes(&circuit.audit()), expected);
+    }
 }
 
 #[test]

@@ -3,13 +3,6 @@
 use super::*;
 use proof::files::r1cs::Labels;
 
-/// Audits a circuit whose first public input is an output.
-fn with_output(circuit: &Circuit) -> Report {
-    let mut r1cs = circuit.r1cs();
-    (r1cs.public_outputs, r1cs.public_inputs) = (1, circuit.public - 1);
-    audit(&r1cs, &AuditOptions::default(), Some(&circuit.values)).expect("well formed")
-}
-
 /// Divides the hashes of two wires. The audit cannot find inputs for which this is 0 / 0.
 fn hard_quotient(circuit: &mut Circuit, dividend: u32, divisor: u32) -> u32 {
     let [dividend, divisor] = [dividend, divisor].map(|input| {

@@ -63,18 +63,99 @@ fn limbs_that_can_hold_more_than_the_modulus_are_found() {
 }
 
 #[test]
+fn average_is_free_if_all_weights_are_zero() {
+    let mut circuit = Circuit::new(&[], &[9; 13]);
+    let weights: Sum = (2..14).flat_map(wire).collect();
+    for (weight, _) in &weights {
+        circuit.bits(&wire(*weight), 4);
+    }
+    let total = wire(circuit.product(&weights, &one()));
+    assert_eq!(zero_by_zero(circuit, &wire(1), &total), [Fr::zero(); 13]);
+}
+
+#[test]
+fn flag_is_set_that_passes_a_free_quotient_to_the_output() {
+    let mut circuit = Circuit::new(&[0], &[6, 3, 0]);
+    circuit.make_bit(4);
+    let quotient = wire(circuit.quotient(&wire(2), &wire(3)));
+    circuit.assert(quotient, wire(4), wire(1));
+    assert!(free(&with_output(&circuit)).contains(&1));
+}
+
+/// Makes the first public input the hash of a packed number, and returns the kinds of findings.
+fn with_hash(mut circuit: Circuit, packed: &Sum) -> Vec<FindingKind> {
+    let packed = wire(circuit.product(packed, &one()));
+    let hash = wire(circuit.fifth_power(&packed));
+    circuit.values[1] = circuit.value(&hash);
+    circuit.assert(hash, one(), wire(1));
+    classes(&circuit.audit())
+}
+
+fn packing(is_reported: bool) -> Vec<FindingKind> {
+    Vec::from_iter(is_reported.then_some(FindingKind::UnboundedPacking))
+}
+
+#[test]
 fn packed_inputs_need_range_checks() {
     for (bits, is_reported) in [(None, true), (Some(9), true), (Some(8), false)] {
-        let mut circuit = Circuit::new(&[0], &[70, 82]);
-        let packed = wire(circuit.product(&plus(&wire(2), &times(256, &wire(3))), &one()));
-        let hash = wire(circuit.fifth_power(&packed));
-        circuit.values[1] = circuit.value(&hash);
-        circuit.assert(hash, one(), wire(1));
-        for (input, bits) in [2, 3].into_iter().filter_map(|input| Some((input, bits?))) {
-            circuit.bits(&wire(input), bits);
+        for is_masked in [false, true] {
+            let mut circuit = Circuit::new(&[0], &[70, 82, 1]);
+            circuit.make_bit(4);
+            let mask = if is_masked { wire(4) } else { one() };
+            let [low, high] = [2, 3].map(|input| {
+                if let Some(bits) = bits {
+                    circuit.bits(&wire(input), bits);
+                }
+                wire(circuit.product(&mask, &wire(input)))
+            });
+            assert_eq!(
+                with_hash(circuit, &plus(&low, &times(256, &high))),
+                packing(is_reported)
+            );
         }
-        let expected = Vec::from_iter(is_reported.then_some(FindingKind::UnboundedPacking));
-        assert_eq!(classes(&circuit.audit()), expected);
+    }
+}
+
+#[test]
+fn any_base_with_three_digits_is_a_packing() {
+    for (third, is_reported) in [(3600, true), (1234, false)] {
+        let packed = [wire(2), times(60, &wire(3)), times(third, &wire(4))].concat();
+        assert_eq!(
+            with_hash(Circuit::new(&[0], &[5, 6, 7]), &packed),
+            packing(is_reported)
+        );
+    }
+}
+
+#[test]
+fn only_a_private_digit_needs_a_range_check() {
+    for (low, high, is_reported) in [(3, 2, true), (2, 3, false)] {
+        let packed = plus(&wire(low), &times(256, &wire(high)));
+        assert_eq!(
+            with_hash(Circuit::new(&[0, 5], &[6]), &packed),
+            packing(is_reported)
+        );
+    }
+}
+
+#[test]
+fn packed_byte_needs_a_range_check_although_it_is_an_output() {
+    for (base, is_reported) in [(256, true), (16, false)] {
+        let mut circuit = Circuit::new(&[70], &[70, 82]);
+        circuit.assert(wire(2), one(), wire(1));
+        circuit.fifth_power(&plus(&wire(2), &times(base, &wire(3))));
+        assert_eq!(classes(&with_output(&circuit)), packing(is_reported));
+    }
+}
+
+#[test]
+fn packed_digits_must_fit_into_the_field() {
+    for (bits, is_reported) in [(127, true), (126, false)] {
+        let mut circuit = Circuit::new(&[0], &[70, 82]);
+        circuit.bits(&wire(2), 127);
+        circuit.bits(&wire(3), bits);
+        let packed = vec![(2, Fr::one()), (3, Fr::from(1_u128 << 127))];
+        assert_eq!(with_hash(circuit, &packed), packing(is_reported));
     }
 }
 
