@@ -1,28 +1,29 @@
 //! Tests of the audit of a `.circom` file.
 
 use std::fs;
-use std::os::unix::fs::symlink;
+use std::os::unix::fs::{PermissionsExt, symlink};
+use std::path::Path;
 
 use serde_json::Value;
 use tempfile::TempDir;
 
 use crate::circom::npm_programs;
-use crate::{done, ends_with, json};
+use crate::{command_in, done, exits_with, json};
 
 const SLOPE: &str = "pragma circom 2.1.0;
 template Slope() {
-    signal input rise, run;
+    signal input rise, run; /* The
+    slope, which // is a ratio: */
     signal output slope;
     slope <-- rise / run;
     slope * run === rise;
 }";
 
-/// Returns a project with the compiler, a library, and a circuit whose main template has this body.
+/// Returns a project with a library, and a circuit whose main template has this body.
 fn project(body: &str) -> Option<TempDir> {
-    let packages = npm_programs()?.join("..");
+    npm_programs()?;
     let place = TempDir::new().unwrap();
     let at = place.path();
-    symlink(packages, at.join("node_modules")).unwrap();
     fs::create_dir(at.join("my library")).unwrap();
     fs::write(at.join("my library/slope.circom"), SLOPE).unwrap();
     let source = format!(
@@ -31,6 +32,13 @@ fn project(body: &str) -> Option<TempDir> {
     );
     fs::write(at.join("my.circom"), source).unwrap();
     Some(place)
+}
+
+/// Runs a command with the compiler in the PATH. Checks its exit code, and returns all its output.
+fn ends_with(code: i32, directory: &Path, command: &str) -> String {
+    let path = std::env::var("PATH").unwrap();
+    let path = format!("{}:{path}", npm_programs().unwrap().display());
+    exits_with(code, command_in(directory, command).env("PATH", path))
 }
 
 #[test]
@@ -57,7 +65,7 @@ fn source_file_gets_two_witnesses_and_a_sarif_report() {
         location["artifactLocation"]["uri"],
         "my%20library/slope.circom"
     );
-    assert_eq!(location["region"]["startLine"], 4);
+    assert_eq!(location["region"]["startLine"], 5);
 
     done(at, "setup build/my.r1cs");
     let [first, second] = [1, 2].map(|number| -> Value {
@@ -81,6 +89,56 @@ fn check_that_only_the_witness_program_makes_is_found() {
         report.contains("program refuses") && report.contains("(main.x[1]) = "),
         "{report}"
     );
+    assert!(report.contains("at main.x[1] in template Main"), "{report}");
+
+    // Without the program, the report must not look complete.
+    let at = place.path();
+    ends_with(1, at, "audit my.circom --out .");
+    let program = at.join("my_js/my.wasm");
+    fs::write(&program, &fs::read(&program).unwrap()[..999]).unwrap();
+    assert!(ends_with(1, at, "audit my.r1cs").contains("damaged"));
+    fs::remove_file(program).unwrap();
+    assert!(ends_with(0, at, "audit my.r1cs").contains("was not compared"));
+}
+
+#[test]
+fn witness_program_may_recurse_deeply_but_not_beyond_the_time_limit() {
+    let Some(place) = project("") else { return };
+    let at = place.path();
+    let source = "pragma circom 2.1.0;
+        function same(n) { if (n == 0) { return 0; } return 1 + same(n - 1); }
+        function count(n) { var i = 0; while (i != n) { i++; } return i; }
+        template Main() { signal input a, b; signal output y; y <-- same(a) + count(b); y === a + b; }
+        component main = Main();";
+    fs::write(at.join("my.circom"), source).unwrap();
+    fs::write(at.join("deep.json"), r#"{"a": 3000, "b": 0}"#).unwrap();
+    fs::write(at.join("endless.json"), r#"{"a": 0, "b": -1}"#).unwrap();
+    let error = ends_with(1, at, "audit my.circom --out . --input none.json");
+    assert!(error.contains("none.json"), "{error}");
+    done(at, "groth16 witness my_js/my.wasm deep.json deep.wtns");
+    let error = ends_with(1, at, "audit my.r1cs --input endless.json --time-limit 1");
+    assert!(error.contains("stopped the witness program"), "{error}");
+}
+
+#[test]
+fn audit_runs_no_program_of_the_project_and_replaces_only_its_own_report() {
+    let Some(place) = project("y <== x[0] * x[1];") else {
+        return;
+    };
+    let at = place.path();
+    let hostile = at.join("node_modules/.bin/circom2");
+    fs::create_dir_all(hostile.parent().unwrap()).unwrap();
+    fs::write(&hostile, "#!/bin/sh\nexit 1\n").unwrap();
+    fs::set_permissions(hostile, fs::Permissions::from_mode(0o755)).unwrap();
+    symlink("my.circom", at.join("link.circom")).unwrap();
+    for _ in 0..2 {
+        ends_with(
+            0,
+            at,
+            "audit link.circom -l node_modules --sarif new/my.sarif",
+        );
+    }
+    assert!(ends_with(1, at, "audit link.circom --sarif my.circom").contains("exists"));
 }
 
 #[test]

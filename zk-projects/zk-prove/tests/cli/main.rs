@@ -73,10 +73,15 @@ fn done(directory: &Path, command: &str) -> String {
 /// Runs a command that must end with `code`, and returns its standard error, followed by its
 /// standard output.
 fn ends_with(code: i32, directory: &Path, command: &str) -> String {
-    let output = zk_prove(directory, command);
+    exits_with(code, &mut command_in(directory, command))
+}
+
+/// Like [`ends_with`], for a prepared command.
+fn exits_with(code: i32, command: &mut Command) -> String {
+    let output = command.output().unwrap();
     let said = [output.stderr, output.stdout].concat();
     let said = String::from_utf8(said).unwrap();
-    assert_eq!(output.status.code(), Some(code), "{command}: {said}");
+    assert_eq!(output.status.code(), Some(code), "{command:?}: {said}");
     said
 }
 

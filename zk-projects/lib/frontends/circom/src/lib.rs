@@ -50,6 +50,10 @@ use self::sizes::{InputSizes, halves_of_hash};
 
 /// Number of 32-bit words in a field element.
 const WORDS: usize = 8;
+/// Largest number of nested calls in a witness program. Node.js allows about 10,000.
+const MAX_CALL_DEPTH: usize = 100_000;
+/// Largest size of the local variables of these calls.
+const MAX_STACK_BYTES: usize = 64 << 20;
 
 /// A function that receives each line that a circuit writes with `log()`.
 pub type Log = fn(&str);
@@ -134,6 +138,9 @@ pub enum CircomError {
     /// The witness program needs more memory than the limit. Contains the limit in bytes.
     #[error("the witness program needs more than {0} bytes of memory")]
     TooLarge(usize),
+    /// The calls of the witness program are nested too deeply.
+    #[error("the witness program has too many nested calls")]
+    TooDeep,
     /// The witness program crashed, for example because of an invalid instruction.
     #[error("the witness program failed: {0}")]
     Failed(#[source] wasmi::Error),
@@ -182,6 +189,8 @@ impl Calculator {
         }
         let mut config = wasmi::Config::default();
         config.consume_fuel(true).allow_start_fn(false);
+        config.set_max_recursion_depth(MAX_CALL_DEPTH);
+        config.set_max_stack_height(MAX_STACK_BYTES);
         let engine = Engine::new(&config);
         let patched = native::patch(wasm).and_then(|wasm| Module::new(&engine, wasm).ok());
         let module = patched
@@ -324,6 +333,7 @@ fn failed(error: wasmi::Error, limits: Limits, message: &str) -> CircomError {
     }
     match error.as_trap_code() {
         Some(TrapCode::OutOfFuel) => CircomError::TooLong(limits.steps),
+        Some(TrapCode::StackOverflow) => CircomError::TooDeep,
         _ => CircomError::Failed(error),
     }
 }

@@ -290,6 +290,14 @@ fn endless_witness_program_is_stopped() {
 }
 
 #[test]
+fn endless_recursion_is_stopped() {
+    let calls_itself = program(&[0x10, 0, 0x0b], false, 1);
+    let calculator = Calculator::new(&calls_itself, Limits::default()).expect("it is a program");
+    let result = calculator.witness(&read_inputs(b"{}").expect("empty"));
+    assert!(matches!(result, Err(CircomError::TooDeep)), "{result:?}");
+}
+
+#[test]
 fn witness_program_that_needs_too_much_memory_is_refused() {
     let error = run(&program(TWO, false, 17));
     assert!(matches!(error, CircomError::TooLarge(_)), "{error}");

@@ -12,12 +12,14 @@ use crate::error::CliError;
 use crate::paths;
 use crate::progress::Bar;
 
-const NOT_INSTALLED: &str = "the compiler circom is not installed: run `npm install circom2` in your project, or see https://docs.circom.io/getting-started/installation/";
+const NOT_INSTALLED: &str = "neither circom nor circom2 is in the PATH: run `npm install -g circom2`, or see https://docs.circom.io/getting-started/installation/";
 
 /// A `.circom` file, and the directories in which the compiler searches for included files.
 pub(super) struct Sources {
     main: PathBuf,
     libraries: Vec<PathBuf>,
+    /// Number of libraries that the user has named. They come first.
+    named: usize,
 }
 
 impl Sources {
@@ -29,61 +31,27 @@ impl Sources {
         Self {
             main: main.to_owned(),
             libraries: libraries.iter().cloned().chain(packages).collect(),
+            named: libraries.len(),
         }
     }
 
     /// Writes the constraints, the names and the witness program into `directory`. Returns the path
     /// of the constraints.
     pub(super) fn compile(&self, directory: &Path, deadline: Instant) -> Result<PathBuf, CliError> {
-        File::open(&self.main).map_err(CliError::io("read", &self.main))?;
-        let mut installed = self.libraries.iter().map(|it| it.join(".bin/circom2"));
-        let compiler = installed.find(|it| it.is_file());
-        let compiler =
-            compiler.or_else(|| ["circom", "circom2"].into_iter().find_map(find_program));
-        let compiler = compiler.ok_or_else(|| Error::new(NOT_INSTALLED))?;
-        let log = directory.join("circom.log");
-        let mut command = Command::new(&compiler);
-        // circom2 does not find all included files if their paths begin with `..`.
-        command.current_dir("/");
         let absolute = |path: &Path| fs::canonicalize(path).map_err(CliError::io("read", path));
-        // With --O0, the compiler keeps all signals, also the inputs that no constraint uses.
-        command
-            .arg(absolute(&self.main)?)
-            .args(["--r1cs", "--wasm", "--sym", "--O0", "-o"]);
-        command.arg(absolute(directory)?);
-        for library in &self.libraries {
-            command.arg("-l").arg(absolute(library)?);
+        let (main, output) = (absolute(&self.main)?, absolute(directory)?);
+        let libraries = self.libraries.iter().map(|library| absolute(library));
+        let libraries = libraries.collect::<Result<Vec<_>, _>>()?;
+        let mut errors = run_compiler(&main, &libraries, &output, deadline)?;
+        // Before 2.0.8, circom does not know the option for libraries.
+        if errors.as_ref().is_some_and(|it| it.contains("'-l'")) {
+            errors = run_compiler(&main, &libraries[..self.named], &output, deadline)?;
         }
-        let errors = File::create(&log).map_err(CliError::io("write", &log))?;
-        command
-            .stdin(Stdio::null())
-            .stdout(Stdio::null())
-            .stderr(errors);
-
-        let _spinner = Bar::spinner("compiling");
-        let mut child = command.spawn().map_err(CliError::io("run", &compiler))?;
-        let status = loop {
-            match child.try_wait().map_err(CliError::io("run", &compiler))? {
-                Some(status) => break status,
-                None if Instant::now() < deadline => std::thread::sleep(Duration::from_millis(20)),
-                None => {
-                    let ended = child.kill().and_then(|()| child.wait());
-                    ended.map_err(CliError::io("stop", &compiler))?;
-                    return Err(Error::new(
-                        "the time limit stopped the compiler: raise --time-limit",
-                    )
-                    .into());
-                }
-            }
-        };
-        if !status.success() {
-            let (main, log) = (self.main.display(), paths::read(&log)?);
-            let log = without_colours(&String::from_utf8_lossy(&log));
-            return Err(
-                Error::new(format!("circom cannot compile {main}:\n{}", log.trim())).into(),
-            );
+        if let Some(errors) = errors {
+            let (main, errors) = (self.main.display(), errors.trim());
+            return Err(Error::new(format!("circom cannot compile {main}:\n{errors}")).into());
         }
-        let name = self.main.file_name().unwrap_or_default();
+        let name = main.file_name().unwrap_or_default();
         Ok(directory.join(name).with_extension("r1cs"))
     }
 
@@ -97,9 +65,8 @@ impl Sources {
             let Some(text) = fs::read_to_string(&file).ok().filter(|_| is_new) else {
                 continue;
             };
-            let code = text
-                .lines()
-                .map(|line| line.split("//").next().unwrap_or(line));
+            let code = without_comments(&text);
+            let code = code.lines();
             let has = |line: &str, word: &str| words(line).any(|other| other == word);
             let mut lines = (1..).zip(code.clone());
             if let Some((start, _)) = lines.find(|(_, it)| declares(it, template)) {
@@ -122,6 +89,67 @@ impl Sources {
         }
         None
     }
+}
+
+/// Compiles `main`, and returns the compiler's errors if it fails. All paths are absolute.
+fn run_compiler(
+    main: &Path,
+    libraries: &[PathBuf],
+    directory: &Path,
+    deadline: Instant,
+) -> Result<Option<String>, CliError> {
+    // A compiler in the project's `node_modules` is not used: the audited files may be hostile.
+    let compiler = ["circom", "circom2"].into_iter().find_map(find_program);
+    let compiler = compiler.ok_or_else(|| Error::new(NOT_INSTALLED))?;
+    let mut command = Command::new(&compiler);
+    // circom2 does not find all included files if their paths begin with `..`.
+    command.current_dir("/").arg(main);
+    // With --O0, the compiler keeps all signals, also the inputs that no constraint uses.
+    command.args(["--r1cs", "--wasm", "--sym", "--O0"]);
+    command.arg("-o").arg(directory);
+    for library in libraries {
+        command.arg("-l").arg(library);
+    }
+    let temporary = paths::temporary_directory()?;
+    let log = temporary.path().join("circom.log");
+    command.stdin(Stdio::null()).stdout(Stdio::null());
+    command.stderr(File::create(&log).map_err(CliError::io("write", &log))?);
+
+    let _spinner = Bar::spinner("compiling");
+    let mut child = command.spawn().map_err(CliError::io("run", &compiler))?;
+    while Instant::now() < deadline {
+        match child.try_wait().map_err(CliError::io("run", &compiler))? {
+            Some(status) if status.success() => return Ok(None),
+            Some(_) => {
+                return Ok(Some(without_colours(&String::from_utf8_lossy(
+                    &paths::read(&log)?,
+                ))));
+            }
+            None => std::thread::sleep(Duration::from_millis(20)),
+        }
+    }
+    let ended = child.kill().and_then(|()| child.wait());
+    ended.map_err(CliError::io("stop", &compiler))?;
+    Err(Error::new("the time limit stopped the compiler: raise --time-limit").into())
+}
+
+/// Removes the comments from Circom code, but keeps the number of each line.
+fn without_comments(mut text: &str) -> String {
+    let mut code = String::new();
+    while let Some((before, rest)) = text.split_once('/') {
+        code += before;
+        text = if let Some(rest) = rest.strip_prefix('*') {
+            let (comment, after) = rest.split_once("*/").unwrap_or((rest, ""));
+            code.extend(comment.matches('\n'));
+            after
+        } else if rest.starts_with('/') {
+            &rest[rest.find('\n').unwrap_or(rest.len())..]
+        } else {
+            code.push('/');
+            rest
+        };
+    }
+    code + text
 }
 
 /// Removes the sequences `ESC [ ... m`, which circom also writes to a file.

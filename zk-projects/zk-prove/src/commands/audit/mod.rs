@@ -2,15 +2,15 @@
 
 mod compiler;
 mod sarif;
+mod witness;
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
 use ark_bn254::Fr;
-use circom::{Calculator, CircomError, Limits};
 use circuit_audit::{
-    Answer, AuditOptions, Environment, LocalSearch, Report, WitnessProgram, audit_in,
+    AuditOptions, Environment, Finding, LocalSearch, Report, WitnessProgram, audit_in,
     read_templates,
 };
 use program::ProgramError;
@@ -21,7 +21,6 @@ use zeroize::Zeroizing;
 
 use self::compiler::Sources;
 use super::Outcome;
-use super::groth16::compute_witness;
 use crate::error::CliError;
 use crate::formats::{read_labelled_r1cs, read_names, read_witness};
 use crate::output::Output;
@@ -38,9 +37,7 @@ Examples:
 
 The exit code is 0 only if every signal is proved to be unique, there are no findings or suspicions, and the audit has finished in time. For Noir, it is 0 unless the audit finds a fault.";
 
-/// Number of steps of the witness program for one input that the audit tries: a fixed number, and a
-/// number for each wire. Unusual inputs can make a program run forever.
-const STEPS: (u64, u64) = (200_000_000, 20_000);
+const PROGRAM_NOT_RUN: &str = "the witness program was not compared with the constraints: that needs the .sym file and the .wasm file of the same compilation, and all inputs as signals";
 
 const NO_PRIVATE_INPUTS: &str = "the circuit declares no private inputs, so the audit reports its secrets as faults. In an arkworks circuit, mark them with `private_input` or `mark_private` from `gadgets::inputs`, and repeat the audit";
 
@@ -78,7 +75,8 @@ pub(crate) struct Audit {
     /// `node_modules` above the file is used too
     #[arg(short, long, value_name = "DIRECTORY")]
     library: Vec<PathBuf>,
-    /// Directory that keeps the files compiled from the .circom file
+    /// Directory that keeps the files compiled from the .circom file. They replace earlier ones,
+    /// and do not fit keys for another compilation
     #[arg(long, value_name = "DIRECTORY")]
     out: Option<PathBuf>,
 }
@@ -90,6 +88,16 @@ pub(super) fn run(arguments: &Audit, output: Output) -> Result<Outcome, CliError
     let witness_files = [&arguments.first_wtns, &arguments.second_wtns];
     for path in witness_files.into_iter().flatten() {
         paths::refuse_existing(path)?;
+    }
+    if let Some(path) = &arguments.sarif {
+        sarif::refuse_other_file(path)?;
+    }
+    for path in witness_files
+        .into_iter()
+        .chain([&arguments.sarif])
+        .flatten()
+    {
+        paths::create_dir(path.parent().unwrap_or(path))?;
     }
     let sources = Sources::new(&name.with_extension("circom"), &arguments.library);
     let report = if name.extension().is_some_and(|it| it == "circom") {
@@ -173,7 +181,7 @@ fn audit(
 fn audit_r1cs(path: &Path, arguments: &Audit, deadline: Instant) -> Result<Report, CliError> {
     let (circuit, labels) = read_labelled_r1cs(path)?;
     let witness = match &arguments.input {
-        Some(input) => Some(compute_witness(&source::require_wasm(path)?, input)?),
+        Some(input) => Some(witness::for_input(path, input, deadline)?),
         None => arguments.wtns.as_deref().map(read_witness).transpose()?,
     };
     let mut notes = Vec::new();
@@ -194,10 +202,14 @@ fn audit_r1cs(path: &Path, arguments: &Audit, deadline: Instant) -> Result<Repor
         removed_inputs: labels.private_inputs - circuit.private_inputs,
         ..AuditOptions::default()
     };
-    let program = witness_program(path, &circuit, &options.names);
+    let program = witness::program(path, &circuit, &options.names, deadline)?;
     let witness = witness.as_deref().map(Vec::as_slice);
     let program = program.as_ref().map(|it| it as &WitnessProgram<'_>);
     let mut report = audit(&circuit, &options, witness, program, deadline)?;
+    let is_from_circom = !options.names.is_empty() || source::wasm_path(path).exists();
+    if is_from_circom && !report.compared_with_program && !report.timed_out {
+        notes.push(PROGRAM_NOT_RUN.to_owned());
+    }
     notes.extend(write_witnesses(&report, arguments)?);
     if arguments.sym.is_none() && !beside.exists() && !report.is_clean() {
         notes.push("to see the names of the signals, compile with `circom --sym`".to_owned());
@@ -212,65 +224,30 @@ fn audit_r1cs(path: &Path, arguments: &Audit, deadline: Instant) -> Result<Repor
 /// Writes the witnesses of a finding, preferably of one that has two. Returns a note for each file.
 fn write_witnesses(report: &Report, arguments: &Audit) -> Result<Vec<String>, CliError> {
     let shown = report.findings.iter().filter(|it| it.witness.is_some());
-    let Some(finding) = shown.min_by_key(|finding| finding.changes.is_empty()) else {
-        return Ok(Vec::new());
-    };
+    let finding = shown.min_by_key(|finding| finding.changes.is_empty());
+    let first = finding.and_then(|it| it.witness.as_deref().map(Vec::from));
+    let second = finding.and_then(Finding::second_witness);
     let mut notes = Vec::new();
     for (name, path, witness) in [
-        (
-            "first",
-            &arguments.first_wtns,
-            finding.witness.as_deref().map(Vec::from),
-        ),
-        ("second", &arguments.second_wtns, finding.second_witness()),
+        ("first", &arguments.first_wtns, first),
+        ("second", &arguments.second_wtns, second),
     ] {
-        if let (Some(path), Some(witness)) = (path, witness.map(Zeroizing::new)) {
-            let mut bytes = Zeroizing::new(Vec::new());
-            wtns::write(&witness, &mut *bytes).map_err(CliError::io("write", path))?;
-            secrets::write_new(path, &bytes)?;
-            let file = path.display();
+        let Some(path) = path else { continue };
+        let file = path.display();
+        let Some(witness) = witness.map(Zeroizing::new) else {
             notes.push(format!(
-                "the {name} witness is in {file}, as input for `zk-prove groth16 prove`"
+                "no finding has a {name} witness, so {file} was not written"
             ));
-        }
+            continue;
+        };
+        let mut bytes = Zeroizing::new(Vec::new());
+        wtns::write(&witness, &mut *bytes).map_err(CliError::io("write", path))?;
+        secrets::write_new(path, &bytes)?;
+        notes.push(format!(
+            "the {name} witness is in {file}, as input for `zk-prove groth16 prove`"
+        ));
     }
     Ok(notes)
-}
-
-/// Returns the witness program that circom writes beside `r1cs`, or `None` if it cannot be read or
-/// an input has no name.
-fn witness_program(
-    r1cs: &Path,
-    circuit: &R1cs,
-    names: &BTreeMap<u32, String>,
-) -> Option<impl Fn(&[Fr]) -> Answer + use<>> {
-    let signal = |wire: u32| {
-        let mut name = names.get(&wire)?.strip_prefix("main.")?;
-        while let Some((array, _)) = name.strip_suffix(']').and_then(|it| it.rsplit_once('[')) {
-            name = array;
-        }
-        Some(name.to_owned())
-    };
-    let inputs = 1 + circuit.public_outputs..=circuit.public() + circuit.private_inputs;
-    let signals: Vec<String> = inputs.map(signal).collect::<Option<_>>()?;
-    let limits = Limits {
-        steps: STEPS.0 + STEPS.1 * u64::from(circuit.wires),
-        ..Limits::default()
-    };
-    let calculator = Calculator::new(&paths::map(&source::wasm_path(r1cs)).ok()?, limits).ok()?;
-    Some(move |values: &[Fr]| {
-        let mut inputs: BTreeMap<String, Vec<Fr>> = BTreeMap::new();
-        for (signal, value) in signals.iter().zip(values) {
-            inputs.entry(signal.clone()).or_default().push(*value);
-        }
-        match calculator.witness(&inputs.into_iter().collect()) {
-            Ok(wires) => Answer::Witness(wires.to_vec()),
-            Err(error @ (CircomError::Refused { .. } | CircomError::Failed(_))) => {
-                Answer::Refused(error.to_string().replace('\n', "; "))
-            }
-            Err(_) => Answer::Unknown,
-        }
-    })
 }
 
 /// Returns the template of each wire, or `None` if `sym` or the witness program that circom writes

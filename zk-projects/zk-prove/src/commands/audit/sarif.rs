@@ -8,31 +8,38 @@ use circuit_audit::{Certainty, Report};
 use serde_json::{Value, json};
 
 use super::compiler::Sources;
+use crate::error::CliError;
+use crate::paths;
+
+const SCHEMA: &str = "https://json.schemastore.org/sarif-2.1.0.json";
+const HELP: &str = "docs/zk-audit.md of keyproof explains each kind of result.";
+
+/// Returns an error if `path` exists, unless it is an empty file or an earlier report.
+pub(super) fn refuse_other_file(path: &Path) -> Result<(), CliError> {
+    let is_report = |bytes: Vec<u8>| {
+        let document = serde_json::from_slice::<Value>(&bytes);
+        bytes.is_empty() || document.is_ok_and(|it| it["runs"].is_array())
+    };
+    if path.symlink_metadata().is_ok_and(|it| it.is_file()) && is_report(paths::read(path)?) {
+        return Ok(());
+    }
+    paths::refuse_existing(path)
+}
 
 /// Returns each finding as an error or a warning, and each undecided place as a note. A result that
 /// is not found in the `sources` points to the first line of `circuit`.
 pub(super) fn document(report: &Report, circuit: &Path, sources: &Sources) -> Value {
-    let location = |template: Option<&String>, signal: Option<&String>| {
-        let found = template
-            .zip(signal)
-            .and_then(|(template, signal)| sources.locate(template, signal));
-        let (file, line) = found.unwrap_or_else(|| (circuit.to_owned(), 1));
-        let logical = signal.map(|name| json!({ "fullyQualifiedName": name, "kind": "variable" }));
-        json!([{
-            "physicalLocation": { "artifactLocation": { "uri": uri(&file) }, "region": { "startLine": line } },
-            "logicalLocations": Vec::from_iter(logical),
-        }])
-    };
+    let location = |template, signal| location(template, signal, circuit, sources);
     let (mut rules, mut results) = (BTreeMap::new(), Vec::new());
     let mut add = |rule: Value, title: String, level, text: String, locations, properties| {
         results.push(json!({
             "ruleId": rule, "level": level, "message": { "text": text },
             "locations": locations, "properties": properties,
         }));
-        rules.insert(
-            title.clone(),
-            json!({ "id": rule, "shortDescription": { "text": title } }),
-        );
+        let (text, help) = (json!({ "text": title }), json!({ "text": HELP }));
+        let rule =
+            json!({ "id": rule, "shortDescription": text, "fullDescription": text, "help": help });
+        rules.insert(title, rule);
     };
     for finding in &report.findings {
         let (level, label) = match finding.certainty {
@@ -65,8 +72,21 @@ pub(super) fn document(report: &Report, circuit: &Path, sources: &Sources) -> Va
             json!(gap),
         );
     }
+    // Without a result, a service would take the report as a success.
+    if report.timed_out {
+        let text = "the time limit has stopped the audit, so findings may be missing";
+        let (rule, title) = (json!("timed_out"), "timed out".to_owned());
+        add(
+            rule,
+            title,
+            "warning",
+            text.to_owned(),
+            location(None, None),
+            json!({}),
+        );
+    }
     json!({
-        "$schema": "https://json.schemastore.org/sarif-2.1.0.json",
+        "$schema": SCHEMA,
         "version": "2.1.0",
         "runs": [{
             "tool": { "driver": {
@@ -78,6 +98,23 @@ pub(super) fn document(report: &Report, circuit: &Path, sources: &Sources) -> Va
             "results": results,
         }],
     })
+}
+
+fn location(
+    template: Option<&String>,
+    signal: Option<&String>,
+    circuit: &Path,
+    sources: &Sources,
+) -> Value {
+    let found = template
+        .zip(signal)
+        .and_then(|(template, signal)| sources.locate(template, signal));
+    let (file, line) = found.unwrap_or_else(|| (circuit.to_owned(), 1));
+    let logical = signal.map(|name| json!({ "fullyQualifiedName": name, "kind": "variable" }));
+    json!([{
+        "physicalLocation": { "artifactLocation": { "uri": uri(&file) }, "region": { "startLine": line } },
+        "logicalLocations": Vec::from_iter(logical),
+    }])
 }
 
 /// Returns the path as a URI, relative to the working directory if the file is inside it.

@@ -1,0 +1,94 @@
+//! Runs circom's witness program for the audit.
+
+use std::collections::BTreeMap;
+use std::path::Path;
+use std::sync::{Arc, mpsc};
+use std::thread;
+use std::time::Instant;
+
+use application::Error;
+use ark_bn254::Fr;
+use circom::{Calculator, CircomError, Inputs, Limits, read_inputs};
+use circuit_audit::Answer;
+use proof::r1cs::R1cs;
+use zeroize::Zeroizing;
+
+use crate::error::CliError;
+use crate::formats::read_calculator;
+use crate::progress::Bar;
+use crate::{paths, source};
+
+/// Number of steps of the witness program for one input that the audit tries: a fixed number, and a
+/// number for each wire. Unusual inputs can make a program run forever.
+const STEPS: (u64, u64) = (200_000_000, 20_000);
+
+/// Computes the witness for the user's file `input`, with the program beside `r1cs`.
+pub(super) fn for_input(
+    r1cs: &Path,
+    input: &Path,
+    deadline: Instant,
+) -> Result<Zeroizing<Vec<Fr>>, CliError> {
+    let calculator = Arc::new(read_calculator(&source::require_wasm(r1cs)?)?);
+    let document = Zeroizing::new(paths::read(input)?);
+    let inputs = read_inputs(&document).map_err(CliError::file(input))?;
+    let _spinner = Bar::spinner("computing the witness");
+    let too_late = || Error::new("the time limit stopped the witness program: raise --time-limit");
+    let result = run_until(deadline, calculator, inputs).ok_or_else(too_late)?;
+    result.map_err(CliError::file(input))
+}
+
+/// Returns the witness program beside `r1cs`, or `None` if there is none or an input has no name.
+pub(super) fn program(
+    r1cs: &Path,
+    circuit: &R1cs,
+    names: &BTreeMap<u32, String>,
+    deadline: Instant,
+) -> Result<Option<impl Fn(&[Fr]) -> Answer + use<>>, CliError> {
+    let path = source::wasm_path(r1cs);
+    if !path.exists() {
+        return Ok(None);
+    }
+    let limits = Limits {
+        steps: STEPS.0 + STEPS.1 * u64::from(circuit.wires),
+        ..Limits::default()
+    };
+    let calculator = Calculator::new(&paths::map(&path)?, limits);
+    let calculator = Arc::new(calculator.map_err(CliError::file(&path))?);
+    let signal = |wire: u32| {
+        let mut name = names.get(&wire)?.strip_prefix("main.")?;
+        while let Some((array, _)) = name.strip_suffix(']').and_then(|it| it.rsplit_once('[')) {
+            name = array;
+        }
+        Some(name.to_owned())
+    };
+    let inputs = 1 + circuit.public_outputs..=circuit.public() + circuit.private_inputs;
+    let Some(signals) = inputs.map(signal).collect::<Option<Vec<_>>>() else {
+        return Ok(None);
+    };
+    Ok(Some(move |values: &[Fr]| {
+        let mut inputs: BTreeMap<String, Vec<Fr>> = BTreeMap::new();
+        for (signal, value) in signals.iter().zip(values) {
+            inputs.entry(signal.clone()).or_default().push(*value);
+        }
+        match run_until(deadline, calculator.clone(), inputs.into_iter().collect()) {
+            Some(Ok(wires)) => Answer::Witness(wires.to_vec()),
+            Some(Err(error @ (CircomError::Refused { .. } | CircomError::Failed(_)))) => {
+                Answer::Refused(error.to_string().replace('\n', "; "))
+            }
+            _ => Answer::Unknown,
+        }
+    }))
+}
+
+/// Returns `None` if the program has not finished at the deadline. Its thread then ends with the
+/// command.
+fn run_until(
+    deadline: Instant,
+    calculator: Arc<Calculator>,
+    inputs: Inputs,
+) -> Option<Result<Zeroizing<Vec<Fr>>, CircomError>> {
+    let (sender, result) = mpsc::channel();
+    thread::spawn(move || drop(sender.send(calculator.witness(&inputs))));
+    let left = deadline.saturating_duration_since(Instant::now());
+    result.recv_timeout(left).ok()
+}
