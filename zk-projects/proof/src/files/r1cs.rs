@@ -66,15 +66,18 @@ impl Labels {
 ///
 /// [`FormatError`] with the offset of the error.
 pub fn read(bytes: &[u8]) -> Result<(R1cs, Labels), FormatError> {
-    let sections = Sections::parse(MAGIC, VERSION, bytes)?;
+    let sections = parse_sections(bytes)?;
     for number in CUSTOM_GATES {
-        if let Ok(section) = sections.section(number) {
+        // circom 2.0.6 writes these sections for every circuit. They begin with a count.
+        if let Ok(section) = sections.section(number)
+            && section.clone().u32() != Ok(0)
+        {
             return Err(
                 section.error("the circuit has custom gates, which Groth16 does not support")
             );
         }
     }
-    sections.expect_only(&[HEADER, CONSTRAINTS, LABELS])?;
+    sections.expect_only(&[&[HEADER, CONSTRAINTS, LABELS][..], &CUSTOM_GATES].concat())?;
     let (mut r1cs, total, constraints) = read_header(sections.section(HEADER)?)?;
     let labels = read_labels(sections.section(LABELS)?, &r1cs, total)?;
     r1cs.private_inputs = labels.private_wires(r1cs.public());
@@ -88,6 +91,16 @@ pub fn read(bytes: &[u8]) -> Result<(R1cs, Labels), FormatError> {
     }
     cursor.end()?;
     Ok((r1cs, labels))
+}
+
+/// Also accepts the files of circom 2.0.8. It counts the two sections of custom gates even if it
+/// does not write them.
+fn parse_sections(bytes: &[u8]) -> Result<Sections<'_>, FormatError> {
+    Sections::parse(MAGIC, VERSION, bytes).or_else(|error| {
+        let without_gates = Sections::parse_fewer(MAGIC, VERSION, bytes, CUSTOM_GATES.len());
+        let without_gates = without_gates.ok().filter(|it| it.lengths().count() == 3);
+        without_gates.ok_or(error)
+    })
 }
 
 /// Returns three values: the constraint system with empty matrices, the number of labels, and the

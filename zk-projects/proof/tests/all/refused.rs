@@ -176,8 +176,24 @@ fn file_with_a_wrong_type_protocol_or_version_is_refused() {
     assert_says(wtns::read(&bytes), 0, "instead of \"wtns\"");
     let mut custom = golden("multiplier", R1CS);
     custom[8] = 4;
-    custom.extend([4, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0]);
-    assert_refused(&custom, custom.len(), "custom gates");
+    custom.extend([4, 0, 0, 0, 4, 0, 0, 0, 0, 0, 0, 0, 1, 0, 0, 0]);
+    assert_refused(&custom, custom.len() - 4, "custom gates");
+}
+
+#[test]
+fn constraints_that_announce_custom_gates_but_have_none_are_read() {
+    let mut bytes = golden("multiplier", R1CS);
+    let expected = r1cs::read(&bytes).unwrap();
+    bytes[8] = 4;
+    assert!(r1cs::read(&bytes).is_err());
+    // As circom 2.0.8 writes them.
+    bytes[8] = 5;
+    assert_eq!(r1cs::read(&bytes).unwrap(), expected);
+    // As circom 2.0.6 writes them.
+    for section in [4, 5] {
+        bytes.extend([section, 0, 0, 0, 4, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0]);
+    }
+    assert_eq!(r1cs::read(&bytes).unwrap(), expected);
 }
 
 fn json_problem<T: std::fmt::Debug>(result: Result<T, JsonError>) -> (String, String) {

@@ -45,6 +45,20 @@ impl<'a> Sections<'a> {
     /// The file has another magic word or version, a section that occurs twice or reaches beyond
     /// the end, or bytes after the last section.
     pub fn parse(magic: &'static str, version: u32, bytes: &'a [u8]) -> Result<Self, FormatError> {
+        Self::parse_fewer(magic, version, bytes, 0)
+    }
+
+    /// Like [`Self::parse`], for a file that has `missing` fewer sections than it declares.
+    ///
+    /// # Errors
+    ///
+    /// As [`Self::parse`].
+    pub fn parse_fewer(
+        magic: &'static str,
+        version: u32,
+        bytes: &'a [u8],
+        missing: usize,
+    ) -> Result<Self, FormatError> {
         let mut cursor = Cursor::new(magic, bytes, 0);
         let found = cursor.take(4)?;
         if found != magic.as_bytes() {
@@ -60,7 +74,7 @@ impl<'a> Sections<'a> {
             ));
         }
         let mut ranges = BTreeMap::new();
-        for _ in 0..cursor.u32()? {
+        for _ in missing..cursor.u32()? as usize {
             let at = cursor.offset();
             let number = cursor.u32()?;
             let length = cursor.u64()?;
