@@ -75,7 +75,7 @@ impl Matrix {
 }
 
 /// Returns the sum of a row's terms for given values of the wires.
-fn evaluate(row: &[Term], wires: &[Fr]) -> Fr {
+pub(crate) fn evaluate(row: &[Term], wires: &[Fr]) -> Fr {
     row.iter().fold(Fr::zero(), |sum, term| {
         sum + term.coefficient * wires[term.wire as usize]
     })
@@ -194,8 +194,7 @@ fn sorted(rows: &[Vec<(Fr, usize)>]) -> Matrix {
 }
 
 /// Returns a row's terms ordered by wire, each wire once, without coefficients of zero.
-#[must_use]
-pub fn canonical(row: impl IntoIterator<Item = Term>) -> Vec<Term> {
+pub(crate) fn canonical(row: impl IntoIterator<Item = Term>) -> Vec<Term> {
     let mut terms: Vec<Term> = row.into_iter().collect();
     terms.sort_by_key(|term| term.wire);
     terms.dedup_by(|next, kept| {

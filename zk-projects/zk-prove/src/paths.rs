@@ -1,14 +1,11 @@
 //! Reading and writing whole files. To write a file with secrets, use the crate [`secrets`]
 //! instead.
 
-#![allow(unsafe_code, reason = "maps files into memory")]
-
 use std::fs::{self, File, OpenOptions};
 use std::io::{self, Read, Write};
-use std::ops::Range;
 use std::path::{Path, PathBuf};
 
-use memmap2::{Mmap, UncheckedAdvice};
+use program::MappedFile;
 use tempfile::TempDir;
 use zeroize::Zeroizing;
 
@@ -39,27 +36,8 @@ pub(crate) fn temporary_directory() -> Result<TempDir, CliError> {
 }
 
 /// Maps a file into memory, so that only the used parts of a large file are read.
-pub(crate) fn map(path: &Path) -> Result<Mmap, CliError> {
-    let file = File::open(path).map_err(CliError::io("read", path))?;
-    if path.is_dir() {
-        return Err(CliError::io("read", path)(
-            io::ErrorKind::IsADirectory.into(),
-        ));
-    }
-    // SAFETY: this program never writes to the mapping, and readers copy the bytes that they check.
-    // If another process changes the file meanwhile, numbers can be wrong, which the checks on
-    // the copies detect. If another process truncates the file, this process is killed.
-    unsafe { Mmap::map(&file) }.map_err(CliError::io("map", path))
-}
-
-/// Gives the memory of a part of a mapped file back to the operating system.
-pub(crate) fn release(file: &Mmap, range: Range<usize>) {
-    // SAFETY: `map` creates shared mappings of files, which are never written. So a page that is
-    // used again is read from the file again, and has the same content.
-    let released =
-        unsafe { file.unchecked_advise_range(UncheckedAdvice::DontNeed, range.start, range.len()) };
-    // An error only means that the process needs more memory.
-    drop(released);
+pub(crate) fn map(path: &Path) -> Result<MappedFile, CliError> {
+    MappedFile::open(path).map_err(CliError::io("read", path))
 }
 
 /// Returns an error if the path exists.

@@ -8,20 +8,27 @@
 
 use std::io::{self, Write};
 use std::ops::Range;
+use std::sync::OnceLock;
 
 use ark_bn254::{Fq, Fr, G1Affine, G2Affine};
+use ark_ff::One;
+use rand_chacha::rand_core::CryptoRngCore;
+use rayon::prelude::*;
 use sha2::{Digest as _, Sha256};
 
 use crate::digest::Digest;
 use crate::key::check::{self, PublicRows};
-use crate::key::stream::{KeyStream, Pieces};
+use crate::key::stream::{KeyStream, Pieces, multiply};
 use crate::key::{
     Ceremony, Coefficient, Contribution, KeyError, MAX_DOMAIN_LOG2, MatrixName, ProvingKey,
     ReadError, VerifyingKey,
 };
+use crate::r1cs::{Matrix, R1cs, evaluate};
 use bn254::curve::{NUMBER_BYTES, Point, read_doubled_montgomery, write_doubled_montgomery};
+use bn254::field::Arithmetic;
 use bn254::msm::PIECE;
 use ptau::binary::{Cursor, FormatError, List, Sections, Writer};
+use ptau::ceremony::secret;
 use ptau::elements::{read_modulus, read_point, write_modulus, write_point_section};
 use ptau::source::{HASH_BYTES, read_hash, read_source, write_source};
 
@@ -55,23 +62,7 @@ const EMPTY_CONTRIBUTION_BYTES: usize = 3 * G1Affine::BYTES + G2Affine::BYTES + 
 ///
 /// [`FormatError`] with the offset of the error.
 pub fn read(bytes: &[u8]) -> Result<ProvingKey, FormatError> {
-    let file = KeyFile::parse(bytes)?;
-    let (header, lists) = (file.header, file.lists);
-    let coefficient = |cursor: &mut Cursor<'_>| header.read_coefficient(cursor);
-    Ok(ProvingKey {
-        coefficients: lists.coefficients.read(coefficient)?,
-        a_g1: lists.a_g1.read(read_point)?,
-        b_g1: lists.b_g1.read(read_point)?,
-        b_g2: lists.b_g2.read(read_point)?,
-        l_g1: lists.l_g1.read(read_point)?,
-        h_g1: lists.h_g1.read(read_point)?,
-        verifying: header.verifying,
-        beta_g1: header.beta_g1,
-        delta_g1: header.delta_g1,
-        wires: header.wires,
-        domain_size: header.domain_size,
-        ceremony: file.ceremony,
-    })
+    KeyFile::parse(bytes)?.load()
 }
 
 /// Reads the verification key in a proving key. Of the long lists, only the lengths are checked.
@@ -90,6 +81,9 @@ pub struct KeyFile<'a> {
     ceremony: Ceremony,
     lists: Lists<'a>,
     release: &'a Release<'a>,
+    /// The digest of B in G2 at its first reading. A mapped file can change, so each later reading
+    /// is compared with it. Otherwise points could be used that the subgroup check has not seen.
+    b_g2_digest: OnceLock<Digest>,
 }
 
 /// A function that is called with each range of a file's bytes after the range was read.
@@ -127,6 +121,7 @@ impl<'a> KeyFile<'a> {
             ceremony,
             lists,
             release: &|_| {},
+            b_g2_digest: OnceLock::new(),
         })
     }
 
@@ -149,16 +144,92 @@ impl<'a> KeyFile<'a> {
         self.header.verifying.public()
     }
 
+    /// Returns the number of contributions in the key's ceremony.
+    #[must_use]
+    pub fn contributions(&self) -> usize {
+        self.ceremony.contributions.len()
+    }
+
+    /// Returns the number of the circuit's constraints.
+    ///
+    /// # Errors
+    ///
+    /// [`ReadError`] if the matrix A does not end with the rows of the public inputs.
+    pub fn constraints(&self) -> Result<usize, ReadError> {
+        Ok(self.split_coefficients()?.2.first as usize)
+    }
+
+    /// Returns the first constraint of `r1cs` whose row of A or B differs from that of the key.
+    ///
+    /// Evaluates each row for the powers of a random number, so that the key's matrices need not be
+    /// in memory. Different rows give different polynomials, whose degree is below 2^32. They have
+    /// the same value with a probability below 2^-220.
+    ///
+    /// # Errors
+    ///
+    /// [`ReadError`] for the first invalid coefficient.
+    ///
+    /// # Panics
+    ///
+    /// If `r1cs` has another number of wires than the key.
+    pub fn first_other_constraint(
+        &self,
+        r1cs: &R1cs,
+        random: &mut dyn CryptoRngCore,
+    ) -> Result<Option<usize>, ReadError> {
+        assert_eq!(r1cs.wires, self.wires(), "the same number of wires");
+        let x = secret(random);
+        let powers = std::iter::successors(Some(Fr::one()), |power| Some(power.times(&x)));
+        let powers: Vec<Fr> = powers.take(r1cs.wires as usize).collect();
+        let [a, b] = multiply(self.coefficients()?, self.header.domain_size, &powers)?;
+        Ok((0..r1cs.constraints()).into_par_iter().find_first(|row| {
+            let value = |matrix: &Matrix| Some(evaluate(matrix.row(*row), &powers));
+            value(&r1cs.a) != a.get(*row).copied() || value(&r1cs.b) != b.get(*row).copied()
+        }))
+    }
+
+    /// Reads the long lists into memory.
+    ///
+    /// # Errors
+    ///
+    /// [`FormatError`] with the offset of the error.
+    pub fn load(self) -> Result<ProvingKey, FormatError> {
+        let b_g2 = self.lists.b_g2.read(read_point)?;
+        if self.b_g2_digest.get().is_some() {
+            let mut hasher = b_g2_hasher();
+            hash_points(&mut hasher, &b_g2);
+            self.check_unchanged(hasher)?;
+        }
+        let (header, lists) = (self.header, self.lists);
+        let coefficient = |cursor: &mut Cursor<'_>| header.read_coefficient(cursor);
+        Ok(ProvingKey {
+            coefficients: lists.coefficients.read(coefficient)?,
+            a_g1: lists.a_g1.read(read_point)?,
+            b_g1: lists.b_g1.read(read_point)?,
+            b_g2,
+            l_g1: lists.l_g1.read(read_point)?,
+            h_g1: lists.h_g1.read(read_point)?,
+            verifying: header.verifying,
+            beta_g1: header.beta_g1,
+            delta_g1: header.delta_g1,
+            wires: header.wires,
+            domain_size: header.domain_size,
+            ceremony: self.ceremony,
+        })
+    }
+
     /// Returns a digest of the points that [`Self::check_subgroup`] checks, for a cache of its
     /// result.
     #[must_use]
     pub fn subgroup_digest(&self) -> Digest {
-        let mut hasher = Sha256::new_with_prefix("keyproof: B in G2\0");
-        for piece in self.lists.b_g2.chunks(PIECE) {
-            hasher.update(piece.bytes());
-            (self.release)(piece.range());
-        }
-        Digest(hasher.finalize().into())
+        *self.b_g2_digest.get_or_init(|| {
+            let mut hasher = b_g2_hasher();
+            for piece in self.lists.b_g2.chunks(PIECE) {
+                hasher.update(piece.bytes());
+                (self.release)(piece.range());
+            }
+            Digest(hasher.finalize().into())
+        })
     }
 
     /// Makes the check of [`ProvingKey::check_subgroup`].
@@ -167,8 +238,7 @@ impl<'a> KeyFile<'a> {
     ///
     /// [`ReadError`] for the first invalid point.
     pub fn check_subgroup(&self) -> Result<(), ReadError> {
-        let pieces = self.pieces(&self.lists.b_g2, read_point);
-        for (first_wire, points) in (0..).step_by(PIECE).zip(pieces) {
+        for (first_wire, points) in (0..).step_by(PIECE).zip(self.b_g2()) {
             check::subgroup(&points?, first_wire)?;
         }
         Ok(())
@@ -188,18 +258,50 @@ impl<'a> KeyFile<'a> {
             coefficients: self.coefficients()?,
             a_g1: self.pieces(&lists.a_g1, read_point),
             b_g1: self.pieces(&lists.b_g1, read_point),
-            b_g2: self.pieces(&lists.b_g2, read_point),
+            b_g2: self.b_g2(),
             l_g1: self.pieces(&lists.l_g1, read_point),
             h_g1: self.pieces(&lists.h_g1, read_point),
         })
     }
 
-    fn coefficients(&self) -> Result<Pieces<'_, Coefficient>, ReadError> {
-        let read = |cursor: &mut Cursor<'_>| self.header.read_coefficient(cursor);
+    /// Returns the pieces of B in G2. They end with an error if they differ from the first reading.
+    fn b_g2(&self) -> Pieces<'_, G2Affine> {
+        let mut pieces = self.pieces(&self.lists.b_g2, read_point);
+        let mut hasher = Some(b_g2_hasher());
+        Box::new(std::iter::from_fn(move || match pieces.next() {
+            Some(Ok(points)) => {
+                hash_points(hasher.as_mut()?, &points);
+                Some(Ok(points))
+            }
+            None => Some(Err(self.check_unchanged(hasher.take()?).err()?.into())),
+            error => error,
+        }))
+    }
+
+    fn check_unchanged(&self, b_g2: Sha256) -> Result<(), FormatError> {
+        let digest = Digest(b_g2.finalize().into());
+        if *self.b_g2_digest.get_or_init(|| digest) == digest {
+            return Ok(());
+        }
+        Err(FormatError {
+            file: MAGIC,
+            offset: self.lists.b_g2.range().start as u64,
+            problem: "the file has changed while it was read".to_owned(),
+        })
+    }
+
+    /// Returns the coefficients of the circuit, and those that the setup added, with their rows.
+    fn split_coefficients(&self) -> Result<(List<'a>, Vec<Coefficient>, PublicRows), ReadError> {
         let mut rest = self.lists.coefficients.clone();
         let of_circuit = rest.take(rest.count().saturating_sub(self.public() + 1));
-        let added = rest.read(read)?;
+        let added = rest.read(|cursor| self.header.read_coefficient(cursor))?;
         let rows = PublicRows::new(&added, self.public()).map_err(KeyError::Shape)?;
+        Ok((of_circuit, added, rows))
+    }
+
+    fn coefficients(&self) -> Result<Pieces<'_, Coefficient>, ReadError> {
+        let read = |cursor: &mut Cursor<'_>| self.header.read_coefficient(cursor);
+        let (of_circuit, added, rows) = self.split_coefficients()?;
         let checked = self.pieces(&of_circuit, read).map(move |terms| {
             let terms = terms?;
             rows.check_before(&terms).map_err(KeyError::Shape)?;
@@ -218,6 +320,20 @@ impl<'a> KeyFile<'a> {
             (self.release)(piece.range());
             Ok(items.into())
         }))
+    }
+}
+
+fn b_g2_hasher() -> Sha256 {
+    Sha256::new_with_prefix("keyproof: B in G2\0")
+}
+
+/// Hashes the bytes that the points have in a file.
+fn hash_points(hasher: &mut Sha256, points: &[G2Affine]) {
+    let mut bytes = Vec::with_capacity(G2Affine::BYTES);
+    for point in points {
+        bytes.clear();
+        point.write_montgomery(&mut bytes);
+        hasher.update(&bytes);
     }
 }
 

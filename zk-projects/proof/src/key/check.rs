@@ -300,7 +300,8 @@ pub(crate) fn subgroup(b_g2: &[G2Affine], first_wire: usize) -> Result<(), KeyEr
 /// Without such a row, the point of an input that no constraint uses would be the identity, and the
 /// input could have any value.
 pub(crate) struct PublicRows {
-    first: u32,
+    /// The first of these rows, and so the number of the circuit's constraints.
+    pub(crate) first: u32,
 }
 
 impl PublicRows {

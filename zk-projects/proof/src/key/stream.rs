@@ -2,10 +2,13 @@
 
 use std::borrow::Cow;
 
-use ark_bn254::{G1Affine, G2Affine};
+use ark_bn254::{Fr, G1Affine, G2Affine};
+use ark_ff::Zero;
+use bn254::field::Arithmetic;
 use ptau::binary::FormatError;
+use zeroize::Zeroizing;
 
-use super::{Coefficient, KeyError, ProvingKey, VerifyingKey};
+use super::{Coefficient, KeyError, MatrixName, ProvingKey, VerifyingKey};
 
 /// Reasons why a key is refused while it is read.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -57,4 +60,30 @@ impl ProvingKey {
 
 fn whole<T: Clone + Send + Sync>(list: &[T]) -> Pieces<'_, T> {
     Box::new(std::iter::once(Ok(Cow::Borrowed(list))))
+}
+
+/// Multiplies the matrices A and B by the vector `wires`. Each result has `domain_size` rows.
+pub(crate) fn multiply(
+    coefficients: Pieces<'_, Coefficient>,
+    domain_size: u32,
+    wires: &[Fr],
+) -> Result<[Zeroizing<Vec<Fr>>; 2], ReadError> {
+    let zeros = || Zeroizing::new(vec![Fr::zero(); domain_size as usize]);
+    let (mut a, mut b) = rayon::join(zeros, zeros);
+    for terms in coefficients {
+        let terms = terms?;
+        rayon::join(
+            || add_to_rows(&mut a, MatrixName::A, &terms, wires),
+            || add_to_rows(&mut b, MatrixName::B, &terms, wires),
+        );
+    }
+    Ok([a, b])
+}
+
+/// Multiplies the terms of the matrix `side` by their wires, and adds each product to its row.
+fn add_to_rows(rows: &mut [Fr], side: MatrixName, terms: &[Coefficient], wires: &[Fr]) {
+    for term in terms.iter().filter(|term| term.matrix == side) {
+        let row = &mut rows[term.constraint as usize];
+        *row = row.plus(&term.value.times(&wires[term.wire as usize]));
+    }
 }

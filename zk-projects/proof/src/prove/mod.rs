@@ -48,8 +48,8 @@ use rand_chacha::rand_core::CryptoRngCore;
 use zeroize::Zeroizing;
 
 use crate::files::zkey::KeyFile;
-use crate::key::stream::{KeyStream, Pieces};
-use crate::key::{Coefficient, KeyError, MatrixName, ProvingKey, ReadError};
+use crate::key::stream::{KeyStream, Pieces, multiply};
+use crate::key::{Coefficient, KeyError, ProvingKey, ReadError};
 use crate::r1cs::R1cs;
 use crate::verify::{Proof, Verifier, VerifyError};
 use arithmetic::CosetDomain;
@@ -91,6 +91,23 @@ pub enum ProveError {
     /// The file of the key is refused. Only [`prove_from_file`] returns this error.
     #[error(transparent)]
     Key(#[from] ReadError),
+}
+
+impl ProveError {
+    /// If the proof was rejected, names the first constraint that the witness does not satisfy.
+    ///
+    /// # Panics
+    ///
+    /// If the constraints have another number of wires than the key.
+    #[must_use]
+    pub fn with_constraint(self, r1cs: &R1cs, wires: &[Fr]) -> Self {
+        match self {
+            Self::Rejected(_) => r1cs
+                .first_unsatisfied(wires)
+                .map_or(self, Self::Unsatisfied),
+            other => other,
+        }
+    }
 }
 
 /// The implementation that computes a proof. Both use the same keys, and the same checks.
@@ -195,13 +212,8 @@ impl Prover {
         if r1cs.wires != self.key.wires || r1cs.public() as usize != self.key.public() {
             return Err(ProveError::ForeignConstraints);
         }
-        self.prove(wires, random).map_err(|error| match error {
-            ProveError::Rejected(_) => {
-                let constraint = r1cs.first_unsatisfied(wires);
-                constraint.map_or(error, ProveError::Unsatisfied)
-            }
-            other => other,
-        })
+        let proof = self.prove(wires, random);
+        proof.map_err(|error| error.with_constraint(r1cs, wires))
     }
 
     fn assemble_with_arkworks(&self, wires: &[Fr], r: &Fr, s: &Fr) -> Result<Proof, ReadError> {
@@ -332,15 +344,7 @@ fn quotient(
     domain_size: u32,
     wires: &[Fr],
 ) -> Result<Zeroizing<Vec<Fr>>, ReadError> {
-    let zeros = || Zeroizing::new(vec![Fr::zero(); domain_size as usize]);
-    let (mut a, mut b) = rayon::join(zeros, zeros);
-    for terms in coefficients {
-        let terms = terms?;
-        rayon::join(
-            || add_to_rows(&mut a, MatrixName::A, &terms, wires),
-            || add_to_rows(&mut b, MatrixName::B, &terms, wires),
-        );
-    }
+    let [mut a, mut b] = multiply(coefficients, domain_size, wires)?;
     let mut c: Zeroizing<Vec<Fr>> =
         Zeroizing::new(a.iter().zip(b.iter()).map(|(a, b)| a.times(b)).collect());
     let coset = CosetDomain::for_domain(domain_size);
@@ -352,12 +356,4 @@ fn quotient(
         *a = a.times(b).minus(c);
     }
     Ok(a)
-}
-
-/// Multiplies the terms of the matrix `side` by their wires, and adds each product to its row.
-fn add_to_rows(rows: &mut [Fr], side: MatrixName, terms: &[Coefficient], wires: &[Fr]) {
-    for term in terms.iter().filter(|term| term.matrix == side) {
-        let row = &mut rows[term.constraint as usize];
-        *row = row.plus(&term.value.times(&wires[term.wire as usize]));
-    }
 }

@@ -60,8 +60,8 @@ fn verifier_source(arguments: &Solidity) -> Result<String, CliError> {
     };
     let mut inputs = manifest.as_ref().map(|it| it.public_inputs.clone());
     if let Some(circuit) = circuit {
-        if let Some(proving) = proving.as_ref().filter(|_| manifest.is_none()) {
-            circuit.check_key(proving, path)?;
+        if proving.is_some() && manifest.is_none() {
+            circuit.check_key(&formats::parse_key_file(path, &paths::map(path)?)?, path)?;
         }
         if circuit.public_inputs.len() != key.public() {
             let problem = "the key has other public inputs than the circuit: check --keys";

@@ -8,8 +8,7 @@ use ark_bn254::Fr;
 use ark_std::rand::rngs::OsRng;
 use circom::read_inputs;
 use proof::files::wtns;
-use proof::files::zkey::KeyFile;
-use proof::key::{Origin, ReadError};
+use proof::key::Origin;
 use proof::prove::{ProveError, prove_from_file};
 use proof::verify::Verifier;
 use serde_json::json;
@@ -41,7 +40,7 @@ pub(super) fn run(command: Groth16, output: Output) -> Result<Outcome, CliError>
     }
 }
 
-pub(super) fn compute_witness(wasm: &Path, input: &Path) -> Result<Zeroizing<Vec<Fr>>, CliError> {
+fn compute_witness(wasm: &Path, input: &Path) -> Result<Zeroizing<Vec<Fr>>, CliError> {
     let calculator = read_calculator(wasm)?;
     let document = Zeroizing::new(paths::read(input)?);
     let inputs = read_inputs(&document).map_err(CliError::file(input))?;
@@ -72,9 +71,10 @@ fn prove(arguments: &Groth16Prove, output: Output) -> Result<Outcome, CliError> 
     let began = Instant::now();
     let path = &arguments.zkey;
     let bytes = paths::map(path)?;
-    let release = |range| paths::release(&bytes, range);
+    let release = |range| bytes.release(range);
     let key = formats::parse_key_file(path, &bytes)?.with_release(&release);
-    check_subgroup(&key).map_err(CliError::file(path))?;
+    let checked = checked_keys().check_subgroup(&key);
+    checked.map_err(CliError::file(path))?;
     let loaded = Instant::now();
     let proof = prove_from_file(&key, wires, &mut OsRng).map_err(|error| match error {
         ProveError::Key(error) => CliError::file(path)(error),
@@ -95,14 +95,4 @@ fn prove(arguments: &Groth16Prove, output: Output) -> Result<Outcome, CliError> 
         "loading_ms": loading, "proving_ms": proving,
     });
     output.report(&text, &json)
-}
-
-/// Checks that the points of a key are in the subgroup, unless they were checked before.
-fn check_subgroup(key: &KeyFile<'_>) -> Result<(), ReadError> {
-    let (remembered, digest) = (checked_keys(), key.subgroup_digest());
-    if !remembered.contains(&digest) {
-        key.check_subgroup()?;
-        remembered.add(&digest);
-    }
-    Ok(())
 }

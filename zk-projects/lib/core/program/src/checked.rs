@@ -1,8 +1,8 @@
 //! A cache of keys whose points were checked to be in the subgroup.
 //!
-//! The check takes long for a large key, and always has the same result for the same file. So the
-//! digest of each file that passed the check, or of its checked points, is stored in a directory of
-//! the user, as the name of an empty file.
+//! The check takes long for a large key, and always has the same result for the same points. So
+//! the digest of the points that passed the check is stored in a directory of the user, as the name
+//! of an empty file.
 //!
 //! The result is not stored beside the key, because an attacker who distributes a bad key could
 //! distribute the result with it. An attacker who can write into the user's directory could also
@@ -12,7 +12,8 @@ use std::fs::{DirBuilder, File};
 use std::os::unix::fs::DirBuilderExt;
 use std::path::PathBuf;
 
-use proof::digest::Digest;
+use proof::files::zkey::KeyFile;
+use proof::key::ReadError;
 
 /// The digests of the keys whose points were checked.
 #[derive(Debug, Clone, Default)]
@@ -36,25 +37,22 @@ impl CheckedKeyCache {
         }
     }
 
-    /// Returns whether the file with this digest was checked before.
-    #[must_use]
-    pub fn contains(&self, file: &Digest) -> bool {
-        self.entry(file).is_some_and(|path| path.is_file())
-    }
-
-    /// Adds the digest of a file that was checked. Ignores errors: they only mean that the file is
-    /// checked again.
-    pub fn add(&self, file: &Digest) {
-        let (Some(folder), Some(path)) = (&self.folder, self.entry(file)) else {
-            return;
+    /// Checks that the points of a key are in the subgroup, unless they were checked before.
+    ///
+    /// # Errors
+    ///
+    /// [`ReadError`] for the first invalid point.
+    pub fn check_subgroup(&self, key: &KeyFile<'_>) -> Result<(), ReadError> {
+        let Some(folder) = &self.folder else {
+            return key.check_subgroup();
         };
-        let made = DirBuilder::new().recursive(true).mode(0o700).create(folder);
-        let _remembered = made.and_then(|()| File::create_new(path));
-    }
-
-    fn entry(&self, file: &Digest) -> Option<PathBuf> {
-        self.folder
-            .as_ref()
-            .map(|folder| folder.join(file.to_string()))
+        let entry = folder.join(key.subgroup_digest().to_string());
+        if !entry.is_file() {
+            key.check_subgroup()?;
+            // An error only means that the points are checked again.
+            let made = DirBuilder::new().recursive(true).mode(0o700).create(folder);
+            let _remembered = made.and_then(|()| File::create_new(entry));
+        }
+        Ok(())
     }
 }

@@ -22,12 +22,12 @@ use std::fs::{self, OpenOptions};
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 
+use ark_std::rand::rngs::OsRng;
 use proof::digest::Digest;
 use proof::files::json::{self, JsonError};
-use proof::files::zkey;
-use proof::key::{KeyError, MatrixName, Origin, ProvingKey};
+use proof::files::zkey::{self, KeyFile};
+use proof::key::{KeyError, Origin, ProvingKey, ReadError};
 use proof::prove::Prover;
-use proof::r1cs::{R1cs, Term, canonical};
 use proof::statement::Range;
 use proof::verify::Verifier;
 use ptau::binary::FormatError;
@@ -126,6 +126,15 @@ pub enum InvalidFile {
     Key(#[from] KeyError),
 }
 
+impl From<ReadError> for InvalidFile {
+    fn from(error: ReadError) -> Self {
+        match error {
+            ReadError::Format(error) => Self::Format(error),
+            ReadError::Key(error) => Self::Key(error),
+        }
+    }
+}
+
 /// A directory that holds the keys of one circuit.
 #[derive(Debug, Clone)]
 pub struct KeyDirectory {
@@ -188,10 +197,11 @@ impl KeyDirectory {
     ) -> Result<Manifest, KeyDirectoryError> {
         self.refuse_existing()?;
         let path = self.zkey_path(&circuit.name);
-        circuit.check_key(key, &path)?;
-        fs::create_dir_all(&self.directory).map_err(failed(&self.directory))?;
+        key.check().map_err(invalid(&path))?;
         let mut bytes = Vec::new();
         zkey::write(key, &mut bytes).map_err(failed(&path))?;
+        circuit.check_key(&KeyFile::parse(&bytes).map_err(invalid(&path))?, &path)?;
+        fs::create_dir_all(&self.directory).map_err(failed(&self.directory))?;
         let text = json::write_verifying_key(&key.verifying).map_err(invalid(&path))?;
         let manifest = Manifest {
             format: FORMAT,
@@ -213,7 +223,7 @@ impl KeyDirectory {
     }
 
     /// Loads a proving key, which must belong to `circuit` if that is given. Checks that its points
-    /// are in the subgroup, unless the cache `remembered` contains the file.
+    /// are in the subgroup, unless the cache `remembered` contains them.
     ///
     /// # Errors
     ///
@@ -225,23 +235,11 @@ impl KeyDirectory {
     ) -> Result<(Prover, Manifest), KeyDirectoryError> {
         let manifest = self.load_manifest(circuit)?;
         let path = self.zkey_path(&manifest.statement);
-        let key = zkey::read(&read_file(&path, &manifest.zkey)?).map_err(invalid(&path))?;
-        let contributions = key.ceremony.contributions.len();
-        same(
-            &path,
-            "contributions",
-            &contributions,
-            &manifest.contributions,
-        )?;
+        let bytes = read_file(&path, &manifest.zkey)?;
+        let file = KeyFile::parse(&bytes).map_err(invalid(&path))?;
+        manifest.check_key(&file, &path, circuit, remembered)?;
+        let key = file.load().map_err(invalid(&path))?;
         let prover = Prover::with_subgroup_checked(key).map_err(invalid(&path))?;
-        let key = prover.key();
-        if let Some(circuit) = circuit {
-            check_fits(key, &circuit.r1cs, &path)?;
-        }
-        if !remembered.contains(&manifest.zkey) {
-            key.check_subgroup().map_err(invalid(&path))?;
-            remembered.add(&manifest.zkey);
-        }
         Ok((prover, manifest))
     }
 
@@ -301,53 +299,53 @@ fn list(inputs: &[ManifestInput]) -> String {
     inputs.join(", ")
 }
 
+impl Manifest {
+    /// Checks that the key in the file `path` fits the manifest and `circuit`, and that its points
+    /// are in the subgroup.
+    pub(crate) fn check_key(
+        &self,
+        key: &KeyFile<'_>,
+        path: &Path,
+        circuit: Option<&Circuit>,
+        remembered: &CheckedKeyCache,
+    ) -> Result<(), KeyDirectoryError> {
+        same(
+            path,
+            "contributions",
+            &key.contributions(),
+            &self.contributions,
+        )?;
+        if let Some(circuit) = circuit {
+            circuit.check_key(key, path)?;
+        }
+        remembered.check_subgroup(key).map_err(invalid(path))
+    }
+}
+
 impl Circuit {
-    /// Checks that a key was created for these constraints, as far as the key shows them. `path` is
-    /// the key's file, for errors.
+    /// Checks that the matrices A and B of a key are those of these constraints. `path` is the
+    /// key's file, for errors.
     ///
     /// # Errors
     ///
     /// [`KeyDirectoryError::Differs`], [`KeyDirectoryError::Invalid`].
-    pub fn check_key(&self, key: &ProvingKey, path: &Path) -> Result<(), KeyDirectoryError> {
-        key.check().map_err(invalid(path))?;
-        check_fits(key, &self.r1cs, path)
-    }
-}
-
-/// Checks that the matrices A and B of a key are those of the constraints.
-fn check_fits(key: &ProvingKey, r1cs: &R1cs, path: &Path) -> Result<(), KeyDirectoryError> {
-    same(path, "wires", &key.wires, &r1cs.wires)?;
-    let inputs = r1cs.public() as usize;
-    same(path, "public inputs", &key.public(), &inputs)?;
-    same(path, "constraints", &key.constraints(), &r1cs.constraints())?;
-    let mut rows = vec![[Vec::new(), Vec::new()]; key.domain_size as usize];
-    for term in &key.coefficients {
-        let [a, b] = &mut rows[term.constraint as usize];
-        let row = match term.matrix {
-            MatrixName::A => a,
-            MatrixName::B => b,
-        };
-        row.push(Term {
-            wire: term.wire,
-            coefficient: term.value,
-        });
-    }
-    let differ = |one: &[Term], other: &[Term]| {
-        canonical(one.iter().copied()) != canonical(other.iter().copied())
-    };
-    let of_circuit = r1cs.a.rows().zip(r1cs.b.rows());
-    let differs = rows
-        .iter()
-        .zip(of_circuit)
-        .position(|([key_a, key_b], (a, b))| differ(key_a, a) || differ(key_b, b));
-    match differs {
-        None => Ok(()),
-        Some(row) => Err(KeyDirectoryError::Differs {
-            path: path.to_owned(),
-            what: "constraints",
-            found: format!("other coefficients in constraint {row}"),
-            expected: "those of the circuit".to_owned(),
-        }),
+    pub fn check_key(&self, key: &KeyFile<'_>, path: &Path) -> Result<(), KeyDirectoryError> {
+        let r1cs = &self.r1cs;
+        same(path, "wires", &key.wires(), &r1cs.wires)?;
+        let inputs = r1cs.public() as usize;
+        same(path, "public inputs", &key.public(), &inputs)?;
+        let constraints = key.constraints().map_err(invalid(path))?;
+        same(path, "constraints", &constraints, &r1cs.constraints())?;
+        let other = key.first_other_constraint(r1cs, &mut OsRng);
+        match other.map_err(invalid(path))? {
+            None => Ok(()),
+            Some(row) => Err(KeyDirectoryError::Differs {
+                path: path.to_owned(),
+                what: "constraints",
+                found: format!("other coefficients in constraint {row}"),
+                expected: "those of the circuit".to_owned(),
+            }),
+        }
     }
 }
 
@@ -369,7 +367,7 @@ fn same<T: PartialEq + Display>(
 }
 
 /// Returns a function that adds the path to an error of the operating system.
-fn failed(path: &Path) -> impl FnOnce(io::Error) -> KeyDirectoryError {
+pub(crate) fn failed(path: &Path) -> impl FnOnce(io::Error) -> KeyDirectoryError {
     let path = path.to_owned();
     |source| match source.kind() {
         io::ErrorKind::AlreadyExists => KeyDirectoryError::Exists(path),
@@ -378,7 +376,7 @@ fn failed(path: &Path) -> impl FnOnce(io::Error) -> KeyDirectoryError {
 }
 
 /// Returns a function that adds the path to the reason why a file is refused.
-fn invalid<E: Into<InvalidFile>>(path: &Path) -> impl FnOnce(E) -> KeyDirectoryError {
+pub(crate) fn invalid<E: Into<InvalidFile>>(path: &Path) -> impl FnOnce(E) -> KeyDirectoryError {
     let path = path.to_owned();
     |error| {
         let source = error.into();
@@ -389,8 +387,16 @@ fn invalid<E: Into<InvalidFile>>(path: &Path) -> impl FnOnce(E) -> KeyDirectoryE
 /// Reads a file, and checks that it has the given digest.
 fn read_file(path: &Path, digest: &Digest) -> Result<Vec<u8>, KeyDirectoryError> {
     let bytes = fs::read(path).map_err(failed(path))?;
-    same(path, "digest of the file", &Digest::of(&bytes), digest)?;
+    check_digest(path, &Digest::of(&bytes), digest)?;
     Ok(bytes)
+}
+
+pub(crate) fn check_digest(
+    path: &Path,
+    found: &Digest,
+    expected: &Digest,
+) -> Result<(), KeyDirectoryError> {
+    same(path, "digest of the file", found, expected)
 }
 
 fn write_new(path: &Path, bytes: &[u8]) -> Result<(), KeyDirectoryError> {

@@ -11,8 +11,10 @@
 pub mod arkworks;
 mod checked;
 mod directory;
+mod mapped;
 mod program;
 
 pub use checked::CheckedKeyCache;
 pub use directory::{InvalidFile, KeyDirectory, KeyDirectoryError, Manifest, ManifestInput};
+pub use mapped::MappedFile;
 pub use program::{Circuit, Program, ProgramError, Proved, StatementProgram, WitnessError};

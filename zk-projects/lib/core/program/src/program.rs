@@ -1,21 +1,26 @@
 //! Circuits that are known only at run time, and proofs for them.
 
 use std::marker::PhantomData;
+use std::thread;
 use std::time::{Duration, Instant};
 
 use ark_bn254::Fr;
 use ark_std::rand::rngs::OsRng;
 use proof::circuit::{R1csCircuit, constraints, witness};
+use proof::files::zkey::KeyFile;
 use proof::input;
-use proof::key::Origin;
-use proof::prove::{Backend, ProveError};
+use proof::key::{Origin, ReadError};
+use proof::prove::{Backend, ProveError, Prover, prove_from_file};
 use proof::r1cs::R1cs;
 use proof::setup::{SetupError, insecure_setup};
 use proof::statement::{PublicInput, Range};
 use proof::verify::Proof;
 use zeroize::Zeroizing;
 
-use crate::{CheckedKeyCache, KeyDirectory, KeyDirectoryError, Manifest, ManifestInput};
+use crate::directory::{check_digest, failed, invalid};
+use crate::{
+    CheckedKeyCache, KeyDirectory, KeyDirectoryError, Manifest, ManifestInput, MappedFile,
+};
 
 /// The constraints for which a key is created, with the names that its manifest records.
 #[derive(Debug, Clone)]
@@ -148,7 +153,7 @@ pub struct Proved {
     pub manifest: Manifest,
     /// Time to compute the witness.
     pub witness: Duration,
-    /// Time to load and check the key.
+    /// Time to check the key. The witness is computed meanwhile.
     pub loading: Duration,
     /// Time to create and verify the proof.
     pub proving: Duration,
@@ -167,7 +172,8 @@ impl KeyDirectory {
         Ok(self.write(circuit, &key, Origin::Insecure)?)
     }
 
-    /// Computes the witness for an input document, creates a proof, and verifies it.
+    /// Computes the witness for an input document, creates a proof, and verifies it. Checks the
+    /// key as [`Self::load_prover`] does, but [`Backend::Keyproof`] reads it piece by piece.
     ///
     /// # Errors
     ///
@@ -179,23 +185,47 @@ impl KeyDirectory {
         backend: Backend,
         remembered: &CheckedKeyCache,
     ) -> Result<Proved, ProgramError> {
-        let began = Instant::now();
-        let (prover, manifest) = self.load_prover(program.circuit(), remembered)?;
-        let prover = prover.with_backend(backend);
-        let loaded = Instant::now();
-        let wires = program.witness(input).map_err(ProgramError::Witness)?;
-        let computed = Instant::now();
-        let proof = match program.circuit() {
-            Some(circuit) => prover.prove_constraints(&circuit.r1cs, &wires, &mut OsRng)?,
-            None => prover.prove(&wires, &mut OsRng)?,
+        let (began, circuit) = (Instant::now(), program.circuit());
+        let manifest = self.load_manifest(circuit)?;
+        let path = &self.zkey_path(&manifest.statement);
+        let file = MappedFile::open(path).map_err(failed(path))?;
+        let release = |range| file.release(range);
+        let check_key = || -> Result<_, KeyDirectoryError> {
+            check_digest(path, &file.digest(), &manifest.zkey)?;
+            let key = KeyFile::parse(&file).map_err(invalid(path))?;
+            let key = key.with_release(&release);
+            manifest.check_key(&key, path, circuit, remembered)?;
+            Ok((key, began.elapsed()))
         };
+        let (wires, witness, checked) = thread::scope(|scope| {
+            let (checking, began) = (scope.spawn(check_key), Instant::now());
+            (program.witness(input), began.elapsed(), checking.join())
+        });
+        let (key, loading) = checked.expect("the checks of a key do not panic")?;
+        let wires = wires.map_err(ProgramError::Witness)?;
+        let (began, public) = (Instant::now(), key.public());
+        let proof = prove_once(key, &wires, backend).map_err(|error| match (error, circuit) {
+            (ProveError::Key(error), _) => ProgramError::Keys(invalid(path)(error)),
+            (error, Some(circuit)) => error.with_constraint(&circuit.r1cs, &wires).into(),
+            (error, None) => error.into(),
+        })?;
         Ok(Proved {
             proof,
-            public: prover.public(&wires).to_vec(),
+            public: wires[1..=public].to_vec(),
             manifest,
-            loading: loaded - began,
-            witness: computed - loaded,
-            proving: computed.elapsed(),
+            loading,
+            witness,
+            proving: began.elapsed(),
         })
     }
+}
+
+/// Creates a proof with a key whose points are in the subgroup.
+fn prove_once(key: KeyFile<'_>, wires: &[Fr], backend: Backend) -> Result<Proof, ProveError> {
+    if backend == Backend::Keyproof {
+        return prove_from_file(&key, wires, &mut OsRng);
+    }
+    let key = key.load().map_err(ReadError::from)?;
+    let prover = Prover::with_subgroup_checked(key).map_err(ReadError::from)?;
+    prover.with_backend(backend).prove(wires, &mut OsRng)
 }

@@ -3,21 +3,22 @@
 #![allow(clippy::unwrap_used, reason = "every function here is part of a test")]
 
 use std::fs;
+use std::io::Write;
 use std::path::Path;
 
 use ark_bn254::{Fq2, Fr, G2Affine};
 use ark_std::rand::{CryptoRng, RngCore, SeedableRng};
 use gadgets::prelude::*;
 use program::{
-    CheckedKeyCache, Circuit, InvalidFile, KeyDirectory, KeyDirectoryError, Manifest,
+    CheckedKeyCache, Circuit, InvalidFile, KeyDirectory, KeyDirectoryError, Manifest, MappedFile,
     StatementProgram,
 };
 use proof::circuit::{R1csCircuit, unpack, witness};
 use proof::digest::Digest;
-use proof::files::zkey;
+use proof::files::zkey::{self, KeyFile};
 use proof::input;
-use proof::key::{KeyError, Origin, VerifyingKey};
-use proof::prove::Prover;
+use proof::key::{Coefficient, KeyError, MatrixName, Origin, ProvingKey, VerifyingKey};
+use proof::prove::{Backend, Prover, prove_from_file};
 use proof::setup;
 use proof::statement::{InputError, PublicInput, Range, Statement};
 use proof::verify::{Verifier, VerifierError, VerifyError};
@@ -130,9 +131,37 @@ fn written(path: &Path) -> KeyDirectory {
     folder
 }
 
-/// Loads the proving key of a statement, without a cache.
+/// Loads the proving key of a statement, without a cache. Checks that a proof from the file has the
+/// same result.
 fn load<S: R1csCircuit>(folder: &KeyDirectory) -> Result<(Prover, Manifest), KeyDirectoryError> {
-    folder.load_prover(Some(&circuit::<S>()), &CheckedKeyCache::disabled())
+    let (program, cache) = (
+        StatementProgram::<S>::new().unwrap(),
+        CheckedKeyCache::disabled(),
+    );
+    let (public, private) = S::example(&mut seeded(1));
+    let text = input::write::<S>(&public, &private, true);
+    let loaded = folder.load_prover(Some(&circuit::<S>()), &cache);
+    for backend in [Backend::Keyproof, Backend::Arkworks] {
+        let proved = folder.prove(&program, text.as_bytes(), backend, &cache);
+        assert_eq!(
+            proved.err().map(|error| error.to_string()),
+            loaded.as_ref().err().map(ToString::to_string)
+        );
+    }
+    loaded
+}
+
+/// Changes the proving key in a directory, and writes the new digest to the manifest.
+fn change_key(folder: &KeyDirectory, change: impl FnOnce(&mut ProvingKey)) {
+    let path = folder.zkey_path(Ours::NAME);
+    let (before, mut after) = (fs::read(&path).unwrap(), Vec::new());
+    let mut key = zkey::read(&before).unwrap();
+    change(&mut key);
+    zkey::write(&key, &mut after).unwrap();
+    fs::write(&path, &after).unwrap();
+    let [before, after] = [before, after].map(|bytes| Digest::of(&bytes).to_string());
+    let manifest = fs::read_to_string(folder.manifest_path()).unwrap();
+    fs::write(folder.manifest_path(), manifest.replace(&before, &after)).unwrap();
 }
 
 /// Expects the error [`KeyDirectoryError::Differs`], and returns the name of the value that
@@ -305,34 +334,105 @@ fn key_files_must_match_their_manifest() {
 }
 
 #[test]
-fn subgroup_check_runs_only_once_for_each_key_file() {
+fn subgroup_check_runs_only_once_for_the_same_points() {
+    let place = tempfile::tempdir().unwrap();
+    let (folder, cache) = (written(place.path()), place.path().join("cache/checked"));
+    let remembered = CheckedKeyCache::in_directory(cache.clone());
+    let entry = || {
+        let bytes = fs::read(folder.zkey_path(Ours::NAME)).unwrap();
+        cache.join(
+            KeyFile::parse(&bytes)
+                .unwrap()
+                .subgroup_digest()
+                .to_string(),
+        )
+    };
+    let cached = || folder.load_prover(Some(&circuit::<Ours>()), &remembered);
+    cached().unwrap();
+    assert!(entry().exists());
+
+    change_key(&folder, |key| key.b_g2[3] = outside_of_subgroup());
+    assert!(matches!(
+        refused_key(load::<Ours>(&folder)),
+        KeyError::Point { .. }
+    ));
+    assert!(matches!(refused_key(cached()), KeyError::Point { .. }));
+    assert!(!entry().exists(), "the key was refused");
+    // A key in the cache is not checked again, so that the invalid point is not detected.
+    fs::write(entry(), "").unwrap();
+    assert!(cached().is_ok());
+}
+
+#[test]
+fn key_that_changes_after_its_first_reading_is_refused() {
+    let place = tempfile::tempdir().unwrap();
+    let (folder, cache) = (written(place.path()), place.path().join("cache"));
+    let path = folder.zkey_path(Ours::NAME);
+    let good = fs::read(&path).unwrap();
+    change_key(&folder, |key| key.b_g2[0] = outside_of_subgroup());
+    let bad = fs::read(&path).unwrap();
+    let file = MappedFile::open(&path).unwrap();
+    let overwrite = |bytes| {
+        let mut file = fs::File::options().write(true).open(&path).unwrap();
+        file.write_all(bytes).unwrap();
+    };
+    let assert_changed = |error: String| assert!(error.contains("has changed"), "{error}");
+
+    // The cache must not get the digest of other points than those that were checked.
+    let key = KeyFile::parse(&file).unwrap();
+    let entry = cache.join(key.subgroup_digest().to_string());
+    overwrite(&good);
+    let checked = CheckedKeyCache::in_directory(cache).check_subgroup(&key);
+    assert_changed(checked.unwrap_err().to_string());
+    assert!(!entry.exists());
+
+    // The prover must not use other points than those that were checked.
+    let key = KeyFile::parse(&file).unwrap();
+    key.check_subgroup().unwrap();
+    overwrite(&bad);
+    let (public, private) = Ours::example(&mut seeded(1));
+    let wires = witness::<Ours>(&public, &private).unwrap();
+    assert_changed(
+        prove_from_file(&key, &wires, &mut seeded(3))
+            .unwrap_err()
+            .to_string(),
+    );
+    assert_changed(key.load().unwrap_err().to_string());
+}
+
+#[test]
+fn key_must_have_the_matrices_of_the_circuit_in_any_order() {
+    let changed = |change: fn(&mut Vec<Coefficient>)| {
+        let place = tempfile::tempdir().unwrap();
+        let folder = written(place.path());
+        change_key(&folder, |key| change(&mut key.coefficients));
+        load::<Ours>(&folder)
+    };
+    // The first two coefficients are those of the only constraint, in A and in B.
+    changed(|terms| terms.swap(0, 1)).unwrap();
+    let others: [fn(&mut Vec<Coefficient>); 5] = [
+        |terms| terms[0].value += Fr::from(1),
+        |terms| terms[1].wire -= 1,
+        |terms| terms[1].matrix = MatrixName::A,
+        |terms| terms.insert(0, terms[1]),
+        |terms| _ = terms.remove(0),
+    ];
+    for change in others {
+        assert_eq!(difference(changed(change)), "constraints");
+    }
+}
+
+#[test]
+fn unsafe_key_is_refused_although_it_matches_its_manifest() {
     let place = tempfile::tempdir().unwrap();
     let folder = written(place.path());
-    let remembered = CheckedKeyCache::in_directory(place.path().join("cache/checked"));
-    let path = folder.zkey_path(Ours::NAME);
-    let digest = || Digest::of(&fs::read(&path).unwrap());
-    let load = || folder.load_prover(Some(&circuit::<Ours>()), &remembered);
-    assert!(!remembered.contains(&digest()));
-    load().unwrap();
-    assert!(remembered.contains(&digest()));
-    assert!(!CheckedKeyCache::disabled().contains(&digest()));
-
-    // Move a point of the key out of the subgroup, and write the digest of the changed key to the
-    // manifest.
-    let before = digest();
-    let mut key = zkey::read(&fs::read(&path).unwrap()).unwrap();
-    key.b_g2[3] = outside_of_subgroup();
-    let mut bytes = Vec::new();
-    zkey::write(&key, &mut bytes).unwrap();
-    fs::write(&path, bytes).unwrap();
-    let manifest = fs::read_to_string(folder.manifest_path()).unwrap();
-    let manifest = manifest.replace(&before.to_string(), &digest().to_string());
-    fs::write(folder.manifest_path(), manifest).unwrap();
-    assert!(matches!(refused_key(load()), KeyError::Point { .. }));
-    assert!(!remembered.contains(&digest()), "the key was refused");
-    // A key in the cache is not checked again, so that the invalid point is not detected.
-    remembered.add(&digest());
-    assert!(load().is_ok());
+    change_key(&folder, |key| {
+        key.verifying.gamma_g2 = key.verifying.delta_g2;
+    });
+    assert_eq!(
+        refused_key(load::<Ours>(&folder)),
+        KeyError::GammaEqualsDelta
+    );
 }
 
 #[test]
@@ -357,7 +457,7 @@ fn program_is_proved_from_its_input_document() {
         .prove(
             &program,
             text.as_bytes(),
-            proof::prove::Backend::Keyproof,
+            Backend::Keyproof,
             &CheckedKeyCache::disabled(),
         )
         .unwrap();
