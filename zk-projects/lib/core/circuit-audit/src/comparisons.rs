@@ -12,7 +12,7 @@ use num_bigint::BigInt;
 use super::facts::Facts;
 use super::ranges::{Range, signed};
 use super::report::{Change, Finding, FindingKind};
-use super::search::{Search, WORK_NEAR};
+use super::search::{Search, WORK_FOR_INPUTS, WORK_NEAR};
 use super::solver::Goal;
 use super::system::{Lc, Relation, System, coefficient, eliminated, inverse, scaled};
 use super::wide::longest_chain;
@@ -116,7 +116,11 @@ impl<'a> Comparisons<'a> {
     /// but one is passed on further than all others. Returns a copy of this bit, and the relation.
     fn singled_out(&self, found: &Decomposition) -> Option<(u32, u32)> {
         let is_unused = |bit: &u32| self.is_unused(*bit, &[found.relation]);
-        if found.bits.len() < 3 || !found.bits.iter().all(is_unused) {
+        // The bits of a single wire are a range check.
+        if found.bits.len() < 3
+            || !found.bits.iter().all(is_unused)
+            || self.operands(found).len() < 2
+        {
             return None;
         }
         let followers = Vec::from_iter(found.bits.iter().map(|bit| self.followers(*bit)));
@@ -197,73 +201,88 @@ impl<'a> Comparisons<'a> {
     }
 
     /// Finds private inputs, and products of them, that are compared although no constraint limits
-    /// their range. If the
-    /// user has given a witness, reports only inputs that can be -1 while all other inputs stay.
+    /// their range. If the user has given a witness, reports only inputs that can be -1 while all
+    /// other inputs stay. A product needs a witness in which it is -1.
     pub(super) fn unbounded(
         &self,
         mut search: Option<&mut Search<'_>>,
         is_given: bool,
     ) -> Vec<Finding> {
-        let is_suspect = |wire: &u32| {
-            self.system.private_inputs().contains(wire) && self.facts.bound(*wire).is_none()
-        };
-        if !self.system.private_inputs().any(|wire| is_suspect(&wire)) {
+        if !self
+            .system
+            .private_inputs()
+            .any(|wire| self.is_unbounded_input(wire))
+        {
             return Vec::new();
         }
+        let operands = self.compared();
+        let finding = |&(wire, relation): &(u32, u32)| {
+            let explanation = "it is compared, but the audit found no constraint that limits its range: a huge value such as r - 1 counts as less than 0. Check its range first, for example with Num2Bits";
+            Finding::new(
+                FindingKind::UnboundedComparison,
+                vec![wire],
+                vec![relation],
+                explanation,
+            )
+        };
         if let Some(search) = &mut search {
             search.solver.allow_work(WORK_NEAR);
         }
-        let mut seen = self.checked_inputs();
         let mut findings = Vec::new();
+        for operand in operands.iter().filter(|it| self.is_unbounded_input(it.0)) {
+            let (input, finding) = (operand.0, finding(operand));
+            findings.extend(match &mut search {
+                Some(search) if signed(search.value(input)) >= BigInt::zero() => {
+                    let range = self.facts.ranges.get(input);
+                    let may_be_negative = range.is_none_or(|it| it.contains(-Fr::ONE));
+                    match with_negative(search, input, is_given) {
+                        Some(changes) => Some(search.shown(finding, changes)),
+                        None => (!is_given && may_be_negative).then_some(finding),
+                    }
+                }
+                _ => Some(finding),
+            });
+        }
+        if let Some(search) = search {
+            search.solver.allow_work(WORK_FOR_INPUTS);
+            for operand in operands.iter().filter(|it| self.is_unbounded_product(it.0)) {
+                let changes = with_negative(search, operand.0, false);
+                findings.extend(changes.map(|changes| search.shown(finding(operand), changes)));
+            }
+        }
+        findings
+    }
+
+    /// Returns each wire that is compared and has no range check of its own, with the relation.
+    fn compared(&self) -> Vec<(u32, u32)> {
+        let (mut seen, mut compared) = (self.checked_inputs(), Vec::new());
         for found in self
             .decompositions
             .iter()
             .filter(|it| !self.is_range_check(it))
         {
             let number = self.operands(found);
-            if signed(coefficient(&number, 0)) <= BigInt::zero() {
-                continue;
-            }
-            let explanation = "it is compared, but the audit found no constraint that limits its range: a huge value such as r - 1 counts as less than 0. Check its range first, for example with Num2Bits";
-            let kind = FindingKind::UnboundedComparison;
-            let finding = |wire| Finding::new(kind, vec![wire], vec![found.relation], explanation);
-            let wires = number.into_iter().map(|(wire, _)| wire);
-            for wire in wires
-                .clone()
-                .filter(|wire| self.is_unbounded_product(*wire))
-            {
-                if let Some(search) = search.as_mut().filter(|_| seen.insert(wire))
-                    && let Some(changes) = with_negative(search, wire, false)
-                {
-                    findings.push(search.shown(finding(wire), changes));
-                }
-            }
-            for input in wires.filter(|input| is_suspect(input) && seen.insert(*input)) {
-                let finding = finding(input);
-                findings.extend(match &mut search {
-                    Some(search) if signed(search.value(input)) >= BigInt::zero() => {
-                        let range = self.facts.ranges.get(input);
-                        let may_be_negative = range.is_none_or(|it| it.contains(-Fr::ONE));
-                        match with_negative(search, input, is_given) {
-                            Some(changes) => Some(search.shown(finding, changes)),
-                            None => (!is_given && may_be_negative).then_some(finding),
-                        }
-                    }
-                    _ => Some(finding),
-                });
+            if signed(coefficient(&number, 0)) > BigInt::zero() {
+                let wires = number.into_iter().filter(|(wire, _)| seen.insert(*wire));
+                compared.extend(wires.map(|(wire, _)| (wire, found.relation)));
             }
         }
-        findings
+        compared
     }
 
-    /// Returns whether a wire without a range is a multiple of a private input without a range.
+    fn is_unbounded_input(&self, wire: u32) -> bool {
+        self.system.private_inputs().contains(&wire) && self.facts.bound(wire).is_none()
+    }
+
+    /// Returns whether a wire can be negative, and is a multiple of a private input without a
+    /// range.
     fn is_unbounded_product(&self, wire: u32) -> bool {
-        let is_unbounded = |wire: u32| self.facts.ranges.get(wire).is_none();
-        let is_suspect =
-            |(it, _): &(u32, Fr)| self.system.private_inputs().contains(it) && is_unbounded(*it);
+        let is_suspect = |&(it, _): &(u32, Fr)| {
+            self.is_unbounded_input(it) && self.facts.ranges.get(it).is_none()
+        };
         let mut products = self.system.relations_of(wire).map(|(_, it)| it.parts());
         !self.system.is_fixed(wire)
-            && is_unbounded(wire)
+            && self.facts.bound(wire).is_none()
             && products.any(|(a, b, c)| {
                 !coefficient(c, wire).is_zero() && a.iter().chain(b).any(is_suspect)
             })

@@ -22,19 +22,20 @@ const MAX_POLYNOMIAL_WIRES: usize = 32;
 pub(super) const FREE_OR_REMOVED: &str = "the remaining inputs do not determine it. That is a fault, unless it stands for an input that the compiler removed";
 
 /// Finds public inputs and other wires that no constraint depends on. A public input also counts if
-/// it is only multiplied by a constant zero, so that `simplified` does not contain it.
+/// it is only copied or multiplied by a constant zero, which `simplified` shows.
 ///
 /// The compiler may have replaced each of the `removed_inputs` by one other wire, which then needs
 /// no constraint.
 pub(super) fn unused(system: &System, simplified: &System, removed_inputs: u32) -> Vec<Finding> {
-    let is_unused = |system: &System, wire: &u32| system.uses[*wire as usize].is_empty();
     let public = system
         .public_inputs
         .clone()
-        .filter(|wire| is_unused(simplified, wire))
+        .filter(|wire| is_only_copied(simplified, *wire))
         .collect();
     let other = (1..system.own_wires).filter(|wire| !system.public_inputs.contains(wire));
-    let mut other: Vec<u32> = other.filter(|wire| is_unused(system, wire)).collect();
+    let mut other: Vec<u32> = other
+        .filter(|wire| system.uses[*wire as usize].is_empty())
+        .collect();
     let computed = other.iter().filter(|wire| !system.is_fixed(**wire));
     let mut outputs = Vec::new();
     if computed.count() <= removed_inputs as usize {
@@ -63,6 +64,25 @@ pub(super) fn unused(system: &System, simplified: &System, removed_inputs: u32) 
         .into_iter()
         .filter(|f| !f.wires.is_empty())
         .collect()
+}
+
+/// Returns whether all relations of the input only copy it to private wires, and so on for these.
+fn is_only_copied(system: &System, input: u32) -> bool {
+    let (mut seen, mut wires) = (HashSet::from([input]), vec![input]);
+    while let Some(wire) = wires.pop() {
+        for (_, relation) in system.relations_of(wire) {
+            let (a, _, c) = relation.parts();
+            let ([], &[(x, k), (y, l)]) = (a.as_slice(), c.as_slice()) else {
+                return false;
+            };
+            let other = if x == wire { y } else { x };
+            if k != -l || other != input && other < system.inputs.end {
+                return false;
+            }
+            wires.extend(seen.insert(other).then_some(other));
+        }
+    }
+    true
 }
 
 /// Finds declared ranges that the constraints do not enforce. `facts` must not be derived from the
@@ -213,7 +233,7 @@ fn weighted_choice(system: &System, selector: u32) -> Option<u32> {
         both[one].values().filter_map(result).find_map(|first| {
             let adds_other = |index: &u32, lc: &Lc| {
                 !coefficient(lc, first).is_zero()
-                    && (both[other].contains_key(index)
+                    && (both[other].get(index) == Some(&lc)
                         || lc.iter().any(|it| others.contains(&it.0)))
             };
             let mut users = system.relations_of(first);

@@ -27,15 +27,16 @@ const MAX_UNORDERED: usize = 8;
 const MAX_PAIRS: usize = 20_000;
 /// Largest number of findings.
 const MAX_FOUND: usize = 8;
-/// Least base that shows that a sum packs its inputs, even if public signals reveal them.
-const CLEAR_BASE: u16 = 256;
+/// The base of packed bytes.
+const BYTE: u16 = 256;
 
 /// Two inputs in a sum in which the weight of `high` is `base` times that of `low`.
 struct Pair {
     low: u32,
     high: u32,
     base: BigInt,
-    /// True if the base is a power of two from [`CLEAR_BASE`] on, and no weight lies between.
+    /// True if the sum is clearly a packing, so that it is reported even if public signals change:
+    /// the base is 256, or a larger power of two with a third digit, and no weight lies between.
     is_clear: bool,
 }
 
@@ -74,7 +75,7 @@ fn overlapping(
     let checked = std::cell::LazyCell::new(|| comparisons.checked_inputs());
     // Arithmetic on big integers lets signed limbs overlap on purpose.
     let may_overflow = |pair: &Pair| match [pair.low, pair.high].map(|w| facts.ranges.get(w)) {
-        [Some(low), Some(_)] => {
+        [Some(low), high] if high.is_some() || system.is_public(pair.high) => {
             low.width() >= pair.base
                 && system.public_inputs.end > 1
                 && !(low.low.sign() == Sign::Minus && checked.contains(&pair.low))
@@ -94,7 +95,11 @@ fn overlapping(
         let is_clear = pair.is_clear && facts.ranges.get(low).is_none();
         let is_hidden = |change: &Change| !system.is_public(change.wire) || change.wire == high;
         let steps = [[base, -Fr::ONE], [Fr::ONE, -inverse(base)]];
-        let mut steps = steps.into_iter().flat_map(|[x, y]| [[x, y], [-x, -y]]);
+        // The verifier would notice a public input that is not a small number.
+        let steps = steps
+            .into_iter()
+            .take(if system.is_public(high) { 1 } else { 2 });
+        let mut steps = steps.flat_map(|[x, y]| [[x, y], [-x, -y]]);
         let changes = steps.find_map(|[x, y]| {
             let inputs = [(low, search.value(low) + x), (high, search.value(high) + y)];
             let changes = search.with_inputs(&inputs)?;
@@ -150,7 +155,8 @@ fn pairs(Analysis { system, facts, .. }: &Analysis, sums: &[Lc]) -> Vec<Pair> {
                 && seen.len() < MAX_PAIRS
                 && seen.insert([first, second]);
             if is_new {
-                pairs.extend(digits(sum, first, second).or_else(|| digits(sum, second, first)));
+                let near = &sum[at.saturating_sub(reach + 1)..sum.len().min(at + reach + 2)];
+                pairs.extend(digits(near, first, second).or_else(|| digits(near, second, first)));
             }
         }
     }
@@ -161,7 +167,7 @@ fn pairs(Analysis { system, facts, .. }: &Analysis, sums: &[Lc]) -> Vec<Pair> {
 
 /// Returns two terms of a sum as digits if the ratio of their weights is a power of 2 or of 10 from
 /// 8 on. Other ratios are common in other sums, and need a third digit.
-fn digits(sum: &Lc, (low, k): (u32, Fr), (high, l): (u32, Fr)) -> Option<Pair> {
+fn digits(sum: &[(u32, Fr)], (low, k): (u32, Fr), (high, l): (u32, Fr)) -> Option<Pair> {
     let unit = inverse(k);
     let (ratio, base) = (l * unit, signed(l * unit));
     let is_power = |radix: u32| {
@@ -179,8 +185,8 @@ fn digits(sum: &Lc, (low, k): (u32, Fr), (high, l): (u32, Fr)) -> Option<Pair> {
         let weight = signed(*other * unit);
         weight > BigInt::from(1) && weight < base
     };
-    let is_clear =
-        is_base && is_power(2) && base >= CLEAR_BASE.into() && !sum.iter().any(is_between);
+    let is_large = is_power(2) && base > BYTE.into() && has_third();
+    let is_clear = (base == BYTE.into() || is_large) && !sum.iter().any(is_between);
     is_base.then_some(Pair {
         low,
         high,

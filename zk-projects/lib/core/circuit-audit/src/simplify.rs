@@ -10,7 +10,7 @@ use ark_bn254::Fr;
 use ark_ff::{Field, Zero};
 
 use super::clock::Clock;
-use super::system::{Lc, Relation, System, inverse, merged};
+use super::system::{Relation, System, inverse, merged};
 
 /// A term that replaces a wire: another wire with the coefficient 1, or a multiple of the constant
 /// wire.
@@ -21,15 +21,23 @@ type Replacement = (u32, Fr);
 pub(super) fn simplified(system: &System, clock: &Clock<'_>) -> System {
     let mut relations = system.relations.clone();
     let mut replaced: Vec<Option<Replacement>> = vec![None; system.wires as usize];
-    // For each wire, the relations that contained it when they last left the queue.
-    let mut users: Vec<Vec<u32>> = vec![Vec::new(); system.wires as usize];
+    // For each wire, the relations that may contain it.
+    let indexes = |uses: &Vec<(u32, _)>| uses.iter().map(|(index, _)| *index).collect();
+    let mut users: Vec<Vec<u32>> = system.uses.iter().map(indexes).collect();
     let mut queue: VecDeque<u32> = (0..).take(relations.len()).collect();
     // A relation that defines a replacement stays marked, so that it never changes again.
     let mut is_marked = vec![true; relations.len()];
     while let Some(index) = queue.pop_front().filter(|_| !clock.is_over()) {
         let relation = &mut relations[index as usize];
+        let mut follow = |&(wire, k): &(u32, Fr)| {
+            let (last, factor) = last_replacement(wire, &mut replaced);
+            if last != wire && last != 0 {
+                users[last as usize].push(index);
+            }
+            (last, k * factor)
+        };
         let (a, b, c) = relation.parts();
-        let [a, b, c] = [a, b, c].map(|lc| substituted(lc, &mut replaced));
+        let [a, b, c] = [a, b, c].map(|lc| merged(lc.iter().map(&mut follow).collect()));
         *relation = match relation {
             Relation::Linear(_) => Relation::Linear(c),
             Relation::Product { .. } => Relation::new(a, b, c),
@@ -43,25 +51,21 @@ pub(super) fn simplified(system: &System, clock: &Clock<'_>) -> System {
             }
         } else {
             is_marked[index as usize] = false;
-            for (wire, _) in relation.combinations().flatten().filter(|term| term.0 != 0) {
-                users[*wire as usize].push(index);
-            }
         }
     }
     system.with_relations(relations)
 }
 
-fn substituted(lc: &Lc, replaced: &mut [Option<Replacement>]) -> Lc {
-    let follow = |&(mut wire, mut k): &(u32, Fr)| {
-        while let Some((next, factor)) = replaced[wire as usize] {
-            // Halve the path, as in union-find. If `next` is replaced too, the factor is 1.
-            let step = replaced[next as usize].unwrap_or((next, factor));
-            replaced[wire as usize] = Some(step);
-            (wire, k) = (step.0, k * step.1);
-        }
-        (wire, k)
-    };
-    merged(lc.iter().map(follow).collect())
+/// Follows the replacements of a wire to their end.
+fn last_replacement(wire: u32, replaced: &mut [Option<Replacement>]) -> Replacement {
+    let mut last = (wire, Fr::ONE);
+    while let Some((next, factor)) = replaced[last.0 as usize] {
+        // Halve the path, as in union-find. If `next` is replaced too, the factor is 1.
+        let step = replaced[next as usize].unwrap_or((next, factor));
+        replaced[last.0 as usize] = Some(step);
+        last = step;
+    }
+    last
 }
 
 /// Returns the wire that the relation makes a constant or a copy. Of two equal wires, an input or

@@ -172,8 +172,9 @@ impl KeyDirectory {
         Ok(self.write(circuit, &key, Origin::Insecure)?)
     }
 
-    /// Computes the witness for an input document, creates a proof, and verifies it. Checks the
-    /// key as [`Self::load_prover`] does, but [`Backend::Keyproof`] reads it piece by piece.
+    /// Computes the witness for an input document, creates a proof, and verifies it. Makes the
+    /// checks of [`Self::load_prover`], but [`Backend::Keyproof`] reads the key piece by piece.
+    /// So the file must not change meanwhile.
     ///
     /// # Errors
     ///

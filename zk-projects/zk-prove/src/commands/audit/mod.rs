@@ -207,7 +207,8 @@ fn audit_r1cs(path: &Path, arguments: &Audit, deadline: Instant) -> Result<Repor
     let program = program.as_ref().map(|it| it as &WitnessProgram<'_>);
     let mut report = audit(&circuit, &options, witness, program, deadline)?;
     let is_from_circom = !options.names.is_empty() || source::wasm_path(path).exists();
-    if is_from_circom && !report.compared_with_program && !report.timed_out {
+    let has_searched = report.local_search != LocalSearch::NotTried && !report.timed_out;
+    if is_from_circom && has_searched && !report.compared_with_program {
         notes.push(PROGRAM_NOT_RUN.to_owned());
     }
     notes.extend(write_witnesses(&report, arguments)?);

@@ -99,6 +99,7 @@ fn comparison_with_half_of_the_range_is_no_range_check() {
 fn comparison_of_a_product_without_a_range_is_reported() {
     let mut circuit = Circuit::new(&[90], &[5, 7]);
     let total = circuit.product(&wire(2), &wire(3));
+    circuit.bits(&wire(1), 16);
     assert_less(&mut circuit, &wire(total), &wire(1), 16);
     let report = circuit.audit();
     assert_eq!(classes(&report), [FindingKind::UnboundedComparison]);

@@ -108,6 +108,14 @@ fn selector_that_is_a_root_of_a_polynomial_is_not_reported() {
 }
 
 #[test]
+fn polynomial_with_the_roots_0_and_1_is_not_a_selection() {
+    let mut circuit = Circuit::new(&[], &[3, 4]);
+    let product = circuit.product(&wire(1), &wire(2));
+    circuit.product(&wire(product), &minus(&wire(1), &one()));
+    assert!(circuit.audit().is_clean());
+}
+
+#[test]
 fn product_of_inputs_is_not_reported_as_a_selection() {
     let mut circuit = Circuit::new(&[], &[3, 4, 5]);
     let product = circuit.product(&wire(1), &plus(&wire(2), &wire(3)));
@@ -139,7 +147,8 @@ fn public_input_of_a_check_that_a_constant_disables_is_unused() {
         let mut circuit = Circuit::new(&[25], &[5]);
         let square = wire(circuit.product(&wire(2), &wire(2)));
         let enabled = wire(circuit.product(&number(enabled), &one()));
-        circuit.assert(enabled, minus(&square, &wire(1)), Vec::new());
+        let copy = wire(circuit.product(&wire(1), &one()));
+        circuit.assert(enabled, minus(&square, &copy), Vec::new());
         assert_eq!(classes(&circuit.audit()), expected);
     }
 }

@@ -139,8 +139,18 @@ fn only_a_private_digit_needs_a_range_check() {
 }
 
 #[test]
+fn checked_digit_below_a_public_one_is_not_reported() {
+    let mut circuit = Circuit::new(&[0, 5], &[6]);
+    circuit.bits(&wire(3), 8);
+    assert_eq!(
+        with_hash(circuit, &plus(&wire(3), &times(256, &wire(2)))),
+        []
+    );
+}
+
+#[test]
 fn packed_byte_needs_a_range_check_although_it_is_an_output() {
-    for (base, is_reported) in [(256, true), (16, false)] {
+    for (base, is_reported) in [(256, true), (16, false), (65536, false)] {
         let mut circuit = Circuit::new(&[70], &[70, 82]);
         circuit.assert(wire(2), one(), wire(1));
         circuit.fifth_power(&plus(&wire(2), &times(base, &wire(3))));
