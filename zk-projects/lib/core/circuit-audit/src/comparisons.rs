@@ -6,12 +6,12 @@
 use std::collections::{BTreeSet, HashMap};
 
 use ark_bn254::Fr;
-use ark_ff::{Field, Zero};
+use ark_ff::{Field, PrimeField, Zero};
 use num_bigint::BigInt;
 
 use super::facts::Facts;
 use super::ranges::{Range, signed};
-use super::report::{Change, Finding, FindingKind};
+use super::report::{Certainty, Change, Finding, FindingKind};
 use super::search::{Search, WORK_FOR_INPUTS, WORK_NEAR};
 use super::solver::Goal;
 use super::system::{Lc, Relation, System, coefficient, eliminated, inverse, scaled};
@@ -185,6 +185,30 @@ impl<'a> Comparisons<'a> {
         };
         let has_all_bits = wires(self.original) == wires(self.system);
         has_all_bits && (is_original && found.bits.last().is_some_and(is_unused) || is_signed())
+    }
+
+    /// Finds decompositions into 254 or more bits whose highest bit is unused, so that nothing can
+    /// compare them with r. `is_open` says which bits are neither unique nor in another finding.
+    pub(super) fn too_wide(&self, is_open: impl Fn(u32) -> bool) -> Vec<Finding> {
+        let is_suspect = |found: &&Decomposition| {
+            let highest = found.bits.last();
+            found.bits.len() >= Fr::MODULUS_BIT_SIZE as usize
+                && found.bits.iter().all(|bit| is_open(*bit))
+                && highest.is_some_and(|bit| self.is_unused(*bit, &[found.relation]))
+        };
+        let finding = |found: &Decomposition| {
+            let explanation = "nothing compares these bits with r, so they may represent x + r instead of x: use fewer bits, or Num2Bits_strict";
+            let (kind, bits) = (FindingKind::WideDecomposition, found.bits.clone());
+            Finding {
+                certainty: Certainty::Suspicion,
+                ..Finding::new(kind, bits, vec![found.relation], explanation)
+            }
+        };
+        self.decompositions
+            .iter()
+            .filter(is_suspect)
+            .map(finding)
+            .collect()
     }
 
     /// Returns the inputs that have a range check of their own.

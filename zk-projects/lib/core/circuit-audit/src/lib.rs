@@ -228,7 +228,8 @@ pub fn audit_in(
     findings.extend(lints::unsatisfiable(system));
     if has_all_facts {
         let search = (search.as_mut(), witness.is_some());
-        findings.extend(suspicions(&original, &analysis, scope, search, &clock));
+        let found = suspicions(&original, &analysis, scope, search, &findings, &clock);
+        findings.extend(found);
     }
     for finding in &mut findings {
         describe(finding, system, scope, witness);
@@ -321,6 +322,7 @@ fn suspicions(
     analysis: &Analysis,
     scope: &AuditOptions,
     (mut search, is_given): (Option<&mut Search<'_>>, bool),
+    confirmed: &[Finding],
     clock: &Clock<'_>,
 ) -> Vec<Finding> {
     clock.report("searching for suspicious patterns", 0, 1);
@@ -335,9 +337,14 @@ fn suspicions(
     }
     let comparisons = Comparisons::new(original, system, facts);
     findings.extend(comparisons.ignored());
+    let reported: BTreeSet<u32> = confirmed.iter().flat_map(|it| it.wires.clone()).collect();
+    let is_open = |wire| !analysis.unique.is_known(wire) && !reported.contains(&wire);
+    findings.extend(comparisons.too_wide(is_open));
     if let Some(search) = &mut search {
         findings.extend(search.second_secrets());
         findings.extend(packing::unbounded(analysis, &comparisons, search));
+    } else {
+        findings.extend(packing::without_witness(analysis));
     }
     findings.extend(comparisons.unbounded(search, is_given));
     findings

@@ -40,6 +40,31 @@ struct Pair {
     is_clear: bool,
 }
 
+impl Pair {
+    fn finding(&self) -> Finding {
+        let explanation = "these inputs are packed into one number, but are not limited to their digits: other values give the same number. Check their ranges, for example with Num2Bits";
+        let (kind, wires) = (FindingKind::UnboundedPacking, vec![self.low, self.high]);
+        Finding::new(kind, wires, Vec::new(), explanation)
+    }
+}
+
+/// Returns findings for the clear packings of inputs without a range, as if all masks were 1.
+pub(super) fn without_witness(analysis: &Analysis) -> Vec<Finding> {
+    let sums = used_sums(analysis, &vec![Fr::ONE; analysis.system.wires as usize]);
+    let mut reported = BTreeSet::new();
+    let is_suspect = |pair: &&Pair| {
+        let is_unbounded = pair.is_clear && analysis.facts.ranges.get(pair.low).is_none();
+        is_unbounded && reported.insert(pair.low) && reported.insert(pair.high)
+    };
+    let pairs = pairs(analysis, &sums);
+    pairs
+        .iter()
+        .filter(is_suspect)
+        .take(MAX_FOUND)
+        .map(Pair::finding)
+        .collect()
+}
+
 /// Returns findings for packed inputs that can change while their packed number stays.
 pub(super) fn unbounded(
     analysis: &Analysis,
@@ -107,10 +132,7 @@ fn overlapping(
         });
         if let Some(changes) = changes {
             reported.extend([low, high]);
-            let explanation = "these inputs are packed into one number, but are not limited to their digits: other values give the same number. Check their ranges, for example with Num2Bits";
-            let kind = FindingKind::UnboundedPacking;
-            let finding = Finding::new(kind, vec![low, high], Vec::new(), explanation);
-            findings.push(search.shown(finding, changes));
+            findings.push(search.shown(pair.finding(), changes));
         }
     }
     findings

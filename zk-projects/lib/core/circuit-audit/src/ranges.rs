@@ -1,6 +1,8 @@
 //! Ranges of wires, and arithmetic on them. A range may contain negative numbers: a wire that fits
 //! into 8 bits after 128 was added has the range `-128..=127`.
 
+use std::cmp::Reverse;
+use std::collections::BTreeMap;
 use std::sync::LazyLock;
 
 use ark_bn254::Fr;
@@ -9,6 +11,9 @@ use num_bigint::{BigInt, BigUint, Sign};
 
 /// The order r of the scalar field.
 pub(super) static MODULUS: LazyLock<BigInt> = LazyLock::new(|| BigUint::from(Fr::MODULUS).into());
+
+/// Largest number of results of [`Ranges::usual_bases`].
+const MAX_BASES: usize = 3;
 
 /// The field elements that equal an integer in `low..=high` modulo r.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
@@ -115,6 +120,28 @@ impl Ranges {
             high += most;
         }
         Some(Range { low, high })
+    }
+
+    /// Returns the most frequent powers of two from 4 on that are the size of a range from 0.
+    pub(super) fn usual_bases(&self) -> Vec<Fr> {
+        let mut counts: BTreeMap<BigInt, usize> = BTreeMap::new();
+        for range in self
+            .0
+            .iter()
+            .flatten()
+            .filter(|it| it.low.is_zero() && !it.is_bit())
+        {
+            if range.high.magnitude().count_ones() == range.high.bits() {
+                *counts.entry(&range.high + 1).or_default() += 1;
+            }
+        }
+        let mut counts = Vec::from_iter(counts);
+        counts.sort_by_key(|(_, count)| Reverse(*count));
+        counts
+            .iter()
+            .take(MAX_BASES)
+            .map(|(base, _)| element(base))
+            .collect()
     }
 
     /// If `total` is the least or the greatest sum of the terms, returns the values of their wires.

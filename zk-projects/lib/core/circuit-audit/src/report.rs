@@ -91,7 +91,7 @@ pub struct Finding {
     /// The kind of fault.
     #[serde(rename = "class")]
     pub kind: FindingKind,
-    /// The certainty of the kind.
+    /// The certainty of the kind, or less if the audit has found no witness.
     pub certainty: Certainty,
     /// The name of the first of `wires`, if it is known.
     pub signal: Option<String>,

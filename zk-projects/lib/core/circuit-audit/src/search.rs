@@ -8,6 +8,7 @@
 //! |---|---|
 //! | the digits of `x + r` instead of `x` | a decomposition into 254 bits without a comparison |
 //! | `x - 1`, `x + 1`, `-x`, 0, 1, or the other root of a quadratic constraint | a quotient whose remainder is not limited, a square root without a sign, a free hint |
+//! | a carry from one limb to the next | a limb of a big integer without a range check |
 //! | a vector of the Jacobian's kernel ([`super::kernel`]) | several wires that must change together |
 //!
 //! The changes are tried at each [`Gap`], and [`Solver`] adapts the other wires.
@@ -166,6 +167,7 @@ impl<'a> Search<'a> {
             self.solver.allow_work(WORK_FOR_INPUTS);
             self.at_all_gaps(true);
             self.at_special_inputs(templates);
+            self.at_limbs();
             self.solver.gaps = &self.analysis.gaps;
         }
         let result = if !self.found.changed.is_empty() {
@@ -191,6 +193,38 @@ impl<'a> Search<'a> {
             self.solver.keep_also(&gaps.order[kept..gap.position]);
             kept = gap.position;
             self.at_gap(gap, must_change_output);
+        }
+    }
+
+    /// Takes the wire of each gap and the next wire as limbs of a big integer, and moves a carry
+    /// between them.
+    fn at_limbs(&mut self) {
+        let Analysis {
+            system,
+            facts,
+            unique,
+            ..
+        } = self.analysis;
+        let is_limb =
+            |wire| wire < system.own_wires && !unique.is_decided(wire) && !facts.is_bit(wire);
+        let bases = facts.ranges.usual_bases();
+        self.solver.allow_work(WORK_FOR_INPUTS);
+        self.solver.keep(|wire| unique.is_known(wire));
+        for gap in &self.solver.gaps.gaps {
+            let (low, high) = (gap.wires[0], gap.wires[0] + 1);
+            let mut carries = bases
+                .iter()
+                .flat_map(|base| [(*base, Fr::ONE), (-*base, -Fr::ONE)]);
+            if is_limb(low) && is_limb(high) && self.found.wants(&[low, high]) {
+                carries.any(|(base, carry)| {
+                    let changes = [
+                        (low, self.value(low) + base),
+                        (high, self.value(high) - carry),
+                    ];
+                    let other = self.solver.solve(&changes);
+                    other.is_some_and(|other| self.report(&other, Some(gap), true))
+                });
+            }
         }
     }
 

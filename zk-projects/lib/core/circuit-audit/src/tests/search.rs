@@ -116,6 +116,57 @@ fn packed_inputs_need_range_checks() {
     }
 }
 
+/// Adds a private input that must be the preimage of a hash, so that the audit finds no witness.
+fn without_witness(mut circuit: Circuit, secret: u32) -> Report {
+    let round = |x: Sum, k| plus(&wire(circuit.fifth_power(&x)), &number(k));
+    let hash = (100..104).fold(wire(secret), round);
+    circuit.assert(hash.clone(), one(), vec![(0, circuit.value(&hash))]);
+    let report = audit(&circuit.r1cs(), &AuditOptions::default(), None).unwrap();
+    assert_eq!(report.local_search, LocalSearch::NotTried);
+    report
+}
+
+#[test]
+fn packed_bytes_are_suspected_without_a_witness() {
+    for is_checked in [false, true] {
+        let mut circuit = Circuit::new(&[], &[70, 82, 123_456]);
+        circuit.fifth_power(&plus(&wire(1), &times(256, &wire(2))));
+        if is_checked {
+            circuit.bits(&wire(1), 8);
+        }
+        assert_eq!(classes(&without_witness(circuit, 3)), packing(!is_checked));
+    }
+}
+
+#[test]
+fn wide_decomposition_is_suspected_without_a_witness() {
+    for (bits, expected) in [(254, vec![Certainty::Suspicion]), (253, vec![])] {
+        let mut circuit = Circuit::new(&[], &[70, 123_456]);
+        circuit.bits(&wire(1), bits);
+        let report = without_witness(circuit, 2);
+        assert_eq!(
+            Vec::from_iter(report.findings.iter().map(|it| it.certainty)),
+            expected
+        );
+    }
+}
+
+#[test]
+fn carry_moves_between_limbs_without_range_checks() {
+    // Two hints are added to a known limb each. Only the sums with their carries are checked.
+    let mut circuit = Circuit::new(&[], &[200, 100, 30, 40]);
+    let limbs = [170_u8, 60].map(|value| circuit.hint(Fr::from(value)));
+    let mut carry = Sum::new();
+    for (limb, total) in limbs.into_iter().zip(1..) {
+        circuit.bits(&wire(total), 8);
+        let bits = circuit.bits(&[wire(limb), wire(total + 2), carry].concat(), 9);
+        circuit.assert(weighted(&bits[..8]), one(), wire(total));
+        carry = wire(bits[8]);
+    }
+    circuit.assert(carry, one(), Vec::new());
+    assert!(free(&circuit.audit()).contains(&limbs[0]));
+}
+
 #[test]
 fn any_base_with_three_digits_is_a_packing() {
     for (third, is_reported) in [(3600, true), (1234, false)] {
