@@ -322,7 +322,9 @@ impl<'a> Comparisons<'a> {
                 let relations = system.linear_relations_of(wire);
                 relations.map(move |lc| (wire, lc))
             });
-            // Skip decompositions, and copies that nothing else uses.
+            // Skip copies, decompositions, and wires that nothing else uses.
+            let definitions = definitions
+                .filter(|(_, lc)| !matches!(lc[..], [(x, k), (_, l)] if x != 0 && k == -l));
             let is_operand = |(wire, _): &(u32, Fr)| {
                 system.is_fixed(*wire)
                     || !self.facts.is_bit(*wire) && system.uses[*wire as usize].len() > 1

@@ -141,11 +141,11 @@ fn overlapping(
 /// Returns a finding if the terms of the sum are digits that can also spell the sum plus r.
 fn too_wide(analysis: &Analysis, sum: &Lc, search: &mut Search<'_>) -> Option<Finding> {
     let Analysis { system, facts, .. } = analysis;
-    // A short sum can look wide if it is scaled by an inverse.
-    facts
-        .ranges
-        .interval(sum)
-        .filter(|it| it.width() * 2 > *MODULUS)?;
+    let sizes = sum
+        .iter()
+        .map(|(wire, _)| Some(facts.ranges.get(*wire)?.width() + 1));
+    let combinations = sizes.take(MAX_DIGITS).product::<Option<BigInt>>();
+    combinations.filter(|count| *count > *MODULUS)?;
     let digits = Digits::new(sum, &facts.ranges).filter(|it| !it.are_unique())?;
     let total = value(sum, &search.solver.old);
     let changes = (0..2).find_map(|wraps| {

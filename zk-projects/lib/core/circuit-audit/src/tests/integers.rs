@@ -100,7 +100,11 @@ fn comparison_of_a_product_without_a_range_is_reported() {
     let mut circuit = Circuit::new(&[90], &[5, 7]);
     let total = circuit.product(&wire(2), &wire(3));
     circuit.bits(&wire(1), 16);
-    assert_less(&mut circuit, &wire(total), &wire(1), 16);
+    // circom's order: a copy is copied before it gets its value.
+    let [first, second] = [(); 2].map(|()| wire(circuit.hint(Fr::from(35_u8))));
+    circuit.assert(first.clone(), one(), second.clone());
+    circuit.assert(first, one(), wire(total));
+    assert_less(&mut circuit, &second, &wire(1), 16);
     let report = circuit.audit();
     assert_eq!(classes(&report), [FindingKind::UnboundedComparison]);
     assert_eq!(
