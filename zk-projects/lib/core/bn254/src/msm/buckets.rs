@@ -31,31 +31,31 @@ pub(super) struct BucketsOf<F: PointRepr> {
 }
 
 impl<F: PointRepr> BucketsOf<F> {
-    /// Creates empty buckets for scalars that are split like `digits`.
-    pub(super) fn new(processor: F::Processor, digits: &SignedDigits) -> Self {
-        let bits = digits.window() - 1;
+    /// Creates empty buckets for `windows` windows of `window` bits.
+    pub(super) fn new(processor: F::Processor, window: usize, windows: usize) -> Self {
+        let bits = window - 1;
         Self {
             processor,
             bits,
-            sums: vec![F::infinity(); digits.windows() << bits],
+            sums: vec![F::infinity(); windows << bits],
         }
     }
+}
 
-    /// Returns how many windows of `points` points each a thread processes together.
-    fn together(&self, points: usize) -> usize {
-        let windows = self.sums.len() >> self.bits;
-        let for_each_thread = windows.div_ceil(rayon::current_num_threads());
-        let most = (POINTS_TOGETHER / points.max(1)).clamp(1, for_each_thread);
-        windows.div_ceil(windows.div_ceil(most))
-    }
+/// Returns how many of `windows` windows of `points` points each a thread processes together.
+fn together(windows: usize, points: usize) -> usize {
+    let for_each_thread = windows.div_ceil(rayon::current_num_threads());
+    let most = (POINTS_TOGETHER / points.max(1)).clamp(1, for_each_thread);
+    windows.div_ceil(windows.div_ceil(most))
 }
 
 impl<F: PointRepr> Buckets<F::Curve> for BucketsOf<F> {
     fn add(&mut self, points: &[Affine<F::Curve>], digits: &SignedDigits) {
         let points = PreparedPoints::new(points, digits);
         let count = points.places.len();
-        let (processor, bits, together) = (self.processor, self.bits, self.together(count));
-        let tasks = self.sums.par_chunks_mut(together << bits).enumerate();
+        let (processor, bits, windows) = (self.processor, self.bits, digits.windows());
+        let (sums, together) = (&mut self.sums[..windows << bits], together(windows, count));
+        let tasks = sums.par_chunks_mut(together << bits).enumerate();
         tasks.for_each(|(task, sums)| {
             let mut groups = Groups {
                 points: Vec::with_capacity(together * count + sums.len()),
@@ -70,7 +70,8 @@ impl<F: PointRepr> Buckets<F::Curve> for BucketsOf<F> {
 
     fn weigh(&self) -> Vec<WindowSum<F::Curve>> {
         let (processor, bits) = (self.processor, self.bits);
-        let tasks = self.sums.par_chunks(self.together(1 << bits) << bits);
+        let together = together(self.sums.len() >> bits, 1 << bits);
+        let tasks = self.sums.par_chunks(together << bits);
         let weighed = tasks.map(|sums| weigh(processor, sums.to_vec(), sums.len() >> bits, bits));
         weighed.collect::<Vec<_>>().into_iter().flatten().collect()
     }

@@ -1,7 +1,7 @@
 //! Splits scalars into signed digits.
 
 use ark_bn254::Fr;
-use ark_ff::PrimeField;
+use ark_ff::{BigInt, BigInteger, PrimeField};
 use ark_std::rand::RngCore;
 use zeroize::Zeroizing;
 
@@ -19,7 +19,7 @@ pub struct SignedDigits {
 }
 
 impl SignedDigits {
-    /// Splits scalars into windows of `window` bits.
+    /// Splits scalars into as many windows of `window` bits as the largest one needs.
     ///
     /// # Panics
     ///
@@ -27,13 +27,14 @@ impl SignedDigits {
     #[must_use]
     pub fn new(numbers: &[Fr], window: usize) -> Self {
         assert!((2..=15).contains(&window), "a window of 2 to 15 bits");
-        let windows = BITS.div_ceil(window);
+        let numbers = Zeroizing::new(Vec::from_iter(numbers.iter().map(|it| it.into_bigint())));
+        let needed = |number: &BigInt<4>| (number.num_bits() as usize + 1).div_ceil(window);
+        let windows = numbers.iter().map(needed).max().unwrap_or(1);
         let mut rows = Zeroizing::new(vec![0; windows * numbers.len()]);
         for (at, number) in numbers.iter().enumerate() {
-            let limbs = number.into_bigint().0;
             let mut carry = 0;
-            for index in 0..windows {
-                let digit = bits(&limbs, index * window, window) + carry;
+            for index in 0..needed(number) {
+                let digit = bits(&number.0, index * window, window) + carry;
                 let half = 1 << (window - 1);
                 carry = i32::from(digit > half);
                 let signed = digit - (carry << window);
@@ -101,11 +102,16 @@ impl SignedDigits {
     }
 }
 
+/// Returns the number of windows of `window` bits that the largest scalars need.
+pub(super) fn max_windows(window: usize) -> usize {
+    BITS.div_ceil(window)
+}
+
 /// Returns the size of a window, in bits, with which a sum of `points` points takes the least time.
 /// Weighting a bucket takes about as long as one and a half additions.
 #[must_use]
 pub fn best_window(points: usize) -> usize {
-    let additions = |window: usize| BITS.div_ceil(window) * (points + (3 << window) / 4);
+    let additions = |window: usize| max_windows(window) * (points + (3 << window) / 4);
     (2..=15)
         .min_by_key(|window| additions(*window))
         .unwrap_or(2)
@@ -144,6 +150,18 @@ mod tests {
             seen.iter().all(|times| (4670..5330).contains(times)),
             "{seen:?}"
         );
+    }
+
+    #[test]
+    fn short_numbers_have_few_windows_and_keep_their_carry() {
+        for (window, number) in (2..=5).flat_map(|window| (0..1100).map(move |it| (window, it))) {
+            let digits = SignedDigits::new(&[Fr::from(number)], window);
+            let all = (0..digits.windows())
+                .rev()
+                .map(|index| digits.row(index)[0]);
+            assert_eq!(all.fold(0, |sum, digit| (sum << window) + digit), number);
+            assert!(digits.windows() <= 12_usize.div_ceil(window));
+        }
     }
 
     #[test]

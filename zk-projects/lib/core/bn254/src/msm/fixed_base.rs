@@ -8,6 +8,7 @@ use rayon::prelude::*;
 
 use super::backend::PointRepr;
 use super::buckets::{Groups, bucket};
+use super::digits::max_windows;
 use super::{Backend, Curve, SignedDigits, best_window};
 
 /// Number of products that are added up together.
@@ -38,7 +39,7 @@ fn multiples_in<F: PointRepr<Curve = P>, P: Curve>(
         let mut points = Vec::with_capacity(numbers.len() * table.len());
         let mut sizes = vec![0; numbers.len()];
         for (at, size) in sizes.iter_mut().enumerate() {
-            for (index, row) in table.iter().enumerate() {
+            for (index, row) in table.iter().enumerate().take(digits.windows()) {
                 let digit = digits.row(index)[at];
                 if digit != 0 {
                     points.push(row[bucket(digit)][usize::from(digit < 0)]);
@@ -60,7 +61,7 @@ fn multiples_in<F: PointRepr<Curve = P>, P: Curve>(
 /// negative.
 fn table<F: PointRepr<Curve = P>, P: Curve>(point: Affine<P>, window: usize) -> Vec<Vec<[F; 2]>> {
     let doubled = std::iter::successors(Some(point.into_group()), |point| Some(point.double()));
-    let windows = SignedDigits::new(&[], window).windows();
+    let windows = max_windows(window);
     let bases: Vec<_> = doubled.step_by(window).take(windows).collect();
     let row = |base: Affine<P>| {
         let multiples = std::iter::successors(Some(base.into_group()), |sum| Some(*sum + base));

@@ -63,7 +63,7 @@ impl<P: Curve> Sum<P> {
     }
 
     fn with_backend(backend: Backend, window: usize) -> Self {
-        let buckets = buckets(backend, &SignedDigits::new(&[], window));
+        let buckets = buckets(backend, window, digits::max_windows(window));
         Self { window, buckets }
     }
 
@@ -108,7 +108,7 @@ pub fn msm<P: Curve>(points: &[Affine<P>], scalars: &[Fr]) -> Projective<P> {
 /// If there are not as many scalars as points.
 pub fn window_sums<P: Curve>(points: &[Affine<P>], digits: &SignedDigits) -> Vec<Projective<P>> {
     assert_eq!(digits.len(), points.len(), "a number for each point");
-    let mut buckets = buckets(Backend::best(), digits);
+    let mut buckets = buckets(Backend::best(), digits.window(), digits.windows());
     buckets.add(points, digits);
     let sum = |weighed: &WindowSum<P>| {
         let mut sum = Projective::ZERO;
@@ -125,12 +125,12 @@ pub fn long_scalars(scalars: &[Fr]) -> usize {
     scalars.iter().filter(is_long).count()
 }
 
-/// Returns empty buckets for scalars that are split like `digits`.
-fn buckets<P: Curve>(backend: Backend, digits: &SignedDigits) -> Box<dyn Buckets<P>> {
+/// Returns empty buckets for `windows` windows of `window` bits.
+fn buckets<P: Curve>(backend: Backend, window: usize, windows: usize) -> Box<dyn Buckets<P>> {
     match backend {
-        Backend::Portable => Box::new(BucketsOf::<Affine<P>>::new((), digits)),
+        Backend::Portable => Box::new(BucketsOf::<Affine<P>>::new((), window, windows)),
         #[cfg(target_arch = "x86_64")]
-        Backend::Ifma(ifma) => Box::new(BucketsOf::<P::Wide>::new(ifma, digits)),
+        Backend::Ifma(ifma) => Box::new(BucketsOf::<P::Wide>::new(ifma, window, windows)),
     }
 }
 
