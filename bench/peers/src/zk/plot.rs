@@ -7,6 +7,7 @@ const LEFT: f64 = 60.0;
 const RIGHT: f64 = 620.0;
 const TOP: f64 = 40.0;
 const BOTTOM: f64 = 350.0;
+const LINE: f64 = 14.0;
 
 const COLOURS: [&str; 4] = ["#2b6cb0", "#c05621", "#2f855a", "#6b46c1"];
 
@@ -46,6 +47,7 @@ pub(super) fn svg(title: &str, lines: &[Line]) -> String {
             r#"<text x="{x}" y="{BOTTOM}" dy="22" text-anchor="middle">2<tspan dy="-5" font-size="10">{log2}</tspan></text>"#
         ));
     }
+    let mut names: Vec<(f64, f64)> = Vec::new();
     for (Line { name, points }, colour) in lines.iter().zip(COLOURS.iter().cycle()) {
         let place = |(log2, value): &(u32, f64)| (x(*log2), y(value.log10()));
         let mut corners = String::new();
@@ -55,7 +57,15 @@ pub(super) fn svg(title: &str, lines: &[Line]) -> String {
                 r#"<circle cx="{x}" cy="{y}" r="4" fill="{colour}"/>"#
             ));
         }
-        shapes.extend(points.last().map(place).map(|(x, y)| format!(
+        let end = points.last().map(place).map(|(x, mut y)| {
+            // Move the name below the earlier names that it would cover.
+            while let Some(other) = names.iter().find(|it| it.0 == x && (it.1 - y).abs() < LINE) {
+                y = other.1 + LINE;
+            }
+            (x, y)
+        });
+        names.extend(end);
+        shapes.extend(end.map(|(x, y)| format!(
             r#"<polyline points="{corners}" fill="none" stroke="{colour}" stroke-width="2"/><text x="{x}" y="{y}" dx="9" dy="4" fill="{colour}">{name}</text>"#
         )));
     }
