@@ -6,7 +6,7 @@ use std::error::Error;
 use std::path::{Path, PathBuf};
 
 use ark_bn254::Fr;
-use circom::{Calculator, Limits};
+use circom::{Calculator, Inputs, Limits, read_inputs};
 use program::KeyDirectory;
 use proof::files::zkey::KeyFile;
 use proof::files::{json, r1cs, wtns, zkey};
@@ -144,6 +144,11 @@ pub(crate) fn read_calculator(path: &Path) -> Result<Calculator, CliError> {
         Ok(sym) => calculator.with_names(&sym),
         Err(_) => calculator,
     })
+}
+
+/// Reads the JSON file with the inputs of a witness program.
+pub(crate) fn read_input_signals(path: &Path) -> Result<Inputs, CliError> {
+    read_inputs(&Zeroizing::new(paths::read(path)?)).map_err(CliError::file(path))
 }
 
 /// Reads the name of each wire from a `.sym` file.

@@ -7,7 +7,7 @@ const LEFT: f64 = 60.0;
 const RIGHT: f64 = 620.0;
 const TOP: f64 = 40.0;
 const BOTTOM: f64 = 350.0;
-const LINE: f64 = 14.0;
+const TEXT_HEIGHT: f64 = 14.0;
 
 const COLOURS: [&str; 4] = ["#2b6cb0", "#c05621", "#2f855a", "#6b46c1"];
 
@@ -59,8 +59,11 @@ pub(super) fn svg(title: &str, lines: &[Line]) -> String {
         }
         let end = points.last().map(place).map(|(x, mut y)| {
             // Move the name below the earlier names that it would cover.
-            while let Some(other) = names.iter().find(|it| it.0 == x && (it.1 - y).abs() < LINE) {
-                y = other.1 + LINE;
+            while let Some(other) = names
+                .iter()
+                .find(|it| it.0 == x && (it.1 - y).abs() < TEXT_HEIGHT)
+            {
+                y = other.1 + TEXT_HEIGHT;
             }
             (x, y)
         });

@@ -273,7 +273,10 @@ impl<'a> KeyFile<'a> {
                 hash_points(hasher.as_mut()?, &points);
                 Some(Ok(points))
             }
-            None => Some(Err(self.check_unchanged(hasher.take()?).err()?.into())),
+            None => {
+                let checked = self.check_unchanged(hasher.take()?);
+                checked.err().map(|error| Err(error.into()))
+            }
             error => error,
         }))
     }

@@ -6,7 +6,6 @@ use std::time::Instant;
 use application::{checked_keys, milliseconds};
 use ark_bn254::Fr;
 use ark_std::rand::rngs::OsRng;
-use circom::read_inputs;
 use proof::files::wtns;
 use proof::key::Origin;
 use proof::prove::{ProveError, prove_from_file};
@@ -42,8 +41,7 @@ pub(super) fn run(command: Groth16, output: Output) -> Result<Outcome, CliError>
 
 fn compute_witness(wasm: &Path, input: &Path) -> Result<Zeroizing<Vec<Fr>>, CliError> {
     let calculator = read_calculator(wasm)?;
-    let document = Zeroizing::new(paths::read(input)?);
-    let inputs = read_inputs(&document).map_err(CliError::file(input))?;
+    let inputs = formats::read_input_signals(input)?;
     let _spinner = Bar::spinner("computing the witness");
     calculator.witness(&inputs).map_err(CliError::file(wasm))
 }

@@ -113,6 +113,7 @@ fn witness_program_may_recurse_deeply_but_not_beyond_the_time_limit() {
     fs::write(at.join("my.circom"), source).unwrap();
     fs::write(at.join("deep.json"), r#"{"a": 3000, "b": 0}"#).unwrap();
     fs::write(at.join("endless.json"), r#"{"a": 0, "b": -1}"#).unwrap();
+    // This command compiles the circuit, and stops before the search.
     let error = ends_with(1, at, "audit my.circom --out . --input none.json");
     assert!(error.contains("none.json"), "{error}");
     done(at, "groth16 witness my_js/my.wasm deep.json deep.wtns");

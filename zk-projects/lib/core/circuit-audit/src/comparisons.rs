@@ -14,7 +14,7 @@ use super::ranges::{Range, signed};
 use super::report::{Certainty, Change, Finding, FindingKind};
 use super::search::{Search, WORK_FOR_INPUTS, WORK_NEAR};
 use super::solver::Goal;
-use super::system::{Lc, Relation, System, coefficient, eliminated, inverse, scaled};
+use super::system::{Lc, Relation, System, coefficient, eliminated, equal_wires, inverse, scaled};
 use super::wide::longest_chain;
 
 /// Largest number of wires that are followed from the result of a zero test.
@@ -323,8 +323,7 @@ impl<'a> Comparisons<'a> {
                 relations.map(move |lc| (wire, lc))
             });
             // Skip copies, decompositions, and wires that nothing else uses.
-            let definitions = definitions
-                .filter(|(_, lc)| !matches!(lc[..], [(x, k), (_, l)] if x != 0 && k == -l));
+            let definitions = definitions.filter(|(_, lc)| equal_wires(lc).is_none());
             let is_operand = |(wire, _): &(u32, Fr)| {
                 system.is_fixed(*wire)
                     || !self.facts.is_bit(*wire) && system.uses[*wire as usize].len() > 1
@@ -362,6 +361,7 @@ fn is_range(relation: &Relation) -> bool {
 /// A check that the wire is a bit does not count if the relation computes a bit from bits.
 fn unused_definitions(system: &System, facts: &Facts) -> HashMap<u32, u32> {
     let mut unused = HashMap::new();
+    // For each wire, the number of relations that only say that it is a bit.
     let mut checks = vec![0; system.wires as usize];
     for relation in system.relations.iter().filter(|it| is_range(it)) {
         let wire = relation.wires()[0].0;

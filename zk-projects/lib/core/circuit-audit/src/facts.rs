@@ -58,7 +58,8 @@ fn zero_tests(system: &System) -> Vec<ZeroTest> {
         .filter(|it| it.2.is_empty());
     let factors = zero_products.flat_map(|(a, b, _)| [a, b]);
     let in_zero_products: HashSet<u32> = factors.filter_map(|lc| Some(root(lc)?.0)).collect();
-    // The products that can be the second one, by their factor `x` and their result.
+    // The products `x * inverse = 1 - result` by `x` and `result`. To keep this map small, it has
+    // only results that are a factor of zero.
     let mut seconds = HashMap::new();
     for (index, relation) in (0..).zip(&system.relations) {
         if let Relation::Product { a, b, c } = relation

@@ -13,7 +13,7 @@ use super::clock::Clock;
 use super::digits::sum_to_one;
 use super::facts::Facts;
 use super::report::{Finding, FindingKind, list};
-use super::system::{Lc, Relation, System, coefficient, constant, scaled, sum};
+use super::system::{Lc, Relation, System, coefficient, constant, equal_wires, scaled, sum};
 
 /// Maximum number of wires that are examined in the search for a polynomial of a selector.
 const MAX_POLYNOMIAL_WIRES: usize = 32;
@@ -72,11 +72,11 @@ fn is_only_copied(system: &System, input: u32) -> bool {
     while let Some(wire) = wires.pop() {
         for (_, relation) in system.relations_of(wire) {
             let (a, _, c) = relation.parts();
-            let ([], &[(x, k), (y, l)]) = (a.as_slice(), c.as_slice()) else {
+            let Some([x, y]) = equal_wires(c).filter(|_| a.is_empty()) else {
                 return false;
             };
             let other = if x == wire { y } else { x };
-            if k != -l || other != input && other < system.inputs.end {
+            if other != input && other < system.inputs.end {
                 return false;
             }
             wires.extend(seen.insert(other).then_some(other));

@@ -14,6 +14,7 @@ use num_bigint::{BigInt, Sign};
 use super::Analysis;
 use super::comparisons::Comparisons;
 use super::digits::Digits;
+use super::facts::Facts;
 use super::ranges::{MODULUS, element, signed};
 use super::report::{Change, Finding, FindingKind};
 use super::search::{Search, WORK_FOR_INPUTS};
@@ -41,6 +42,10 @@ struct Pair {
 }
 
 impl Pair {
+    fn is_clearly_unbounded(&self, facts: &Facts) -> bool {
+        self.is_clear && facts.ranges.get(self.low).is_none()
+    }
+
     fn finding(&self) -> Finding {
         let explanation = "these inputs are packed into one number, but are not limited to their digits: other values give the same number. Check their ranges, for example with Num2Bits";
         let (kind, wires) = (FindingKind::UnboundedPacking, vec![self.low, self.high]);
@@ -48,13 +53,14 @@ impl Pair {
     }
 }
 
-/// Returns findings for the clear packings of inputs without a range, as if all masks were 1.
+/// Returns findings for the clear packings of inputs without a range, as if all bits were 1.
 pub(super) fn without_witness(analysis: &Analysis) -> Vec<Finding> {
     let sums = used_sums(analysis, &vec![Fr::ONE; analysis.system.wires as usize]);
     let mut reported = BTreeSet::new();
     let is_suspect = |pair: &&Pair| {
-        let is_unbounded = pair.is_clear && analysis.facts.ranges.get(pair.low).is_none();
-        is_unbounded && reported.insert(pair.low) && reported.insert(pair.high)
+        pair.is_clearly_unbounded(&analysis.facts)
+            && reported.insert(pair.low)
+            && reported.insert(pair.high)
     };
     let pairs = pairs(analysis, &sums);
     pairs
@@ -117,7 +123,7 @@ fn overlapping(
         if reported.contains(&low) || reported.contains(&high) {
             continue;
         }
-        let is_clear = pair.is_clear && facts.ranges.get(low).is_none();
+        let is_clear = pair.is_clearly_unbounded(facts);
         let is_hidden = |change: &Change| !system.is_public(change.wire) || change.wire == high;
         let steps = [[base, -Fr::ONE], [Fr::ONE, -inverse(base)]];
         // The verifier would notice a public input that is not a small number.

@@ -10,7 +10,7 @@ use ark_bn254::Fr;
 use ark_ff::{Field, Zero};
 
 use super::clock::Clock;
-use super::system::{Relation, System, inverse, merged};
+use super::system::{Relation, System, equal_wires, inverse, merged};
 
 /// A term that replaces a wire: another wire with the coefficient 1, or a multiple of the constant
 /// wire.
@@ -77,13 +77,13 @@ fn replacement(system: &System, relation: &Relation) -> Option<(u32, Replacement
     match *lc.as_slice() {
         [(wire, _)] if wire != 0 => Some((wire, (0, Fr::zero()))),
         [(0, offset), (wire, k)] => Some((wire, (0, -offset * inverse(k)))),
-        [(low, k), (high, l)] if k == -l => {
+        _ => {
+            let [low, high] = equal_wires(lc)?;
             Some(if system.is_fixed(high) && !system.is_fixed(low) {
                 (low, (high, Fr::ONE))
             } else {
                 (high, (low, Fr::ONE))
             })
         }
-        _ => None,
     }
 }

@@ -360,6 +360,14 @@ pub(super) fn constant(lc: &Lc) -> Option<Fr> {
     }
 }
 
+/// Returns the two wires, the lower one first, if `lc = 0` says that they are equal.
+pub(super) fn equal_wires(lc: &Lc) -> Option<[u32; 2]> {
+    match *lc.as_slice() {
+        [(low, k), (high, l)] if low != 0 && k == -l => Some([low, high]),
+        _ => None,
+    }
+}
+
 /// Returns the coefficient of a wire, or zero if the linear combination does not contain the wire.
 pub(super) fn coefficient(lc: &Lc, wire: u32) -> Fr {
     lc.binary_search_by_key(&wire, |(wire, _)| *wire)

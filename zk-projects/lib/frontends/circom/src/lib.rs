@@ -50,7 +50,7 @@ use self::sizes::{InputSizes, halves_of_hash};
 
 /// Number of 32-bit words in a field element.
 const WORDS: usize = 8;
-/// Largest number of nested calls in a witness program. Node.js allows about 10,000.
+/// Largest number of nested calls in a witness program.
 const MAX_CALL_DEPTH: usize = 100_000;
 /// Largest size of the local variables of these calls.
 const MAX_STACK_BYTES: usize = 64 << 20;

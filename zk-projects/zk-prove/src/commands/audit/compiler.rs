@@ -117,6 +117,7 @@ fn run_compiler(
 
     let _spinner = Bar::spinner("compiling");
     let mut child = command.spawn().map_err(CliError::io("run", &compiler))?;
+    // Poll, because std cannot wait for a process with a time limit.
     while Instant::now() < deadline {
         match child.try_wait().map_err(CliError::io("run", &compiler))? {
             Some(status) if status.success() => return Ok(None),

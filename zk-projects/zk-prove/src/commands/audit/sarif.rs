@@ -11,7 +11,6 @@ use super::compiler::Sources;
 use crate::error::CliError;
 use crate::paths;
 
-const SCHEMA: &str = "https://json.schemastore.org/sarif-2.1.0.json";
 const HELP: &str = "docs/zk-audit.md of keyproof explains each kind of result.";
 
 /// Returns an error if `path` exists, unless it is an empty file or an earlier report.
@@ -86,7 +85,7 @@ pub(super) fn document(report: &Report, circuit: &Path, sources: &Sources) -> Va
         );
     }
     json!({
-        "$schema": SCHEMA,
+        "$schema": "https://json.schemastore.org/sarif-2.1.0.json",
         "version": "2.1.0",
         "runs": [{
             "tool": { "driver": {

@@ -8,13 +8,13 @@ use std::time::Instant;
 
 use application::Error;
 use ark_bn254::Fr;
-use circom::{Calculator, CircomError, Inputs, Limits, read_inputs};
+use circom::{Calculator, CircomError, Inputs, Limits};
 use circuit_audit::Answer;
 use proof::r1cs::R1cs;
 use zeroize::Zeroizing;
 
 use crate::error::CliError;
-use crate::formats::read_calculator;
+use crate::formats::{read_calculator, read_input_signals};
 use crate::progress::Bar;
 use crate::{paths, source};
 
@@ -29,8 +29,7 @@ pub(super) fn for_input(
     deadline: Instant,
 ) -> Result<Zeroizing<Vec<Fr>>, CliError> {
     let calculator = Arc::new(read_calculator(&source::require_wasm(r1cs)?)?);
-    let document = Zeroizing::new(paths::read(input)?);
-    let inputs = read_inputs(&document).map_err(CliError::file(input))?;
+    let inputs = read_input_signals(input)?;
     let _spinner = Bar::spinner("computing the witness");
     let too_late = || Error::new("the time limit stopped the witness program: raise --time-limit");
     let result = run_until(deadline, calculator, inputs).ok_or_else(too_late)?;

@@ -34,13 +34,13 @@ fn selector_without_a_bit_constraint_is_reported() {
 
 #[test]
 fn selector_that_weights_two_values_must_be_a_bit() {
-    for in_two in [true, false] {
+    for adds_in_product in [true, false] {
         let mut circuit = Circuit::new(&[], &[1, 30, 40]);
         let (first, other) = (
             wire(circuit.product(&wire(1), &wire(2))),
             minus(&one(), &wire(1)),
         );
-        if in_two {
+        if adds_in_product {
             let out = wire(circuit.hint(Fr::from(30_u8)));
             circuit.assert(other, wire(3), minus(&out, &first));
         } else {
