@@ -153,18 +153,18 @@ fn wide_decomposition_is_suspected_without_a_witness() {
 
 #[test]
 fn carry_moves_between_limbs_without_range_checks() {
-    // Two hints are added to a known limb each. Only the sums with their carries are checked.
-    let mut circuit = Circuit::new(&[], &[200, 100, 30, 40]);
-    let limbs = [170_u8, 60].map(|value| circuit.hint(Fr::from(value)));
-    let mut carry = Sum::new();
-    for (limb, total) in limbs.into_iter().zip(1..) {
-        circuit.bits(&wire(total), 8);
-        let bits = circuit.bits(&[wire(limb), wire(total + 2), carry].concat(), 9);
-        circuit.assert(weighted(&bits[..8]), one(), wire(total));
-        carry = wire(bits[8]);
-    }
-    circuit.assert(carry, one(), Vec::new());
-    assert!(free(&circuit.audit()).contains(&limbs[0]));
+    // The limbs are only hashed together, so the solver cannot compute one from the other.
+    let mut circuit = Circuit::new(&[], &[3]);
+    let [low, high] = [170_u8, 60].map(|value| circuit.hint(Fr::from(value)));
+    circuit.bits(&wire(high), 8);
+    // With these products, the audit takes the limbs as the hints, and not a wire of the hash.
+    circuit.product(&wire(low), &wire(1));
+    circuit.product(&wire(high), &wire(1));
+    let packed = plus(&wire(low), &times(256, &wire(high)));
+    let round = |x: Sum, _| plus(&wire(circuit.fifth_power(&x)), &packed);
+    let hash = (0..4).fold(plus(&packed, &wire(1)), round);
+    circuit.assert(hash.clone(), one(), vec![(0, circuit.value(&hash))]);
+    assert!(free(&circuit.audit()).contains(&low));
 }
 
 #[test]
