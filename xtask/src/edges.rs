@@ -1,5 +1,5 @@
 //! Checks the allowed dependencies between the workspace's crates, and the layers inside
-//! `kvstore-raft` and of `replica`.
+//! `commands`, `kvstore-raft` and `replica`.
 //!
 //! [`TABLE`] lists the architecture from the bottom up. A crate may depend only on crates above it
 //! in the table, so there are no cycles. Dev-dependencies count too, except those on
@@ -154,13 +154,18 @@ const REPLICA_LAYERS: &[&str] = &[
     "protocol",
     "replica",
 ];
-const LAYERED: [(&str, &[&str]); 2] = [
+/// The same for `commands`.
+const COMMANDS_LAYERS: &[&str] = &[
+    "keyspace", "context", "types", "parse", "families", "table", "session",
+];
+const LAYERED: [(&str, &[&str]); 3] = [
+    ("rust-projects/lib/redis/commands/src", COMMANDS_LAYERS),
     ("rust-projects/kvstore-raft/src", LAYERS),
     ("rust-projects/lib/cluster/replica/src", REPLICA_LAYERS),
 ];
 
 /// Checks the dependencies between the crates, and the imports between the modules of
-/// `kvstore-raft` and of `replica`.
+/// the crates in [`LAYERED`].
 pub(crate) fn run() -> Result<(), Error> {
     let mut findings = findings(&Metadata::read()?, TABLE);
     for path in files()? {

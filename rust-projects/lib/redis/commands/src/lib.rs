@@ -28,79 +28,47 @@
 //! Each layer uses only the layers below it:
 //!
 //! ```text
-//!   session                                      connections and transactions
-//!   command                                      the table of all commands
-//!   strings hashes lists sets generic ...        one function for each command
-//!   types                                        the data structures
-//!   options subcommand arguments key_entry       parsing of arguments, changes of one key
-//!   context local eviction                       the input of a command
-//!   keyspace clock error                         the storage format
+//!   session    connections and transactions
+//!   table      the list of all commands, and the permissions that each one needs
+//!   families   one function for each command: strings, hashes, lists ...
+//!   parse      arguments and options
+//!   types      the data structures
+//!   context    the input of a command, and changes of one key
+//!   keyspace   the storage format
 //! ```
 //!
 //! [`keyspace`] describes the storage format. `docs/commands.md` lists the commands and the
 //! differences from Redis.
 
-pub mod acl;
-mod arguments;
-mod bitmaps;
-mod command;
 mod context;
-mod counters;
-mod cursors;
 mod error;
-mod events;
-pub mod eviction;
-mod expiry;
-mod generic;
-mod geo;
+mod families;
 pub mod glob;
 mod hash;
-mod hashes;
-mod hyperloglog;
-mod inspect;
 pub mod integrity;
-mod items;
-mod key_entry;
 pub mod keyspace;
-mod lcs;
-mod lists;
-mod local;
-pub mod lookups;
-pub mod messages;
 mod number;
-mod options;
-#[cfg(test)]
-mod page;
+mod parse;
 pub mod plain;
-mod recency;
-mod scan;
-mod scripts;
-mod serialised;
 mod session;
-mod sets;
-mod sort;
-mod sorted_sets;
-pub mod stored_settings;
-mod streams;
-mod strings;
-mod subcommand;
-mod syntax;
+mod table;
 mod types;
-mod unsupported;
 pub mod waiting;
 
-pub use command::{Blocking, Command, CommandId, CommandKind, execute};
-pub use context::{Context, Scripts};
+pub use context::events::KeyspaceEvents;
+pub use context::local::LocalState;
+pub use context::{Context, Scripts, eviction, lookups, messages};
 pub use error::{Error, OUT_OF_MEMORY, Result};
-pub use events::KeyspaceEvents;
+pub use families::serialised::{Pair, stored_pairs};
+pub use families::stored_settings;
 pub use keyspace::Database;
-pub use local::LocalState;
-pub use serialised::{Pair, stored_pairs};
+pub use parse::{Blocking, CommandKind};
 pub use session::{
     Admitted, Connections, Endpoint, ServerInfo, Session, SessionSummary, SubscriptionKind,
     Topology,
 };
 pub use storage::{Overlay, clock};
+pub use table::{Command, CommandId, acl, execute};
 
 /// The Redis version that clients and scripts see. Some clients choose their commands according to
 /// this version.

@@ -31,7 +31,7 @@ impl Queue {
         match command.name() {
             "XREAD" => Self::Stream,
             "XREADGROUP" => {
-                let read = crate::streams::Read::parse(command.args).ok();
+                let read = crate::families::streams::Read::parse(command.args).ok();
                 let member = read.and_then(|read| read.member);
                 Self::Group(member.map(|(group, _)| group.clone()).unwrap_or_default())
             }

@@ -263,7 +263,7 @@ fn run_transaction(
             database,
             ..*context
         };
-        let reply = match command.flow() {
+        let reply = match command.kind() {
             // The client's connection executes these after the commit, and replaces the reply.
             CommandKind::Connection => Reply::OK,
             _ => commands::execute(&command, &context, batch)?,

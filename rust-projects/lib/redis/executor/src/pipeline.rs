@@ -397,7 +397,7 @@ async fn survey(client: &Client, args: &[Bytes], backend: &mut impl Backend) -> 
 }
 
 fn is_about_connection(call: &Call) -> bool {
-    call.command().flow() == CommandKind::Connection
+    call.command().kind() == CommandKind::Connection
 }
 
 fn execute_without_data(request: &Request) -> Reply {

@@ -189,7 +189,7 @@ impl Request {
 
     /// Returns true for a single command, and false for a script or a transaction.
     pub fn is_single_command(&self) -> bool {
-        matches!(&self.body, Body::Command(call) if call.command().flow() != commands::CommandKind::Script)
+        matches!(&self.body, Body::Command(call) if call.command().kind() != commands::CommandKind::Script)
     }
 
     /// Returns true if the request only removes, lists or overwrites keys, so that it can work on
@@ -243,7 +243,7 @@ impl Request {
         };
         for (call, reply) in self.calls().iter().zip(replies) {
             if let Reply::Integer(receivers) = reply
-                && let Some(message) = Message::of(&call.command())
+                && let Some(message) = call.command().message()
             {
                 *receivers = count(&message);
             }

@@ -70,7 +70,7 @@ impl<'a> Calls<'a> {
             }
             Some(_) => "ERR Unknown Redis command called from script",
         })?;
-        match command.flow() {
+        match command.kind() {
             _ if command.is_about_server() => {
                 Err("ERR This Redis command is not allowed from script")
             }

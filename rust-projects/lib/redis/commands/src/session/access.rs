@@ -10,9 +10,10 @@ use resp::Reply;
 
 use super::connection::HelloOptions;
 use super::{ServerInfo, Session};
-use crate::acl::{self, DEFAULT_USER, User};
-use crate::arguments::capitals;
+use crate::context::user::{DEFAULT_USER, User};
 use crate::error::SYNTAX;
+use crate::parse::arguments::capitals;
+use crate::table::acl;
 use crate::{Command, CommandKind};
 
 const WRONG_PASSWORD: &str = "WRONGPASS invalid username-password pair or user is disabled.";
@@ -52,7 +53,7 @@ impl Session {
         let (user, command) = (self.user.as_ref()?, Command::parse(args).ok()?);
         // These commands are checked again when they are executed, or give access to nothing. So an
         // old copy of the user is good enough to let them pass.
-        let copy_suffices = match command.flow() {
+        let copy_suffices = match command.kind() {
             CommandKind::Connection => {
                 matches!(command.name(), "DISCARD" | "EXEC" | "MULTI" | "UNWATCH")
             }

@@ -6,15 +6,16 @@ use resp::{Protocol, Reply};
 
 use super::describe;
 use super::queue::Transaction;
-use super::replies::{map, text};
 use super::{Admitted, ReplyMode, ServerInfo, Session};
-use crate::acl::DEFAULT_USER;
-use crate::arguments::{self, capitals, one_line, quoted};
+use crate::context::user::DEFAULT_USER;
 use crate::error::SYNTAX;
+use crate::families::replies::{map, text};
 use crate::glob::{Case, Pattern};
 use crate::number::parse_i64;
-use crate::unsupported::USE_SCRIPTS;
-use crate::{Command, REDIS_VERSION, subcommand};
+use crate::parse::arguments::{self, capitals, one_line, quoted};
+use crate::parse::subcommand;
+use crate::table::unsupported::USE_SCRIPTS;
+use crate::{Command, REDIS_VERSION};
 
 const NO_PASSWORD_CONFIGURED: &str = "ERR AUTH <password> called without any password configured for the default \
      user. Are you sure your configuration is correct?";

@@ -4,12 +4,13 @@
 use bytes::Bytes;
 use resp::Reply;
 
-use super::replies::map;
-use crate::arguments::capitals;
-use crate::command::{COMMANDS, Spec, find};
+use crate::families::replies::map;
 use crate::glob::{Case, Pattern};
-use crate::syntax::{Argument, Kind, SYNTAX, Syntax};
-use crate::{Command, CommandKind, acl, subcommand};
+use crate::parse::arguments::capitals;
+use crate::parse::subcommand;
+use crate::parse::syntax::{Argument, Kind, Syntax};
+use crate::table::{COMMANDS, SYNTAX, Spec, acl, find};
+use crate::{Command, CommandKind};
 
 /// Maximum number of names for COMMAND INFO and COMMAND DOCS. A description takes much more memory
 /// than its name.
@@ -130,7 +131,7 @@ fn info(spec: &Spec) -> Reply {
             ("pubsub", is_in("pubsub")),
             (
                 "noscript",
-                matches!(spec.flow, CommandKind::Connection | CommandKind::Script),
+                matches!(spec.kind, CommandKind::Connection | CommandKind::Script),
             ),
             ("blocking", spec.wait.is_some()),
             ("fast", is_in("fast")),

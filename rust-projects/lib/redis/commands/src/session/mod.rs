@@ -25,7 +25,6 @@ mod access;
 mod connection;
 mod describe;
 mod queue;
-pub(crate) mod replies;
 mod server;
 mod state;
 mod subscriptions;
@@ -80,7 +79,7 @@ impl Session {
         {
             return Admitted::Reply(transaction.queue(args, max_transaction_bytes));
         }
-        if command.flow() != CommandKind::Connection {
+        if command.kind() != CommandKind::Connection {
             return Admitted::Execute(command);
         }
         match command.name() {

@@ -7,7 +7,7 @@ use resp::{Protocol, Reply};
 
 use super::queue::Transaction;
 use super::subscriptions::Subscriptions;
-use crate::acl::User;
+use crate::context::user::User;
 use crate::{CommandId, Database};
 
 /// The requests that get a reply, as chosen with CLIENT REPLY.

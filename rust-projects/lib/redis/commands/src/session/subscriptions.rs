@@ -7,8 +7,8 @@ use resp::{Protocol, Reply};
 
 use super::{Connections, Session};
 use crate::Command;
+use crate::context::messages::{MAX_PATTERN_BYTES, Message};
 use crate::glob::Pattern;
-use crate::messages::{MAX_PATTERN_BYTES, Message};
 
 /// Maximum memory for the subscriptions of a connection, in bytes.
 const MAX_BYTES: usize = 64 << 20;

@@ -7,7 +7,7 @@ use resp::Protocol;
 
 use super::Session;
 use super::queue::Transaction;
-use crate::acl::{DEFAULT_USER, User};
+use crate::context::user::{DEFAULT_USER, User};
 use crate::{CommandId, Database};
 
 /// The state of a session for CLIENT LIST, MONITOR and SLOWLOG.

@@ -11,9 +11,9 @@ use std::net::SocketAddr;
 use bytes::Bytes;
 use resp::Reply;
 
-use super::replies::{map, text};
 use crate::Command;
-use crate::arguments::capitals;
+use crate::families::replies::{map, text};
+use crate::parse::arguments::capitals;
 
 /// Number of hash slots in Redis Cluster.
 const SLOTS: i64 = 16384;

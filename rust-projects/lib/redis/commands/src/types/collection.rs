@@ -4,14 +4,16 @@ use std::collections::BTreeMap;
 use std::ops::Bound;
 
 use bytes::Bytes;
+use resp::Reply;
 use storage::{Batch, Direction, Entries, KeyRange};
 
 use super::Stored;
+use crate::context::events::Class;
+use crate::context::key_entry::KeyEntry;
+use crate::context::lookups;
 use crate::error::{Outcome, WRONG_TYPE, refuse};
-use crate::events::Class;
-use crate::key_entry::KeyEntry;
 use crate::keyspace::{Content, Descriptor, Kind, Large, RECORD_PREFIX_BYTES, Records};
-use crate::{Context, Error, Result, lookups};
+use crate::{Context, Error, Result};
 
 /// Maximum size of the records that are stored in the metadata, in bytes. Each change writes and
 /// replicates all of them.
@@ -259,7 +261,7 @@ impl<'a> Collection<'a> {
     pub(crate) fn save_result(self, batch: &mut Batch, event: &str) -> Outcome {
         let len = self.len;
         self.save(batch, (len > 0).then_some(event).as_slice())?;
-        Ok(crate::items::count(len))
+        Ok(Reply::Integer(len.cast_signed()))
     }
 
     /// Appends the changes to `batch`, and publishes `events` if there are any changes. Removes the

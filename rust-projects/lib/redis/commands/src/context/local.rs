@@ -1,0 +1,233 @@
+//! The state that a server keeps in memory for the commands of all connections.
+
+use std::sync::atomic::{AtomicBool, AtomicU16, AtomicU64, Ordering};
+use std::sync::{Mutex, MutexGuard, OnceLock, PoisonError};
+
+use bytes::Bytes;
+use storage::{Direction, Op, Reader};
+
+use crate::clock::StoreTime;
+use crate::context::cursors::Cursors;
+use crate::context::eviction::{Eviction, Evictor, MemoryLimit};
+use crate::context::messages::Message;
+use crate::context::recency::Recency;
+use crate::hash::hash;
+use crate::keyspace::{Column, KEY_OVERHEAD_BYTES};
+use crate::{Database, KeyspaceEvents, Result};
+
+/// Size of the filter for keys with extra records, in bytes. With one million such keys, its false
+/// positive rate is 6 %.
+const FILTER_BYTES: usize = 2 << 20;
+
+/// The state that a server keeps in memory for the commands of all connections. It is not
+/// replicated, and it does not affect the changes that a command makes.
+///
+/// The default value works with any data, but then SET always reads the old value. Servers use
+/// [`LocalState::load`].
+#[derive(Debug, Default)]
+pub struct LocalState {
+    pub(crate) cursors: Mutex<Cursors>,
+    /// A Bloom filter with one hash function. It contains all keys that have an expiry entry or
+    /// chunks, and is allocated for the first such key. Deleted keys stay in it until the next
+    /// [`LocalState::load`]. A false positive only makes SET read the old metadata.
+    filter: OnceLock<Mutex<Vec<u8>>>,
+    /// True if the filter was built from the stored data.
+    is_loaded: bool,
+    random_numbers: AtomicU64,
+    /// `None` if the server has no memory limit.
+    evictor: Mutex<Option<Evictor>>,
+    /// True if there is an evictor. Without one, commands need not take its lock.
+    has_limit: AtomicBool,
+    receivers: Option<Receivers>,
+    keyspace_events: AtomicU16,
+}
+
+/// A function that counts the subscribers of a message.
+struct Receivers(Box<dyn Fn(&Message) -> i64 + Send + Sync>);
+
+impl std::fmt::Debug for Receivers {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str("Receivers")
+    }
+}
+
+impl LocalState {
+    /// Creates the state for the data in `reader`. Reads the keys that have an expiry or chunks,
+    /// but not their values.
+    ///
+    /// # Errors
+    /// Reading failed.
+    pub fn load(reader: &dyn Reader) -> Result<Self> {
+        let state = Self {
+            is_loaded: true,
+            ..Self::default()
+        };
+        for database in Database::all() {
+            for column in [Column::Expiry, Column::Large] {
+                for engine_key in reader.scan_keys(&database.range(column), Direction::Forward) {
+                    state.record_put(&engine_key?);
+                }
+            }
+        }
+        Ok(state)
+    }
+
+    /// Lets PUBLISH reply with the result of `count`, instead of 0.
+    #[must_use]
+    pub fn with_receivers(self, count: impl Fn(&Message) -> i64 + Send + Sync + 'static) -> Self {
+        Self {
+            receivers: Some(Receivers(Box::new(count))),
+            ..self
+        }
+    }
+
+    pub(crate) fn receivers(&self, message: &Message) -> i64 {
+        self.receivers.as_ref().map_or(0, |count| count.0(message))
+    }
+
+    /// Chooses the keyspace notifications that commands publish from now on.
+    #[inline]
+    pub fn set_keyspace_events(&self, events: KeyspaceEvents) {
+        if self.keyspace_events() != events {
+            self.keyspace_events.store(events.0, Ordering::Relaxed);
+        }
+    }
+
+    #[inline]
+    pub(crate) fn keyspace_events(&self) -> KeyspaceEvents {
+        KeyspaceEvents(self.keyspace_events.load(Ordering::Relaxed))
+    }
+
+    /// Records changes of the data. The server must call it before the next command, for all
+    /// changes that were computed with another `LocalState`. With a memory limit, the server
+    /// must record all changes.
+    pub fn record(&self, ops: &[Op]) {
+        self.with_evictor(|evictor| evictor.record(ops));
+        for op in ops {
+            if let Op::Put { key, .. } = op {
+                self.record_put(key);
+            }
+        }
+    }
+
+    /// Sets or removes the memory limit. Takes almost no time if the limit stays the same.
+    #[inline]
+    pub fn limit_memory(&self, limit: Option<MemoryLimit>) {
+        if self.with_evictor(|evictor| evictor.limit) != limit {
+            let mut evictor = lock(&self.evictor);
+            let recency = evictor.take().and_then(|old| old.recency);
+            *evictor = limit.map(|limit| Evictor::new(limit, recency));
+            self.has_limit.store(limit.is_some(), Ordering::Relaxed);
+        }
+    }
+
+    /// Returns true if the last eviction has left the data above the memory limit.
+    #[inline]
+    pub fn is_full(&self) -> bool {
+        self.with_evictor(|evictor| evictor.is_full) == Some(true)
+    }
+
+    /// Returns false if [`LocalState::plan_eviction`] would have nothing to do.
+    #[inline]
+    pub fn needs_eviction(&self) -> bool {
+        self.with_evictor(|evictor| evictor.must_measure()) == Some(true)
+    }
+
+    /// Forgets the size of the data. Call it if recorded changes may have been discarded.
+    pub fn restart_eviction(&self) {
+        self.with_evictor(|evictor| *evictor = Evictor::new(evictor.limit, evictor.recency.take()));
+    }
+
+    #[inline]
+    fn with_evictor<T>(&self, work: impl FnOnce(&mut Evictor) -> T) -> Option<T> {
+        if !self.has_limit.load(Ordering::Relaxed) {
+            return None;
+        }
+        lock(&self.evictor).as_mut().map(work)
+    }
+
+    /// Chooses the next keys to remove because of the memory limit. Reads nothing if the data is
+    /// certainly within the limit.
+    ///
+    /// # Errors
+    /// Reading failed, or a value has an unknown format.
+    pub fn plan_eviction(&self, reader: &dyn Reader, now: StoreTime) -> Result<Eviction> {
+        self.with_evictor(|evictor| evictor.plan(reader, now))
+            .unwrap_or_else(|| Ok(Eviction::default()))
+    }
+
+    /// Returns the engine keys of the metadata records that commands have read since the last call,
+    /// if the eviction policy needs them. At most 1 MiB.
+    pub fn take_reads(&self) -> Vec<Bytes> {
+        self.with_recency(Recency::take_reads).unwrap_or_default()
+    }
+
+    /// Marks keys as recently used. `engine_keys` is the result of [`LocalState::take_reads`] on
+    /// another replica.
+    ///
+    /// # Errors
+    /// Reading failed.
+    pub fn record_reads(&self, reader: &dyn Reader, engine_keys: &[Bytes]) -> Result<()> {
+        for key in engine_keys {
+            if Database::of_value_key(key).is_some() && reader.contains(key)? {
+                self.with_recency(|recency| recency.touch(key, false));
+            }
+        }
+        Ok(())
+    }
+
+    pub(crate) fn note_read(&self, database: Database, key: &[u8]) {
+        self.with_recency(|recency| recency.touch(&database.value_key(key), true));
+    }
+
+    fn with_recency<T>(&self, work: impl FnOnce(&mut Recency) -> T) -> Option<T> {
+        self.with_evictor(|evictor| evictor.recency.as_mut().map(work))?
+    }
+
+    fn record_put(&self, engine_key: &[u8]) {
+        let key = match Database::split(engine_key) {
+            Some((_, Column::Expiry, _)) => engine_key.get(KEY_OVERHEAD_BYTES..),
+            Some((_, Column::Large, key)) => Some(key),
+            _ => None,
+        };
+        if let Some(key) = key {
+            self.note_extra_record(key);
+        }
+    }
+
+    pub(crate) fn note_extra_record(&self, key: &[u8]) {
+        if self.is_loaded {
+            let filter = self
+                .filter
+                .get_or_init(|| Mutex::new(vec![0; FILTER_BYTES]));
+            let (index, bit) = filter_bit(key);
+            lock(filter)[index] |= bit;
+        }
+    }
+
+    /// Returns false if `key` certainly has neither an expiry entry nor chunks, in any database.
+    pub(crate) fn may_have_extra_records(&self, key: &[u8]) -> bool {
+        let Some(filter) = self.filter.get() else {
+            return !self.is_loaded;
+        };
+        let (index, bit) = filter_bit(key);
+        lock(filter)[index] & bit != 0
+    }
+
+    /// Returns a pseudo-random number that depends on `seed` and on the number of earlier calls.
+    pub(crate) fn random(&self, seed: u64) -> u64 {
+        let count = self.random_numbers.fetch_add(1, Ordering::Relaxed);
+        hash([seed, count].map(u64::to_le_bytes).as_flattened())
+    }
+}
+
+/// Returns the index of a byte in the filter, and the mask of the bit for `key`.
+fn filter_bit(key: &[u8]) -> (usize, u8) {
+    let hash = hash(key) as usize;
+    (hash / 8 % FILTER_BYTES, 1 << (hash % 8))
+}
+
+/// Locks a mutex. Ignores poisoning, because the data is valid after each step.
+pub(crate) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}

@@ -1,0 +1,185 @@
+//! The input for the execution of a command: the data, the user, and the server's own state.
+
+pub(crate) mod cursors;
+pub(crate) mod events;
+pub mod eviction;
+pub(crate) mod key_entry;
+pub(crate) mod local;
+pub mod lookups;
+pub mod messages;
+mod recency;
+pub(crate) mod user;
+
+use std::time::Duration;
+
+use bytes::Bytes;
+use resp::Reply;
+use storage::{Batch, Limits, Reader};
+
+use crate::clock::{ABSOLUTE, StoreTime};
+use crate::error::{Outcome, STRING_TOO_LONG, Stop, WRONG_TYPE, refuse};
+use crate::keyspace::{self, Database, Metadata};
+use crate::{LocalState, Result};
+
+/// The input for the execution of a command: the data, the time, and the limits.
+#[derive(Clone, Copy)]
+pub struct Context<'a> {
+    /// The stored data, including the effects of all earlier commands.
+    pub reader: &'a dyn Reader,
+    /// The current time. Its steady time must not decrease from one command to the next.
+    pub now: StoreTime,
+    /// Limits of the engine to which the changes are written. A command with a longer key or value
+    /// gets an error reply.
+    pub limits: Limits,
+    /// The interpreter for scripts. Without one, scripts get an error reply.
+    pub scripts: Option<&'a dyn Scripts>,
+    /// Maximum memory of a reply, in bytes. A command with a larger reply fails with
+    /// [`crate::Error::OverBudget`].
+    pub max_reply_bytes: usize,
+    /// True if the data exceeds the memory limit, and no key can be evicted. Commands that add
+    /// data are then refused.
+    pub is_full: bool,
+    /// The user whose permissions apply; `None` allows everything.
+    pub user: Option<&'a user::User>,
+    /// The selected database.
+    pub database: Database,
+    /// The state that the server keeps in memory for this data.
+    pub local: &'a LocalState,
+}
+
+impl Context<'_> {
+    /// Returns the metadata of `key` if the key exists and has not expired.
+    #[inline]
+    pub(crate) fn get(&self, key: &[u8]) -> Result<Option<Metadata>> {
+        let metadata = Metadata::read(self.reader, self.database, key)?;
+        Ok(metadata.filter(|metadata| !metadata.is_expired(self.now)))
+    }
+
+    /// Returns the same as [`Context::get`], and marks the key as recently used.
+    #[inline]
+    pub(crate) fn use_key(&self, key: &[u8]) -> Result<Option<Metadata>> {
+        Ok(self
+            .look_up(key)?
+            .inspect(|_| self.local.note_read(self.database, key)))
+    }
+
+    /// Works like [`Context::use_key`], but refuses the command if the value is not a string.
+    #[inline]
+    pub(crate) fn use_string(&self, key: &[u8]) -> Outcome<Option<Metadata>> {
+        match self.use_key(key)? {
+            Some(metadata) if metadata.collection().is_some() => refuse(WRONG_TYPE),
+            metadata => Ok(metadata),
+        }
+    }
+
+    /// Returns a pseudo-random number.
+    pub(crate) fn random(&self) -> u64 {
+        self.local.random(self.now.steady_ms)
+    }
+
+    /// Returns true if `key` exists and has not expired.
+    pub(crate) fn has(&self, key: &[u8]) -> Result<bool> {
+        Ok(self.get(key)?.is_some())
+    }
+
+    /// Works like [`Context::get`], and counts a hit or a miss. As in Redis, only reading
+    /// commands count.
+    #[inline]
+    pub(crate) fn look_up(&self, key: &[u8]) -> Result<Option<Metadata>> {
+        let metadata = self.get(key)?;
+        lookups::count(metadata.is_some());
+        Ok(metadata)
+    }
+
+    /// Returns the expiry time to store for `ms` milliseconds, counted from 1970 if `is_absolute`
+    /// and from now otherwise. Returns `None` if the time does not fit into an `i64`.
+    pub(crate) fn expiry(&self, ms: i64, is_absolute: bool) -> Option<u64> {
+        let (base_ms, flag) = if is_absolute {
+            (0, ABSOLUTE)
+        } else {
+            (self.now.steady_ms, 0)
+        };
+        let at = ms.checked_add_unsigned(base_ms)?;
+        Some(at.max(0).cast_unsigned() | flag)
+    }
+
+    pub(crate) fn in_database(self, database: Database) -> Self {
+        Self { database, ..self }
+    }
+
+    /// Refuses the command if `key` is too long for the engine.
+    pub(crate) fn check_key(&self, key: &[u8]) -> Outcome<()> {
+        let max = self
+            .limits
+            .key_bytes
+            .saturating_sub(keyspace::KEY_OVERHEAD_BYTES);
+        if key.len() > max {
+            return Err(Stop::Refuse(Reply::error(format!(
+                "ERR the key is {} bytes long, the limit is {max}",
+                key.len()
+            ))));
+        }
+        Ok(())
+    }
+
+    /// Refuses the command if a value of `len` bytes is too long for the engine.
+    pub(crate) fn check_len(&self, len: u64) -> Outcome<()> {
+        let max = self
+            .limits
+            .value_bytes
+            .saturating_sub(keyspace::VALUE_OVERHEAD_BYTES);
+        if len > max as u64 {
+            return refuse(STRING_TOO_LONG);
+        }
+        Ok(())
+    }
+
+    /// Fails if changes of `bytes` bytes are too large for one request.
+    pub(crate) fn check_written(&self, bytes: usize) -> Result<()> {
+        let max = self.limits.batch_bytes;
+        if bytes > max {
+            return Err(crate::Error::OverBudget(format!(
+                "the result would take more than {max} bytes; nothing was done"
+            )));
+        }
+        Ok(())
+    }
+
+    /// Refuses the command if `key` or `value` is too long for the engine.
+    pub(crate) fn check(&self, key: &[u8], value: &[u8]) -> Outcome<()> {
+        self.check_key(key)?;
+        self.check_len(value.len() as u64)
+    }
+}
+
+impl<'a> Context<'a> {
+    /// Creates a context for database 0 at time 0, without limits on replies.
+    pub(crate) fn unlimited(reader: &'a dyn Reader, local: &'a LocalState) -> Self {
+        Self {
+            reader,
+            now: StoreTime::default(),
+            limits: Limits::default(),
+            user: None,
+            scripts: None,
+            max_reply_bytes: usize::MAX,
+            database: Database::default(),
+            is_full: false,
+            local,
+        }
+    }
+}
+
+/// An interpreter for the commands of kind [`crate::CommandKind::Script`]. Unlike all other
+/// commands, these may give different results on the same data.
+pub trait Scripts {
+    /// Executes one command like [`crate::execute`]. `args` begin with the command's name, and
+    /// their number is already checked.
+    ///
+    /// # Errors
+    /// Reading failed, or the stored data has an unknown format. The batch is then unchanged.
+    fn execute(&self, args: &[Bytes], context: &Context<'_>, batch: &mut Batch) -> Result<Reply>;
+
+    /// Returns the time that scripts have taken since the last call. Call it after each request:
+    /// all scripts between two calls share one time limit.
+    fn end_request(&self) -> Duration;
+}

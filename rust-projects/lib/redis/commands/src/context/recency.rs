@@ -1,0 +1,169 @@
+//! The order in which keys were used, for the eviction policy `allkeys-lru`.
+//!
+//! The order exists only in memory. Keys that were not used since the server started count as the
+//! oldest ones. All keys in this module are the engine keys of metadata records.
+
+use std::collections::BTreeMap;
+
+use bytes::Bytes;
+use storage::{Direction, Op, Reader};
+
+use crate::context::cursors::starting_at;
+use crate::keyspace::Column;
+use crate::{Database, Result};
+
+/// Maximum number of used keys that one search for unused keys skips.
+const MAX_SKIPPED: usize = 10_000;
+/// Maximum size of the keys that [`Recency::take_reads`] returns, in bytes.
+const MAX_READS_BYTES: usize = 1 << 20;
+
+/// The keys that were used since the server started.
+#[derive(Debug, Default)]
+pub(crate) struct Recency {
+    /// For each key, the sequence number of its latest use.
+    last_use: BTreeMap<Bytes, u64>,
+    /// The same keys, ordered by their last use. The flag is true if this use was a read.
+    by_use: BTreeMap<u64, (Bytes, bool)>,
+    /// Number of uses so far.
+    uses: u64,
+    /// The value of `uses` at the last call of [`Recency::take_reads`].
+    reported: u64,
+    /// All stored keys before this one are in `last_use`.
+    first_unused: Bytes,
+    /// Total [`cost`] of the keys in `last_use`.
+    bytes: u64,
+    /// The value of `bytes` above which the oldest keys are forgotten. Otherwise, keys that a
+    /// failed script has written and read would stay forever.
+    max_bytes: u64,
+}
+
+/// Returns the size of `key` for [`Recency::bytes`]. It is less than the size that the memory limit
+/// counts.
+fn cost(key: &[u8]) -> u64 {
+    key.len() as u64 + 64
+}
+
+impl Recency {
+    /// Keeps the order for data with a memory limit of `data_bytes`, and searches for unused keys
+    /// from the beginning.
+    pub(crate) fn restart(self, data_bytes: u64) -> Self {
+        Self {
+            max_bytes: data_bytes.saturating_mul(2),
+            first_unused: Bytes::new(),
+            ..self
+        }
+    }
+
+    /// Makes `key` the most recently used key.
+    pub(crate) fn touch(&mut self, key: &[u8], is_read: bool) {
+        self.uses += 1;
+        let before = self
+            .last_use
+            .get_mut(key)
+            .map(|last| std::mem::replace(last, self.uses));
+        let key = match before.and_then(|before| self.by_use.remove(&before)) {
+            Some((key, _)) => key,
+            None => {
+                // Copy the key, because it may share a large buffer.
+                let key = Bytes::copy_from_slice(key);
+                self.last_use.insert(key.clone(), self.uses);
+                self.bytes += cost(&key);
+                key
+            }
+        };
+        self.by_use.insert(self.uses, (key, is_read));
+        while self.bytes > self.max_bytes
+            && let Some((_, (oldest, _))) = self.by_use.pop_first()
+        {
+            self.last_use.remove(&oldest);
+            self.bytes -= cost(&oldest);
+            self.first_unused.clear();
+        }
+    }
+
+    pub(crate) fn record(&mut self, ops: &[Op]) {
+        for op in ops {
+            match op {
+                Op::Put { key, .. } if Database::of_value_key(key).is_some() => {
+                    self.touch(key, false);
+                }
+                Op::Delete { key } => {
+                    if let Some(last) = self.last_use.remove(key) {
+                        self.bytes -= cost(key);
+                        self.by_use.remove(&last);
+                    }
+                }
+                Op::DeleteRange { range } if !range.is_empty() => {
+                    let bounds = (range.start.clone(), range.end.clone());
+                    for (key, last) in self.last_use.extract_if(bounds, |_, _| true) {
+                        self.bytes -= cost(&key);
+                        self.by_use.remove(&last);
+                    }
+                }
+                Op::Put { .. } | Op::DeleteRange { .. } => {}
+            }
+        }
+    }
+
+    /// Returns the keys that were read since the last call, in the order of their use. Above
+    /// `MAX_READS_BYTES`, the oldest ones are left out.
+    pub(crate) fn take_reads(&mut self) -> Vec<Bytes> {
+        let first = std::mem::replace(&mut self.reported, self.uses) + 1;
+        let (mut keys, mut bytes) = (Vec::new(), 0);
+        for (_, (key, is_read)) in self.by_use.range(first..).rev() {
+            bytes += size_of::<Bytes>() + key.len();
+            if bytes > MAX_READS_BYTES {
+                break;
+            }
+            keys.extend(is_read.then(|| key.clone()));
+        }
+        keys.reverse();
+        keys
+    }
+
+    /// Returns the keys in the order in which they should be evicted.
+    pub(crate) fn oldest_first<'a>(
+        &'a mut self,
+        reader: &'a dyn Reader,
+    ) -> impl Iterator<Item = Result<Bytes>> {
+        let mut stored = stored_from(reader, self.first_unused.clone());
+        // This key sorts after the keys of all metadata records.
+        let end = Bytes::from_static(&[u8::MAX]);
+        let mut next_start = Some(&mut self.first_unused);
+        let last_use = &self.last_use;
+        let mut skipped = 0;
+        let unused = std::iter::from_fn(move || {
+            while skipped < MAX_SKIPPED {
+                let key = match stored.next().transpose() {
+                    Ok(key) => key,
+                    Err(error) => return Some(Err(error.into())),
+                };
+                if let Some(start) = &mut next_start {
+                    **start = key.clone().unwrap_or(end.clone());
+                }
+                let key = key?;
+                if !last_use.contains_key(&key) {
+                    // The next search starts at this key, because the caller may fail to remove it.
+                    next_start = None;
+                    return Some(Ok(key));
+                }
+                skipped += 1;
+            }
+            None
+        });
+        unused.chain(self.by_use.values().map(|(key, _)| Ok(key.clone())))
+    }
+}
+
+/// Returns the stored keys of all databases in order, beginning at `start`.
+fn stored_from(reader: &dyn Reader, start: Bytes) -> impl Iterator<Item = storage::Result<Bytes>> {
+    let first_column = start.first().copied().unwrap_or(0);
+    Database::all()
+        .filter(move |database| database.column(Column::Metadata) >= first_column)
+        .flat_map(move |database| {
+            reader.scan_keys(
+                &starting_at(&database.range(Column::Metadata), &start),
+                Direction::Forward,
+            )
+        })
+}

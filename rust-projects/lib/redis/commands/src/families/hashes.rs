@@ -1,0 +1,210 @@
+//! Commands for hashes.
+
+use bytes::Bytes;
+use resp::Reply;
+use storage::Batch;
+
+use crate::Context;
+use crate::error::{Outcome, SYNTAX, Stop, refuse};
+use crate::families::counters::{INFINITE, OVERFLOW, decimal};
+use crate::families::replies::{Items, count};
+use crate::families::scan;
+use crate::keyspace::Kind;
+use crate::number::{Decimal, parse_i64};
+use crate::parse::arguments::{integer, wrong_arity};
+use crate::types::{Collection, Table};
+
+fn read<'a>(context: &'a Context<'a>, key: &'a [u8]) -> Outcome<Table<'a>> {
+    Collection::read(context, key, Kind::Hash).map(Table)
+}
+
+fn open<'a>(context: &'a Context<'a>, key: &'a [u8]) -> Outcome<Table<'a>> {
+    Collection::open(context, key, Kind::Hash).map(Table)
+}
+
+pub(crate) fn hset(args: &[Bytes], context: &Context<'_>, batch: &mut Batch) -> Outcome {
+    let (pairs, []) = args[2..].as_chunks() else {
+        let name = String::from_utf8_lossy(&args[0]).to_ascii_lowercase();
+        return Err(Stop::Refuse(wrong_arity(&name)));
+    };
+    let mut hash = open(context, &args[1])?;
+    let before = hash.len();
+    hash.prefetch(pairs.iter().map(|[field, _]| field));
+    for [field, value] in pairs {
+        hash.insert(field, value)?;
+    }
+    let added = hash.len() - before;
+    // As in Redis, storing an equal value aborts a transaction that watches the key.
+    hash.0.touch();
+    hash.0.save(batch, &["hset"])?;
+    Ok(count(added))
+}
+
+pub(crate) fn hmset(args: &[Bytes], context: &Context<'_>, batch: &mut Batch) -> Outcome {
+    hset(args, context, batch).map(|_| Reply::OK)
+}
+
+pub(crate) fn hsetnx(args: &[Bytes], context: &Context<'_>, batch: &mut Batch) -> Outcome {
+    let mut hash = open(context, &args[1])?;
+    let is_new = hash.insert(&args[2], &args[3])?.is_none();
+    if is_new {
+        hash.0.save(batch, &["hset"])?;
+    }
+    Ok(count(is_new))
+}
+
+pub(crate) fn hdel(args: &[Bytes], context: &Context<'_>, batch: &mut Batch) -> Outcome {
+    remove_names(open(context, &args[1])?, &args[2..], batch, "hdel")
+}
+
+/// Removes `names` from a hash or a set, and returns how many existed.
+pub(crate) fn remove_names(
+    mut table: Table<'_>,
+    names: &[Bytes],
+    batch: &mut Batch,
+    event: &str,
+) -> Outcome {
+    let before = table.len();
+    table.prefetch(names.iter());
+    for name in names {
+        table.remove(name)?;
+    }
+    let removed = before - table.len();
+    table.0.save(batch, &[event])?;
+    Ok(count(removed))
+}
+
+pub(crate) fn hincrby(args: &[Bytes], context: &Context<'_>, batch: &mut Batch) -> Outcome {
+    let increment = integer(&args[3])?;
+    let mut hash = open(context, &args[1])?;
+    let Some(number) = hash.get(&args[2])?.map_or(Some(0), |text| parse_i64(&text)) else {
+        return refuse("ERR hash value is not an integer");
+    };
+    let Some(sum) = number.checked_add(increment) else {
+        return refuse(OVERFLOW);
+    };
+    hash.insert(&args[2], sum.to_string().as_bytes())?;
+    hash.0.touch();
+    hash.0.save(batch, &["hincrby"])?;
+    Ok(Reply::Integer(sum))
+}
+
+pub(crate) fn hincrbyfloat(args: &[Bytes], context: &Context<'_>, batch: &mut Batch) -> Outcome {
+    let increment = decimal(&args[3])?;
+    let mut hash = open(context, &args[1])?;
+    let Ok(number) = Decimal::parse(&hash.get(&args[2])?.unwrap_or_else(|| "0".into())) else {
+        return refuse("ERR hash value is not a float");
+    };
+    let Some(sum) = number.checked_add(increment).map(|sum| sum.to_string()) else {
+        return refuse(INFINITE);
+    };
+    hash.insert(&args[2], sum.as_bytes())?;
+    hash.0.touch();
+    hash.0.save(batch, &["hincrbyfloat"])?;
+    Ok(Reply::bulk(sum))
+}
+
+pub(crate) fn hget(args: &[Bytes], context: &Context<'_>, _: &mut Batch) -> Outcome {
+    let value = read(context, &args[1])?.get(&args[2])?;
+    Ok(value.map_or(Reply::Null, Reply::Bulk))
+}
+
+pub(crate) fn hmget(args: &[Bytes], context: &Context<'_>, _: &mut Batch) -> Outcome {
+    let to_reply = |value: Option<Bytes>| value.map_or(Reply::Null, Reply::Bulk);
+    look_up_names(&read(context, &args[1])?, &args[2..], to_reply)
+}
+
+/// Returns an array with an item for the value of each of `names`.
+pub(crate) fn look_up_names(
+    table: &Table<'_>,
+    names: &[Bytes],
+    to_reply: impl Fn(Option<Bytes>) -> Reply,
+) -> Outcome {
+    table.prefetch(names.iter());
+    let values = names.iter().map(|name| table.get(name));
+    Ok(Items::of(table.0.context, values, |value| [to_reply(value)])?.into_reply())
+}
+
+pub(crate) fn hexists(args: &[Bytes], context: &Context<'_>, _: &mut Batch) -> Outcome {
+    Ok(count(read(context, &args[1])?.get(&args[2])?.is_some()))
+}
+
+pub(crate) fn hstrlen(args: &[Bytes], context: &Context<'_>, _: &mut Batch) -> Outcome {
+    let value = read(context, &args[1])?.get(&args[2])?;
+    Ok(count(value.map_or(0, |value| value.len())))
+}
+
+pub(crate) fn hlen(args: &[Bytes], context: &Context<'_>, _: &mut Batch) -> Outcome {
+    Ok(count(read(context, &args[1])?.len()))
+}
+
+pub(crate) fn hgetall(args: &[Bytes], context: &Context<'_>, _: &mut Batch) -> Outcome {
+    let hash = read(context, &args[1])?;
+    let both = |(field, value)| [field, value].map(Reply::Bulk);
+    Ok(Reply::Map(
+        Items::of(context, hash.fields()?, both)?.into_pairs(),
+    ))
+}
+
+pub(crate) fn hkeys(args: &[Bytes], context: &Context<'_>, _: &mut Batch) -> Outcome {
+    let hash = read(context, &args[1])?;
+    Ok(Items::of(context, hash.fields()?, |(field, _)| [Reply::Bulk(field)])?.into_reply())
+}
+
+pub(crate) fn hvals(args: &[Bytes], context: &Context<'_>, _: &mut Batch) -> Outcome {
+    let hash = read(context, &args[1])?;
+    Ok(Items::of(context, hash.fields()?, |(_, value)| [Reply::Bulk(value)])?.into_reply())
+}
+
+pub(crate) fn hscan(args: &[Bytes], context: &Context<'_>, _: &mut Batch) -> Outcome {
+    scan::scan_collection(args, context, Kind::Hash)
+}
+
+pub(crate) fn hrandfield(args: &[Bytes], context: &Context<'_>, _: &mut Batch) -> Outcome {
+    random_names(args, context, Kind::Hash, Some(("WITHVALUES", Reply::Bulk)))
+}
+
+/// The option that asks for values, and the function that turns a value into a reply.
+type WithValues = (&'static str, fn(Bytes) -> Reply);
+
+/// Executes HRANDFIELD, SRANDMEMBER or ZRANDMEMBER: `key [count [option]]`.
+pub(crate) fn random_names(
+    args: &[Bytes],
+    context: &Context<'_>,
+    kind: Kind,
+    with_values: Option<WithValues>,
+) -> Outcome {
+    let Some(wanted) = args.get(2).map(|count| integer(count)).transpose()? else {
+        let field = Table(Collection::read(context, &args[1], kind)?)
+            .sample(1)?
+            .pop();
+        return Ok(field.map_or(Reply::Null, |(name, _)| Reply::Bulk(name)));
+    };
+    let to_reply = match (&args[3..], with_values) {
+        ([], _) => None,
+        ([given], Some((option, to_reply))) if given.eq_ignore_ascii_case(option.as_bytes()) => {
+            Some(to_reply)
+        }
+        _ => return refuse(SYNTAX),
+    };
+    if wanted.unsigned_abs() > i64::MAX.cast_unsigned() >> u32::from(to_reply.is_some()) {
+        return refuse("ERR value is out of range");
+    }
+    let table = Table(Collection::read(context, &args[1], kind)?);
+    let fields = if wanted >= 0 {
+        Box::new(table.sample(wanted.unsigned_abs())?.into_iter().map(Ok))
+    } else {
+        if table.len() > 0 {
+            let bytes = (wanted.unsigned_abs() as usize).saturating_mul(size_of::<Reply>());
+            Items::new(context, "the reply", "use a smaller count").check_fits(bytes)?;
+        }
+        table.draw(wanted.unsigned_abs())?
+    };
+    let items = Items::of(context, fields, |(name, value)| {
+        std::iter::once(Reply::Bulk(name)).chain(to_reply.map(|to_reply| to_reply(value)))
+    })?;
+    Ok(match to_reply {
+        Some(_) => Reply::Pairs(items.into_pairs()),
+        None => items.into_reply(),
+    })
+}

@@ -1,0 +1,151 @@
+//! Commands with which tools examine the server and its keys: TIME, RANDOMKEY, OBJECT and MEMORY.
+
+use std::ops::Bound;
+
+use bytes::Bytes;
+use resp::Reply;
+use storage::{Batch, Direction, KeyRange};
+
+use crate::context::cursors::starting_at;
+use crate::error::{Outcome, SYNTAX, Stop, refuse};
+use crate::keyspace::{Column, Kind, Metadata};
+use crate::number::parse_i64;
+use crate::parse::arguments::integer;
+use crate::parse::options::upper;
+use crate::parse::subcommand;
+use crate::{Context, Result};
+
+/// Maximum length of a string that Redis reports as `embstr`, in bytes.
+const MAX_EMBSTR_BYTES: usize = 44;
+/// Maximum number of random bytes that RANDOMKEY chooses.
+const MAX_CHOICES: usize = 32;
+
+/// `TIME`: returns the time since 1970, as seconds and microseconds.
+pub(crate) fn time(_: &[Bytes], context: &Context<'_>, _: &mut Batch) -> Outcome {
+    let unix_ms = context.now.unix_ms();
+    let parts = [unix_ms / 1000, unix_ms % 1000 * 1000];
+    Ok(Reply::Array(
+        parts.map(|part| Reply::bulk(part.to_string())).into(),
+    ))
+}
+
+/// `RANDOMKEY`: returns any key, or null if the database is empty. The keys are not equally likely.
+pub(crate) fn randomkey(_: &[Bytes], context: &Context<'_>, _: &mut Batch) -> Outcome {
+    let all = context.database.range(Column::Metadata);
+    let Some(start) = random_position(context, all.clone())? else {
+        return Ok(Reply::Null);
+    };
+    // If the key has expired, take the next one. After the last key, continue with the first.
+    for range in [starting_at(&all, &start), all] {
+        for engine_key in context.reader.scan_keys(&range, Direction::Forward) {
+            let key = engine_key?.slice(1..);
+            if context.has(&key)? {
+                return Ok(Reply::Bulk(key));
+            }
+        }
+    }
+    Ok(Reply::Null)
+}
+
+/// Returns a random engine key in `range`, without a walk over the keys. Each step chooses the
+/// first byte in which the remaining keys differ.
+fn random_position(context: &Context<'_>, mut range: KeyRange) -> Result<Option<Bytes>> {
+    let first_in = |range: &KeyRange, direction| {
+        context
+            .reader
+            .scan_keys(range, direction)
+            .next()
+            .transpose()
+    };
+    let random_below = |end: u64| context.random() % end;
+    for _ in 0..MAX_CHOICES {
+        let ends = first_in(&range, Direction::Forward)?.zip(first_in(&range, Direction::Reverse)?);
+        let Some((first, last)) = ends.filter(|(first, last)| first < last) else {
+            break;
+        };
+        // Keep the range tight, so that no later step skips the same deleted keys again.
+        (range.start, range.end) = (
+            Bound::Included(first.clone()),
+            Bound::Included(last.clone()),
+        );
+        let common = first.iter().zip(&last).take_while(|(a, b)| a == b).count();
+        let Some(&lowest) = first.get(common) else {
+            // The first key is a prefix of all other keys, like `key:1` and `key:10`. Choose it or
+            // exclude it.
+            if random_below(10) == 0 {
+                break;
+            }
+            range.start = Bound::Excluded(first);
+            continue;
+        };
+        let byte = lowest + random_below(u64::from(last[common] - lowest) + 1) as u8;
+        let wanted = Bytes::from([&first[..common], &[byte]].concat());
+        let found = first_in(&starting_at(&range, &wanted), Direction::Forward)?;
+        let found = found.unwrap_or_else(|| last.clone());
+        if found[common] < last[common] {
+            range.end = KeyRange::prefix(&found[..=common]).end;
+        }
+        range.start = Bound::Included(found);
+    }
+    Ok(first_in(&range, Direction::Forward)?)
+}
+
+/// `OBJECT ENCODING | REFCOUNT | IDLETIME | FREQ key`: describes a value.
+pub(crate) fn object(args: &[Bytes], context: &Context<'_>, _: &mut Batch) -> Outcome {
+    let Some(key) = key_of_subcommand("OBJECT", args)? else {
+        return Ok(subcommand::help("OBJECT"));
+    };
+    let Some(metadata) = context.get(key)? else {
+        return Ok(Reply::Null);
+    };
+    match &upper(&args[1])[..] {
+        b"ENCODING" => Ok(Reply::bulk(encoding(&metadata))),
+        // Keys never share a value.
+        b"REFCOUNT" => Ok(Reply::Integer(1)),
+        _ => refuse("ERR this server does not record when or how often a key is used"),
+    }
+}
+
+/// Returns the name of the most similar encoding of Redis.
+fn encoding(metadata: &Metadata) -> &'static str {
+    let Some(descriptor) = metadata.collection() else {
+        return match metadata.inline() {
+            Some(text) if parse_i64(text).is_some() => "int",
+            Some(text) if text.len() <= MAX_EMBSTR_BYTES => "embstr",
+            _ => "raw",
+        };
+    };
+    match (descriptor.kind, metadata.is_large()) {
+        (Kind::Hash | Kind::SortedSet, false) => "listpack",
+        (Kind::Hash | Kind::Set, _) => "hashtable",
+        (Kind::SortedSet, true) => "skiplist",
+        (Kind::List, _) => "quicklist",
+        (Kind::Stream, _) => "stream",
+    }
+}
+
+/// `MEMORY USAGE key [SAMPLES count]`: returns the size of a key as the memory limit counts it, in
+/// bytes.
+pub(crate) fn memory(args: &[Bytes], context: &Context<'_>, _: &mut Batch) -> Outcome {
+    let Some(key) = key_of_subcommand("MEMORY", args)? else {
+        return Ok(subcommand::help("MEMORY"));
+    };
+    for option in args[3..].chunks(2) {
+        match option {
+            [name, count] if name.eq_ignore_ascii_case(b"SAMPLES") && integer(count)? >= 0 => {}
+            _ => return refuse(SYNTAX),
+        }
+    }
+    match context.get(key)? {
+        Some(metadata) => Ok(Reply::Integer(
+            metadata.counted_bytes(context.reader, key)?.cast_signed(),
+        )),
+        None => Ok(Reply::Null),
+    }
+}
+
+/// Checks the subcommand and returns its key, or `None` for HELP.
+fn key_of_subcommand<'a>(command: &str, args: &'a [Bytes]) -> Outcome<Option<&'a Bytes>> {
+    subcommand::check(command, args).map_err(Stop::Refuse)?;
+    Ok(args.get(2))
+}

@@ -1,0 +1,317 @@
+//! Commands for lists. The blocking ones only try once: see [`crate::Blocking`].
+
+use bytes::Bytes;
+use resp::Reply;
+use storage::{Batch, Direction};
+
+use crate::Context;
+use crate::error::{Outcome, SYNTAX, Stop, refuse};
+use crate::families::replies::{Items, count};
+use crate::keyspace::Kind;
+use crate::parse::arguments::{
+    MultiPop, at_least, indexes, integer, pop_count, timeout_seconds, wrong_arity,
+};
+use crate::parse::options::upper;
+use crate::types::{Collection, End, List};
+
+fn read<'a>(context: &'a Context<'a>, key: &'a [u8]) -> Outcome<List<'a>> {
+    Collection::read(context, key, Kind::List).map(List)
+}
+
+fn open<'a>(context: &'a Context<'a>, key: &'a [u8]) -> Outcome<List<'a>> {
+    Collection::open(context, key, Kind::List).map(List)
+}
+
+fn parse_end(name: &[u8]) -> Outcome<End> {
+    match &upper(name)[..] {
+        b"LEFT" => Ok(End::Left),
+        b"RIGHT" => Ok(End::Right),
+        _ => refuse(SYNTAX),
+    }
+}
+
+fn push_event(end: End) -> &'static str {
+    if end == End::Left { "lpush" } else { "rpush" }
+}
+
+fn pop_event(end: End) -> &'static str {
+    if end == End::Left { "lpop" } else { "rpop" }
+}
+
+pub(crate) fn lpush(args: &[Bytes], context: &Context<'_>, batch: &mut Batch) -> Outcome {
+    push(args, context, batch, End::Left, true)
+}
+
+pub(crate) fn rpush(args: &[Bytes], context: &Context<'_>, batch: &mut Batch) -> Outcome {
+    push(args, context, batch, End::Right, true)
+}
+
+pub(crate) fn lpushx(args: &[Bytes], context: &Context<'_>, batch: &mut Batch) -> Outcome {
+    push(args, context, batch, End::Left, false)
+}
+
+pub(crate) fn rpushx(args: &[Bytes], context: &Context<'_>, batch: &mut Batch) -> Outcome {
+    push(args, context, batch, End::Right, false)
+}
+
+fn push(
+    args: &[Bytes],
+    context: &Context<'_>,
+    batch: &mut Batch,
+    end: End,
+    creates: bool,
+) -> Outcome {
+    let mut list = open(context, &args[1])?;
+    if creates || list.0.exists() {
+        for element in &args[2..] {
+            list.push(end, element.clone());
+        }
+    }
+    let len = list.len();
+    list.0.save(batch, &[push_event(end)])?;
+    Ok(count(len))
+}
+
+pub(crate) fn lpop(args: &[Bytes], context: &Context<'_>, batch: &mut Batch) -> Outcome {
+    pop(args, context, batch, End::Left)
+}
+
+pub(crate) fn rpop(args: &[Bytes], context: &Context<'_>, batch: &mut Batch) -> Outcome {
+    pop(args, context, batch, End::Right)
+}
+
+fn pop(args: &[Bytes], context: &Context<'_>, batch: &mut Batch, end: End) -> Outcome {
+    let wanted = match &args[2..] {
+        [] => None,
+        [count] => Some(pop_count(count)?),
+        _ => return Err(Stop::Refuse(wrong_arity(pop_event(end)))),
+    };
+    let popped = pop_first(&args[1..2], context, batch, end, wanted.unwrap_or(1))?;
+    Ok(match (popped, wanted) {
+        (None, None) => Reply::Null,
+        (None, Some(_)) => Reply::NullArray,
+        (Some((_, mut elements)), None) => Reply::Bulk(elements.remove(0)),
+        (Some((_, elements)), Some(_)) => array(context, elements)?,
+    })
+}
+
+pub(crate) fn blpop(args: &[Bytes], context: &Context<'_>, batch: &mut Batch) -> Outcome {
+    blocking_pop(args, context, batch, End::Left)
+}
+
+pub(crate) fn brpop(args: &[Bytes], context: &Context<'_>, batch: &mut Batch) -> Outcome {
+    blocking_pop(args, context, batch, End::Right)
+}
+
+fn blocking_pop(args: &[Bytes], context: &Context<'_>, batch: &mut Batch, end: End) -> Outcome {
+    let (keys, timeout) = args[1..].split_at(args.len() - 2);
+    timeout_seconds(&timeout[0])?;
+    match pop_first(keys, context, batch, end, 1)? {
+        Some((key, elements)) => array(context, [key].into_iter().chain(elements)),
+        None => Ok(Reply::NullArray),
+    }
+}
+
+pub(crate) fn lmpop(args: &[Bytes], context: &Context<'_>, batch: &mut Batch) -> Outcome {
+    let MultiPop { keys, side, count } = MultiPop::parse(&args[1..], parse_end)?;
+    Ok(match pop_first(keys, context, batch, side, count)? {
+        Some((key, elements)) => Reply::Array(vec![Reply::Bulk(key), array(context, elements)?]),
+        None => Reply::NullArray,
+    })
+}
+
+pub(crate) fn blmpop(args: &[Bytes], context: &Context<'_>, batch: &mut Batch) -> Outcome {
+    timeout_seconds(&args[1])?;
+    lmpop(&args[1..], context, batch)
+}
+
+/// Takes up to `count` elements from the first of `keys` that exists. Returns the key and them.
+fn pop_first(
+    keys: &[Bytes],
+    context: &Context<'_>,
+    batch: &mut Batch,
+    end: End,
+    count: u64,
+) -> Outcome<Option<(Bytes, Vec<Bytes>)>> {
+    for key in keys {
+        let mut list = open(context, key)?;
+        if list.len() > 0 {
+            let elements = list.pop(end, count)?;
+            list.0.save(batch, &[pop_event(end)])?;
+            return Ok(Some((key.clone(), elements)));
+        }
+    }
+    Ok(None)
+}
+
+fn array(context: &Context<'_>, elements: impl IntoIterator<Item = Bytes>) -> Outcome {
+    Ok(Items::of_strings(context, elements.into_iter().map(Ok))?.into_reply())
+}
+
+pub(crate) fn lmove(args: &[Bytes], context: &Context<'_>, batch: &mut Batch) -> Outcome {
+    move_element(
+        args,
+        context,
+        batch,
+        parse_end(&args[3])?,
+        parse_end(&args[4])?,
+    )
+}
+
+pub(crate) fn blmove(args: &[Bytes], context: &Context<'_>, batch: &mut Batch) -> Outcome {
+    timeout_seconds(&args[5])?;
+    lmove(args, context, batch)
+}
+
+pub(crate) fn rpoplpush(args: &[Bytes], context: &Context<'_>, batch: &mut Batch) -> Outcome {
+    move_element(args, context, batch, End::Right, End::Left)
+}
+
+pub(crate) fn brpoplpush(args: &[Bytes], context: &Context<'_>, batch: &mut Batch) -> Outcome {
+    timeout_seconds(&args[3])?;
+    rpoplpush(args, context, batch)
+}
+
+fn move_element(
+    args: &[Bytes],
+    context: &Context<'_>,
+    batch: &mut Batch,
+    from: End,
+    to: End,
+) -> Outcome {
+    let mut source = open(context, &args[1])?;
+    let Some(element) = source.pop(from, 1)?.pop() else {
+        return Ok(Reply::Null);
+    };
+    if args[1] == args[2] {
+        source.push(to, element.clone());
+        source.0.save(batch, &[push_event(to), pop_event(from)])?;
+    } else {
+        let mut target = open(context, &args[2])?;
+        target.push(to, element.clone());
+        target.0.save(batch, &[push_event(to)])?;
+        source.0.save(batch, &[pop_event(from)])?;
+    }
+    Ok(Reply::Bulk(element))
+}
+
+pub(crate) fn llen(args: &[Bytes], context: &Context<'_>, _: &mut Batch) -> Outcome {
+    Ok(count(read(context, &args[1])?.len()))
+}
+
+pub(crate) fn lindex(args: &[Bytes], context: &Context<'_>, _: &mut Batch) -> Outcome {
+    let list = read(context, &args[1])?;
+    if !list.0.exists() {
+        return Ok(Reply::Null);
+    }
+    Ok(match parse_index(&args[2], &list)? {
+        Some(index) => Reply::Bulk(list.get(index)?),
+        None => Reply::Null,
+    })
+}
+
+pub(crate) fn lset(args: &[Bytes], context: &Context<'_>, batch: &mut Batch) -> Outcome {
+    let mut list = open(context, &args[1])?;
+    if !list.0.exists() {
+        return refuse("ERR no such key");
+    }
+    let Some(index) = parse_index(&args[2], &list)? else {
+        return refuse("ERR index out of range");
+    };
+    list.set(index, args[3].clone())?;
+    list.0.save(batch, &["lset"])?;
+    Ok(Reply::OK)
+}
+
+/// Returns the index counted from the start, or `None` if the list has no such element.
+fn parse_index(text: &[u8], list: &List<'_>) -> Outcome<Option<u64>> {
+    let index = integer(text)?;
+    Ok(indexes(index, index, list.len()).next())
+}
+
+pub(crate) fn lrange(args: &[Bytes], context: &Context<'_>, _: &mut Batch) -> Outcome {
+    let (first, last) = (integer(&args[2])?, integer(&args[3])?);
+    let list = read(context, &args[1])?;
+    let elements = list.range(indexes(first, last, list.len()), Direction::Forward);
+    Ok(Items::of_strings(context, elements)?.into_reply())
+}
+
+pub(crate) fn ltrim(args: &[Bytes], context: &Context<'_>, batch: &mut Batch) -> Outcome {
+    let (first, last) = (integer(&args[2])?, integer(&args[3])?);
+    let mut list = open(context, &args[1])?;
+    list.trim(indexes(first, last, list.len()))?;
+    // As in Redis, this counts as a change even if no element is removed.
+    list.0.touch();
+    list.0.save(batch, &["ltrim"])?;
+    Ok(Reply::OK)
+}
+
+pub(crate) fn linsert(args: &[Bytes], context: &Context<'_>, batch: &mut Batch) -> Outcome {
+    let offset = match &upper(&args[2])[..] {
+        b"BEFORE" => 0,
+        b"AFTER" => 1,
+        _ => return refuse(SYNTAX),
+    };
+    let mut list = open(context, &args[1])?;
+    let Some(pivot) = list
+        .find(&args[3], End::Left, u64::MAX)
+        .next()
+        .transpose()?
+    else {
+        return Ok(Reply::Integer(if list.0.exists() { -1 } else { 0 }));
+    };
+    list.splice(pivot + offset..pivot + offset, vec![args[4].clone()])?;
+    let len = list.len();
+    list.0.save(batch, &["linsert"])?;
+    Ok(count(len))
+}
+
+pub(crate) fn lrem(args: &[Bytes], context: &Context<'_>, batch: &mut Batch) -> Outcome {
+    let (end, limit) = match integer(&args[2])? {
+        0 => (End::Left, usize::MAX),
+        limit @ 1.. => (End::Left, limit as usize),
+        limit => (End::Right, limit.unsigned_abs() as usize),
+    };
+    let mut list = open(context, &args[1])?;
+    let found = list.find(&args[3], end, u64::MAX).take(limit);
+    let found = found.collect::<crate::Result<Vec<_>>>()?;
+    if let Some((&first, &last)) = found.iter().min().zip(found.iter().max()) {
+        let between = list.range(first..last, Direction::Forward);
+        let kept = between.filter(|element| !matches!(element, Ok(it) if *it == args[3]));
+        let kept = kept.collect::<crate::Result<_>>()?;
+        list.splice(first..last + 1, kept)?;
+        list.0.save(batch, &["lrem"])?;
+    }
+    Ok(count(found.len()))
+}
+
+pub(crate) fn lpos(args: &[Bytes], context: &Context<'_>, _: &mut Batch) -> Outcome {
+    let (mut rank, mut wanted, mut max_len) = (1, None, 0);
+    for option in args[3..].chunks(2) {
+        match (&upper(&option[0])[..], option.get(1)) {
+            (b"RANK", Some(value)) => rank = integer(value)?,
+            (b"COUNT", Some(value)) => {
+                wanted = Some(at_least(0, value, "ERR COUNT can't be negative")?);
+            }
+            (b"MAXLEN", Some(value)) => {
+                max_len = at_least(0, value, "ERR MAXLEN can't be negative")?;
+            }
+            _ => return refuse(SYNTAX),
+        }
+        if rank == 0 {
+            return refuse("ERR RANK can't be zero: use 1 for the first match, or -1 for the last");
+        }
+    }
+    let list = read(context, &args[1])?;
+    let end = if rank < 0 { End::Right } else { End::Left };
+    let or_all = |limit| if limit == 0 { u64::MAX } else { limit };
+    let mut found = list.find(&args[2], end, or_all(max_len));
+    for skipped in found.by_ref().take(rank.unsigned_abs() as usize - 1) {
+        skipped?;
+    }
+    let Some(wanted) = wanted else {
+        return Ok(found.next().transpose()?.map_or(Reply::Null, count));
+    };
+    let found = found.take(or_all(wanted) as usize);
+    Ok(Items::of(context, found, |index| [count(index)])?.into_reply())
+}

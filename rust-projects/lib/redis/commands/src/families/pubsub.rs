@@ -1,0 +1,57 @@
+//! Commands that publish [messages](crate::messages).
+
+use bytes::Bytes;
+use resp::Reply;
+use storage::Batch;
+
+use crate::context::messages::{MESSAGE_KEY, Message, MessageKind, NEW_MASTER, NEW_REPLICA, SEND};
+use crate::error::{Outcome, refuse};
+use crate::{CommandKind, Context};
+
+const MAX_CHANNEL_BYTES: usize = 64 << 10;
+
+/// `PUBLISH channel message`: sends a message, and returns the number of receivers on this server.
+pub(crate) fn publish(args: &[Bytes], context: &Context<'_>, batch: &mut Batch) -> Outcome {
+    if args[1] == NEW_MASTER || args[1] == NEW_REPLICA {
+        return refuse("ERR this channel announces the leader of a cluster: choose another one");
+    }
+    send(
+        &Message::from_args(MessageKind::Plain, args),
+        context,
+        batch,
+    )
+}
+
+/// `SPUBLISH channel message`: works like PUBLISH, for the clients that have used SSUBSCRIBE.
+pub(crate) fn spublish(args: &[Bytes], context: &Context<'_>, batch: &mut Batch) -> Outcome {
+    send(
+        &Message::from_args(MessageKind::Shard, args),
+        context,
+        batch,
+    )
+}
+
+fn send(message: &Message, context: &Context<'_>, batch: &mut Batch) -> Outcome {
+    if message.channel.len() > MAX_CHANNEL_BYTES {
+        return refuse("ERR the name of a channel may have at most 64 KiB");
+    }
+    message.add_to(batch);
+    Ok(Reply::Integer(context.local.receivers(message)))
+}
+
+/// Returns the effect of a subcommand of PUBSUB on the data.
+pub(crate) fn kind(args: &[Bytes]) -> CommandKind {
+    match args {
+        [_, verb, _] if verb == SEND => CommandKind::Write,
+        _ => CommandKind::Connection,
+    }
+}
+
+/// Executes a [`crate::messages::send_command`].
+pub(crate) fn run(args: &[Bytes], _: &Context<'_>, batch: &mut Batch) -> Outcome {
+    if kind(args) != CommandKind::Write {
+        return refuse("ERR PUBSUB needs a connection");
+    }
+    batch.put(MESSAGE_KEY, args[2].clone());
+    Ok(Reply::OK)
+}

@@ -1,0 +1,308 @@
+//! Whole values of any type: DUMP, RESTORE, and the export of all keys.
+
+use bytes::Bytes;
+use rdb::Value;
+use resp::Reply;
+use storage::{Batch, Direction, KeyRange, Limits, Op, Overlay, Reader};
+
+use crate::clock::StoreTime;
+use crate::context::events::Class;
+use crate::context::key_entry::KeyEntry;
+use crate::error::{Outcome, SYNTAX, Stop, refuse};
+use crate::keyspace::{Kind, Metadata};
+use crate::parse::arguments::integer;
+use crate::parse::options::upper;
+use crate::types::{
+    Collection, End, Group, Id, List, Pending, SortedSet, Stream, Table, decode_score,
+};
+use crate::{Context, Database, Error, LocalState, Result};
+
+/// `DUMP key`: returns the value in the format of Redis.
+pub(crate) fn dump(args: &[Bytes], context: &Context<'_>, _: &mut Batch) -> Outcome {
+    let Some(metadata) = context.use_key(&args[1])? else {
+        return Ok(Reply::Null);
+    };
+    let large = metadata.collection().and_then(|it| it.large());
+    let max = context.max_reply_bytes;
+    if large.map_or(metadata.len() as u64, |large| large.usage.bytes) > max as u64 {
+        return Err(Stop::Fail(Error::OverBudget(format!(
+            "the value takes more than {max} bytes: read it in parts, or use `kvs-client export`"
+        ))));
+    }
+    Ok(Reply::bulk(load(context, &args[1], metadata)?.to_payload()))
+}
+
+/// `RESTORE key ttl payload [REPLACE] [ABSTTL] [IDLETIME seconds | FREQ count]`: stores a result of
+/// DUMP.
+pub(crate) fn restore(args: &[Bytes], context: &Context<'_>, batch: &mut Batch) -> Outcome {
+    let (key, options) = (&args[1], RestoreOptions::parse(&args[4..])?);
+    let entry = KeyEntry::read(context, key)?;
+    if entry.metadata().is_some() && !options.replaces {
+        return refuse("BUSYKEY Target key name already exists.");
+    }
+    let expires_at_ms = match integer(&args[2])? {
+        ..0 => return refuse("ERR Invalid TTL value, must be >= 0"),
+        0 => None,
+        ms => match context.expiry(ms, options.is_absolute) {
+            None => return refuse("ERR invalid expire time in 'restore' command"),
+            at => at,
+        },
+    };
+    let value = decode(&args[3], context.limits.batch_bytes)?;
+    if !expires_at_ms.is_some_and(|at| context.now.has_passed(at)) {
+        store(context, key, &value, expires_at_ms, batch)?;
+        context.notify(batch, Class::Generic, "restore", key);
+    } else if entry.remove(batch)? {
+        context.notify(batch, Class::Generic, "del", key);
+    }
+    Ok(Reply::OK)
+}
+
+#[derive(Default)]
+struct RestoreOptions {
+    replaces: bool,
+    is_absolute: bool,
+}
+
+impl RestoreOptions {
+    /// Only checks IDLETIME and FREQ, because the server does not store how a key is used.
+    fn parse(args: &[Bytes]) -> Outcome<Self> {
+        let (mut options, mut args) = (Self::default(), args.iter());
+        let (mut has_idle_time, mut has_frequency) = (false, false);
+        while let Some(option) = args.next() {
+            let mut number = || args.next().map_or(refuse(SYNTAX), |text| integer(text));
+            match &upper(option)[..] {
+                b"REPLACE" => options.replaces = true,
+                b"ABSTTL" => options.is_absolute = true,
+                b"IDLETIME" if !has_frequency => match number()? {
+                    0.. => has_idle_time = true,
+                    _ => return refuse("ERR Invalid IDLETIME value, must be >= 0"),
+                },
+                b"FREQ" if !has_idle_time => match number()? {
+                    0..=255 => has_frequency = true,
+                    _ => return refuse("ERR Invalid FREQ value, must be >= 0 and <= 255"),
+                },
+                _ => return refuse(SYNTAX),
+            }
+        }
+        Ok(options)
+    }
+}
+
+fn decode(payload: &[u8], max_bytes: usize) -> Outcome<Value> {
+    Value::from_payload(payload, max_bytes).or_else(|error| match error {
+        rdb::Error::Checksum => refuse("ERR DUMP payload version or checksum are wrong"),
+        rdb::Error::Damaged(_) => refuse("ERR Bad data format"),
+        rdb::Error::TooLarge => Err(Stop::Fail(Error::OverBudget(format!(
+            "the value would take more than {max_bytes} bytes: write it in parts, or use `kvs-admin copy`"
+        )))),
+        other => Err(Stop::Refuse(Reply::error(format!("ERR {other}")))),
+    })
+}
+
+/// A key, its value and its expiry.
+#[derive(Debug, Clone, PartialEq)]
+pub struct Pair {
+    /// The database of the key.
+    pub database: Database,
+    /// The name of the key.
+    pub key: Bytes,
+    /// The whole value.
+    pub value: Value,
+    /// Expiry time in milliseconds since 1970; `None` if the key does not expire.
+    pub expires_at_ms: Option<u64>,
+}
+
+/// Returns the keys of all databases that have not expired at `now`, in sorted order.
+pub fn stored_pairs(reader: &dyn Reader, now: StoreTime) -> impl Iterator<Item = Result<Pair>> {
+    let local = LocalState::default();
+    let read = move |database, (engine_key, value): (Bytes, Bytes)| {
+        // With the metadata in the overlay, a small value needs no further read.
+        let (mut overlay, key) = (Overlay::new(reader), engine_key.slice(1..));
+        overlay.apply(&[Op::Put {
+            key: engine_key,
+            value,
+        }]);
+        let context = Context {
+            reader: &overlay,
+            now,
+            limits: Limits::default(),
+            scripts: None,
+            max_reply_bytes: usize::MAX,
+            is_full: false,
+            user: None,
+            database,
+            local: &local,
+        };
+        let Some(metadata) = context.get(&key)? else {
+            return Ok(None);
+        };
+        Ok(Some(Pair {
+            database,
+            expires_at_ms: metadata.expires_at_ms.map(|at| now.expiry_unix_ms(at)),
+            value: load(&context, &key, metadata)?,
+            key,
+        }))
+    };
+    let records = Database::all().flat_map(move |database| {
+        let range = KeyRange::prefix(&database.value_key(b""));
+        std::iter::repeat(database).zip(reader.scan(&range, Direction::Forward))
+    });
+    let pairs = records.map(move |(database, record)| read(database, record?));
+    pairs.filter_map(Result::transpose)
+}
+
+/// Reads the whole value of `key`, which has this metadata.
+fn load(context: &Context<'_>, key: &[u8], metadata: Metadata) -> Result<Value> {
+    let Some(kind) = metadata.collection().map(|descriptor| descriptor.kind) else {
+        return metadata
+            .into_payload(context.reader, key)
+            .map(Value::String);
+    };
+    let collection = Collection::open(context, key, kind).map_err(|stop| match stop {
+        Stop::Fail(error) => error,
+        Stop::Refuse(_) => unreachable!("the metadata has this kind"),
+    })?;
+    Ok(match kind {
+        Kind::List => {
+            let list = List(collection);
+            Value::List(Result::from_iter(
+                list.range(0..list.len(), Direction::Forward),
+            )?)
+        }
+        Kind::Hash => Value::Hash(load_table(collection, |field| field)?),
+        Kind::Set => Value::Set(load_table(collection, |(member, _)| member)?),
+        Kind::SortedSet => Value::SortedSet(load_table(collection, |(member, score)| {
+            (member, decode_score(&score))
+        })?),
+        Kind::Stream => Value::Stream(Box::new(load_stream(&Stream(collection))?)),
+    })
+}
+
+fn load_table<T, All: FromIterator<T>>(
+    collection: Collection<'_>,
+    convert: impl Fn((Bytes, Bytes)) -> T,
+) -> Result<All> {
+    let table = Table(collection);
+    let elements: Vec<_> = table.fields()?.collect::<Result<_>>()?;
+    if elements.len() as u64 != table.len() {
+        return Err(table.0.damaged());
+    }
+    Ok(elements.into_iter().map(convert).collect())
+}
+
+/// Replaces the value and the expiry of `key`.
+fn store(
+    context: &Context<'_>,
+    key: &[u8],
+    value: &Value,
+    expires_at_ms: Option<u64>,
+    batch: &mut Batch,
+) -> Outcome<()> {
+    let empty = |kind| Collection::replacing(context, key, kind);
+    let mut collection = match value {
+        Value::String(string) => {
+            context.check(key, string)?;
+            return Ok(KeyEntry::read(context, key)?.set(batch, string, expires_at_ms)?);
+        }
+        Value::List(elements) => {
+            let mut list = List(empty(Kind::List)?);
+            for element in elements {
+                list.push(End::Right, element.clone());
+            }
+            list.0
+        }
+        Value::Set(members) => {
+            let mut table = Table(empty(Kind::Set)?);
+            for member in members {
+                table.insert(member, b"")?;
+            }
+            table.0
+        }
+        Value::Hash(fields) => {
+            let mut table = Table(empty(Kind::Hash)?);
+            for (field, value) in fields {
+                table.insert(field, value)?;
+            }
+            table.0
+        }
+        Value::SortedSet(scores) => {
+            let mut set = SortedSet::new(empty(Kind::SortedSet)?);
+            for (member, &score) in scores {
+                set.insert(member, score)?;
+            }
+            set.into_collection()
+        }
+        Value::Stream(content) => {
+            let mut stream = Stream(empty(Kind::Stream)?);
+            fill_stream(&mut stream, content)?;
+            stream.0
+        }
+    };
+    collection.expire_at(expires_at_ms);
+    collection.save(batch, &[])
+}
+
+fn load_stream(stream: &Stream<'_>) -> Result<rdb::Stream> {
+    let convert = |id: Id| rdb::StreamId {
+        ms: id.ms(),
+        seq: id.seq(),
+    };
+    let mut content = rdb::Stream {
+        last_id: convert(stream.last_id()),
+        max_deleted_id: convert(stream.max_deleted_id()?),
+        entries_added: stream.entries_added(),
+        ..rdb::Stream::default()
+    };
+    for entry in stream.entries(Id::ALL, Direction::Forward) {
+        let (id, fields) = entry?;
+        content.entries.insert(convert(id), fields);
+    }
+    if content.entries.len() as u64 != stream.len() {
+        return Err(stream.0.damaged());
+    }
+    for group in stream.groups()? {
+        let copy = content.groups.entry(group.name.clone()).or_default();
+        (copy.last_id, copy.entries_read) = (convert(group.last_id), group.entries_read);
+        for consumer in stream.consumers(&group)? {
+            copy.consumers.insert(consumer.name, consumer.seen_ms);
+        }
+        for pending in stream.pending(&group, None, Id::ALL) {
+            let pending = pending?;
+            let delivery = rdb::Pending {
+                consumer: pending.consumer,
+                delivered_ms: pending.delivered_ms,
+                deliveries: pending.deliveries,
+            };
+            copy.pending.insert(convert(pending.id), delivery);
+        }
+    }
+    Ok(content)
+}
+
+fn fill_stream(stream: &mut Stream<'_>, content: &rdb::Stream) -> Result<()> {
+    let convert = |id: rdb::StreamId| Id::new(id.ms, id.seq);
+    for (&id, fields) in &content.entries {
+        stream.add(convert(id), fields);
+    }
+    stream.set_last_id(convert(content.last_id));
+    stream.set_entries_added(content.entries_added);
+    stream.set_max_deleted_id(convert(content.max_deleted_id))?;
+    for (name, source) in &content.groups {
+        let mut group = Group::new(name.clone(), convert(source.last_id), source.entries_read);
+        for (name, &seen_ms) in &source.consumers {
+            stream.see_consumer(&mut group, name, seen_ms)?;
+        }
+        for (&id, pending) in &source.pending {
+            let pending = Pending {
+                id: convert(id),
+                consumer: pending.consumer.clone(),
+                delivered_ms: pending.delivered_ms,
+                deliveries: pending.deliveries,
+            };
+            stream.put_pending(&mut group, &pending)?;
+        }
+        stream.put_group(group)?;
+    }
+    Ok(())
+}

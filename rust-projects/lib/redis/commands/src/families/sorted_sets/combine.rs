@@ -1,0 +1,136 @@
+//! Unions, intersections and differences. Their inputs can also be plain sets.
+
+use bytes::Bytes;
+use storage::Batch;
+
+use super::{entries_reply, store};
+use crate::Context;
+use crate::error::{Outcome, SYNTAX, refuse};
+use crate::families::replies::Items;
+use crate::families::sets::{count_intersection, intersection_limit};
+use crate::keyspace::Kind;
+use crate::parse::arguments::{float, integer};
+use crate::parse::options::upper;
+use crate::types::{Collection, Entry, Operation, Table, decode_score};
+
+/// Parses `numkeys key ...`. Returns the sets, and the arguments after their keys.
+fn read_inputs<'a>(
+    args: &'a [Bytes],
+    context: &'a Context<'a>,
+) -> Outcome<(Vec<Table<'a>>, &'a [Bytes])> {
+    let Ok(count @ 1..) = usize::try_from(integer(&args[0])?) else {
+        return refuse("ERR at least 1 input key is needed");
+    };
+    let Some((keys, options)) = args[1..].split_at_checked(count) else {
+        return refuse(SYNTAX);
+    };
+    let read = |key: &'a Bytes| Collection::read_any(context, key, &[Kind::SortedSet, Kind::Set]);
+    let tables = keys.iter().map(|key| read(key).map(Table));
+    Ok((tables.collect::<Outcome<_>>()?, options))
+}
+
+/// Combines the sets of `numkeys key ... [options]`. Returns the entries in the order of their
+/// scores, and whether WITHSCORES was given.
+fn combine(
+    args: &[Bytes],
+    context: &Context<'_>,
+    operation: Operation,
+) -> Outcome<(Vec<Entry>, bool)> {
+    let (tables, mut rest) = read_inputs(args, context)?;
+    let sum: fn(f64, f64) -> f64 = |one, other| zero_if_nan(one + other);
+    let (mut weights, mut aggregate, mut with_scores) = (vec![1.0; tables.len()], sum, false);
+    while let Some(name) = rest.split_off_first() {
+        match &upper(name)[..] {
+            b"WITHSCORES" => with_scores = true,
+            _ if operation == Operation::Difference => return refuse(SYNTAX),
+            b"WEIGHTS" if rest.len() >= tables.len() => {
+                for (weight, text) in weights.iter_mut().zip(rest) {
+                    *weight = float(text).or_else(|_| refuse("ERR weight value is not a float"))?;
+                }
+                rest = &rest[tables.len()..];
+            }
+            b"AGGREGATE" => {
+                aggregate = match rest.split_off_first().map(|name| upper(name)).as_deref() {
+                    Some(b"SUM") => sum,
+                    Some(b"MIN") => f64::min,
+                    Some(b"MAX") => f64::max,
+                    _ => return refuse(SYNTAX),
+                };
+            }
+            _ => return refuse(SYNTAX),
+        }
+    }
+    let limit = Items::new(context, "the result", "combine smaller sets");
+    let (mut entries, mut bytes) = (Vec::new(), 0);
+    for combined in Table::combine(&tables, operation)? {
+        let (member, values) = combined?;
+        bytes += size_of::<Entry>() + member.len();
+        limit.check_fits(bytes)?;
+        let scores = values.iter().enumerate().map(|(position, (table, value))| {
+            let score = weights[*table] * decode_score(value);
+            // An intersection of Redis replaces only the first NaN before it aggregates.
+            let keeps_nan = operation == Operation::Intersection && position > 0;
+            if keeps_nan { score } else { zero_if_nan(score) }
+        });
+        let score = scores.reduce(aggregate).unwrap_or_default() + 0.0;
+        entries.push(Entry { member, score });
+    }
+    entries.sort_unstable_by(|a, b| {
+        a.score
+            .total_cmp(&b.score)
+            .then_with(|| a.member.cmp(&b.member))
+    });
+    Ok((entries, with_scores))
+}
+
+/// Replaces the result of adding both infinities, or of multiplying one by 0.
+fn zero_if_nan(score: f64) -> f64 {
+    if score.is_nan() { 0.0 } else { score }
+}
+
+fn reply(args: &[Bytes], context: &Context<'_>, operation: Operation) -> Outcome {
+    let (entries, with_scores) = combine(&args[1..], context, operation)?;
+    entries_reply(context, entries.into_iter().map(Ok), with_scores)
+}
+
+fn save(
+    args: &[Bytes],
+    context: &Context<'_>,
+    batch: &mut Batch,
+    operation: Operation,
+    event: &str,
+) -> Outcome {
+    match combine(&args[2..], context, operation)? {
+        (entries, false) => store(context, &args[1], entries.into_iter().map(Ok), batch, event),
+        (_, true) => refuse(SYNTAX),
+    }
+}
+
+pub(crate) fn zunion(args: &[Bytes], context: &Context<'_>, _: &mut Batch) -> Outcome {
+    reply(args, context, Operation::Union)
+}
+
+pub(crate) fn zinter(args: &[Bytes], context: &Context<'_>, _: &mut Batch) -> Outcome {
+    reply(args, context, Operation::Intersection)
+}
+
+pub(crate) fn zdiff(args: &[Bytes], context: &Context<'_>, _: &mut Batch) -> Outcome {
+    reply(args, context, Operation::Difference)
+}
+
+pub(crate) fn zunionstore(args: &[Bytes], context: &Context<'_>, batch: &mut Batch) -> Outcome {
+    save(args, context, batch, Operation::Union, "zunionstore")
+}
+
+pub(crate) fn zinterstore(args: &[Bytes], context: &Context<'_>, batch: &mut Batch) -> Outcome {
+    save(args, context, batch, Operation::Intersection, "zinterstore")
+}
+
+pub(crate) fn zdiffstore(args: &[Bytes], context: &Context<'_>, batch: &mut Batch) -> Outcome {
+    save(args, context, batch, Operation::Difference, "zdiffstore")
+}
+
+pub(crate) fn zintercard(args: &[Bytes], context: &Context<'_>, _: &mut Batch) -> Outcome {
+    let (tables, options) = read_inputs(&args[1..], context)?;
+    count_intersection(&tables, intersection_limit(options)?)
+}

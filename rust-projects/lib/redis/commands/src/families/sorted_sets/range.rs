@@ -1,0 +1,269 @@
+//! Commands for a range of ranks, of scores or of members.
+
+use std::ops::Range;
+
+use bytes::Bytes;
+use resp::Reply;
+use storage::Batch;
+use storage::Direction::{self, Forward, Reverse};
+
+use super::{entries_reply, open, read, store};
+use crate::error::{Outcome, SYNTAX, refuse};
+use crate::families::replies::count;
+use crate::parse::arguments::{indexes, integer, parse_float};
+use crate::parse::options::upper;
+use crate::types::{Cut, Entry, SortedSet, Stored};
+use crate::{Context, Result};
+
+/// The unit of the two bounds of a range.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum By {
+    Rank,
+    Score,
+    Member,
+}
+
+/// A parsed range.
+enum Bounds {
+    /// The first and the last rank. Negative ones count from the end.
+    Ranks(i64, i64),
+    Scores(Range<Cut>),
+    Members(MemberBound, MemberBound),
+}
+
+enum MemberBound {
+    First,
+    Last,
+    /// A member, and true for the point after it.
+    At(Bytes, bool),
+}
+
+impl Bounds {
+    fn parse(by: By, min: &Bytes, max: &Bytes) -> Outcome<Self> {
+        Ok(match by {
+            By::Rank => Self::Ranks(integer(min)?, integer(max)?),
+            By::Score => Self::Scores(score_bound(min, false)?..score_bound(max, true)?),
+            By::Member => Self::Members(member_bound(min, false)?, member_bound(max, true)?),
+        })
+    }
+
+    /// Returns the bounds as points in `set`; `None` for ranks. A range of members assumes that all
+    /// scores equal the lowest one.
+    fn cuts(&self, set: &SortedSet<'_>) -> Result<Option<Range<Cut>>> {
+        let (min, max) = match self {
+            Self::Ranks(..) => return Ok(None),
+            Self::Scores(cuts) => return Ok(Some(cuts.clone())),
+            Self::Members(min, max) => (min, max),
+        };
+        let first = set.between(Cut::FIRST..Cut::LAST, Forward).next();
+        let score = first.transpose()?.map_or(0.0, |entry| entry.score);
+        let cut = |bound: &MemberBound| match bound {
+            MemberBound::First => Cut::FIRST,
+            MemberBound::Last => Cut::LAST,
+            MemberBound::At(member, is_after) => Cut::at_member(score, member, *is_after),
+        };
+        Ok(Some(cut(min)..cut(max)))
+    }
+
+    /// Returns the ranks of the entries in the range, counted from the lowest score.
+    fn ranks(&self, set: &SortedSet<'_>, direction: Direction) -> Result<Range<u64>> {
+        if let Self::Ranks(first, last) = *self {
+            let (ranks, len) = (indexes(first, last, set.len()), set.len());
+            return Ok(match direction {
+                Forward => ranks,
+                Reverse => len - ranks.end..len - ranks.start,
+            });
+        }
+        match self.cuts(set)?.filter(|cuts| !cuts.is_empty()) {
+            Some(cuts) => Ok(set.rank(&cuts.start)?..set.rank(&cuts.end)?),
+            None => Ok(0..0),
+        }
+    }
+
+    /// Returns the entries in the range, without the first `offset` of them.
+    fn entries<'a>(
+        &self,
+        set: &'a SortedSet<'_>,
+        direction: Direction,
+        offset: u64,
+    ) -> Result<Stored<'a, Entry>> {
+        if offset == 0
+            && let Some(cuts) = self.cuts(set)?
+        {
+            return Ok(set.between(cuts, direction));
+        }
+        let Range { start, end } = self.ranks(set, direction)?;
+        let ranks = match direction {
+            Forward => start.saturating_add(offset)..end,
+            Reverse => start..end.saturating_sub(offset),
+        };
+        set.at_ranks(ranks, direction)
+    }
+}
+
+fn score_bound(text: &[u8], is_max: bool) -> Outcome<Cut> {
+    let number = text.strip_prefix(b"(").unwrap_or(text);
+    let is_inclusive = number.len() == text.len();
+    // Redis reads an empty number as 0.
+    match parse_float(if number.is_empty() { b"0" } else { number }) {
+        Some(score) => Ok(Cut::at_score(score, is_inclusive == is_max)),
+        None => refuse("ERR min or max is not a float"),
+    }
+}
+
+fn member_bound(text: &Bytes, is_max: bool) -> Outcome<MemberBound> {
+    match &text[..] {
+        b"-" => Ok(MemberBound::First),
+        b"+" => Ok(MemberBound::Last),
+        [b'[', ..] => Ok(MemberBound::At(text.slice(1..), is_max)),
+        [b'(', ..] => Ok(MemberBound::At(text.slice(1..), !is_max)),
+        _ => refuse("ERR min or max not valid string range item"),
+    }
+}
+
+/// The arguments of ZRANGE after the key.
+struct Query {
+    bounds: Bounds,
+    direction: Direction,
+    offset: u64,
+    limit: usize,
+    with_scores: bool,
+}
+
+impl Query {
+    /// Parses `args`. The older commands have a `fixed` order, and accept no option for it.
+    fn parse(args: &[Bytes], fixed: Option<(By, Direction)>) -> Outcome<Self> {
+        let (mut by, mut direction) = fixed.unzip();
+        let (mut offset, mut limit, mut with_scores, mut rest) = (0, -1, false, &args[2..]);
+        while let Some(name) = rest.split_off_first() {
+            match (&upper(name)[..], rest) {
+                (b"WITHSCORES", _) => with_scores = true,
+                (b"REV", _) if direction.is_none() => direction = Some(Reverse),
+                (b"BYSCORE", _) if by.is_none() => by = Some(By::Score),
+                (b"BYLEX", _) if by.is_none() => by = Some(By::Member),
+                (b"LIMIT", [first, count, after @ ..]) => {
+                    (offset, limit, rest) = (integer(first)?, integer(count)?, after);
+                }
+                _ => return refuse(SYNTAX),
+            }
+        }
+        let (by, direction) = (by.unwrap_or(By::Rank), direction.unwrap_or(Forward));
+        let bounds = match (by, direction) {
+            (By::Rank, _) if limit != -1 => {
+                return refuse("ERR syntax error, LIMIT needs BYSCORE or BYLEX");
+            }
+            (By::Member, _) if with_scores => {
+                return refuse("ERR syntax error, WITHSCORES cannot be combined with BYLEX");
+            }
+            (By::Rank, _) | (_, Forward) => Bounds::parse(by, &args[0], &args[1])?,
+            (_, Reverse) => Bounds::parse(by, &args[1], &args[0])?,
+        };
+        Ok(Self {
+            bounds,
+            direction,
+            // A negative offset skips all entries, and a negative limit means none.
+            offset: if by == By::Rank {
+                0
+            } else {
+                offset.try_into().unwrap_or(u64::MAX)
+            },
+            limit: limit.try_into().unwrap_or(usize::MAX),
+            with_scores,
+        })
+    }
+
+    fn entries<'a>(&self, set: &'a SortedSet<'_>) -> Result<Stored<'a, Entry>> {
+        let entries = self.bounds.entries(set, self.direction, self.offset)?;
+        Ok(Box::new(entries.take(self.limit)))
+    }
+}
+
+fn range(args: &[Bytes], context: &Context<'_>, fixed: Option<(By, Direction)>) -> Outcome {
+    let query = Query::parse(&args[2..], fixed)?;
+    let set = read(context, &args[1])?;
+    entries_reply(context, query.entries(&set)?, query.with_scores)
+}
+
+pub(crate) fn zrange(args: &[Bytes], context: &Context<'_>, _: &mut Batch) -> Outcome {
+    range(args, context, None)
+}
+
+pub(crate) fn zrevrange(args: &[Bytes], context: &Context<'_>, _: &mut Batch) -> Outcome {
+    range(args, context, Some((By::Rank, Reverse)))
+}
+
+pub(crate) fn zrangebyscore(args: &[Bytes], context: &Context<'_>, _: &mut Batch) -> Outcome {
+    range(args, context, Some((By::Score, Forward)))
+}
+
+pub(crate) fn zrevrangebyscore(args: &[Bytes], context: &Context<'_>, _: &mut Batch) -> Outcome {
+    range(args, context, Some((By::Score, Reverse)))
+}
+
+pub(crate) fn zrangebylex(args: &[Bytes], context: &Context<'_>, _: &mut Batch) -> Outcome {
+    range(args, context, Some((By::Member, Forward)))
+}
+
+pub(crate) fn zrevrangebylex(args: &[Bytes], context: &Context<'_>, _: &mut Batch) -> Outcome {
+    range(args, context, Some((By::Member, Reverse)))
+}
+
+pub(crate) fn zrangestore(args: &[Bytes], context: &Context<'_>, batch: &mut Batch) -> Outcome {
+    let query = Query::parse(&args[3..], None)?;
+    if query.with_scores {
+        return refuse(SYNTAX);
+    }
+    let set = read(context, &args[2])?;
+    store(
+        context,
+        &args[1],
+        query.entries(&set)?,
+        batch,
+        "zrangestore",
+    )
+}
+
+pub(crate) fn zcount(args: &[Bytes], context: &Context<'_>, _: &mut Batch) -> Outcome {
+    count_range(args, context, By::Score)
+}
+
+pub(crate) fn zlexcount(args: &[Bytes], context: &Context<'_>, _: &mut Batch) -> Outcome {
+    count_range(args, context, By::Member)
+}
+
+fn count_range(args: &[Bytes], context: &Context<'_>, by: By) -> Outcome<Reply> {
+    let bounds = Bounds::parse(by, &args[2], &args[3])?;
+    let ranks = bounds.ranks(&read(context, &args[1])?, Forward)?;
+    Ok(count(ranks.end.saturating_sub(ranks.start)))
+}
+
+pub(crate) fn zremrangebyrank(args: &[Bytes], context: &Context<'_>, batch: &mut Batch) -> Outcome {
+    remove_range(args, context, batch, By::Rank, "zremrangebyrank")
+}
+
+pub(crate) fn zremrangebyscore(
+    args: &[Bytes],
+    context: &Context<'_>,
+    batch: &mut Batch,
+) -> Outcome {
+    remove_range(args, context, batch, By::Score, "zremrangebyscore")
+}
+
+pub(crate) fn zremrangebylex(args: &[Bytes], context: &Context<'_>, batch: &mut Batch) -> Outcome {
+    remove_range(args, context, batch, By::Member, "zremrangebylex")
+}
+
+fn remove_range(
+    args: &[Bytes],
+    context: &Context<'_>,
+    batch: &mut Batch,
+    by: By,
+    event: &str,
+) -> Outcome {
+    let bounds = Bounds::parse(by, &args[2], &args[3])?;
+    let mut set = open(context, &args[1])?;
+    let entries: Vec<_> = bounds.entries(&set, Forward, 0)?.collect::<Result<_>>()?;
+    set.remove_all(&entries)?;
+    set.into_collection().save(batch, &[event])?;
+    Ok(count(entries.len()))
+}

@@ -1,0 +1,257 @@
+//! Commands that acknowledge, list and take over pending entries.
+
+use bytes::Bytes;
+use resp::Reply;
+use storage::Batch;
+
+use super::groups::{no_key_or_group, see_consumer};
+use super::{
+    entry_reply, error, id_reply, open, parse_count, parse_id, parse_ids, parse_range, read,
+};
+use crate::Context;
+use crate::error::{Outcome, SYNTAX, refuse};
+use crate::families::replies::{Items, count};
+use crate::number::parse_i64;
+use crate::parse::arguments::{at_least, one_line};
+use crate::parse::options::upper;
+use crate::types::{Group, Id, Pending, Stream};
+
+/// XAUTOCLAIM examines at most this many pending entries for each one that it may claim.
+const EXAMINED_PER_CLAIM: usize = 10;
+
+fn find_group(stream: &Stream<'_>, name: &[u8]) -> Outcome<Group> {
+    let group = stream.group(name)?;
+    group.ok_or_else(|| no_key_or_group(stream, name, ""))
+}
+
+/// Returns the time since the last delivery, in milliseconds.
+fn idle_ms(pending: &Pending, context: &Context<'_>) -> u64 {
+    context.now.unix_ms().saturating_sub(pending.delivered_ms)
+}
+
+pub(crate) fn xack(args: &[Bytes], context: &Context<'_>, batch: &mut Batch) -> Outcome {
+    let mut stream = open(context, &args[1])?;
+    let Some(mut group) = stream.group(&args[2])? else {
+        return Ok(count(0));
+    };
+    let (ids, mut removed) = (parse_ids(&args[3..])?, 0);
+    stream.prefetch_pending(&group, &ids);
+    for id in ids {
+        removed += u64::from(stream.remove_pending(&mut group, id)?);
+    }
+    stream.put_group(group)?;
+    stream.0.save(batch, &[])?;
+    Ok(count(removed))
+}
+
+pub(crate) fn xpending(args: &[Bytes], context: &Context<'_>, _: &mut Batch) -> Outcome {
+    let (min_idle_ms, rest) = match &args[3..] {
+        [] => return summary(&read(context, &args[1])?, &args[2]),
+        rest if rest.len() > 6 => return refuse(SYNTAX),
+        [name, ms, rest @ ..] if name.eq_ignore_ascii_case(b"IDLE") && !rest.is_empty() => {
+            (parse_count(ms)? as u64, rest)
+        }
+        rest => (0, rest),
+    };
+    let [start, end, max, consumer @ ..] = rest else {
+        return refuse(SYNTAX);
+    };
+    let (max, ids) = (parse_count(max)?, parse_range(start, end)?);
+    let stream = read(context, &args[1])?;
+    let group = find_group(&stream, &args[2])?;
+    let pending = stream.pending(&group, consumer.first().map(AsRef::as_ref), ids);
+    let idle = pending.filter(|it| !matches!(it, Ok(it) if idle_ms(it, context) < min_idle_ms));
+    let items = Items::of(context, idle.take(max), |pending| {
+        let idle = count(idle_ms(&pending, context));
+        let (id, consumer) = (id_reply(pending.id), Reply::Bulk(pending.consumer));
+        [Reply::Array(vec![
+            id,
+            consumer,
+            idle,
+            count(pending.deliveries),
+        ])]
+    });
+    Ok(items?.into_reply())
+}
+
+/// Returns the number of pending entries, their smallest and greatest id, and their consumers.
+fn summary(stream: &Stream<'_>, group: &[u8]) -> Outcome {
+    let group = find_group(stream, group)?;
+    let Some(ends) = stream.pending_ends(&group)? else {
+        let none = vec![count(0), Reply::Null, Reply::Null, Reply::NullArray];
+        return Ok(Reply::Array(none));
+    };
+    let consumers = stream.consumers(&group)?.into_iter();
+    let owners = consumers.filter(|consumer| consumer.pending > 0).map(Ok);
+    let owners = Items::of(stream.0.context, owners, |owner| {
+        let pending = Reply::bulk(owner.pending.to_string());
+        [Reply::Array(vec![Reply::Bulk(owner.name), pending])]
+    })?;
+    let ([first, last], len) = (ends.map(id_reply), count(group.pending));
+    Ok(Reply::Array(vec![len, first, last, owners.into_reply()]))
+}
+
+/// The state of XCLAIM or XAUTOCLAIM, which give pending entries to another consumer.
+struct Claim<'a> {
+    stream: Stream<'a>,
+    group: Group,
+    consumer: &'a Bytes,
+    options: ClaimOptions,
+    claimed: Items,
+    /// Pending ids whose entries no longer exist.
+    deleted: Vec<Reply>,
+    events: Vec<&'static str>,
+}
+
+#[derive(Default)]
+struct ClaimOptions {
+    min_idle_ms: u64,
+    /// The time of delivery to store instead of the current time.
+    delivered_ms: Option<u64>,
+    /// The number of deliveries to store.
+    deliveries: Option<u64>,
+    /// True if an entry that is not pending is claimed too.
+    force: bool,
+    /// True if the reply has only ids. This does not count as a delivery.
+    just_id: bool,
+}
+
+impl<'a> Claim<'a> {
+    fn new(stream: Stream<'a>, group: Group, consumer: &'a Bytes, options: ClaimOptions) -> Self {
+        Self {
+            claimed: Items::new(stream.0.context, "the reply", "claim fewer entries"),
+            stream,
+            group,
+            consumer,
+            options,
+            deleted: Vec::new(),
+            events: Vec::new(),
+        }
+    }
+
+    /// Claims `id` if the options allow it. If its entry is deleted, `id` stops being pending.
+    /// Returns false if nothing has changed.
+    fn take(&mut self, id: Id, old: Option<&Pending>) -> Outcome<bool> {
+        let (stream, group, options) = (&mut self.stream, &mut self.group, &self.options);
+        let context = stream.0.context;
+        let Some(contents) = stream.get(id)? else {
+            self.deleted.push(id_reply(id));
+            return Ok(stream.remove_pending(group, id)?);
+        };
+        let earlier = match old {
+            Some(old) if idle_ms(old, context) >= options.min_idle_ms => old.deliveries,
+            None if options.force => 1,
+            _ => return Ok(false),
+        };
+        let deliveries = earlier.saturating_add((!options.just_id).into());
+        let pending = Pending {
+            id,
+            consumer: self.consumer.clone(),
+            delivered_ms: options.delivered_ms.unwrap_or(context.now.unix_ms()),
+            deliveries: options.deliveries.unwrap_or(deliveries),
+        };
+        let event = see_consumer(stream, group, self.consumer)?;
+        self.events.extend(event);
+        stream.put_pending(group, &pending)?;
+        self.claimed.push(if options.just_id {
+            id_reply(id)
+        } else {
+            entry_reply((id, contents))
+        })?;
+        Ok(true)
+    }
+
+    /// Saves the stream. Returns the claimed entries and the deleted ids.
+    fn finish(mut self, batch: &mut Batch) -> Outcome<[Reply; 2]> {
+        self.stream.put_group(self.group)?;
+        self.stream.0.save(batch, &self.events)?;
+        Ok([self.claimed.into_reply(), Reply::Array(self.deleted)])
+    }
+}
+
+/// Parses the integer `subject` of `command`.
+fn claim_number(text: &[u8], subject: &str, command: &str) -> Outcome<i64> {
+    parse_i64(text).ok_or_else(|| error(format!("ERR Invalid {subject} argument for {command}")))
+}
+
+impl ClaimOptions {
+    fn new(min_idle: &[u8], command: &str) -> Outcome<Self> {
+        let min_idle_ms = claim_number(min_idle, "min-idle-time", command)?;
+        Ok(Self {
+            min_idle_ms: min_idle_ms.max(0).cast_unsigned(),
+            ..Self::default()
+        })
+    }
+}
+
+pub(crate) fn xclaim(args: &[Bytes], context: &Context<'_>, batch: &mut Batch) -> Outcome {
+    let stream = open(context, &args[1])?;
+    let mut group = find_group(&stream, &args[2])?;
+    let mut options = ClaimOptions::new(&args[4], "XCLAIM")?;
+    let ids = Vec::from_iter(args[5..].iter().map_while(|id| parse_id(id).ok()));
+    let now_ms = context.now.unix_ms();
+    let past = |ms: i64| u64::try_from(ms).ok().filter(|&ms| ms <= now_ms);
+    let mut rest = args[5 + ids.len()..].iter();
+    while let Some(name) = rest.next() {
+        let unknown = || {
+            error(format!(
+                "ERR Unrecognized XCLAIM option '{}'",
+                one_line(name)
+            ))
+        };
+        let mut value = || rest.next().ok_or_else(unknown);
+        let mut number = |subject| claim_number(value()?, subject, "XCLAIM");
+        match &upper(name)[..] {
+            b"FORCE" => options.force = true,
+            b"JUSTID" => options.just_id = true,
+            b"IDLE" => options.delivered_ms = past(number("IDLE option")?).map(|ms| now_ms - ms),
+            b"TIME" => options.delivered_ms = past(number("TIME option")?),
+            b"RETRYCOUNT" => options.deliveries = number("RETRYCOUNT option")?.try_into().ok(),
+            b"LASTID" => group.last_id = group.last_id.max(parse_id(value()?)?),
+            _ => return Err(unknown()),
+        }
+    }
+    stream.prefetch_claims(&group, &ids);
+    let mut claim = Claim::new(stream, group, &args[3], options);
+    for id in ids {
+        let old = claim.stream.get_pending(&claim.group, id)?;
+        claim.take(id, old.as_ref())?;
+    }
+    let [claimed, _] = claim.finish(batch)?;
+    Ok(claimed)
+}
+
+pub(crate) fn xautoclaim(args: &[Bytes], context: &Context<'_>, batch: &mut Batch) -> Outcome {
+    let mut options = ClaimOptions::new(&args[4], "XAUTOCLAIM")?;
+    let (ids, mut wanted) = (parse_range(&args[5], b"+")?, 100);
+    let mut rest = args[6..].iter();
+    while let Some(name) = rest.next() {
+        match (&upper(name)[..], rest.as_slice()) {
+            (b"JUSTID", _) => options.just_id = true,
+            (b"COUNT", [count, ..]) => {
+                rest.next();
+                wanted = at_least(1, count, "ERR COUNT must be > 0")? as usize;
+            }
+            _ => return refuse(SYNTAX),
+        }
+    }
+    let stream = open(context, &args[1])?;
+    let group = find_group(&stream, &args[2])?;
+    let max_examined = wanted.saturating_mul(EXAMINED_PER_CLAIM);
+    // One more than is examined, as the cursor for the next call.
+    let candidates = stream.pending(&group, None, ids);
+    let candidates: Vec<_> =
+        crate::Result::from_iter(candidates.take(max_examined.saturating_add(1)))?;
+    stream.prefetch_claims(&group, &Vec::from_iter(candidates.iter().map(|it| it.id)));
+    let mut claim = Claim::new(stream, group, &args[3], options);
+    let mut candidates = candidates.iter();
+    for pending in candidates.by_ref().take(max_examined) {
+        wanted -= usize::from(claim.take(pending.id, Some(pending))?);
+        if wanted == 0 {
+            break;
+        }
+    }
+    let cursor = id_reply(candidates.next().map_or(Id::MIN, |next| next.id));
+    let [claimed, deleted] = claim.finish(batch)?;
+    Ok(Reply::Array(vec![cursor, claimed, deleted]))
+}

@@ -1,0 +1,766 @@
+//! The table of commands, and the look-up of a command by name.
+
+pub mod acl;
+#[cfg(test)]
+mod page;
+mod permissions;
+pub(crate) mod unsupported;
+
+use std::ops::Range;
+use std::sync::LazyLock;
+
+use bytes::Bytes;
+use resp::Reply;
+use storage::Batch;
+
+use crate::context::messages::{Message, MessageKind};
+use crate::error::{OUT_OF_MEMORY, Outcome, Stop, settle};
+use crate::families::{
+    bitmaps, counters, expiry, generic, geo, hashes, hyperloglog, inspect, lcs, lists, pubsub,
+    scan, scripts, serialised, sets, sort, sorted_sets, stored_settings, streams, strings,
+};
+use crate::number::parse_i64;
+use crate::parse::arguments::{self, one_line, unknown_command, wrong_arity};
+use crate::parse::subcommand;
+use crate::parse::syntax::Syntax;
+use crate::{Blocking, CommandKind, Context, Database, Result};
+
+/// A function that executes one command and adds its changes to the batch. The arguments begin with
+/// the command's name, and their number is already checked.
+type Run = fn(&[Bytes], &Context<'_>, &mut Batch) -> Outcome;
+
+/// A function that returns the positions of keys among the arguments; `None` if the arguments are
+/// invalid.
+type FindKeys = fn(&[Bytes]) -> Option<Range<usize>>;
+
+/// Flag of a command that runs a script, works on all keys, or takes quadratic time.
+const SLOW: u8 = 1;
+/// Flag of a write that is allowed above the memory limit.
+const ALLOW_OOM: u8 = 2;
+/// Flag of a command that only removes, lists or overwrites keys.
+const IGNORES_VALUES: u8 = 4;
+/// Flag of a read that needs neither the data nor the time.
+const NO_DATA: u8 = 8;
+/// Flag of a command that only removes or moves elements. It is allowed above the memory limit and
+/// on a full disk, so that a queue can be drained.
+const FREES_SPACE: u8 = 16;
+
+/// A function that returns how long a call may wait; `None` if it never waits or is invalid.
+type FindWait = fn(&[Bytes]) -> Option<Blocking>;
+
+/// The properties of a command that do not depend on its arguments.
+pub(crate) struct Spec {
+    /// Name in capitals.
+    pub(crate) name: &'static str,
+    /// Number of arguments including the name. A negative number is a minimum.
+    pub(crate) arity: i8,
+    pub(crate) kind: CommandKind,
+    /// Position of the first key among the arguments, position of the last key, and distance
+    /// between two keys, as in Redis' COMMAND. A negative position is counted from the end.
+    /// All three are 0 if the command has no keys.
+    pub(crate) keys: (i8, i8, i8),
+    /// Finds the further keys, whose positions depend on the arguments.
+    pub(crate) movable_keys: Option<FindKeys>,
+    /// Set for blocking commands.
+    pub(crate) wait: Option<FindWait>,
+    flags: u8,
+    /// Replaces `kind` if some subcommands of a command about the server use the data.
+    kind_of: Option<fn(&[Bytes]) -> CommandKind>,
+    /// True if the first argument is one of the subcommands in `syntax.txt`.
+    pub(crate) has_subcommands: bool,
+    run: Run,
+}
+
+impl Spec {
+    pub(crate) fn may_add_data(&self) -> bool {
+        self.kind == CommandKind::Write && self.flags & (ALLOW_OOM | FREES_SPACE) == 0
+    }
+
+    const fn with(self, flags: u8) -> Self {
+        Self { flags, ..self }
+    }
+
+    const fn with_keys(self, find: FindKeys) -> Self {
+        Self {
+            movable_keys: Some(find),
+            ..self
+        }
+    }
+
+    const fn blocks(self, find: FindWait) -> Self {
+        Self {
+            wait: Some(find),
+            ..self
+        }
+    }
+
+    const fn with_subcommands(self) -> Self {
+        Self {
+            has_subcommands: true,
+            ..self
+        }
+    }
+}
+
+const NO_KEYS: (i8, i8, i8) = (0, 0, 0);
+const ONE_KEY: (i8, i8, i8) = (1, 1, 1);
+const TWO_KEYS: (i8, i8, i8) = (1, 2, 1);
+const ALL_KEYS: (i8, i8, i8) = (1, -1, 1);
+const ALL_KEYS_BUT_LAST: (i8, i8, i8) = (1, -2, 1);
+const KEY_VALUE_PAIRS: (i8, i8, i8) = (1, -1, 2);
+
+/// Finds the keys that follow their number, which is the argument at position `AT`.
+fn counted_keys<const AT: usize>(args: &[Bytes]) -> Option<Range<usize>> {
+    let count = usize::try_from(parse_i64(&args[AT])?).ok()?;
+    (count < args.len() - AT).then(|| AT + 1..AT + 1 + count)
+}
+
+fn stream_keys(args: &[Bytes]) -> Option<Range<usize>> {
+    Some(streams::Read::parse(args).ok()?.keys)
+}
+
+fn block_option(args: &[Bytes]) -> Option<Blocking> {
+    streams::Read::parse(args).ok()?.blocking
+}
+
+fn first_timeout(args: &[Bytes]) -> Option<Blocking> {
+    last_timeout(&args[..2])
+}
+
+fn last_timeout(args: &[Bytes]) -> Option<Blocking> {
+    let timeout_ms = arguments::timeout_seconds(args.last()?).ok()?;
+    Some(Blocking { timeout_ms })
+}
+
+const fn read(name: &'static str, arity: i8, keys: (i8, i8, i8), run: Run) -> Spec {
+    Spec {
+        name,
+        arity,
+        kind: CommandKind::Read,
+        keys,
+        movable_keys: None,
+        wait: None,
+        kind_of: None,
+        flags: 0,
+        has_subcommands: false,
+        run,
+    }
+}
+
+const fn write(name: &'static str, arity: i8, keys: (i8, i8, i8), run: Run) -> Spec {
+    Spec {
+        kind: CommandKind::Write,
+        ..read(name, arity, keys, run)
+    }
+}
+
+const fn script(name: &'static str, arity: i8) -> Spec {
+    Spec {
+        kind: CommandKind::Script,
+        flags: SLOW,
+        ..read(name, arity, NO_KEYS, scripts::run)
+    }
+}
+
+const fn connection(name: &'static str, arity: i8, keys: (i8, i8, i8)) -> Spec {
+    Spec {
+        kind: CommandKind::Connection,
+        ..read(name, arity, keys, not_here)
+    }
+}
+
+const fn server(name: &'static str, kind_of: fn(&[Bytes]) -> CommandKind, run: Run) -> Spec {
+    Spec {
+        kind_of: Some(kind_of),
+        run,
+        ..connection(name, -2, NO_KEYS).with_subcommands()
+    }
+}
+
+/// All commands. Each command also needs a line in `syntax.txt`.
+pub(crate) static COMMANDS: &[Spec] = &[
+    // Strings, keys, scripts, connections and the server
+    server("ACL", acl::kind, acl::run),
+    write("APPEND", 3, ONE_KEY, strings::append),
+    connection("ATTEST", -2, NO_KEYS).with_subcommands(),
+    connection("AUTH", -2, NO_KEYS),
+    connection("BGSAVE", -1, NO_KEYS),
+    connection("CLIENT", -2, NO_KEYS).with_subcommands(),
+    connection("CLUSTER", -2, NO_KEYS).with_subcommands(),
+    connection("COMMAND", -1, NO_KEYS).with_subcommands(),
+    server("CONFIG", stored_settings::kind, stored_settings::run),
+    write("COPY", -3, TWO_KEYS, generic::copy),
+    read("DBSIZE", 1, NO_KEYS, generic::dbsize).with(SLOW),
+    write("DECR", 2, ONE_KEY, counters::decr),
+    write("DECRBY", 3, ONE_KEY, counters::decrby),
+    write("DEL", -2, ALL_KEYS, generic::del).with(ALLOW_OOM | IGNORES_VALUES),
+    write("DELEX", -2, ONE_KEY, strings::delex).with(ALLOW_OOM),
+    write("DELIFEQ", 3, ONE_KEY, strings::delifeq).with(ALLOW_OOM),
+    connection("DISCARD", 1, NO_KEYS),
+    read("ECHO", 2, NO_KEYS, generic::echo).with(NO_DATA),
+    script("EVAL", -3).with_keys(counted_keys::<2>),
+    script("EVALSHA", -3).with_keys(counted_keys::<2>),
+    script("EVALSHA_RO", -3).with_keys(counted_keys::<2>),
+    script("EVAL_RO", -3).with_keys(counted_keys::<2>),
+    connection("EXEC", 1, NO_KEYS),
+    read("EXISTS", -2, ALL_KEYS, generic::exists),
+    write("EXPIRE", -3, ONE_KEY, expiry::expire).with(ALLOW_OOM),
+    write("EXPIREAT", -3, ONE_KEY, expiry::expireat).with(ALLOW_OOM),
+    read("EXPIRETIME", 2, ONE_KEY, expiry::expiretime),
+    write("FLUSHALL", -1, NO_KEYS, generic::flushall).with(SLOW | ALLOW_OOM),
+    write("FLUSHDB", -1, NO_KEYS, generic::flushdb).with(SLOW | ALLOW_OOM),
+    read("GET", 2, ONE_KEY, strings::get),
+    read("GETBIT", 3, ONE_KEY, bitmaps::getbit),
+    write("GETDEL", 2, ONE_KEY, strings::getdel).with(ALLOW_OOM),
+    write("GETEX", -2, ONE_KEY, strings::getex).with(ALLOW_OOM),
+    read("GETRANGE", 4, ONE_KEY, strings::getrange),
+    write("GETSET", 3, ONE_KEY, strings::getset),
+    connection("HELLO", -1, NO_KEYS),
+    write("INCR", 2, ONE_KEY, counters::incr),
+    write("INCRBY", 3, ONE_KEY, counters::incrby),
+    write("INCRBYFLOAT", 3, ONE_KEY, counters::incrbyfloat),
+    connection("INFO", -1, NO_KEYS),
+    read("KEYS", 2, NO_KEYS, scan::keys).with(SLOW),
+    connection("LASTSAVE", 1, NO_KEYS),
+    read("MEMORY", -2, NO_KEYS, inspect::memory).with_subcommands(),
+    read("MGET", -2, ALL_KEYS, strings::mget),
+    connection("MONITOR", 1, NO_KEYS),
+    write("MSET", -3, KEY_VALUE_PAIRS, strings::mset).with(IGNORES_VALUES),
+    write("MSETNX", -3, KEY_VALUE_PAIRS, strings::msetnx),
+    connection("MULTI", 1, NO_KEYS),
+    read("OBJECT", -2, NO_KEYS, inspect::object).with_subcommands(),
+    write("PERSIST", 2, ONE_KEY, expiry::persist).with(ALLOW_OOM),
+    write("PEXPIRE", -3, ONE_KEY, expiry::pexpire).with(ALLOW_OOM),
+    write("PEXPIREAT", -3, ONE_KEY, expiry::pexpireat).with(ALLOW_OOM),
+    read("PEXPIRETIME", 2, ONE_KEY, expiry::pexpiretime),
+    read("PING", -1, NO_KEYS, generic::ping).with(NO_DATA),
+    write("PSETEX", 4, ONE_KEY, strings::psetex).with(IGNORES_VALUES),
+    read("PTTL", 2, ONE_KEY, expiry::pttl),
+    connection("QUIT", -1, NO_KEYS),
+    read("RANDOMKEY", 1, NO_KEYS, inspect::randomkey).with(SLOW),
+    connection("READONLY", 1, NO_KEYS),
+    connection("READWRITE", 1, NO_KEYS),
+    write("RENAME", 3, TWO_KEYS, generic::rename),
+    write("RENAMENX", 3, TWO_KEYS, generic::renamenx),
+    connection("RESET", 1, NO_KEYS),
+    connection("ROLE", 1, NO_KEYS),
+    read("SCAN", -2, NO_KEYS, scan::scan).with(SLOW | IGNORES_VALUES),
+    script("SCRIPT", -2).with_subcommands(),
+    Spec {
+        run: generic::select,
+        ..connection("SELECT", 2, NO_KEYS)
+    },
+    connection("SENTINEL", -2, NO_KEYS).with_subcommands(),
+    write("SET", -3, ONE_KEY, strings::set),
+    write("SETBIT", 4, ONE_KEY, bitmaps::setbit),
+    write("SETEX", 4, ONE_KEY, strings::setex).with(IGNORES_VALUES),
+    write("SETNX", 3, ONE_KEY, strings::setnx),
+    write("SETRANGE", 4, ONE_KEY, strings::setrange),
+    connection("SLOWLOG", -2, NO_KEYS).with_subcommands(),
+    read("STRLEN", 2, ONE_KEY, strings::strlen),
+    read("TIME", 1, NO_KEYS, inspect::time),
+    read("TOUCH", -2, ALL_KEYS, generic::touch),
+    read("TTL", 2, ONE_KEY, expiry::ttl),
+    read("TYPE", 2, ONE_KEY, generic::type_of),
+    write("UNLINK", -2, ALL_KEYS, generic::del).with(ALLOW_OOM | IGNORES_VALUES),
+    connection("UNWATCH", 1, NO_KEYS),
+    connection("WAIT", 3, NO_KEYS),
+    connection("WATCH", -2, ALL_KEYS),
+    // Publish and subscribe
+    connection("PSUBSCRIBE", -2, NO_KEYS),
+    write("PUBLISH", 3, NO_KEYS, pubsub::publish).with(ALLOW_OOM),
+    server("PUBSUB", pubsub::kind, pubsub::run),
+    connection("PUNSUBSCRIBE", -1, NO_KEYS),
+    write("SPUBLISH", 3, NO_KEYS, pubsub::spublish).with(ALLOW_OOM),
+    connection("SSUBSCRIBE", -2, NO_KEYS),
+    connection("SUBSCRIBE", -2, NO_KEYS),
+    connection("SUNSUBSCRIBE", -1, NO_KEYS),
+    connection("UNSUBSCRIBE", -1, NO_KEYS),
+    // Hashes
+    write("HDEL", -3, ONE_KEY, hashes::hdel).with(FREES_SPACE),
+    read("HEXISTS", 3, ONE_KEY, hashes::hexists),
+    read("HGET", 3, ONE_KEY, hashes::hget),
+    read("HGETALL", 2, ONE_KEY, hashes::hgetall),
+    write("HINCRBY", 4, ONE_KEY, hashes::hincrby),
+    write("HINCRBYFLOAT", 4, ONE_KEY, hashes::hincrbyfloat),
+    read("HKEYS", 2, ONE_KEY, hashes::hkeys),
+    read("HLEN", 2, ONE_KEY, hashes::hlen),
+    read("HMGET", -3, ONE_KEY, hashes::hmget),
+    write("HMSET", -4, ONE_KEY, hashes::hmset),
+    read("HRANDFIELD", -2, ONE_KEY, hashes::hrandfield),
+    read("HSCAN", -3, ONE_KEY, hashes::hscan),
+    write("HSET", -4, ONE_KEY, hashes::hset),
+    write("HSETNX", 4, ONE_KEY, hashes::hsetnx),
+    read("HSTRLEN", 3, ONE_KEY, hashes::hstrlen),
+    read("HVALS", 2, ONE_KEY, hashes::hvals),
+    // Lists
+    write("BLMOVE", 6, TWO_KEYS, lists::blmove)
+        .with(FREES_SPACE)
+        .blocks(last_timeout),
+    write("BLMPOP", -5, NO_KEYS, lists::blmpop)
+        .with_keys(counted_keys::<2>)
+        .with(FREES_SPACE)
+        .blocks(first_timeout),
+    write("BLPOP", -3, ALL_KEYS_BUT_LAST, lists::blpop)
+        .with(FREES_SPACE)
+        .blocks(last_timeout),
+    write("BRPOP", -3, ALL_KEYS_BUT_LAST, lists::brpop)
+        .with(FREES_SPACE)
+        .blocks(last_timeout),
+    write("BRPOPLPUSH", 4, TWO_KEYS, lists::brpoplpush)
+        .with(FREES_SPACE)
+        .blocks(last_timeout),
+    read("LINDEX", 3, ONE_KEY, lists::lindex),
+    write("LINSERT", 5, ONE_KEY, lists::linsert),
+    read("LLEN", 2, ONE_KEY, lists::llen),
+    write("LMOVE", 5, TWO_KEYS, lists::lmove).with(FREES_SPACE),
+    write("LMPOP", -4, NO_KEYS, lists::lmpop)
+        .with_keys(counted_keys::<1>)
+        .with(FREES_SPACE),
+    write("LPOP", -2, ONE_KEY, lists::lpop).with(FREES_SPACE),
+    read("LPOS", -3, ONE_KEY, lists::lpos),
+    write("LPUSH", -3, ONE_KEY, lists::lpush),
+    write("LPUSHX", -3, ONE_KEY, lists::lpushx),
+    read("LRANGE", 4, ONE_KEY, lists::lrange),
+    write("LREM", 4, ONE_KEY, lists::lrem).with(FREES_SPACE),
+    write("LSET", 4, ONE_KEY, lists::lset),
+    write("LTRIM", 4, ONE_KEY, lists::ltrim).with(FREES_SPACE),
+    write("RPOP", -2, ONE_KEY, lists::rpop).with(FREES_SPACE),
+    write("RPOPLPUSH", 3, TWO_KEYS, lists::rpoplpush).with(FREES_SPACE),
+    write("RPUSH", -3, ONE_KEY, lists::rpush),
+    write("RPUSHX", -3, ONE_KEY, lists::rpushx),
+    // Sets
+    write("SADD", -3, ONE_KEY, sets::sadd),
+    read("SCARD", 2, ONE_KEY, sets::scard),
+    read("SDIFF", -2, ALL_KEYS, sets::sdiff),
+    write("SDIFFSTORE", -3, ALL_KEYS, sets::sdiffstore),
+    read("SINTER", -2, ALL_KEYS, sets::sinter),
+    read("SINTERCARD", -3, NO_KEYS, sets::sintercard).with_keys(counted_keys::<1>),
+    write("SINTERSTORE", -3, ALL_KEYS, sets::sinterstore),
+    read("SISMEMBER", 3, ONE_KEY, sets::sismember),
+    read("SMEMBERS", 2, ONE_KEY, sets::smembers),
+    read("SMISMEMBER", -3, ONE_KEY, sets::smismember),
+    write("SMOVE", 4, TWO_KEYS, sets::smove).with(FREES_SPACE),
+    write("SPOP", -2, ONE_KEY, sets::spop).with(FREES_SPACE),
+    read("SRANDMEMBER", -2, ONE_KEY, sets::srandmember),
+    write("SREM", -3, ONE_KEY, sets::srem).with(FREES_SPACE),
+    read("SSCAN", -3, ONE_KEY, sets::sscan),
+    read("SUNION", -2, ALL_KEYS, sets::sunion),
+    write("SUNIONSTORE", -3, ALL_KEYS, sets::sunionstore),
+    // Sorted sets
+    write("BZMPOP", -5, NO_KEYS, sorted_sets::bzmpop)
+        .with_keys(counted_keys::<2>)
+        .with(FREES_SPACE)
+        .blocks(first_timeout),
+    write("BZPOPMAX", -3, ALL_KEYS_BUT_LAST, sorted_sets::bzpopmax)
+        .with(FREES_SPACE)
+        .blocks(last_timeout),
+    write("BZPOPMIN", -3, ALL_KEYS_BUT_LAST, sorted_sets::bzpopmin)
+        .with(FREES_SPACE)
+        .blocks(last_timeout),
+    write("ZADD", -4, ONE_KEY, sorted_sets::zadd),
+    read("ZCARD", 2, ONE_KEY, sorted_sets::zcard),
+    read("ZCOUNT", 4, ONE_KEY, sorted_sets::zcount),
+    read("ZDIFF", -3, NO_KEYS, sorted_sets::zdiff).with_keys(counted_keys::<1>),
+    write("ZDIFFSTORE", -4, ONE_KEY, sorted_sets::zdiffstore).with_keys(counted_keys::<2>),
+    write("ZINCRBY", 4, ONE_KEY, sorted_sets::zincrby),
+    read("ZINTER", -3, NO_KEYS, sorted_sets::zinter).with_keys(counted_keys::<1>),
+    read("ZINTERCARD", -3, NO_KEYS, sorted_sets::zintercard).with_keys(counted_keys::<1>),
+    write("ZINTERSTORE", -4, ONE_KEY, sorted_sets::zinterstore).with_keys(counted_keys::<2>),
+    read("ZLEXCOUNT", 4, ONE_KEY, sorted_sets::zlexcount),
+    write("ZMPOP", -4, NO_KEYS, sorted_sets::zmpop)
+        .with_keys(counted_keys::<1>)
+        .with(FREES_SPACE),
+    read("ZMSCORE", -3, ONE_KEY, sorted_sets::zmscore),
+    write("ZPOPMAX", -2, ONE_KEY, sorted_sets::zpopmax).with(FREES_SPACE),
+    write("ZPOPMIN", -2, ONE_KEY, sorted_sets::zpopmin).with(FREES_SPACE),
+    read("ZRANDMEMBER", -2, ONE_KEY, sorted_sets::zrandmember),
+    read("ZRANGE", -4, ONE_KEY, sorted_sets::zrange),
+    read("ZRANGEBYLEX", -4, ONE_KEY, sorted_sets::zrangebylex),
+    read("ZRANGEBYSCORE", -4, ONE_KEY, sorted_sets::zrangebyscore),
+    write("ZRANGESTORE", -5, TWO_KEYS, sorted_sets::zrangestore),
+    read("ZRANK", 3, ONE_KEY, sorted_sets::zrank),
+    write("ZREM", -3, ONE_KEY, sorted_sets::zrem).with(FREES_SPACE),
+    write("ZREMRANGEBYLEX", 4, ONE_KEY, sorted_sets::zremrangebylex).with(FREES_SPACE),
+    write("ZREMRANGEBYRANK", 4, ONE_KEY, sorted_sets::zremrangebyrank).with(FREES_SPACE),
+    write(
+        "ZREMRANGEBYSCORE",
+        4,
+        ONE_KEY,
+        sorted_sets::zremrangebyscore,
+    )
+    .with(FREES_SPACE),
+    read("ZREVRANGE", -4, ONE_KEY, sorted_sets::zrevrange),
+    read("ZREVRANGEBYLEX", -4, ONE_KEY, sorted_sets::zrevrangebylex),
+    read(
+        "ZREVRANGEBYSCORE",
+        -4,
+        ONE_KEY,
+        sorted_sets::zrevrangebyscore,
+    ),
+    read("ZREVRANK", 3, ONE_KEY, sorted_sets::zrevrank),
+    read("ZSCAN", -3, ONE_KEY, sorted_sets::zscan),
+    read("ZSCORE", 3, ONE_KEY, sorted_sets::zscore),
+    read("ZUNION", -3, NO_KEYS, sorted_sets::zunion).with_keys(counted_keys::<1>),
+    write("ZUNIONSTORE", -4, ONE_KEY, sorted_sets::zunionstore).with_keys(counted_keys::<2>),
+    // Streams
+    write("XACK", -4, ONE_KEY, streams::xack).with(FREES_SPACE),
+    write("XADD", -5, ONE_KEY, streams::xadd),
+    write("XAUTOCLAIM", -6, ONE_KEY, streams::xautoclaim).with(FREES_SPACE),
+    write("XCLAIM", -6, ONE_KEY, streams::xclaim).with(FREES_SPACE),
+    write("XDEL", -3, ONE_KEY, streams::xdel).with(FREES_SPACE),
+    write("XGROUP", -2, NO_KEYS, streams::xgroup).with_subcommands(),
+    read("XINFO", -2, NO_KEYS, streams::xinfo).with_subcommands(),
+    read("XLEN", 2, ONE_KEY, streams::xlen),
+    read("XPENDING", -3, ONE_KEY, streams::xpending),
+    read("XRANGE", -4, ONE_KEY, streams::xrange),
+    read("XREAD", -4, NO_KEYS, streams::xread)
+        .with_keys(stream_keys)
+        .blocks(block_option),
+    write("XREADGROUP", -7, NO_KEYS, streams::xread)
+        .with_keys(stream_keys)
+        .with(FREES_SPACE)
+        .blocks(block_option),
+    read("XREVRANGE", -4, ONE_KEY, streams::xrevrange),
+    write("XSETID", -3, ONE_KEY, streams::xsetid),
+    write("XTRIM", -4, ONE_KEY, streams::xtrim).with(FREES_SPACE),
+    // Bitmaps, HyperLogLog and geo
+    read("BITCOUNT", -2, ONE_KEY, bitmaps::bitcount),
+    write("BITFIELD", -2, ONE_KEY, bitmaps::bitfield),
+    read("BITFIELD_RO", -2, ONE_KEY, bitmaps::bitfield_ro),
+    write("BITOP", -4, (2, -1, 1), bitmaps::bitop),
+    read("BITPOS", -3, ONE_KEY, bitmaps::bitpos),
+    write("GEOADD", -5, ONE_KEY, geo::geoadd),
+    read("GEODIST", -4, ONE_KEY, geo::geodist),
+    read("GEOHASH", -2, ONE_KEY, geo::geohash),
+    read("GEOPOS", -2, ONE_KEY, geo::geopos),
+    write("GEORADIUS", -6, ONE_KEY, geo::georadius).with_keys(geo::target_key),
+    write("GEORADIUSBYMEMBER", -5, ONE_KEY, geo::by_member).with_keys(geo::target_key),
+    read("GEORADIUSBYMEMBER_RO", -5, ONE_KEY, geo::by_member_ro),
+    read("GEORADIUS_RO", -6, ONE_KEY, geo::georadius_ro),
+    read("GEOSEARCH", -7, ONE_KEY, geo::geosearch),
+    write("GEOSEARCHSTORE", -8, TWO_KEYS, geo::geosearchstore),
+    write("PFADD", -2, ONE_KEY, hyperloglog::pfadd),
+    read("PFCOUNT", -2, ALL_KEYS, hyperloglog::pfcount),
+    write("PFMERGE", -2, ALL_KEYS, hyperloglog::pfmerge),
+    // More commands for keys, strings and the server
+    connection("FUNCTION", -2, NO_KEYS).with_subcommands(),
+    read("LCS", -3, TWO_KEYS, lcs::lcs).with(SLOW),
+    connection("LOLWUT", -1, NO_KEYS),
+    write("MOVE", 3, ONE_KEY, generic::move_key).with(ALLOW_OOM),
+    write("SORT", -2, ONE_KEY, sort::sort).with_keys(sort::target_key),
+    read("SORT_RO", -2, ONE_KEY, sort::sort_ro),
+    read("SUBSTR", 4, ONE_KEY, strings::getrange),
+    // Serialised values
+    read("DUMP", 2, ONE_KEY, serialised::dump),
+    write("RESTORE", -4, ONE_KEY, serialised::restore),
+];
+
+/// The documentation of each command, in the order of [`COMMANDS`].
+pub(crate) static SYNTAX: LazyLock<Vec<&Syntax>> = LazyLock::new(|| {
+    let syntax = |spec: &Spec| Syntax::of(spec.name).expect("`syntax.txt` has every command");
+    COMMANDS.iter().map(syntax).collect()
+});
+
+/// The position of a command in the table of all commands. It may change between releases.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct CommandId(usize);
+
+impl CommandId {
+    /// Returns the ids of all commands, in ascending order.
+    pub fn all() -> impl Iterator<Item = Self> {
+        (0..COMMANDS.len()).map(Self)
+    }
+
+    /// Returns the command again without a search. [`Command::parse`] must have found this id for
+    /// the same `args`.
+    #[inline]
+    pub fn with_args(self, args: &[Bytes]) -> Command<'_> {
+        Command {
+            spec: &COMMANDS[self.0],
+            args,
+        }
+    }
+
+    /// Returns the position, counted from 0.
+    pub fn index(self) -> usize {
+        self.0
+    }
+
+    /// Returns the name of the command as it appears in statistics.
+    pub fn lowercase_name(self) -> String {
+        COMMANDS[self.0].name.to_ascii_lowercase()
+    }
+}
+
+/// A command with a known name and a valid number of arguments. As in Redis, the options are
+/// checked only when the command is executed.
+#[derive(Clone, Copy)]
+pub struct Command<'a> {
+    pub(crate) spec: &'static Spec,
+    pub(crate) args: &'a [Bytes],
+}
+
+impl<'a> Command<'a> {
+    /// Finds the command for `args`, which begin with its name.
+    ///
+    /// # Errors
+    /// The error reply for an unknown command or a wrong number of arguments.
+    #[inline]
+    pub fn parse(args: &'a [Bytes]) -> std::result::Result<Self, Reply> {
+        let name = args.first().map_or(&b""[..], |name| &name[..]);
+        let Some(spec) = find(name) else {
+            return Err(unsupported::refusal(name).unwrap_or_else(|| unknown_command(args)));
+        };
+        let wanted = usize::from(spec.arity.unsigned_abs());
+        let fits = if spec.arity < 0 {
+            args.len() >= wanted
+        } else {
+            args.len() == wanted
+        };
+        if !fits {
+            return Err(wrong_arity(&spec.name.to_ascii_lowercase()));
+        }
+        Ok(Self { spec, args })
+    }
+
+    /// Returns whether a command has this name, ignoring case.
+    pub fn exists(name: &[u8]) -> bool {
+        find(name).is_some()
+    }
+
+    /// Returns the position of the command in the table of all commands.
+    #[inline]
+    pub fn id(&self) -> CommandId {
+        let position = COMMANDS.element_offset(self.spec);
+        CommandId(position.expect("every command comes from the table"))
+    }
+
+    /// Returns the name in capitals.
+    pub fn name(&self) -> &'static str {
+        self.spec.name
+    }
+
+    /// Returns the command's effect on the data.
+    #[inline]
+    pub fn kind(&self) -> CommandKind {
+        self.spec
+            .kind_of
+            .map_or(self.spec.kind, |kind_of| kind_of(self.args))
+    }
+
+    /// Returns true for ACL, CONFIG and PUBSUB. They can use the data, but scripts must not call
+    /// them.
+    pub fn is_about_server(&self) -> bool {
+        self.spec.kind_of.is_some()
+    }
+
+    /// Returns false for the commands that every client may send.
+    pub(crate) fn needs_login(&self) -> bool {
+        !matches!(self.name(), "AUTH" | "HELLO" | "QUIT" | "RESET")
+    }
+
+    /// Returns whether the command may write.
+    #[inline]
+    pub fn is_write(&self) -> bool {
+        matches!(self.kind(), CommandKind::Write | CommandKind::Script)
+    }
+
+    /// Returns the arguments, beginning with the name.
+    pub fn args(&self) -> &'a [Bytes] {
+        self.args
+    }
+
+    /// Returns true for the writes that are refused above the memory limit.
+    pub fn adds_data(&self) -> bool {
+        if matches!(self.name(), "RENAME" | "RENAMENX") {
+            return self.args[2].len() > self.args[1].len();
+        }
+        self.spec.may_add_data()
+    }
+
+    /// Returns how long this call waits if it finds nothing; `None` if it does not wait.
+    #[inline]
+    pub fn blocking(&self) -> Option<Blocking> {
+        self.spec.wait?(self.args)
+    }
+
+    /// Returns true if the command runs a script, works on all keys, or takes quadratic time.
+    pub fn can_be_slow(&self) -> bool {
+        self.spec.flags & SLOW != 0
+    }
+
+    /// Returns false for PING and ECHO.
+    pub fn needs_data(&self) -> bool {
+        self.spec.flags & NO_DATA == 0
+    }
+
+    /// Returns true if the command only removes, lists or overwrites keys.
+    pub fn ignores_values(&self) -> bool {
+        match (self.name(), self.args) {
+            ("SET", [_, _, _]) => true,
+            ("SET", [_, _, _, option, _]) => ["EX", "PX", "EXAT", "PXAT"]
+                .iter()
+                .any(|name| option.eq_ignore_ascii_case(name.as_bytes())),
+            _ => self.spec.flags & IGNORES_VALUES != 0,
+        }
+    }
+
+    /// Returns the database for the next command: the one that a valid SELECT names, otherwise that
+    /// of `context`.
+    pub fn database_after(&self, context: &Context<'_>) -> Database {
+        self.selected().unwrap_or(context.database)
+    }
+
+    /// Returns the database that this command selects, or `None` if it is not a valid SELECT.
+    pub fn selected(&self) -> Option<Database> {
+        let index = self.args.get(1).filter(|_| self.name() == "SELECT")?;
+        arguments::database(index).ok()
+    }
+
+    /// Returns the message that this command publishes, if it is PUBLISH or SPUBLISH.
+    pub fn message(&self) -> Option<Message> {
+        let kind = match self.name() {
+            "PUBLISH" => MessageKind::Plain,
+            "SPUBLISH" => MessageKind::Shard,
+            _ => return None,
+        };
+        Some(Message::from_args(kind, self.args))
+    }
+
+    /// Returns the subcommand, if there is one. Fails like [`subcommand::check`].
+    #[inline]
+    pub(crate) fn subcommand(&self) -> std::result::Result<Option<&'static Syntax>, Reply> {
+        let has_one = self.spec.has_subcommands && self.args.len() > 1;
+        has_one
+            .then(|| subcommand::check(self.name(), self.args))
+            .transpose()
+    }
+
+    /// Returns the keys among the arguments. Commands over the whole keyspace, such as KEYS and
+    /// FLUSHDB, have none.
+    pub fn keys(&self) -> impl Iterator<Item = &'a Bytes> + use<'a> {
+        let (first, last, step) = self.spec.keys;
+        let end = match last {
+            0 => 0,
+            last if last < 0 => self.args.len() + 1 - usize::from(last.unsigned_abs()),
+            last => usize::from(last.unsigned_abs()) + 1,
+        };
+        let (first, step) = (usize::from(first.unsigned_abs()), step.unsigned_abs());
+        let movable = self.spec.movable_keys.and_then(|find| find(self.args));
+        let subcommand = self.subcommand().ok().flatten();
+        let of_subcommand = subcommand.filter(|subcommand| subcommand.begins_with_key());
+        self.args[..end]
+            .iter()
+            .skip(first)
+            .step_by(usize::from(step).max(1))
+            .chain(&self.args[movable.unwrap_or_default()])
+            .chain(of_subcommand.and(self.args.get(2)))
+    }
+}
+
+/// Executes `command`: returns the reply, and appends the changes to `batch`. An error such as a
+/// wrong syntax or an overflow is also a reply. If the command removes or moves an element of a
+/// collection, it sets [`Batch::frees_space`].
+///
+/// # Errors
+/// Reading failed, or the stored data has an unknown format. The batch is then unchanged.
+pub fn execute(command: &Command<'_>, context: &Context<'_>, batch: &mut Batch) -> Result<Reply> {
+    if let Some(user) = context.user
+        && let Err(refusal) = user.check(command)
+    {
+        return Ok(refusal);
+    }
+    if context.is_full && command.adds_data() {
+        return Ok(Reply::error(OUT_OF_MEMORY));
+    }
+    let before = batch.len();
+    let outcome = (command.spec.run)(command.args, context, batch);
+    if outcome.is_err() {
+        batch.truncate(before);
+    } else if command.spec.flags & FREES_SPACE != 0 && batch.len() > before {
+        batch.set_frees_space(true);
+    }
+    settle(outcome)
+}
+
+/// Returns the command called `name`, ignoring case.
+#[inline]
+pub(crate) fn find(name: &[u8]) -> Option<&'static Spec> {
+    COMMANDS.get(position(name)?)
+}
+
+/// Returns the index in [`COMMANDS`] of the command called `name`, ignoring case.
+#[inline]
+pub(crate) fn position(name: &[u8]) -> Option<usize> {
+    let mut slot = first_slot(name.get(..MAX_NAME_BYTES).unwrap_or(name));
+    loop {
+        let index = usize::from(SLOTS[slot]);
+        if name.eq_ignore_ascii_case(COMMANDS.get(index)?.name.as_bytes()) {
+            return Some(index);
+        }
+        slot = (slot + 1) % SLOT_COUNT;
+    }
+}
+
+const MAX_NAME_BYTES: usize = 32;
+const SLOT_COUNT: usize = 1024;
+
+/// A hash table with linear probing, from names to indexes in [`COMMANDS`].
+static SLOTS: [u16; SLOT_COUNT] = {
+    let (mut slots, mut index) = ([u16::MAX; SLOT_COUNT], 0);
+    while index < COMMANDS.len() {
+        let mut slot = first_slot(COMMANDS[index].name.as_bytes());
+        while slots[slot] != u16::MAX {
+            slot = (slot + 1) % SLOT_COUNT;
+        }
+        slots[slot] = index as u16;
+        index += 1;
+    }
+    slots
+};
+
+const fn first_slot(mut name: &[u8]) -> usize {
+    let mut slot = 0;
+    while let [byte, rest @ ..] = name {
+        slot = (slot * 37 + byte.to_ascii_uppercase() as usize) % SLOT_COUNT;
+        name = rest;
+    }
+    slot
+}
+
+/// Refuses a command about the connection, because [`crate::execute`] can't execute it: only
+/// [`crate::Session`] can.
+fn not_here(args: &[Bytes], _: &Context<'_>, _: &mut Batch) -> Outcome {
+    Err(Stop::Refuse(Reply::error(format!(
+        "ERR {} needs a connection",
+        one_line(&args[0])
+    ))))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::parse::syntax::BY_NAME;
+
+    #[test]
+    fn every_command_has_a_line_in_syntax_txt() {
+        assert_eq!(SYNTAX.len(), BY_NAME.len());
+    }
+
+    #[test]
+    fn syntax_agrees_with_the_table_of_commands() {
+        for spec in COMMANDS {
+            let (name, syntax) = (spec.name, Syntax::of(spec.name).unwrap());
+            assert_eq!(
+                spec.has_subcommands,
+                !syntax.subcommands.is_empty(),
+                "{name}"
+            );
+            // QUIT ignores its arguments.
+            if !spec.has_subcommands && name != "QUIT" {
+                assert_eq!(syntax.arity(1), spec.arity, "{name}");
+            }
+        }
+    }
+}

@@ -1,0 +1,237 @@
+//! Decides whether a user may send a command.
+
+use bytes::Bytes;
+use resp::Reply;
+
+use crate::context::user::{Checked, Grant, READ, User, WRITE};
+use crate::parse::arguments::one_line;
+use crate::parse::syntax::Syntax;
+use crate::table::{COMMANDS, SYNTAX, Spec};
+use crate::{Command, CommandKind, SubscriptionKind};
+
+/// The categories of Redis 7. Rules may name those that have no commands here.
+const CATEGORIES: [&str; 21] = [
+    "keyspace",
+    "read",
+    "write",
+    "set",
+    "sortedset",
+    "list",
+    "hash",
+    "string",
+    "bitmap",
+    "hyperloglog",
+    "geo",
+    "stream",
+    "pubsub",
+    "admin",
+    "fast",
+    "slow",
+    "blocking",
+    "dangerous",
+    "connection",
+    "transaction",
+    "scripting",
+];
+
+/// Returns true if `syntax`, which describes `spec` or one of its subcommands, is in `category`.
+pub(crate) fn is_in(category: &str, spec: &Spec, syntax: &Syntax) -> bool {
+    let has_tag = |tag| syntax.categories.contains(&tag);
+    has_tag(category)
+        || match category {
+            "all" => true,
+            "slow" => !has_tag("fast"),
+            "dangerous" => has_tag("admin"),
+            "write" => {
+                spec.kind == CommandKind::Write && syntax.group != "pubsub" && syntax.name != "HELP"
+            }
+            "read" => {
+                spec.kind == CommandKind::Read
+                    && !matches!(syntax.name, "ECHO" | "HELP" | "PING" | "TIME")
+            }
+            // WAIT and SORT are in this group, but belong to other categories.
+            "keyspace" => syntax.group == "generic" && !has_tag("connection") && !has_tag("list"),
+            "blocking" => spec.wait.is_some(),
+            "pubsub" => syntax.group == "pubsub" && syntax.name != "HELP",
+            "sortedset" => syntax.group == "sorted-set",
+            "transaction" => syntax.group == "transactions",
+            _ => syntax.group == category,
+        }
+}
+
+/// Returns the categories of a command or subcommand for COMMAND INFO.
+pub(crate) fn categories(spec: &Spec, syntax: &Syntax) -> Reply {
+    let own = CATEGORIES
+        .iter()
+        .filter(|category| is_in(category, spec, syntax));
+    Reply::Set(
+        own.map(|name| Reply::Simple(format!("@{name}").into()))
+            .collect(),
+    )
+}
+
+/// Returns all commands and subcommands, with names such as `get` and `client|kill`.
+pub(crate) fn all_commands() -> impl Iterator<Item = (String, &'static Spec, &'static Syntax)> {
+    COMMANDS
+        .iter()
+        .zip(SYNTAX.iter())
+        .flat_map(|(spec, command)| {
+            let subcommands = std::iter::once(None).chain(command.subcommands.iter().map(Some));
+            subcommands.map(move |sub| (full_name(spec, sub), spec, sub.unwrap_or(command)))
+        })
+}
+
+fn full_name(spec: &Spec, subcommand: Option<&Syntax>) -> String {
+    let name = subcommand.map_or(spec.name.to_owned(), |sub| {
+        format!("{}|{}", spec.name, sub.name)
+    });
+    name.to_ascii_lowercase()
+}
+
+/// `ACL CAT [category]`: returns the categories, or the commands in one.
+pub(crate) fn list_category(category: Option<&Bytes>) -> Reply {
+    let Some(category) = category.map(|name| one_line(name).to_ascii_lowercase()) else {
+        return Reply::Array(CATEGORIES.map(Reply::bulk).into());
+    };
+    if !CATEGORIES.contains(&&category[..]) {
+        return Reply::error(format!("ERR Unknown category '{category}'"));
+    }
+    // A command that needs a subcommand is never executed by itself.
+    let members = all_commands().filter(|(_, spec, syntax)| {
+        is_in(&category, spec, syntax) && (syntax.subcommands.is_empty() || spec.arity == -1)
+    });
+    Reply::Array(members.map(|(name, ..)| Reply::bulk(name)).collect())
+}
+
+/// Refuses a new rule that names an unknown command or category, which is probably a typing error.
+pub(super) fn check_rule(rule: &[u8]) -> Checked {
+    let is_known = match &rule.to_ascii_lowercase()[..] {
+        [b'+' | b'-', b'@', name @ ..] => {
+            name == b"all" || CATEGORIES.iter().any(|known| known.as_bytes() == name)
+        }
+        [b'+' | b'-', name @ ..] => all_commands().any(|(known, ..)| known.as_bytes() == name),
+        _ => true,
+    };
+    is_known
+        .then_some(())
+        .ok_or("Unknown command or category name in ACL")
+}
+
+impl User {
+    /// Checks that this user may send `command` with its keys and channels.
+    ///
+    /// # Errors
+    /// The reply `NOPERM`.
+    pub fn check(&self, command: &Command<'_>) -> Result<(), Reply> {
+        self.denied(command).map_or(Ok(()), |action| {
+            Err(Reply::error(format!(
+                "NOPERM this user has no permissions to {action}"
+            )))
+        })
+    }
+
+    pub(crate) fn may_read_all_keys(&self) -> bool {
+        let covers_all = |grant: &Grant| grant.text == "*" && grant.access & READ != 0;
+        self.keys.iter().any(covers_all)
+    }
+
+    /// Describes the first thing in `command` that this user may not do.
+    pub(super) fn denied(&self, command: &Command<'_>) -> Option<String> {
+        let subcommand = command.subcommand().ok().flatten();
+        if command.needs_login() && !self.may_run(command, subcommand) {
+            return Some(format!(
+                "run the '{}' command",
+                full_name(command.spec, subcommand)
+            ));
+        }
+        for (position, key) in command.keys().enumerate() {
+            let needed = needed_access(command, position);
+            let covers =
+                |grant: &Grant| grant.access & needed == needed && grant.pattern.matches(key);
+            if !self.keys.iter().any(covers) {
+                return Some(format!("access the '{}' key", one_line(key)));
+            }
+        }
+        let channels = match command.name() {
+            "PUBLISH" | "SPUBLISH" => &command.args[1..2],
+            "PSUBSCRIBE" | "SSUBSCRIBE" | "SUBSCRIBE" => &command.args[1..],
+            _ => return None,
+        };
+        let kind = SubscriptionKind::of(command.name());
+        let channel = channels.iter().find(|name| !self.may_use(kind, name))?;
+        Some(format!("access the '{}' channel", one_line(channel)))
+    }
+
+    /// Returns true if this user may use the channel or the pattern `name`.
+    pub fn may_use(&self, kind: SubscriptionKind, name: &[u8]) -> bool {
+        self.channels.iter().any(|grant| match kind {
+            SubscriptionKind::Pattern => grant.text == "*" || grant.text.as_bytes() == name,
+            _ => grant.pattern.matches(name),
+        })
+    }
+
+    fn may_run(&self, command: &Command<'_>, subcommand: Option<&Syntax>) -> bool {
+        let syntax = subcommand.unwrap_or(SYNTAX[command.id().index()]);
+        let covers = |target: &str| match target.strip_prefix('@') {
+            Some(category) => is_in(category, command.spec, syntax),
+            None => {
+                let (name, sub) = target.split_once('|').unwrap_or((target, syntax.name));
+                name.eq_ignore_ascii_case(command.name()) && sub.eq_ignore_ascii_case(syntax.name)
+            }
+        };
+        let last = self.commands.iter().rfind(|rule| covers(&rule[1..]));
+        last.is_some_and(|rule| rule.starts_with('+'))
+    }
+}
+
+/// Returns the flags of COMMAND GETKEYSANDFLAGS for the key number `position` of `command`.
+pub(crate) fn key_flags(command: &Command<'_>, position: usize) -> &'static [&'static str] {
+    match needed_access(command, position) {
+        0 => &["RO"],
+        READ => &["RO", "access"],
+        WRITE => &["RW", "update"],
+        _ => &["RW", "access", "update"],
+    }
+}
+
+/// Returns the access that `command` needs to its key number `position`. As in Redis, reading means
+/// learning or copying the value; its existence and its size need any access at all.
+fn needed_access(command: &Command<'_>, position: usize) -> u8 {
+    let reveals_value = |option: &Bytes| {
+        ["GET", "IFEQ", "IFNE"]
+            .iter()
+            .any(|name| option.eq_ignore_ascii_case(name.as_bytes()))
+    };
+    match (command.name(), position) {
+        ("EXISTS" | "MEMORY" | "OBJECT" | "STRLEN" | "TOUCH" | "TYPE" | "WATCH", _) => 0,
+        ("HEXISTS" | "HLEN" | "HSTRLEN" | "LLEN" | "SCARD" | "SISMEMBER" | "ZCARD", _) => 0,
+        ("HDEL" | "HMSET" | "HSET" | "HSETNX" | "SADD" | "SREM", _)
+        | ("LINSERT" | "LPUSH" | "LPUSHX" | "LREM" | "LSET" | "LTRIM" | "RPUSH" | "RPUSHX", _)
+        | ("ZREM" | "ZREMRANGEBYLEX" | "ZREMRANGEBYRANK" | "ZREMRANGEBYSCORE", _)
+        | ("BLMOVE" | "BRPOPLPUSH" | "LMOVE" | "RPOPLPUSH" | "SMOVE", 1) => WRITE,
+        ("XLEN", _) => 0,
+        ("XACK" | "XADD" | "XDEL" | "XGROUP" | "XSETID" | "XTRIM", _) => WRITE,
+        ("ZADD", _)
+            if !command
+                .args
+                .iter()
+                .any(|arg| arg.eq_ignore_ascii_case(b"INCR")) =>
+        {
+            WRITE
+        }
+        ("GEOADD" | "PFADD", _)
+        | ("BITOP", 0)
+        | ("GEORADIUS" | "GEORADIUSBYMEMBER" | "SORT", 1) => WRITE,
+        ("BITOP" | "GEORADIUS" | "GEORADIUSBYMEMBER" | "SORT", _) | ("PFMERGE", 1..) => READ,
+        (name, 0) if name.ends_with("STORE") => WRITE,
+        (name, _) if name.ends_with("STORE") => READ,
+        ("ATTEST" | "EVAL_RO" | "EVALSHA_RO", _) | ("COPY", 0) => READ,
+        ("SET", _) if !command.args[3..].iter().any(reveals_value) => WRITE,
+        ("APPEND" | "MSET" | "MSETNX" | "PSETEX" | "SETEX" | "SETNX" | "SETRANGE", _)
+        | ("DEL" | "EXPIRE" | "EXPIREAT" | "PERSIST" | "PEXPIRE" | "PEXPIREAT" | "UNLINK", _)
+        | ("RESTORE", _)
+        | ("COPY" | "RENAME" | "RENAMENX", 1) => WRITE,
+        _ if command.kind() == CommandKind::Read => READ,
+        _ => READ | WRITE,
+    }
+}
