@@ -318,8 +318,13 @@ impl fmt::Display for Repaired {
         for action in &self.actions {
             writeln!(f, "{action}")?;
         }
+        let change = if self.dry_run {
+            "would change"
+        } else {
+            "changed"
+        };
         for finding in &self.key_findings {
-            writeln!(f, "fixed  {}", finding.what)?;
+            writeln!(f, "{change}  {}", finding.what)?;
         }
         let verb = if self.dry_run { "would be" } else { "was" };
         if self.actions.is_empty() && self.key_findings.is_empty() {
@@ -340,12 +345,6 @@ impl fmt::Display for Repaired {
                 f,
                 "keys whose last change was in the dropped bytes have their earlier values again"
             )?;
-            if self.dry_run {
-                writeln!(
-                    f,
-                    "if two keys then share a large value, the repair removes both and stores the value under a new key"
-                )?;
-            }
         }
         writeln!(f, "{} {verb} repaired", self.dir)
     }

@@ -6,8 +6,8 @@ use std::process::ExitCode;
 use std::sync::Arc;
 
 use commands::integrity;
-use storage::file::{FileSystem, RealFs};
-use storage::kvs::{self, LogEngine, Options};
+use storage::file::{FileSystem, RealFs, ScratchFs};
+use storage::kvs::{self, LogEngine, LostChange, Options};
 
 use crate::args::{Action, Arguments};
 use crate::failure::Failure;
@@ -106,36 +106,42 @@ fn check(dir: &Path, json: bool) -> Result<ExitCode, Failure> {
     Ok(exit_code(findings.is_empty()))
 }
 
-fn repair(dir: &Path, plan: bool, json: bool) -> Result<ExitCode, Failure> {
+/// Repairs the files, and then the keys. A dry run does the same, but keeps its writes in memory.
+fn repair(dir: &Path, dry_run: bool, json: bool) -> Result<ExitCode, Failure> {
     refuse_node_state(dir)?;
-    if !plan {
+    let mut files: Arc<dyn FileSystem> = Arc::new(RealFs);
+    if dry_run {
+        files = Arc::new(ScratchFs::new(files));
+    } else {
         require_owner_of_data(dir)?;
     }
-    let files: Arc<dyn FileSystem> = Arc::new(RealFs);
+
     let mut line = Line::new("repair: checking");
-    let mut show = |at: kvs::Progress| line.show(at.done, at.total);
-    let done = if plan {
-        kvs::plan_repair(dir, &files, &mut show)?
-    } else {
-        kvs::repair(dir, &files, &mut show)?
-    };
+    let done = kvs::repair(dir, &files, &mut |at| line.show(at.done, at.total))?;
     drop(line);
+
     // Also check the keys of a sound directory, because an earlier repair may have been interrupted
     // here.
-    let keys = if plan {
-        Vec::new()
-    } else {
-        repair_keys(dir).map_err(Failure::KeysNotRepaired)?
-    };
-    report::print(&Repaired::new(&done, &keys, plan), json)?;
-    Ok(exit_code(!plan || done.before.is_sound()))
+    let keys = repair_keys(dir, files, &done.lost_changes).map_err(Failure::KeysNotRepaired)?;
+    report::print(&Repaired::new(&done, &keys, dry_run), json)?;
+
+    let was_sound = done.before.is_sound() && keys.is_empty();
+    Ok(exit_code(!dry_run || was_sound))
 }
 
-fn repair_keys(dir: &Path) -> commands::Result<Vec<integrity::Finding>> {
-    let engine = LogEngine::open(dir, options())?;
-    let repair = integrity::repair(&engine)?;
+fn repair_keys(
+    dir: &Path,
+    files: Arc<dyn FileSystem>,
+    lost: &[LostChange],
+) -> commands::Result<Vec<integrity::Finding>> {
+    let engine = LogEngine::open(dir, Options { files, ..options() })?;
+
+    let is_latest = |change: &&LostChange| engine.last_write(&change.key) <= Some(change.seq);
+    let damaged = Vec::from_iter(lost.iter().filter(is_latest).map(|it| it.key.clone()));
+    let findings = integrity::repair(&engine, &damaged)?;
+
     engine.close()?;
-    Ok(repair)
+    Ok(findings)
 }
 
 fn exit_code(is_sound: bool) -> ExitCode {

@@ -44,6 +44,16 @@ pub trait Reader {
         Ok(self.get(key)?.is_some())
     }
 
+    /// Returns the length of the value of `key` in bytes; `None` if the key does not exist. The
+    /// engine `kvs` answers without I/O, so also for a damaged value. A reader that wraps another
+    /// reader should forward this call.
+    ///
+    /// # Errors
+    /// As [`Reader::get`].
+    fn value_len(&self, key: &[u8]) -> Result<Option<usize>> {
+        Ok(self.get(key)?.map(|value| value.len()))
+    }
+
     /// Announces reads of `keys`, so that the reader can load their data into the processor's
     /// cache. Performs no I/O, and does not change the result of any read.
     fn prefetch(&self, _keys: &[&[u8]]) {}
@@ -130,6 +140,9 @@ pub struct Limits {
     pub value_bytes: usize,
     /// Maximum size of a batch, in bytes: the total length of its keys and values.
     pub batch_bytes: usize,
+    /// Maximum number of keys that a batch changes, including those of its range deletions. Only
+    /// the engine `tikv` has such a limit, and checks it itself.
+    pub batch_keys: usize,
 }
 
 impl Default for Limits {
@@ -138,6 +151,7 @@ impl Default for Limits {
             key_bytes: 64 << 10,
             value_bytes: 512 << 20,
             batch_bytes: 1 << 30,
+            batch_keys: usize::MAX,
         }
     }
 }
@@ -256,6 +270,10 @@ impl<T: Reader + ?Sized> Reader for Box<T> {
 
     fn prefetch(&self, keys: &[&[u8]]) {
         (**self).prefetch(keys);
+    }
+
+    fn value_len(&self, key: &[u8]) -> Result<Option<usize>> {
+        (**self).value_len(key)
     }
 
     fn scan(&self, range: &KeyRange, direction: Direction) -> Entries<'_> {

@@ -1,9 +1,11 @@
 //! The error type of the crate.
 
+use std::fmt;
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use bytes::Bytes;
 use rustix::io::Errno;
 
 use crate::{EngineKind, Owner};
@@ -73,6 +75,8 @@ pub enum Error {
         offset: u64,
         /// Description of the damage.
         what: String,
+        /// See [`Error::damaged_value`].
+        value: Option<DamagedValue>,
     },
     /// The engine `fjall` has lost writes that were flushed. Restore a backup, or delete
     /// `file`.
@@ -200,7 +204,7 @@ pub enum Error {
     #[error("another transaction has locked a key: try again")]
     KeyLocked {
         /// The locked key.
-        key: bytes::Bytes,
+        key: Bytes,
     },
     /// The batch changes more keys than the engine accepts, so the engine wrote none of its
     /// changes. Each key that a range deletion removes counts as changed.
@@ -221,6 +225,16 @@ pub enum Error {
         /// The engine's own error message.
         message: String,
     },
+}
+
+/// The bytes of a value whose checksum does not match. They are never printed.
+#[derive(Clone)]
+pub struct DamagedValue(Bytes);
+
+impl fmt::Debug for DamagedValue {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{} bytes", self.0.len())
+    }
 }
 
 impl Error {
@@ -266,12 +280,34 @@ impl Error {
         is_lost && matches!(*op, "open" | "read")
     }
 
+    /// Returns the first 64 KiB of the value whose wrong checksum has caused this error. A caller
+    /// whose values have checksums of their own can save their intact parts. Requires
+    /// [`crate::kvs::Options::returns_damaged_values`].
+    pub fn damaged_value(&self) -> Option<&Bytes> {
+        match self {
+            Self::Corrupt { value, .. } => value.as_ref().map(|value| &value.0),
+            _ => None,
+        }
+    }
+
+    /// Sets or removes the result of [`Error::damaged_value`].
+    pub(crate) fn with_damaged_value(mut self, bytes: Option<&[u8]>) -> Self {
+        const MAX_BYTES: usize = 64 << 10;
+
+        if let Self::Corrupt { value, .. } = &mut self {
+            let start = bytes.map(|bytes| &bytes[..bytes.len().min(MAX_BYTES)]);
+            *value = start.map(Bytes::copy_from_slice).map(DamagedValue);
+        }
+        self
+    }
+
     /// Returns the error for a damaged structure at `offset` of `path`.
     pub fn corrupt(path: &Path, offset: u64, what: impl Into<String>) -> Self {
         Self::Corrupt {
             path: path.to_owned(),
             offset,
             what: what.into(),
+            value: None,
         }
     }
 }

@@ -50,7 +50,7 @@ pub use engine::{
     Checkpoint, Durability, Engine, Entries, Keys, Limits, Reader, Seq, Snapshots, SyncPolicy,
     Usage,
 };
-pub use error::{Error, Result};
+pub use error::{DamagedValue, Error, Result};
 #[cfg(feature = "fjall")]
 pub use fjall_engine::FjallEngine;
 pub use flatten::flatten;

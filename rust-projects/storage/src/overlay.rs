@@ -205,6 +205,13 @@ impl Reader for Overlay<'_> {
         }
     }
 
+    fn value_len(&self, key: &[u8]) -> Result<Option<usize>> {
+        match self.known(key) {
+            Some(value) => Ok(value.map(|value| value.len())),
+            None => self.below.value_len(key),
+        }
+    }
+
     fn scan(&self, range: &KeyRange, direction: Direction) -> Entries<'_> {
         let below = self.scan_below(range, direction, |part| self.below.scan(part, direction));
         let pending = self

@@ -151,6 +151,34 @@ fn repair_removes_the_damage_that_verify_reports() {
 }
 
 #[test]
+fn dry_run_names_the_keys_that_the_repair_changes() {
+    for has_hint_file in [true, false] {
+        let data = data();
+        data.flip_bit(
+            fs::read(data.segment())
+                .unwrap()
+                .windows(5)
+                .position(|it| it == b"hello")
+                .unwrap(),
+        );
+        if !has_hint_file {
+            fs::remove_file(data.segment().with_extension("hint")).unwrap();
+        }
+
+        let plan = json(&run(&["repair", "--dry-run", "--json", &data.dir]));
+        assert_eq!(
+            plan["key_findings"].as_array().map(Vec::len),
+            Some(1),
+            "{plan}"
+        );
+        assert_eq!(plan["key_findings"][0]["key"], "greeting");
+
+        let done = json(&run(&["repair", "--json", &data.dir]));
+        assert_eq!(done["key_findings"], plan["key_findings"]);
+    }
+}
+
+#[test]
 fn repair_restores_a_lost_internal_record() {
     let data = data();
     let entry = [&b"e"[..], &1_u64.to_be_bytes(), b"past"].concat();

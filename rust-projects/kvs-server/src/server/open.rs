@@ -54,6 +54,7 @@ fn open_engine(
                 dir,
                 kvs::Options {
                     cache_bytes,
+                    returns_damaged_values: true,
                     ..kvs::Options::default().with_sync(policy)
                 },
             )?;

@@ -10,6 +10,7 @@ pub mod fault;
 mod no_wait;
 mod partial_dir;
 mod real;
+mod scratch;
 
 use std::fmt;
 use std::path::{Path, PathBuf};
@@ -18,6 +19,7 @@ use std::sync::Arc;
 pub use no_wait::without_waiting;
 pub use partial_dir::{PartialDir, partial_path, refuse_partial_copy};
 pub use real::RealFs;
+pub use scratch::ScratchFs;
 
 use crate::Result;
 

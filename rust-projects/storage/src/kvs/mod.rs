@@ -85,7 +85,7 @@ pub use checkpoint::seal_copy;
 #[doc(hidden)]
 pub use hint::decode_any as decode_hint_for_fuzzing;
 pub use options::{CutTail, Options, Recovery, Stats};
-pub use repair::{Action, RepairReport, plan_repair, repair};
+pub use repair::{Action, LostChange, RepairReport, repair};
 pub use report::{Finding, FindingKind, HintState, Progress, Report, SegmentReport};
 pub use reserve::{Purpose, Reserve};
 pub use segment_list::has_unusable_list;
@@ -211,6 +211,12 @@ impl LogEngine {
             maintenance_error: failure.or_else(|| self.damage().map(|error| error.to_string())),
             reserve_held: shared.reserve.is_held(),
         }
+    }
+
+    /// Returns the position of the batch that has last written `key`; `None` if it has no value.
+    pub fn last_write(&self, key: &[u8]) -> Option<Seq> {
+        let version = self.shared.index.get(key, || Seq::MAX)?;
+        version.is_put().then_some(version.seq)
     }
 
     /// Returns the latest [`Error::Corrupt`] that a read, compaction or scrubbing has found.
@@ -431,6 +437,10 @@ impl Reader for LogEngine {
 
     fn contains(&self, key: &[u8]) -> Result<bool> {
         self.visible.contains(key)
+    }
+
+    fn value_len(&self, key: &[u8]) -> Result<Option<usize>> {
+        self.visible.value_len(key)
     }
 
     fn scan(&self, range: &KeyRange, direction: Direction) -> Entries<'_> {

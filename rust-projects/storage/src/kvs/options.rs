@@ -34,6 +34,9 @@ pub struct Options {
     /// True to sync, compact and write hint files in background threads; if false, call
     /// [`super::LogEngine::maintain`].
     pub background: bool,
+    /// True if the error for a damaged value [includes its bytes](crate::Error::damaged_value).
+    /// Leave it off if another machine has an intact copy.
+    pub returns_damaged_values: bool,
     /// Limits on keys, values and batches.
     pub limits: Limits,
     /// The file system; tests can pass a faulty one.
@@ -53,6 +56,7 @@ impl Default for Options {
             compaction_bytes_per_second: 64 << 20,
             cache_bytes: 64 << 20,
             background: true,
+            returns_damaged_values: false,
             limits: Limits::default(),
             files: Arc::new(RealFs),
             // The standard library's own source of per-process randomness.

@@ -83,7 +83,15 @@ impl EngineInner {
         let read = self.segments.read(version.segment, |segment| {
             self.cache.read_value(segment, key, version)
         });
-        read.inspect_err(|error| _ = self.record_damage(error))
+        read.map_err(|error| {
+            let plain = error.clone().with_damaged_value(None);
+            self.record_damage(&plain);
+            if self.options.returns_damaged_values {
+                error
+            } else {
+                plain
+            }
+        })
     }
 }
 
@@ -149,6 +157,11 @@ impl Reader for View {
             let spots = self.shared.index.probable_spots::<PREFETCH_GROUP>(keys);
             cache::warm(&self.shared.segments, spots);
         }
+    }
+
+    fn value_len(&self, key: &[u8]) -> Result<Option<usize>> {
+        let version = self.shared.index.get(key, || self.at());
+        Ok(version.and_then(|version| version.value_len()))
     }
 
     fn scan(&self, range: &KeyRange, direction: Direction) -> Entries<'_> {

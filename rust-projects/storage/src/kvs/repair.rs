@@ -4,7 +4,7 @@
 //!
 //! [`repair`] makes a directory openable again. It moves the intact frames of each damaged segment
 //! to a new file with the same name, cuts a torn tail as opening would, and removes unusable hint
-//! files. [`plan_repair`] returns the planned actions.
+//! files. On a [`crate::file::ScratchFs`], it only shows what it would do.
 //!
 //! # What it guarantees
 //!
@@ -28,10 +28,13 @@
 //!   0000000007.segment.damaged  hard link to the damaged file; then `segment-new` is renamed to `segment`
 //! ```
 
+use std::collections::HashSet;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use super::format::{Change, Header, Record, SegmentKind};
+use bytes::Bytes;
+
+use super::format::{Change, FRAME_LEN, Frame, FrameKind, HEADER_LEN, Header, Record, SegmentKind};
 use super::hint::{Hint, hint_path};
 use super::index::Version;
 use super::inspect::{Fate, Inspection, inspect, read_hint};
@@ -43,7 +46,7 @@ use super::segment_list;
 use super::walk::value_is_sound;
 use super::{IDENTITY, Options};
 use crate::file::FileSystem;
-use crate::{Identity, Result};
+use crate::{Identity, Result, Seq};
 
 /// The findings and actions of a repair.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -52,6 +55,18 @@ pub struct RepairReport {
     pub before: Report,
     /// The actions, in order.
     pub actions: Vec<Action>,
+    /// The dropped changes, as far as their keys are known. Without a hint file, the keys come from
+    /// the damaged bytes, so some can be wrong or missing.
+    pub lost_changes: Vec<LostChange>,
+}
+
+/// A write or a deletion that a repair has dropped.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct LostChange {
+    /// The changed key.
+    pub key: Bytes,
+    /// The position of the change's batch. A later change of the key makes the loss harmless.
+    pub seq: Seq,
 }
 
 impl RepairReport {
@@ -117,18 +132,6 @@ pub enum Action {
     },
 }
 
-/// Returns the actions that [`repair`] would take. Changes nothing.
-///
-/// # Errors
-/// As [`super::verify`].
-pub fn plan_repair(
-    dir: &Path,
-    files: &Arc<dyn FileSystem>,
-    progress: &mut dyn FnMut(Progress),
-) -> Result<RepairReport> {
-    run(dir, files, progress, None)
-}
-
 /// Repairs the directory `dir`, which must not be open.
 ///
 /// # Errors
@@ -139,28 +142,18 @@ pub fn repair(
     files: &Arc<dyn FileSystem>,
     progress: &mut dyn FnMut(Progress),
 ) -> Result<RepairReport> {
-    run(dir, files, progress, Some(Options::default().entropy))
-}
-
-/// Inspects the directory and, if `entropy` is given, repairs it. `entropy` is used for the salts
-/// of new segments.
-fn run(
-    dir: &Path,
-    files: &Arc<dyn FileSystem>,
-    progress: &mut dyn FnMut(Progress),
-    entropy: Option<u64>,
-) -> Result<RepairReport> {
     let Inspection {
         report,
         fates,
         identity_is_sound,
         lock,
-    } = inspect(dir, &**files, entropy.is_some(), progress)?;
+    } = inspect(dir, &**files, true, progress)?;
     let mut repairer = Repairer {
         dir,
         files,
-        entropy,
+        entropy: Options::default().entropy,
         actions: Vec::new(),
+        lost_changes: Vec::new(),
     };
     if !identity_is_sound {
         repairer.write_identity()?;
@@ -185,6 +178,7 @@ fn run(
     drop(lock);
     Ok(RepairReport {
         actions: repairer.actions,
+        lost_changes: repairer.lost_changes,
         before: report,
     })
 }
@@ -210,34 +204,30 @@ fn next_log_segment(report: &Report, fates: &[Fate]) -> Option<u32> {
 struct Repairer<'a> {
     dir: &'a Path,
     files: &'a Arc<dyn FileSystem>,
-    entropy: Option<u64>,
+    /// The source of the salts of new segments.
+    entropy: u64,
     actions: Vec<Action>,
+    lost_changes: Vec<LostChange>,
 }
 
 impl Repairer<'_> {
     fn write_identity(&mut self) -> Result<()> {
         let path = Identity::path(self.dir);
-        if self.entropy.is_some() {
-            IDENTITY.record(&**self.files, self.dir)?;
-        }
+        IDENTITY.record(&**self.files, self.dir)?;
         self.actions.push(Action::Identity { path });
         Ok(())
     }
 
     fn add_segment(&mut self, id: u32) -> Result<()> {
         let path = segment::segment_path(self.dir, id);
-        if let Some(entropy) = self.entropy {
-            let len = super::format::HEADER_LEN as u64;
-            Segment::create_log(&**self.files, self.dir, id, entropy, len, len)?;
-        }
+        let len = HEADER_LEN as u64;
+        Segment::create_log(&**self.files, self.dir, id, self.entropy, len, len)?;
         self.actions.push(Action::NewSegment { path });
         Ok(())
     }
 
     fn clear_list(&mut self) -> Result<()> {
-        if self.entropy.is_some() {
-            segment_list::clear(&**self.files, self.dir)?;
-        }
+        segment_list::clear(&**self.files, self.dir)?;
         let path = segment_list::path(self.dir);
         self.actions.push(Action::ListCleared { path });
         Ok(())
@@ -248,21 +238,17 @@ impl Repairer<'_> {
         if !self.files.exists(&path)? {
             return Ok(());
         }
-        if self.entropy.is_some() {
-            self.files.remove(&path)?;
-            self.files.sync_dir(self.dir)?;
-        }
+        self.files.remove(&path)?;
+        self.files.sync_dir(self.dir)?;
         self.actions.push(Action::HintRemoved { path });
         Ok(())
     }
 
     fn cut(&mut self, path: &Path, len: u64) -> Result<()> {
         self.remove_hint(path)?;
-        if self.entropy.is_some() {
-            let file = self.files.open(path)?;
-            file.set_len(len)?;
-            file.sync_data()?;
-        }
+        let file = self.files.open(path)?;
+        file.set_len(len)?;
+        file.sync_data()?;
         let path = path.to_owned();
         self.actions.push(Action::Cut { path, len });
         Ok(())
@@ -271,39 +257,42 @@ impl Repairer<'_> {
     fn rebuild(&mut self, path: &Path, header: Header, until: u64) -> Result<()> {
         let kept = self.damaged_path(path)?;
         let (bytes, _) = read_readable(&**self.files, path)?;
+        let hint = read_hint(&**self.files, path)?;
+        let hint = hint.and_then(|hint| Hint::decode(hint, &header, bytes.len() as u64));
+
+        // A repair reserves no disk space.
+        let reserve = Reserve::open(self.files, self.dir, 0);
+        let len = bytes.len() as u64;
+        let mut output =
+            Output::create(self.files, &reserve, self.dir, header.id, self.entropy, len)?;
+
+        let mut saved = HashSet::new();
+        let push = |record: &Record<'_>| {
+            saved.extend(key_of(record).map(|key| (key.to_vec(), record.seq)));
+            output.push(record).map(drop)
+        };
         // A batch must stay whole or be lost whole, so only a compacted segment is read record by
         // record.
-        let hint = match header.kind {
-            SegmentKind::Compacted => read_hint(&**self.files, path)?,
-            SegmentKind::Log => None,
+        let salvaged = match (&hint, header.kind) {
+            (Some(hint), SegmentKind::Compacted) => salvage_listed(&bytes, hint, push),
+            _ => salvage_frames(&bytes, &header, until, push),
         };
-        let hint = hint.and_then(|hint| Hint::decode(hint, &header, bytes.len() as u64));
-        let salvage = |push: &mut dyn FnMut(&Record<'_>) -> Result<()>| match &hint {
-            Some(hint) => salvage_listed(&bytes, hint, push),
-            None => salvage_frames(&bytes, &header, until, push),
-        };
-        let records = match self.entropy {
-            Some(entropy) => {
-                let (files, id) = (self.files, header.id);
-                // A repair reserves no disk space.
-                let reserve = Reserve::open(files, self.dir, 0);
-                let mut output =
-                    Output::create(files, &reserve, self.dir, id, entropy, bytes.len() as u64)?;
-                let salvaged = salvage(&mut |record| output.push(record).map(|_| ()))
-                    .and_then(|records| self.keep(path, &kept).map(|()| records));
-                match salvaged {
-                    Ok(records) => {
-                        output.replace_old()?;
-                        records
-                    }
-                    Err(error) => {
-                        output.abandon();
-                        return Err(error);
-                    }
-                }
+        let records = match salvaged.and_then(|records| self.keep(path, &kept).map(|()| records)) {
+            Ok(records) => records,
+            Err(error) => {
+                output.abandon();
+                return Err(error);
             }
-            None => salvage(&mut |_| Ok(()))?,
         };
+        output.replace_old()?;
+
+        let mut changes = match &hint {
+            Some(hint) => listed_changes(hint),
+            None => guess_changes(&bytes, &header, until),
+        };
+        changes.retain(|change| !saved.contains(&(change.key.to_vec(), change.seq)));
+        self.lost_changes.append(&mut changes);
+
         self.actions.push(Action::Rebuilt {
             path: path.to_owned(),
             kept,
@@ -325,10 +314,8 @@ impl Repairer<'_> {
     fn set_aside(&mut self, path: &Path) -> Result<()> {
         let kept = self.damaged_path(path)?;
         self.remove_hint(path)?;
-        if self.entropy.is_some() {
-            self.files.rename(path, &kept)?;
-            self.files.sync_dir(self.dir)?;
-        }
+        self.files.rename(path, &kept)?;
+        self.files.sync_dir(self.dir)?;
         self.actions.push(Action::SetAside {
             path: path.to_owned(),
             kept,
@@ -351,6 +338,61 @@ impl Repairer<'_> {
             number += 1;
         }
     }
+}
+
+fn key_of<'a>(record: &Record<'a>) -> Option<&'a [u8]> {
+    match record.change {
+        Change::Put { key, .. } | Change::Delete { key } => Some(key),
+        Change::DeleteRange { .. } => None,
+    }
+}
+
+fn listed_changes(hint: &Hint) -> Vec<LostChange> {
+    let changes = hint.records().map(|listed| LostChange {
+        key: Bytes::copy_from_slice(listed.key),
+        seq: listed.version.seq,
+    });
+    changes.collect()
+}
+
+/// Returns the changes in the damaged frames below the offset `until`. Reads each gap between the
+/// intact frames as one frame, as far as this is possible.
+fn guess_changes(bytes: &[u8], header: &Header, until: u64) -> Vec<LostChange> {
+    let kind = match header.kind {
+        SegmentKind::Log => FrameKind::Batch,
+        SegmentKind::Compacted => FrameKind::Moved,
+    };
+
+    let mut changes = Vec::new();
+    let mut read_gap = |start: usize, end: usize, seq: Seq| {
+        let frame = Frame {
+            kind,
+            seq,
+            durable: 0,
+            count: u32::MAX,
+            offset: start as u64,
+            payload: bytes.get(start + FRAME_LEN..end).unwrap_or_default(),
+        };
+        for placed in frame.records().map_while(std::result::Result::ok) {
+            let key = key_of(&placed.record).map(Bytes::copy_from_slice);
+            let seq = placed.record.seq;
+            changes.extend(key.map(|key| LostChange { key, seq }));
+        }
+    };
+
+    let mut end = HEADER_LEN;
+    segment::scan(bytes, header, true, |frame| {
+        if frame.offset < until {
+            // A footer has the position of the last batch itself.
+            let seq = frame
+                .seq
+                .saturating_sub(u64::from(frame.kind == FrameKind::Batch));
+            read_gap(end, frame.offset as usize, seq);
+            end = frame.offset as usize + frame.frame_len();
+        }
+    });
+    read_gap(end, bytes.len().min(until as usize), Seq::MAX);
+    changes
 }
 
 /// Calls `push` for each record that `hint` lists, except for damaged values. Returns the number of

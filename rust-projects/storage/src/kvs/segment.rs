@@ -272,7 +272,8 @@ impl Segment {
             "the checksum of the value of key {:?} does not match",
             key.escape_ascii().to_string()
         );
-        Err(Error::corrupt(&self.path, offset, what))
+        let value = &bytes[..bytes.len() - CHECK_LEN];
+        Err(Error::corrupt(&self.path, offset, what).with_damaged_value(Some(value)))
     }
 
     pub(super) fn read_at(&self, buffer: &mut [u8], offset: u64) -> Result<()> {

@@ -6,8 +6,8 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use bytes::Bytes;
-use storage::file::FileSystem;
 use storage::file::fault::{CrashMode, Fault, FaultFs, Operation};
+use storage::file::{FileSystem, ScratchFs};
 use storage::kvs::format::{Change, Frame, FrameWriter, Header, Record, SegmentKind};
 use storage::kvs::{
     self, Action, FindingKind, LogEngine, Options, RepairReport, Report, SegmentReport, segment,
@@ -327,8 +327,8 @@ fn dry_run_predicts_the_repair_and_changes_nothing() {
     let path = segments(&fs).remove(0);
     fs.flip_bit(&path, 70, 3);
     let before = changes(&fs);
-    let shared: Arc<dyn FileSystem> = Arc::new(fs.clone());
-    let plan = kvs::plan_repair(Path::new(DIR), &shared, &mut |_| ()).unwrap();
+    let shared: Arc<dyn FileSystem> = Arc::new(ScratchFs::new(Arc::new(fs.clone())));
+    let plan = kvs::repair(Path::new(DIR), &shared, &mut |_| ()).unwrap();
     assert_eq!(changes(&fs), before);
     assert_eq!(repair(&fs).unwrap(), plan);
 }

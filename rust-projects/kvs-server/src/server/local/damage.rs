@@ -8,8 +8,8 @@ use bytes::Bytes;
 use commands::{Database, keyspace};
 use storage::{Direction, Entries, KeyRange, Keys, Reader, Result, Usage};
 
-/// A reader that shows a damaged key as an empty value without an expiry. Its values must never be
-/// sent to a client.
+/// A reader that shows a [stand-in](keyspace::stand_in) for damaged metadata. Its values must never
+/// be sent to a client.
 pub(super) struct DamagedAsEmpty<'a>(pub(super) &'a dyn Reader);
 
 impl Reader for DamagedAsEmpty<'_> {
@@ -23,11 +23,16 @@ impl Reader for DamagedAsEmpty<'_> {
                 Err(error)
             }
         };
-        match self.0.get(key).or_else(read_again) {
-            Err(error) if error.is_damage() && Database::of_value_key(key).is_some() => {
-                Ok(Some(keyspace::encode(b"", None)))
-            }
-            result => result,
+        let error = match self.0.get(key).or_else(read_again) {
+            Err(error) if error.is_damage() => error,
+            result => return result,
+        };
+
+        let (database, key) = Database::of_value_key(key).ok_or(error)?;
+        match keyspace::stand_in(self.0, database, key) {
+            Ok(metadata) => Ok(Some(metadata)),
+            Err(commands::Error::Storage(error)) if !error.is_damage() => Err(error),
+            Err(_) => Ok(Some(keyspace::encode(b"", None))),
         }
     }
 
@@ -37,6 +42,10 @@ impl Reader for DamagedAsEmpty<'_> {
 
     fn contains(&self, key: &[u8]) -> Result<bool> {
         self.0.contains(key)
+    }
+
+    fn value_len(&self, key: &[u8]) -> Result<Option<usize>> {
+        self.0.value_len(key)
     }
 
     fn scan(&self, range: &KeyRange, direction: Direction) -> Entries<'_> {

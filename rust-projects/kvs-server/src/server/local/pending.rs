@@ -155,6 +155,10 @@ impl Reader for PendingReader<'_> {
         self.reader().contains(key)
     }
 
+    fn value_len(&self, key: &[u8]) -> Result<Option<usize>> {
+        self.reader().value_len(key)
+    }
+
     fn scan(&self, range: &KeyRange, direction: Direction) -> Entries<'_> {
         self.reader().scan(range, direction)
     }

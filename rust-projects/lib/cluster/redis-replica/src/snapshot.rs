@@ -41,6 +41,10 @@ impl Reader for Measured {
         self.0.multi_get(keys)
     }
 
+    fn value_len(&self, key: &[u8]) -> Result<Option<usize>> {
+        self.0.value_len(key)
+    }
+
     fn scan(&self, range: &KeyRange, direction: Direction) -> Entries<'_> {
         self.0.scan(range, direction)
     }

@@ -49,6 +49,29 @@ pub enum Error {
         /// The user key as text; invalid UTF-8 is replaced.
         key: String,
     },
+    /// The disk has damaged an element of a list. Its neighbours may be intact.
+    #[error(
+        "element {index} of the list {key:?} is corrupt: remove it with LTRIM, or replace it with LSET"
+    )]
+    DamagedElement {
+        /// The user key as text; invalid UTF-8 is replaced.
+        key: String,
+        /// The element's index, counted from 0.
+        index: u64,
+    },
+    /// The disk has damaged an entry of a stream. Its neighbours may be intact.
+    #[error("an entry of the stream {key:?} is corrupt: remove it with XDEL and the id {id}")]
+    DamagedEntry {
+        /// The user key as text; invalid UTF-8 is replaced.
+        key: String,
+        /// An id that stands for the entry. The entry's own id may be lost.
+        id: String,
+    },
+    /// The data has collections or large values in the format of an earlier version.
+    #[error(
+        "the data has the format of an earlier version: serve it with that version, and move it to a new directory with `kvs-admin copy`"
+    )]
+    OldFormat,
     /// A function for strings was called for a collection.
     #[error("the value of key {key:?} is not a string")]
     NotAString {
@@ -69,6 +92,14 @@ impl Error {
     /// Returns the error reply to send to the client.
     pub fn to_reply(&self) -> Reply {
         Reply::error(format!("ERR {self}"))
+    }
+
+    /// See [`storage::Error::damaged_value`].
+    pub(crate) fn damaged_value(&self) -> Option<&bytes::Bytes> {
+        match self {
+            Self::Storage(error) => error.damaged_value(),
+            _ => None,
+        }
     }
 }
 

@@ -20,19 +20,20 @@ use crate::{Context, Database, LocalState, Result};
 /// # Errors
 /// Reading failed, or a record of a collection has an unknown format.
 pub fn check(reader: &dyn Reader) -> Result<Vec<Finding>> {
-    examine(Audit::new(reader, None))
+    examine(Audit::new(reader, None), &[])
 }
 
 /// Removes all contradictions, and returns them. Nothing else may write to `engine` meanwhile.
+/// `damaged` are the engine keys whose last changes the engine has lost, as far as they are known.
 ///
 /// # Errors
 /// Like [`check`], or writing failed. The repair can then be repeated.
-pub fn repair(engine: &dyn Engine) -> Result<Vec<Finding>> {
-    examine(Audit::new(engine, Some(engine)))
+pub fn repair(engine: &dyn Engine, damaged: &[Bytes]) -> Result<Vec<Finding>> {
+    examine(Audit::new(engine, Some(engine)), damaged)
 }
 
-fn examine(mut audit: Audit<'_>) -> Result<Vec<Finding>> {
-    audit.examine_keys()?;
+fn examine(mut audit: Audit<'_>, damaged: &[Bytes]) -> Result<Vec<Finding>> {
+    audit.examine_keys(damaged)?;
     let local = LocalState::default();
     for (database, key, kind) in std::mem::take(&mut audit.collections) {
         // A refusal would mean that the stored data exceeds a limit. Such a key stays as it is.
@@ -54,7 +55,8 @@ fn examine_collection(
     // At time 0, no key has expired.
     let context = Context::unlimited(audit.reader, local).in_database(database);
     loop {
-        let (Some(fault), mut collection) = mend(Collection::open(&context, key, kind)?)? else {
+        let (Some(fault), mut collection) = repair_records(Collection::open(&context, key, kind)?)?
+        else {
             return Ok(());
         };
         audit.report(database, Some(key), fault);
@@ -67,23 +69,23 @@ fn examine_collection(
 }
 
 /// Returns the first fault of `collection`, and the collection with unsaved changes that fix it.
-fn mend(collection: Collection<'_>) -> Result<(Option<Fault>, Collection<'_>)> {
+fn repair_records(collection: Collection<'_>) -> Result<(Option<Fault>, Collection<'_>)> {
     Ok(match collection.kind {
         Kind::Hash | Kind::Set => {
-            let mut table = Table(collection);
-            (table.mend()?, table.0)
+            let mut table = Table::new(collection);
+            (table.repair()?, table.collection)
         }
         Kind::List => {
-            let mut list = List(collection);
-            (list.mend()?, list.0)
+            let mut list = List::new(collection);
+            (list.repair()?, list.collection)
         }
         Kind::SortedSet => {
             let mut set = SortedSet::new(collection);
-            (set.mend()?, set.into_collection())
+            (set.repair()?, set.into_collection())
         }
         Kind::Stream => {
-            let mut stream = Stream(collection);
-            (stream.mend()?, stream.0)
+            let mut stream = Stream::new(collection);
+            (stream.repair()?, stream.collection)
         }
     })
 }

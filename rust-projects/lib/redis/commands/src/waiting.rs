@@ -107,7 +107,7 @@ pub fn last_ids(command: &Command<'_>, context: &Context<'_>) -> Result<Reply> {
     }
     let last_id = |(_, key): (usize, &Bytes)| {
         let id = match Collection::open(context, key, Kind::Stream) {
-            Ok(stream) => Stream(stream).last_id(),
+            Ok(stream) => Stream::new(stream).last_id(),
             // XREAD itself reports a wrong type.
             Err(Stop::Refuse(_)) => Id::MIN,
             Err(Stop::Fail(error)) => return Err(error),

@@ -184,6 +184,11 @@ impl Reader for Metered<'_> {
         self.reader.contains(key)
     }
 
+    fn value_len(&self, key: &[u8]) -> storage::Result<Option<usize>> {
+        self.meter.count(0)?;
+        self.reader.value_len(key)
+    }
+
     fn scan(&self, range: &KeyRange, direction: Direction) -> Entries<'_> {
         let meter = &self.meter;
         Box::new(self.reader.scan(range, direction).map(move |entry| {

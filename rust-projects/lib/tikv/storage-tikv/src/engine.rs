@@ -383,6 +383,7 @@ impl Engine for TikvEngine {
             key_bytes: MAX_KEY_BYTES,
             value_bytes: MAX_VALUE_BYTES,
             batch_bytes: MAX_BATCH_BYTES,
+            batch_keys: MAX_BATCH_KEYS,
         }
     }
 

@@ -89,3 +89,106 @@ fn export_names_the_key_that_it_cannot_read() {
     let expected = "cannot read the key \"damaged\" in database 0: ";
     assert!(message.to_string().starts_with(expected), "{message}");
 }
+
+/// Starts a server that has executed `commands`, and then lost one byte of each `marker` on its
+/// disk.
+fn start_with_damage(commands: &[String], marker: &[u8]) -> TestServer {
+    let disk = FaultFs::new();
+    let options = storage::kvs::Options {
+        files: Arc::new(disk.clone()),
+        cache_bytes: 0,
+        background: false,
+        returns_damaged_values: true,
+        ..storage::kvs::Options::small()
+    };
+    let engine = LogEngine::open(Path::new("/data"), options).unwrap();
+    let server = TestServer::start_on(disk, engine, &[]);
+
+    let mut client = server.client();
+    for command in commands {
+        call(&mut client, command);
+    }
+
+    for path in server.disk.list(Path::new("/data")).unwrap() {
+        server.disk.tamper(&path, |content| {
+            while let Some(at) = content.windows(marker.len()).position(|it| it == marker) {
+                content[at + marker.len() - 1] ^= 1;
+            }
+        });
+    }
+    server
+}
+
+/// Returns `template` for each of 400 jobs, with the job's number in place of `#`.
+fn for_each_job(template: &str) -> Vec<String> {
+    let numbers = (100..500).map(|number| number.to_string());
+    numbers
+        .map(|number| template.replace('#', &number))
+        .collect()
+}
+
+#[test]
+fn damaged_element_of_a_list_leaves_its_neighbours() {
+    let server = start_with_damage(&for_each_job("RPUSH jobs job-#"), b"job-102");
+    let mut client = server.client();
+    let mut call = |command| call(&mut client, command);
+
+    assert_eq!(call("LPOP jobs"), Reply::bulk("job-100"));
+    assert_eq!(call("LPOP jobs"), Reply::bulk("job-101"));
+    assert!(error_of(call("LPOP jobs")).contains("element 0 of the list \"jobs\" is corrupt"));
+    assert_eq!(call("LREM jobs 1 job-104"), Reply::Integer(1));
+
+    assert_eq!(call("LSET jobs 0 new"), Reply::OK);
+    let expected = ["new", "job-103", "job-105"].map(Reply::bulk);
+    assert_eq!(call("LPOP jobs 3"), Reply::Array(expected.into()));
+}
+
+#[test]
+fn damaged_element_of_each_type_can_be_removed() {
+    for (add, read, remove) in [
+        ("RPUSH k job-#", "LRANGE k 0 -1", "LTRIM k 1 -1"),
+        ("XADD k # f job-#", "XRANGE k - +", "XDEL k 100"),
+        ("XADD k # f job-#", "XRANGE k - +", "XTRIM k MINID 101"),
+        ("HSET k # job-#", "HVALS k", "HDEL k 100"),
+        ("SADD k job-#", "SMEMBERS k", "SREM k job-100"),
+    ] {
+        let server = start_with_damage(&for_each_job(add), b"job-100");
+        let mut client = server.client();
+        assert!(
+            error_of(call(&mut client, read)).contains("corrupt"),
+            "{read}"
+        );
+
+        call(&mut client, remove);
+        let rest = call(&mut client, read);
+        assert!(
+            matches!(&rest, Reply::Array(all) if all.len() == 399),
+            "{remove}: {rest:?}"
+        );
+    }
+}
+
+#[test]
+fn member_with_a_damaged_score_can_be_removed() {
+    let record = [&b"job-100"[..], &100_f64.to_be_bytes()].concat();
+    let server = start_with_damage(&for_each_job("ZADD k # job-#"), &record);
+    let mut client = server.client();
+
+    error_of(call(&mut client, "ZSCORE k job-100"));
+    assert_eq!(call(&mut client, "ZREM k job-100"), Reply::Integer(1));
+    assert_eq!(call(&mut client, "ZRANK k job-499"), Reply::Integer(398));
+}
+
+#[test]
+fn deletion_of_damaged_metadata_removes_the_elements_too() {
+    // The metadata of a set begins with its flags and its type.
+    let server = start_with_damage(&for_each_job("SADD jobs job-#"), b"rjobs\x08\x03");
+    let mut client = server.client();
+
+    error_of(call(&mut client, "SCARD jobs"));
+    assert_eq!(call(&mut client, "DEL jobs"), Reply::Integer(1));
+    assert_eq!(
+        commands::integrity::check(server.engine.latest()).unwrap(),
+        []
+    );
+}

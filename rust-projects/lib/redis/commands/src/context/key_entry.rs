@@ -4,7 +4,7 @@ use bytes::Bytes;
 use storage::Batch;
 
 use crate::error::{Outcome, WRONG_TYPE, refuse};
-use crate::keyspace::{CHUNK_BYTES, Chunks, Content, Large, Metadata, Records, encode};
+use crate::keyspace::{CHUNK_BYTES, Chunks, Content, Kind, Large, Metadata, Records, encode};
 use crate::{Context, Overlay, Result};
 
 /// Maximum length, in bytes, of a value that is rewritten completely when a part of it or its
@@ -129,7 +129,7 @@ impl<'a> KeyEntry<'a> {
         };
         self.update(batch, metadata.encode())?;
         if matches!(content, Content::Inline(_)) {
-            self.list_large(batch);
+            self.list_large(batch, &metadata);
         }
         Ok(len)
     }
@@ -181,7 +181,12 @@ impl<'a> KeyEntry<'a> {
                 let mut copy = descriptor.clone();
                 if let Records::Large(large) = &mut copy.records {
                     let Context { reader, limits, .. } = *self.context;
-                    *large = large.copy(reader, self.allocate()?, limits.batch_bytes, batch)?;
+                    *large = large.copy(
+                        reader,
+                        self.allocate(descriptor.kind)?,
+                        limits.batch_bytes,
+                        batch,
+                    )?;
                 }
                 self.replace(batch, Content::Collection(copy), source.expires_at_ms)
             }
@@ -211,7 +216,7 @@ impl<'a> KeyEntry<'a> {
             self.metadata().is_some_and(Metadata::is_large),
             metadata.is_large(),
         ) {
-            (false, true) => self.list_large(batch),
+            (false, true) => self.list_large(batch, &metadata),
             (true, false) => {
                 batch.delete(self.context.database.large_key(self.key));
             }
@@ -220,9 +225,15 @@ impl<'a> KeyEntry<'a> {
     }
 
     /// Returns an unused place for the records of a large collection.
-    pub(crate) fn allocate(&self) -> Result<Large> {
+    pub(crate) fn allocate(&self, kind: Kind) -> Result<Large> {
         let context = self.context;
-        Large::allocate(context.reader, context.database, self.key, context.random())
+        Large::allocate(
+            context.reader,
+            context.database,
+            self.key,
+            kind,
+            context.random(),
+        )
     }
 
     fn value_key(&self) -> Bytes {
@@ -272,9 +283,7 @@ impl<'a> KeyEntry<'a> {
         };
         batch.put(self.value_key(), metadata.encode());
         self.list_expiry(batch, expires_at_ms);
-        if metadata.is_large() {
-            self.list_large(batch);
-        }
+        self.list_large(batch, &metadata);
     }
 
     fn list_expiry(&self, batch: &mut Batch, expires_at_ms: Option<u64>) {
@@ -284,8 +293,10 @@ impl<'a> KeyEntry<'a> {
         }
     }
 
-    fn list_large(&self, batch: &mut Batch) {
-        batch.put(self.context.database.large_key(self.key), "");
-        self.context.local.note_extra_record(self.key);
+    fn list_large(&self, batch: &mut Batch, metadata: &Metadata) {
+        if let Some(id) = metadata.listing() {
+            batch.put(self.context.database.large_key(self.key), id.to_vec());
+            self.context.local.note_extra_record(self.key);
+        }
     }
 }

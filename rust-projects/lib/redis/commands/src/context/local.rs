@@ -58,6 +58,8 @@ impl LocalState {
     /// # Errors
     /// Reading failed.
     pub fn load(reader: &dyn Reader) -> Result<Self> {
+        crate::keyspace::check_format(reader)?;
+
         let state = Self {
             is_loaded: true,
             ..Self::default()

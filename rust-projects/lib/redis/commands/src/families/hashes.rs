@@ -15,11 +15,11 @@ use crate::parse::arguments::{integer, wrong_arity};
 use crate::types::{Collection, Table};
 
 fn read<'a>(context: &'a Context<'a>, key: &'a [u8]) -> Outcome<Table<'a>> {
-    Collection::read(context, key, Kind::Hash).map(Table)
+    Collection::read(context, key, Kind::Hash).map(Table::new)
 }
 
 fn open<'a>(context: &'a Context<'a>, key: &'a [u8]) -> Outcome<Table<'a>> {
-    Collection::open(context, key, Kind::Hash).map(Table)
+    Collection::open(context, key, Kind::Hash).map(Table::new)
 }
 
 pub(crate) fn hset(args: &[Bytes], context: &Context<'_>, batch: &mut Batch) -> Outcome {
@@ -34,9 +34,7 @@ pub(crate) fn hset(args: &[Bytes], context: &Context<'_>, batch: &mut Batch) -> 
         hash.insert(field, value)?;
     }
     let added = hash.len() - before;
-    // As in Redis, storing an equal value aborts a transaction that watches the key.
-    hash.0.touch();
-    hash.0.save(batch, &["hset"])?;
+    hash.collection.save(batch, &["hset"])?;
     Ok(count(added))
 }
 
@@ -46,9 +44,9 @@ pub(crate) fn hmset(args: &[Bytes], context: &Context<'_>, batch: &mut Batch) ->
 
 pub(crate) fn hsetnx(args: &[Bytes], context: &Context<'_>, batch: &mut Batch) -> Outcome {
     let mut hash = open(context, &args[1])?;
-    let is_new = hash.insert(&args[2], &args[3])?.is_none();
+    let is_new = hash.insert_new(&args[2], &args[3])?;
     if is_new {
-        hash.0.save(batch, &["hset"])?;
+        hash.collection.save(batch, &["hset"])?;
     }
     Ok(count(is_new))
 }
@@ -70,7 +68,7 @@ pub(crate) fn remove_names(
         table.remove(name)?;
     }
     let removed = before - table.len();
-    table.0.save(batch, &[event])?;
+    table.collection.save(batch, &[event])?;
     Ok(count(removed))
 }
 
@@ -84,8 +82,7 @@ pub(crate) fn hincrby(args: &[Bytes], context: &Context<'_>, batch: &mut Batch) 
         return refuse(OVERFLOW);
     };
     hash.insert(&args[2], sum.to_string().as_bytes())?;
-    hash.0.touch();
-    hash.0.save(batch, &["hincrby"])?;
+    hash.collection.save(batch, &["hincrby"])?;
     Ok(Reply::Integer(sum))
 }
 
@@ -99,8 +96,7 @@ pub(crate) fn hincrbyfloat(args: &[Bytes], context: &Context<'_>, batch: &mut Ba
         return refuse(INFINITE);
     };
     hash.insert(&args[2], sum.as_bytes())?;
-    hash.0.touch();
-    hash.0.save(batch, &["hincrbyfloat"])?;
+    hash.collection.save(batch, &["hincrbyfloat"])?;
     Ok(Reply::bulk(sum))
 }
 
@@ -122,16 +118,16 @@ pub(crate) fn look_up_names(
 ) -> Outcome {
     table.prefetch(names.iter());
     let values = names.iter().map(|name| table.get(name));
-    Ok(Items::of(table.0.context, values, |value| [to_reply(value)])?.into_reply())
+    Ok(Items::of(table.collection.context, values, |value| [to_reply(value)])?.into_reply())
 }
 
 pub(crate) fn hexists(args: &[Bytes], context: &Context<'_>, _: &mut Batch) -> Outcome {
-    Ok(count(read(context, &args[1])?.get(&args[2])?.is_some()))
+    Ok(count(read(context, &args[1])?.contains(&args[2])?))
 }
 
 pub(crate) fn hstrlen(args: &[Bytes], context: &Context<'_>, _: &mut Batch) -> Outcome {
-    let value = read(context, &args[1])?.get(&args[2])?;
-    Ok(count(value.map_or(0, |value| value.len())))
+    let len = read(context, &args[1])?.value_len(&args[2])?;
+    Ok(count(len.unwrap_or(0)))
 }
 
 pub(crate) fn hlen(args: &[Bytes], context: &Context<'_>, _: &mut Batch) -> Outcome {
@@ -175,7 +171,7 @@ pub(crate) fn random_names(
     with_values: Option<WithValues>,
 ) -> Outcome {
     let Some(wanted) = args.get(2).map(|count| integer(count)).transpose()? else {
-        let field = Table(Collection::read(context, &args[1], kind)?)
+        let field = Table::new(Collection::read(context, &args[1], kind)?)
             .sample(1)?
             .pop();
         return Ok(field.map_or(Reply::Null, |(name, _)| Reply::Bulk(name)));
@@ -190,7 +186,7 @@ pub(crate) fn random_names(
     if wanted.unsigned_abs() > i64::MAX.cast_unsigned() >> u32::from(to_reply.is_some()) {
         return refuse("ERR value is out of range");
     }
-    let table = Table(Collection::read(context, &args[1], kind)?);
+    let table = Table::new(Collection::read(context, &args[1], kind)?);
     let fields = if wanted >= 0 {
         Box::new(table.sample(wanted.unsigned_abs())?.into_iter().map(Ok))
     } else {

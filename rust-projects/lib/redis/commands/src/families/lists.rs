@@ -14,12 +14,19 @@ use crate::parse::arguments::{
 use crate::parse::options::upper;
 use crate::types::{Collection, End, List};
 
+/// What a push does if its list does not exist.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum IfMissing {
+    Create,
+    Skip,
+}
+
 fn read<'a>(context: &'a Context<'a>, key: &'a [u8]) -> Outcome<List<'a>> {
-    Collection::read(context, key, Kind::List).map(List)
+    Collection::read(context, key, Kind::List).map(List::new)
 }
 
 fn open<'a>(context: &'a Context<'a>, key: &'a [u8]) -> Outcome<List<'a>> {
-    Collection::open(context, key, Kind::List).map(List)
+    Collection::open(context, key, Kind::List).map(List::new)
 }
 
 fn parse_end(name: &[u8]) -> Outcome<End> {
@@ -39,19 +46,19 @@ fn pop_event(end: End) -> &'static str {
 }
 
 pub(crate) fn lpush(args: &[Bytes], context: &Context<'_>, batch: &mut Batch) -> Outcome {
-    push(args, context, batch, End::Left, true)
+    push(args, context, batch, End::Left, IfMissing::Create)
 }
 
 pub(crate) fn rpush(args: &[Bytes], context: &Context<'_>, batch: &mut Batch) -> Outcome {
-    push(args, context, batch, End::Right, true)
+    push(args, context, batch, End::Right, IfMissing::Create)
 }
 
 pub(crate) fn lpushx(args: &[Bytes], context: &Context<'_>, batch: &mut Batch) -> Outcome {
-    push(args, context, batch, End::Left, false)
+    push(args, context, batch, End::Left, IfMissing::Skip)
 }
 
 pub(crate) fn rpushx(args: &[Bytes], context: &Context<'_>, batch: &mut Batch) -> Outcome {
-    push(args, context, batch, End::Right, false)
+    push(args, context, batch, End::Right, IfMissing::Skip)
 }
 
 fn push(
@@ -59,16 +66,15 @@ fn push(
     context: &Context<'_>,
     batch: &mut Batch,
     end: End,
-    creates: bool,
+    if_missing: IfMissing,
 ) -> Outcome {
     let mut list = open(context, &args[1])?;
-    if creates || list.0.exists() {
-        for element in &args[2..] {
-            list.push(end, element.clone());
-        }
+    if if_missing == IfMissing::Create || list.collection.exists() {
+        list.push(end, &args[2..])?;
     }
+
     let len = list.len();
-    list.0.save(batch, &[push_event(end)])?;
+    list.collection.save(batch, &[push_event(end)])?;
     Ok(count(len))
 }
 
@@ -137,7 +143,7 @@ fn pop_first(
         let mut list = open(context, key)?;
         if list.len() > 0 {
             let elements = list.pop(end, count)?;
-            list.0.save(batch, &[pop_event(end)])?;
+            list.collection.save(batch, &[pop_event(end)])?;
             return Ok(Some((key.clone(), elements)));
         }
     }
@@ -184,13 +190,15 @@ fn move_element(
         return Ok(Reply::Null);
     };
     if args[1] == args[2] {
-        source.push(to, element.clone());
-        source.0.save(batch, &[push_event(to), pop_event(from)])?;
+        source.push(to, std::slice::from_ref(&element))?;
+        source
+            .collection
+            .save(batch, &[push_event(to), pop_event(from)])?;
     } else {
         let mut target = open(context, &args[2])?;
-        target.push(to, element.clone());
-        target.0.save(batch, &[push_event(to)])?;
-        source.0.save(batch, &[pop_event(from)])?;
+        target.push(to, std::slice::from_ref(&element))?;
+        target.collection.save(batch, &[push_event(to)])?;
+        source.collection.save(batch, &[pop_event(from)])?;
     }
     Ok(Reply::Bulk(element))
 }
@@ -201,7 +209,7 @@ pub(crate) fn llen(args: &[Bytes], context: &Context<'_>, _: &mut Batch) -> Outc
 
 pub(crate) fn lindex(args: &[Bytes], context: &Context<'_>, _: &mut Batch) -> Outcome {
     let list = read(context, &args[1])?;
-    if !list.0.exists() {
+    if !list.collection.exists() {
         return Ok(Reply::Null);
     }
     Ok(match parse_index(&args[2], &list)? {
@@ -212,14 +220,14 @@ pub(crate) fn lindex(args: &[Bytes], context: &Context<'_>, _: &mut Batch) -> Ou
 
 pub(crate) fn lset(args: &[Bytes], context: &Context<'_>, batch: &mut Batch) -> Outcome {
     let mut list = open(context, &args[1])?;
-    if !list.0.exists() {
+    if !list.collection.exists() {
         return refuse("ERR no such key");
     }
     let Some(index) = parse_index(&args[2], &list)? else {
         return refuse("ERR index out of range");
     };
-    list.set(index, args[3].clone())?;
-    list.0.save(batch, &["lset"])?;
+    list.set(index, &args[3])?;
+    list.collection.save(batch, &["lset"])?;
     Ok(Reply::OK)
 }
 
@@ -241,8 +249,8 @@ pub(crate) fn ltrim(args: &[Bytes], context: &Context<'_>, batch: &mut Batch) ->
     let mut list = open(context, &args[1])?;
     list.trim(indexes(first, last, list.len()))?;
     // As in Redis, this counts as a change even if no element is removed.
-    list.0.touch();
-    list.0.save(batch, &["ltrim"])?;
+    list.collection.touch();
+    list.collection.save(batch, &["ltrim"])?;
     Ok(Reply::OK)
 }
 
@@ -254,15 +262,20 @@ pub(crate) fn linsert(args: &[Bytes], context: &Context<'_>, batch: &mut Batch) 
     };
     let mut list = open(context, &args[1])?;
     let Some(pivot) = list
-        .find(&args[3], End::Left, u64::MAX)
+        .find(&args[3], End::Left, u64::MAX)?
         .next()
         .transpose()?
     else {
-        return Ok(Reply::Integer(if list.0.exists() { -1 } else { 0 }));
+        return Ok(Reply::Integer(if list.collection.exists() {
+            -1
+        } else {
+            0
+        }));
     };
-    list.splice(pivot + offset..pivot + offset, vec![args[4].clone()])?;
+
+    list.insert(pivot + offset, &args[4])?;
     let len = list.len();
-    list.0.save(batch, &["linsert"])?;
+    list.collection.save(batch, &["linsert"])?;
     Ok(count(len))
 }
 
@@ -273,16 +286,9 @@ pub(crate) fn lrem(args: &[Bytes], context: &Context<'_>, batch: &mut Batch) -> 
         limit => (End::Right, limit.unsigned_abs() as usize),
     };
     let mut list = open(context, &args[1])?;
-    let found = list.find(&args[3], end, u64::MAX).take(limit);
-    let found = found.collect::<crate::Result<Vec<_>>>()?;
-    if let Some((&first, &last)) = found.iter().min().zip(found.iter().max()) {
-        let between = list.range(first..last, Direction::Forward);
-        let kept = between.filter(|element| !matches!(element, Ok(it) if *it == args[3]));
-        let kept = kept.collect::<crate::Result<_>>()?;
-        list.splice(first..last + 1, kept)?;
-        list.0.save(batch, &["lrem"])?;
-    }
-    Ok(count(found.len()))
+    let removed = list.remove(&args[3], end, limit)?;
+    list.collection.save(batch, &["lrem"])?;
+    Ok(count(removed))
 }
 
 pub(crate) fn lpos(args: &[Bytes], context: &Context<'_>, _: &mut Batch) -> Outcome {
@@ -305,7 +311,7 @@ pub(crate) fn lpos(args: &[Bytes], context: &Context<'_>, _: &mut Batch) -> Outc
     let list = read(context, &args[1])?;
     let end = if rank < 0 { End::Right } else { End::Left };
     let or_all = |limit| if limit == 0 { u64::MAX } else { limit };
-    let mut found = list.find(&args[2], end, or_all(max_len));
+    let mut found = list.find(&args[2], end, or_all(max_len))?;
     for skipped in found.by_ref().take(rank.unsigned_abs() as usize - 1) {
         skipped?;
     }

@@ -71,9 +71,13 @@ pub(crate) fn scan_collection(args: &[Bytes], context: &Context<'_>, kind: Kind)
     let Some(cursor) = parse_cursor(&args[2]) else {
         return refuse(INVALID_CURSOR);
     };
-    let table = Table(Collection::read(context, &args[1], kind)?);
+    let table = Table::new(Collection::read(context, &args[1], kind)?);
     // As in Redis, the options for a missing key are not checked.
-    let options = ScanOptions::parse(if table.0.exists() { &args[3..] } else { &[] })?;
+    let options = ScanOptions::parse(if table.collection.exists() {
+        &args[3..]
+    } else {
+        &[]
+    })?;
     if options.type_name.is_some() {
         return refuse(SYNTAX);
     }

@@ -165,7 +165,7 @@ fn load(context: &Context<'_>, key: &[u8], metadata: Metadata) -> Result<Value> 
     })?;
     Ok(match kind {
         Kind::List => {
-            let list = List(collection);
+            let list = List::new(collection);
             Value::List(Result::from_iter(
                 list.range(0..list.len(), Direction::Forward),
             )?)
@@ -175,7 +175,7 @@ fn load(context: &Context<'_>, key: &[u8], metadata: Metadata) -> Result<Value> 
         Kind::SortedSet => Value::SortedSet(load_table(collection, |(member, score)| {
             (member, decode_score(&score))
         })?),
-        Kind::Stream => Value::Stream(Box::new(load_stream(&Stream(collection))?)),
+        Kind::Stream => Value::Stream(Box::new(load_stream(&Stream::new(collection))?)),
     })
 }
 
@@ -183,10 +183,10 @@ fn load_table<T, All: FromIterator<T>>(
     collection: Collection<'_>,
     convert: impl Fn((Bytes, Bytes)) -> T,
 ) -> Result<All> {
-    let table = Table(collection);
+    let table = Table::new(collection);
     let elements: Vec<_> = table.fields()?.collect::<Result<_>>()?;
     if elements.len() as u64 != table.len() {
-        return Err(table.0.damaged());
+        return Err(table.collection.damaged());
     }
     Ok(elements.into_iter().map(convert).collect())
 }
@@ -206,25 +206,23 @@ fn store(
             return Ok(KeyEntry::read(context, key)?.set(batch, string, expires_at_ms)?);
         }
         Value::List(elements) => {
-            let mut list = List(empty(Kind::List)?);
-            for element in elements {
-                list.push(End::Right, element.clone());
-            }
-            list.0
+            let mut list = List::new(empty(Kind::List)?);
+            list.push(End::Right, elements)?;
+            list.collection
         }
         Value::Set(members) => {
-            let mut table = Table(empty(Kind::Set)?);
+            let mut table = Table::new(empty(Kind::Set)?);
             for member in members {
                 table.insert(member, b"")?;
             }
-            table.0
+            table.collection
         }
         Value::Hash(fields) => {
-            let mut table = Table(empty(Kind::Hash)?);
+            let mut table = Table::new(empty(Kind::Hash)?);
             for (field, value) in fields {
                 table.insert(field, value)?;
             }
-            table.0
+            table.collection
         }
         Value::SortedSet(scores) => {
             let mut set = SortedSet::new(empty(Kind::SortedSet)?);
@@ -234,9 +232,9 @@ fn store(
             set.into_collection()
         }
         Value::Stream(content) => {
-            let mut stream = Stream(empty(Kind::Stream)?);
+            let mut stream = Stream::new(empty(Kind::Stream)?);
             fill_stream(&mut stream, content)?;
-            stream.0
+            stream.collection
         }
     };
     collection.expire_at(expires_at_ms);
@@ -259,7 +257,7 @@ fn load_stream(stream: &Stream<'_>) -> Result<rdb::Stream> {
         content.entries.insert(convert(id), fields);
     }
     if content.entries.len() as u64 != stream.len() {
-        return Err(stream.0.damaged());
+        return Err(stream.collection.damaged());
     }
     for group in stream.groups()? {
         let copy = content.groups.entry(group.name.clone()).or_default();
@@ -283,7 +281,7 @@ fn load_stream(stream: &Stream<'_>) -> Result<rdb::Stream> {
 fn fill_stream(stream: &mut Stream<'_>, content: &rdb::Stream) -> Result<()> {
     let convert = |id: rdb::StreamId| Id::new(id.ms, id.seq);
     for (&id, fields) in &content.entries {
-        stream.add(convert(id), fields);
+        stream.add(convert(id), fields)?;
     }
     stream.set_last_id(convert(content.last_id));
     stream.set_entries_added(content.entries_added);

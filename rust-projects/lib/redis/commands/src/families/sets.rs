@@ -14,7 +14,7 @@ use crate::parse::arguments::{at_least, pop_count};
 use crate::types::{Collection, Operation, Table};
 
 fn read<'a>(context: &'a Context<'a>, key: &'a [u8]) -> Outcome<Table<'a>> {
-    Collection::read(context, key, Kind::Set).map(Table)
+    Collection::read(context, key, Kind::Set).map(Table::new)
 }
 
 fn read_all<'a>(context: &'a Context<'a>, keys: &'a [Bytes]) -> Outcome<Vec<Table<'a>>> {
@@ -22,7 +22,7 @@ fn read_all<'a>(context: &'a Context<'a>, keys: &'a [Bytes]) -> Outcome<Vec<Tabl
 }
 
 fn open<'a>(context: &'a Context<'a>, key: &'a [u8]) -> Outcome<Table<'a>> {
-    Collection::open(context, key, Kind::Set).map(Table)
+    Collection::open(context, key, Kind::Set).map(Table::new)
 }
 
 pub(crate) fn sadd(args: &[Bytes], context: &Context<'_>, batch: &mut Batch) -> Outcome {
@@ -30,10 +30,10 @@ pub(crate) fn sadd(args: &[Bytes], context: &Context<'_>, batch: &mut Batch) -> 
     let before = set.len();
     set.prefetch(args[2..].iter());
     for member in &args[2..] {
-        set.insert(member, b"")?;
+        set.insert_new(member, b"")?;
     }
     let added = set.len() - before;
-    set.0.save(batch, &["sadd"])?;
+    set.collection.save(batch, &["sadd"])?;
     Ok(count(added))
 }
 
@@ -43,15 +43,15 @@ pub(crate) fn srem(args: &[Bytes], context: &Context<'_>, batch: &mut Batch) -> 
 
 pub(crate) fn smove(args: &[Bytes], context: &Context<'_>, batch: &mut Batch) -> Outcome {
     let mut source = open(context, &args[1])?;
-    if !source.0.exists() {
+    if !source.collection.exists() {
         return Ok(count(0));
     }
     let mut target = open(context, &args[2])?;
-    let is_member = source.remove(&args[3])?.is_some();
+    let is_member = source.remove(&args[3])?;
     if is_member && args[1] != args[2] {
-        target.insert(&args[3], b"")?;
-        source.0.save(batch, &["srem"])?;
-        target.0.save(batch, &["sadd"])?;
+        target.insert_new(&args[3], b"")?;
+        source.collection.save(batch, &["srem"])?;
+        target.collection.save(batch, &["sadd"])?;
     }
     Ok(count(is_member))
 }
@@ -68,7 +68,7 @@ pub(crate) fn spop(args: &[Bytes], context: &Context<'_>, batch: &mut Batch) -> 
         set.remove(&member)?;
         members.push(member);
     }
-    set.0.save(batch, &["spop"])?;
+    set.collection.save(batch, &["spop"])?;
     Ok(match wanted {
         None => members.pop().map_or(Reply::Null, Reply::Bulk),
         Some(_) => Items::of_strings(context, members.into_iter().map(Ok))?.into_set(),
@@ -84,7 +84,7 @@ pub(crate) fn scard(args: &[Bytes], context: &Context<'_>, _: &mut Batch) -> Out
 }
 
 pub(crate) fn sismember(args: &[Bytes], context: &Context<'_>, _: &mut Batch) -> Outcome {
-    Ok(count(read(context, &args[1])?.get(&args[2])?.is_some()))
+    Ok(count(read(context, &args[1])?.contains(&args[2])?))
 }
 
 pub(crate) fn smismember(args: &[Bytes], context: &Context<'_>, _: &mut Batch) -> Outcome {
@@ -173,10 +173,10 @@ fn store(
     event: &str,
 ) -> Outcome {
     let sets = read_all(context, &args[2..])?;
-    let mut target = Table(Collection::replacing(context, &args[1], Kind::Set)?);
+    let mut target = Table::new(Collection::replacing(context, &args[1], Kind::Set)?);
     for member in Table::combine(&sets, operation)? {
         target.insert(&member?.0, b"")?;
-        target.0.check_size()?;
+        target.collection.check_size()?;
     }
-    target.0.save_result(batch, event)
+    target.collection.save_result(batch, event)
 }

@@ -156,7 +156,7 @@ fn look_up(context: &Context<'_>, pattern: &[u8], element: &Bytes) -> Outcome<Op
             Some(metadata.into_payload(context.reader, &key)?)
         }
         (Some(Kind::Hash), Some(field)) => {
-            Table(Collection::open(context, &key, Kind::Hash)?).get(field)?
+            Table::new(Collection::open(context, &key, Kind::Hash)?).get(field)?
         }
         _ => None,
     })
@@ -172,8 +172,8 @@ fn elements(context: &Context<'_>, key: &[u8], options: &mut Options<'_>) -> Out
     };
     match source.kind {
         Kind::List => {
-            let list = List(source);
-            options.select(context, Box::new(list.range(0..list.len(), direction)))
+            let list = List::new(source);
+            options.select(context, list.range(0..list.len(), direction))
         }
         Kind::SortedSet => {
             let set = SortedSet::new(source);
@@ -185,7 +185,7 @@ fn elements(context: &Context<'_>, key: &[u8], options: &mut Options<'_>) -> Out
             if options.keeps_order && options.target.is_some() {
                 (options.keeps_order, options.by, options.compares_bytes) = (false, None, true);
             }
-            let set = Table(source);
+            let set = Table::new(source);
             options.select(context, Box::new(set.fields()?.map(|field| Ok(field?.0))))
         }
     }
@@ -212,12 +212,19 @@ fn run(args: &[Bytes], context: &Context<'_>, batch: &mut Batch, may_store: bool
         }
         return Ok(items.into_reply());
     };
-    let mut list = List(Collection::replacing(context, &args[target], Kind::List)?);
+
+    let mut result = Vec::new();
+    let mut bytes = 0;
     for value in values {
-        list.push(End::Right, value?.unwrap_or_default());
-        list.0.check_size()?;
+        let value = value?.unwrap_or_default();
+        bytes += size_of::<Bytes>() + value.len();
+        context.check_written(bytes)?;
+        result.push(value);
     }
-    list.0.save_result(batch, "sortstore")
+
+    let mut list = List::new(Collection::replacing(context, &args[target], Kind::List)?);
+    list.push(End::Right, &result)?;
+    list.collection.save_result(batch, "sortstore")
 }
 
 pub(crate) fn sort(args: &[Bytes], context: &Context<'_>, batch: &mut Batch) -> Outcome {

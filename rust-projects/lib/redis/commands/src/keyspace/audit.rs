@@ -1,19 +1,21 @@
 //! Finds the records that contradict each other, as far as this does not depend on a type.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
 use bytes::{Buf, Bytes};
-use storage::{Batch, Direction, Engine, Reader, Usage};
+use storage::{Batch, Direction, Engine, KeyRange, Reader, Usage};
 
 use super::{
     Column, Content, Database, Kind, Large, Metadata, NEXT_ID_KEY, RECORD_PREFIX_BYTES, Records,
     chunks, garbage,
 };
-use crate::Result;
+use crate::{Error, Result};
 
 /// Number of changes after which a batch is written.
 const BATCH_CHANGES: usize = 1000;
+/// The start of the names that a repair gives to keys, groups and consumers.
+pub(crate) const RECOVERED_PREFIX: &str = "kvs-admin-recovered:";
 
 /// A contradiction in the stored data.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -29,6 +31,16 @@ pub struct Finding {
 /// A kind of contradiction. Each comment says how a repair removes it.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum Fault {
+    /// The engine has dropped a damaged record of this key. A repair cannot undo that.
+    #[error("a change of it was damaged, so a part of its value is missing or outdated")]
+    LostChange,
+    /// The same for a record that belongs to no key, such as a user or a script.
+    #[error("a change of the internal record \"{}\" was damaged", .0.escape_ascii())]
+    LostRecord(Bytes),
+    /// The key is created from the chunks or records that have lost their metadata. It gets its old
+    /// name if that is known and free.
+    #[error("its main record is lost; a repair creates it from the parts of its value")]
+    LostMetadata,
     /// The entry in the column `expiry` or `large` is written again.
     #[error("it is missing in the list of expiring or of large keys")]
     Unlisted,
@@ -45,8 +57,8 @@ pub enum Fault {
     /// The mark is deleted, and the key keeps the records that are left.
     #[error("it exists, but its records are marked as deleted")]
     MarkedAsGarbage,
-    /// These many records are marked as garbage, so that the server deletes them.
-    #[error("{0} records belong to no key")]
+    /// These many records are marked as garbage again, so that the server deletes them.
+    #[error("{0} records of a deleted collection have reappeared")]
     Orphans(u64),
     /// The records are counted again.
     #[error("the stored number or size of its records is wrong")]
@@ -54,10 +66,10 @@ pub enum Fault {
     /// The elements are counted again. A key without elements is removed, unless it is a stream.
     #[error("its stored length does not match its elements")]
     Length,
-    /// All elements that exist get consecutive positions, in their order.
-    #[error("its elements are not at the expected positions")]
-    Positions,
-    /// The index is made to agree with the members.
+    /// The versions are merged, so that each of their elements is kept.
+    #[error("one of its pages exists in two versions")]
+    Pages,
+    /// Each of the two gets the entries that only the other one has.
     #[error("its index of scores does not match its members")]
     ScoreIndex,
     /// The buckets are built again.
@@ -66,6 +78,9 @@ pub enum Fault {
     /// The counts and the owners are made to agree with the pending entries.
     #[error("its consumer groups do not match their pending entries")]
     Groups,
+    /// The consumers and the pending entries move to a group with this new name.
+    #[error("the record of a consumer group is lost; a repair names the group \"{}\"", .0.escape_ascii())]
+    LostGroup(Bytes),
 }
 
 impl fmt::Display for Finding {
@@ -77,8 +92,17 @@ impl fmt::Display for Finding {
     }
 }
 
-/// The keys and metadata that point to the chunks or the records with each id.
-type Owners = BTreeMap<u64, Vec<(Bytes, Metadata)>>;
+/// A key and its metadata.
+type Owner = (Bytes, Metadata);
+
+/// The keys of one database that have chunks or records, by the ids of these.
+#[derive(Default)]
+struct LargeKeys {
+    strings: BTreeMap<u64, Vec<Owner>>,
+    collections: BTreeMap<u64, Vec<Owner>>,
+    /// The keys that the column `large` lists, but that have no metadata.
+    lost: BTreeMap<u64, Bytes>,
+}
 
 /// A pass over the stored data. It computes the fix for each finding, but only a repair writes it.
 pub(crate) struct Audit<'a> {
@@ -126,19 +150,32 @@ impl<'a> Audit<'a> {
     }
 
     /// Reads all metadata, and all records of collections. Ignores metadata of an unknown format.
-    pub(crate) fn examine_keys(&mut self) -> Result<()> {
+    /// Also reports the keys to which the `damaged` engine keys belong.
+    pub(crate) fn examine_keys(&mut self, damaged: &[Bytes]) -> Result<()> {
+        super::check_format(self.reader)?;
+        for engine_key in damaged.iter().filter(|key| Database::split(key).is_none()) {
+            self.report(
+                Database::default(),
+                None,
+                Fault::LostRecord(engine_key.clone()),
+            );
+        }
+
         let mut next_id = 0;
         for database in Database::all() {
-            let (strings, collections) = self.examine_metadata(database)?;
-            // Chunks whose metadata is lost would show up in the gaps of a new value with their id.
-            let last_chunks = chunks::last_id(self.reader, database)?;
-            for id in strings.keys().copied().chain(last_chunks) {
+            let mut keys = self.examine_metadata(database)?;
+            self.examine_listings(database, &mut keys)?;
+            self.recover_metadata(database, &mut keys)?;
+            if let Some((id, _)) = keys.strings.last_key_value() {
                 next_id = next_id.max(id.saturating_add(1));
             }
-            self.choose_owners(database, strings)?;
-            let owners = self.choose_owners(database, collections)?;
-            self.examine_records(database, owners)?;
+
+            let strings = self.choose_owners(database, keys.strings)?;
+            let collections = self.choose_owners(database, keys.collections)?;
+            self.report_damaged(database, damaged, &strings, &collections);
+            self.examine_records(database, collections)?;
         }
+
         if chunks::next_id(self.reader)? < next_id {
             self.report(Database::default(), None, Fault::NextId);
             self.fixes.put(NEXT_ID_KEY, next_id.to_be_bytes().to_vec());
@@ -146,70 +183,189 @@ impl<'a> Audit<'a> {
         self.flush().map(drop)
     }
 
-    /// Compares the metadata with the columns `expiry` and `large`. Returns the owners of chunks,
-    /// and the owners of records.
-    fn examine_metadata(&mut self, database: Database) -> Result<(Owners, Owners)> {
-        let (reader, mut strings, mut collections) = (self.reader, Owners::new(), Owners::new());
+    /// Checks that the columns `expiry` and `large` list each key that they should.
+    fn examine_metadata(&mut self, database: Database) -> Result<LargeKeys> {
+        let reader = self.reader;
+        let mut keys = LargeKeys::default();
+
         for record in reader.scan(&database.range(Column::Metadata), Direction::Forward) {
             let (engine_key, envelope) = record?;
             let key = engine_key.slice(1..);
-            let Ok(metadata) = Metadata::decode(database, &key, envelope) else {
-                continue;
+            let metadata = match Metadata::decode(database, &key, envelope) {
+                Ok(metadata) => metadata,
+                Err(Error::OldFormat) => return Err(Error::OldFormat),
+                Err(_) => continue,
             };
-            let at = metadata.expires_at_ms;
-            let expiry = at.map(|at| database.expiry_key(at, &key));
-            let large = metadata.is_large().then(|| database.large_key(&key));
-            for entry in expiry.into_iter().chain(large) {
-                if !reader.contains(&entry)? {
+
+            for (entry, value) in entries_of(database, &key, &metadata) {
+                if reader.get(&entry)?.as_ref() != Some(&value) {
                     self.report(database, Some(&key), Fault::Unlisted);
-                    self.fixes.put(entry, "");
+                    self.fixes.put(entry, value);
                 }
             }
             if self.fixes.len() >= BATCH_CHANGES {
                 self.flush()?;
             }
-            let owners = match &metadata.content {
-                Content::Inline(_) => None,
-                Content::Chunks(chunks) => Some(strings.entry(chunks.id)),
-                Content::Collection(descriptor) => {
-                    self.collections
-                        .push((database, key.clone(), descriptor.kind));
-                    descriptor.large().map(|large| collections.entry(large.id))
+            self.add_key(database, key, metadata, &mut keys);
+        }
+        Ok(keys)
+    }
+
+    /// Checks that the column `large` lists only large keys. Notes those without metadata as lost.
+    fn examine_listings(&mut self, database: Database, keys: &mut LargeKeys) -> Result<()> {
+        let reader = self.reader;
+        for entry in reader.scan(&database.range(Column::Large), Direction::Forward) {
+            let (engine_key, mut id) = entry?;
+            let key = engine_key.slice(1..);
+
+            let is_large = match reader.get(&database.value_key(&key))? {
+                Some(envelope) => {
+                    let metadata = Metadata::decode(database, &key, envelope);
+                    !metadata.is_ok_and(|metadata| !metadata.is_large())
                 }
+                None => match id.try_get_u64() {
+                    Ok(id)
+                        if !keys.lost.contains_key(&id)
+                            && self.is_orphan(database, id, keys)? =>
+                    {
+                        keys.lost.insert(id, key.clone());
+                        true
+                    }
+                    _ => false,
+                },
             };
-            if let Some(owners) = owners {
-                owners.or_default().push((key, metadata));
-            }
-        }
-        for entry in reader.scan_keys(&database.range(Column::Large), Direction::Forward) {
-            let key = entry?.slice(1..);
-            let envelope = reader.get(&database.value_key(&key))?;
-            let metadata = envelope.map(|envelope| Metadata::decode(database, &key, envelope));
-            if metadata.is_none_or(|metadata| metadata.is_ok_and(|it| !it.is_large())) {
+            if !is_large {
                 self.report(database, Some(&key), Fault::WronglyListed);
-                self.fixes.delete(database.large_key(&key));
+                self.fixes.delete(engine_key);
             }
         }
-        Ok((strings, collections))
+        Ok(())
+    }
+
+    /// Gives a key to the chunks and the records that have none.
+    fn recover_metadata(&mut self, database: Database, keys: &mut LargeKeys) -> Result<()> {
+        let mut ids = stored_ids(self.reader, database, Column::Chunks)?;
+        ids.extend(stored_ids(self.reader, database, Column::Records)?);
+        let expiries = expiries_of(self.reader, database, &keys.lost.values().collect())?;
+
+        for id in ids {
+            if !self.is_orphan(database, id, keys)? {
+                continue;
+            }
+            let Some(content) = Content::from_parts(self.reader, database, id)? else {
+                continue;
+            };
+
+            let key = match keys.lost.remove(&id) {
+                Some(key) => key,
+                None => self.unused_key(database, id)?,
+            };
+            let metadata = Metadata {
+                expires_at_ms: expiries.get(&key).copied(),
+                content,
+            };
+            self.report(database, Some(&key), Fault::LostMetadata);
+            self.put_key(database, &key, &metadata);
+            self.add_key(database, key, metadata, keys);
+        }
+        self.flush().map(drop)
+    }
+
+    /// Returns true if chunks or records have this `id`, and belong neither to a key nor to a
+    /// deleted collection.
+    fn is_orphan(&self, database: Database, id: u64, keys: &LargeKeys) -> Result<bool> {
+        if keys.strings.contains_key(&id) || keys.collections.contains_key(&id) {
+            return Ok(false);
+        }
+
+        let has_any = |column| {
+            let range = KeyRange::prefix(&database.engine_key(column, &id.to_be_bytes(), b""));
+            let first = self.reader.scan_keys(&range, Direction::Forward).next();
+            first.transpose().map(|first| first.is_some())
+        };
+        Ok(!has_any(Column::Garbage)? && (has_any(Column::Chunks)? || has_any(Column::Records)?))
+    }
+
+    /// Remembers a key for the later steps.
+    fn add_key(
+        &mut self,
+        database: Database,
+        key: Bytes,
+        metadata: Metadata,
+        keys: &mut LargeKeys,
+    ) {
+        let owners = match &metadata.content {
+            Content::Inline(_) => None,
+            Content::Chunks(chunks) => Some(keys.strings.entry(chunks.id)),
+            Content::Collection(descriptor) => {
+                self.collections
+                    .push((database, key.clone(), descriptor.kind));
+                descriptor
+                    .large()
+                    .map(|large| keys.collections.entry(large.id))
+            }
+        };
+        if let Some(owners) = owners {
+            owners.or_default().push((key, metadata));
+        }
+    }
+
+    fn put_key(&mut self, database: Database, key: &[u8], metadata: &Metadata) {
+        self.fixes.put(database.value_key(key), metadata.encode());
+        for (entry, value) in entries_of(database, key, metadata) {
+            self.fixes.put(entry, value);
+        }
+    }
+
+    /// Returns a new key for the value with this `id`.
+    fn unused_key(&self, database: Database, id: u64) -> Result<Bytes> {
+        let mut key = format!("{RECOVERED_PREFIX}{id}").into_bytes();
+        while self.reader.contains(&database.value_key(&key))? {
+            key.push(b'+');
+        }
+        Ok(key.into())
+    }
+
+    /// Reports the keys of `database` to which any of the `damaged` engine keys belong.
+    fn report_damaged(
+        &mut self,
+        database: Database,
+        damaged: &[Bytes],
+        strings: &BTreeMap<u64, Owner>,
+        collections: &BTreeMap<u64, Owner>,
+    ) {
+        let key_of = |engine_key: &Bytes| {
+            let (_, column, mut rest) =
+                Database::split(engine_key).filter(|it| it.0 == database)?;
+            let owners = match column {
+                Column::Metadata => return Some(engine_key.slice_ref(rest)),
+                Column::Chunks => strings,
+                Column::Records => collections,
+                Column::Expiry | Column::Large | Column::Garbage => return None,
+            };
+            let (key, _) = owners.get(&rest.try_get_u64().ok()?)?;
+            Some(key.clone())
+        };
+
+        for key in BTreeSet::from_iter(damaged.iter().filter_map(key_of)) {
+            self.report(database, Some(&key), Fault::LostChange);
+        }
     }
 
     /// Returns one key for each id. Replaces several keys by a new one without an expiry.
     fn choose_owners(
         &mut self,
         database: Database,
-        all: Owners,
-    ) -> Result<BTreeMap<u64, (Bytes, Metadata)>> {
+        all: BTreeMap<u64, Vec<Owner>>,
+    ) -> Result<BTreeMap<u64, Owner>> {
         let mut chosen = BTreeMap::new();
         for (id, mut owners) in all {
             if owners.len() == 1 {
                 chosen.extend(owners.pop().map(|owner| (id, owner)));
                 continue;
             }
-            let mut new_key = format!("kvs-admin-recovered:{id}").into_bytes();
-            while self.reader.contains(&database.value_key(&new_key))? {
-                new_key.push(b'+');
-            }
-            let new_key = Bytes::from(new_key);
+
+            let new_key = self.unused_key(database, id)?;
             for (key, metadata) in &owners {
                 self.report(database, Some(key), Fault::SharedValue(new_key.clone()));
                 self.fixes.delete(database.value_key(key));
@@ -223,9 +379,7 @@ impl<'a> Audit<'a> {
             });
             if let Some(mut metadata) = latest {
                 metadata.expires_at_ms = None;
-                self.fixes
-                    .put(database.value_key(&new_key), metadata.encode());
-                self.fixes.put(database.large_key(&new_key), "");
+                self.put_key(database, &new_key, &metadata);
                 let kind = metadata.collection().map(|descriptor| descriptor.kind);
                 self.collections
                     .extend(kind.map(|kind| (database, new_key.clone(), kind)));
@@ -238,11 +392,7 @@ impl<'a> Audit<'a> {
 
     /// Checks that the records of each id belong either to a key that knows their size, or to a
     /// deleted collection.
-    fn examine_records(
-        &mut self,
-        database: Database,
-        owners: BTreeMap<u64, (Bytes, Metadata)>,
-    ) -> Result<()> {
+    fn examine_records(&mut self, database: Database, owners: BTreeMap<u64, Owner>) -> Result<()> {
         let (reader, mut stored) = (self.reader, measure_records(self.reader, database)?);
         for record in reader.scan(&database.range(Column::Garbage), Direction::Forward) {
             let (engine_key, value) = record?;
@@ -283,6 +433,48 @@ impl<'a> Audit<'a> {
         }
         Ok(())
     }
+}
+
+/// Returns the entries that `key` must have in the columns `expiry` and `large`.
+fn entries_of(
+    database: Database,
+    key: &[u8],
+    metadata: &Metadata,
+) -> impl Iterator<Item = (Bytes, Bytes)> + use<> {
+    let expiry = |at| (database.expiry_key(at, key), Bytes::new());
+    let listing = |id: [u8; 8]| (database.large_key(key), Bytes::copy_from_slice(&id));
+    metadata
+        .expires_at_ms
+        .map(expiry)
+        .into_iter()
+        .chain(metadata.listing().map(listing))
+}
+
+/// Returns the stored expiry times of those `keys` that the column `expiry` lists.
+fn expiries_of(
+    reader: &dyn Reader,
+    database: Database,
+    keys: &BTreeSet<&Bytes>,
+) -> Result<BTreeMap<Bytes, u64>> {
+    let mut expiries = BTreeMap::new();
+    for entry in reader.scan_keys(&database.range(Column::Expiry), Direction::Forward) {
+        let mut key = entry?.slice(1..);
+        if let Ok(at) = key.try_get_u64()
+            && keys.contains(&key)
+        {
+            expiries.insert(key, at);
+        }
+    }
+    Ok(expiries)
+}
+
+/// Returns the ids in the column `chunks` or `records`.
+fn stored_ids(reader: &dyn Reader, database: Database, column: Column) -> Result<BTreeSet<u64>> {
+    let mut ids = BTreeSet::new();
+    for engine_key in reader.scan_keys(&database.range(column), Direction::Forward) {
+        ids.extend(engine_key?.slice(1..).try_get_u64());
+    }
+    Ok(ids)
 }
 
 /// Returns for each id the size of its records, and the key of the first one.

@@ -58,6 +58,28 @@ impl Chunks {
         Ok(chunks)
     }
 
+    /// Describes the stored chunks with this `id`, if there are any.
+    pub(super) fn measure(
+        reader: &dyn Reader,
+        database: Database,
+        id: u64,
+    ) -> Result<Option<Self>> {
+        let mut chunks = Self {
+            database,
+            id,
+            len: 0,
+            stored: 0,
+        };
+
+        for chunk_key in reader.scan_keys(&chunks.keys(0..usize::MAX), Direction::Forward) {
+            let chunk_key = chunk_key?;
+            let len = reader.value_len(&chunk_key)?.unwrap_or(0);
+            chunks.len = offset_of(&chunk_key) + len;
+            chunks.stored += len;
+        }
+        Ok((chunks.stored > 0).then_some(chunks))
+    }
+
     pub(super) fn decode(database: Database, mut bytes: &[u8]) -> Option<Self> {
         Some(Self {
             database,
@@ -209,13 +231,6 @@ impl Chunks {
 
 pub(super) fn next_id(reader: &dyn Reader) -> Result<u64> {
     Ok(reader.get(NEXT_ID_KEY)?.map_or(0, |id| last_number(&id)))
-}
-
-/// Returns the highest id of the chunks in `database`.
-pub(super) fn last_id(reader: &dyn Reader, database: Database) -> Result<Option<u64>> {
-    let mut keys = reader.scan_keys(&database.range(Column::Chunks), Direction::Reverse);
-    let last = keys.next().transpose()?;
-    Ok(last.and_then(|key| key.slice(1..).try_get_u64().ok()))
 }
 
 fn offset_of(chunk_key: &[u8]) -> usize {

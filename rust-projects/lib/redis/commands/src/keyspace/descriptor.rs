@@ -4,8 +4,8 @@
 //! removing and measuring work in the same way for all types.
 //!
 //! ```text
-//!   kind: u8, length, five numbers, 0, (record key, record value) ...        small
-//!   kind: u8, length, five numbers, 1, id, records, bytes, revision          large
+//!   kind: u8, length, header, 0, (record key, record value) ...        small
+//!   kind: u8, length, header, 1, id, records, bytes, revision          large
 //! ```
 //!
 //! Numbers are unsigned LEB128, and a byte string begins with its length.
@@ -14,7 +14,7 @@ use bytes::{Buf, Bytes};
 use sha2::{Digest, Sha256};
 use storage::{Batch, Direction, KeyRange, Reader, Usage};
 
-use super::{Column, Database};
+use super::{Column, Database, Header};
 use crate::Result;
 
 /// Number of bytes of an engine key before the key of a record: the column and the id.
@@ -39,6 +39,10 @@ impl Kind {
         Self::Stream,
     ];
 
+    fn from_number(number: u8) -> Option<Self> {
+        Self::ALL.into_iter().find(|&kind| kind as u8 == number)
+    }
+
     /// Returns the name that TYPE reports.
     pub(crate) fn name(self) -> &'static str {
         match self {
@@ -57,8 +61,7 @@ pub(crate) struct Descriptor {
     pub(crate) kind: Kind,
     /// Number of elements. An element can have several records.
     pub(crate) len: u64,
-    /// Numbers whose meaning depends on `kind`.
-    pub(crate) numbers: [u64; 5],
+    pub(crate) header: Header,
     pub(crate) records: Records,
 }
 
@@ -82,14 +85,39 @@ pub(crate) struct Large {
 }
 
 impl Descriptor {
+    /// Describes the stored records with this `id`, if there are any. The length and the header are
+    /// not filled in.
+    pub(super) fn measure(
+        reader: &dyn Reader,
+        database: Database,
+        id: u64,
+    ) -> Result<Option<Self>> {
+        let mut large = Large {
+            database,
+            id,
+            usage: Usage::default(),
+            revision: 0,
+        };
+        for key in reader.scan_keys(&large.range(), Direction::Forward) {
+            let key = key?;
+            large.usage.change(&key, None, reader.value_len(&key)?);
+        }
+
+        let kind = Kind::from_number(id as u8).filter(|_| large.usage.keys > 0);
+        Ok(kind.map(|kind| Self {
+            kind,
+            len: 0,
+            header: Header::default(),
+            records: Records::Large(large),
+        }))
+    }
+
     pub(super) fn decode(database: Database, mut bytes: Bytes) -> Option<Self> {
         let input = &mut bytes;
-        let kind = input.try_get_u8().ok()?;
-        let kind = Kind::ALL.into_iter().find(|&known| known as u8 == kind)?;
-        let (len, mut numbers) = (take_number(input)?, [0; 5]);
-        for number in &mut numbers {
-            *number = take_number(input)?;
-        }
+        let kind = Kind::from_number(input.try_get_u8().ok()?)?;
+        let len = take_number(input)?;
+        let header = Header::decode(kind, input)?;
+
         let records = if take_number(input)? == 0 {
             let mut records = Vec::new();
             while !input.is_empty() {
@@ -110,7 +138,7 @@ impl Descriptor {
         Some(Self {
             kind,
             len,
-            numbers,
+            header,
             records,
         })
     }
@@ -118,9 +146,9 @@ impl Descriptor {
     pub(super) fn encode(&self) -> Vec<u8> {
         let mut out = Vec::with_capacity(128);
         out.push(self.kind as u8);
-        for number in std::iter::once(self.len).chain(self.numbers) {
-            put_number(number, &mut out);
-        }
+        put_number(self.len, &mut out);
+        self.header.encode(self.kind, &mut out);
+
         match &self.records {
             Records::Inline(records) => {
                 out.push(0);
@@ -150,10 +178,12 @@ impl Descriptor {
 impl Large {
     /// Chooses an unused id for the collection `key`. Ids are derived from the key and from `salt`,
     /// because a shared counter would make the transactions of all servers on TiKV conflict.
+    /// The last byte is `kind`, so that a repair can use the records without their metadata.
     pub(crate) fn allocate(
         reader: &dyn Reader,
         database: Database,
         key: &[u8],
+        kind: Kind,
         salt: u64,
     ) -> Result<Self> {
         let mut large = Self {
@@ -166,7 +196,8 @@ impl Large {
             let digest = Sha256::new()
                 .chain_update(large.id.to_be_bytes())
                 .chain_update(key);
-            large.id = (&digest.finalize()[..]).get_u64();
+            large.id = (&digest.finalize()[..]).get_u64() << 8 | kind as u64;
+
             let mut records = reader.scan_keys(&large.range(), Direction::Forward);
             if records.next().transpose()?.is_none() {
                 return Ok(large);
@@ -220,11 +251,20 @@ pub(crate) fn put_number(mut number: u64, out: &mut Vec<u8>) {
 
 /// Takes a result of [`put_number`] from the start of `input`.
 pub(crate) fn take_number(input: &mut Bytes) -> Option<u64> {
-    let last = input.iter().take(10).position(|&byte| byte < 0x80)?;
-    let groups = input[..=last].iter().rev();
-    let number = groups.fold(0, |number, byte| number << 7 | u64::from(byte & 0x7f));
-    input.advance(last + 1);
+    let (number, rest) = split_number(input)?;
+    input.advance(input.len() - rest.len());
     Some(number)
+}
+
+/// Returns the result of [`put_number`] at the start of `input`, and the rest.
+#[inline]
+pub(crate) fn split_number(input: &[u8]) -> Option<(u64, &[u8])> {
+    let last = input.iter().take(10).position(|&byte| byte < 0x80)?;
+    let (groups, rest) = input.split_at(last + 1);
+    let number = groups
+        .iter()
+        .rfold(0, |number, byte| number << 7 | u64::from(byte & 0x7f));
+    Some((number, rest))
 }
 
 /// Appends the length of `bytes`, and `bytes`.

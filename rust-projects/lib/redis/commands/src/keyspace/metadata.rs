@@ -13,7 +13,9 @@ use crate::{Error, Result};
 
 const FLAG_EXPIRES: u8 = 1;
 const FLAG_CHUNKS: u8 = 2;
-const FLAG_COLLECTION: u8 = 4;
+/// The flag of collections in earlier versions.
+const FLAG_OLD_COLLECTION: u8 = 4;
+const FLAG_COLLECTION: u8 = 8;
 /// Maximum length, in bytes, of a key that is looked up without an allocation.
 const STACK_KEY_BYTES: usize = 256;
 /// Maximum number of keys that one call of [`prefetch`] uses.
@@ -49,7 +51,9 @@ impl Value {
 fn decode(key: &[u8], mut envelope: Bytes, known_flags: u8) -> Result<(u8, Value)> {
     let len = envelope.len();
     let flags = envelope.try_get_u8().map_err(|_| truncated(key, len))?;
-    if flags & !known_flags != 0 {
+    if flags & !FLAG_EXPIRES == FLAG_OLD_COLLECTION {
+        return Err(Error::OldFormat);
+    } else if flags & !known_flags != 0 {
         return Err(Error::UnknownFlags {
             key: String::from_utf8_lossy(key).into_owned(),
             flags,
@@ -124,6 +128,39 @@ pub(crate) enum Content {
     Collection(Box<Descriptor>),
 }
 
+impl Content {
+    /// Describes the chunks or the records with this `id`, for a key that has lost its metadata.
+    pub(super) fn from_parts(
+        reader: &dyn Reader,
+        database: Database,
+        id: u64,
+    ) -> Result<Option<Self>> {
+        if let Some(descriptor) = Descriptor::measure(reader, database, id)? {
+            return Ok(Some(Self::Collection(Box::new(descriptor))));
+        }
+        Ok(Chunks::measure(reader, database, id)?.map(Self::Chunks))
+    }
+}
+
+/// Returns a record that stands for the damaged metadata of `key`, so that the key can be removed
+/// with all its parts. It has no expiry, and its value must never be sent to a client.
+///
+/// # Errors
+/// Reading failed.
+pub fn stand_in(reader: &dyn Reader, database: Database, key: &[u8]) -> Result<Bytes> {
+    let listing = reader.get(&database.large_key(key))?;
+    let content = match listing.and_then(|mut id| id.try_get_u64().ok()) {
+        Some(id) => Content::from_parts(reader, database, id)?,
+        None => None,
+    };
+
+    let metadata = Metadata {
+        expires_at_ms: None,
+        content: content.unwrap_or(Content::Inline(Bytes::new())),
+    };
+    Ok(metadata.encode())
+}
+
 impl Metadata {
     /// Returns the metadata of `key`, even if the key has expired.
     #[inline(always)]
@@ -194,11 +231,18 @@ impl Metadata {
 
     /// Returns true if the value has records of its own, so that the column `large` lists the key.
     pub(crate) fn is_large(&self) -> bool {
-        match &self.content {
-            Content::Inline(_) => false,
-            Content::Chunks(_) => true,
-            Content::Collection(descriptor) => descriptor.large().is_some(),
-        }
+        self.listing().is_some()
+    }
+
+    /// Returns the value of the key's entry in the column `large`, if it has one. With it, a repair
+    /// can replace lost metadata.
+    pub(crate) fn listing(&self) -> Option<[u8; 8]> {
+        let id = match &self.content {
+            Content::Inline(_) => None,
+            Content::Chunks(chunks) => Some(chunks.id),
+            Content::Collection(descriptor) => descriptor.large().map(|large| large.id),
+        };
+        id.map(u64::to_be_bytes)
     }
 
     pub(crate) fn is_expired(&self, now: StoreTime) -> bool {
@@ -229,7 +273,7 @@ impl Metadata {
                 descriptor.encode().len()
             }
         };
-        usage.change(key, None, self.is_large().then_some(1));
+        usage.change(key, None, self.listing().map(|id| 1 + id.len()));
         // Besides the key, each record has a column byte. The metadata also has the flags.
         let time_len = self.expires_at_ms.map_or(0, |_| TIME_BYTES);
         usage.change(key, None, Some(2 + time_len + content_len));

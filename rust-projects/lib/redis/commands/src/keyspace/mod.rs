@@ -10,14 +10,14 @@
 //!   metadata r            0x80 + n     key                      flags [expires_at_ms: u64, if flags & 1] content
 //!   expiry   e            0x90 + n     expires_at_ms: u64, key  (empty)
 //!   chunks   0xa0         0xa0 + n     id: u64, offset: u64     a part of a large value
-//!   large    0xb0         0xb0 + n     key                      (empty)
+//!   large    0xb0         0xb0 + n     key                      the id of its chunks or records
 //!   records  0xd0         0xd0 + n     id: u64, record key      a record of a large collection
 //!   garbage  0xe0         0xe0 + n     id: u64                  what is left of a deleted one
 //! ```
 //!
 //! The content of a metadata record is the value itself. For a large value (`flags & 2`), it is
 //! three `u64`: the id of the chunks, the length of the value, and the total length of the chunks.
-//! The engine key `0xc0` holds the next unused id. For a collection (`flags & 4`), the content is
+//! The engine key `0xc0` holds the next unused id. For a collection (`flags & 8`), the content is
 //! a descriptor. The column `large` lists the keys that have chunks or records.
 //!
 //! If the highest bit of `expires_at_ms` is set, the other bits are a Unix time. Otherwise they are
@@ -40,33 +40,35 @@ mod chunks;
 mod database;
 mod descriptor;
 mod garbage;
+mod header;
 mod metadata;
 mod sizes;
 mod sweep;
 
-use storage::{Batch, KeyRange, Reader};
+use storage::{Batch, Direction, KeyRange, Reader};
 
-pub(crate) use audit::Audit;
+pub(crate) use audit::{Audit, RECOVERED_PREFIX};
 pub use audit::{Fault, Finding};
 use chunks::NEXT_ID_KEY;
 pub(crate) use chunks::{CHUNK_BYTES, Chunks, PAGE_BYTES};
 pub(crate) use database::Column;
 pub use database::Database;
 pub(crate) use descriptor::{
-    Descriptor, Kind, Large, RECORD_PREFIX_BYTES, Records, put_bytes, put_number, take_bytes,
-    take_number,
+    Descriptor, Kind, Large, RECORD_PREFIX_BYTES, Records, put_bytes, put_number, split_number,
+    take_bytes, take_number,
 };
 pub use garbage::{is_garbage, reclaim};
+pub(crate) use header::{Header, Id, OuterPages, PageId, Place};
 pub(crate) use metadata::{Content, Metadata};
-pub use metadata::{PREFETCH_KEYS, Value, encode, expiry_in, prefetch};
+pub use metadata::{PREFETCH_KEYS, Value, encode, expiry_in, prefetch, stand_in};
 use sizes::TIME_BYTES;
 pub(crate) use sizes::counted_bytes;
 pub use sizes::{KEY_OVERHEAD_BYTES, VALUE_OVERHEAD_BYTES, op_bytes};
 pub use sweep::{EXPIRY_STEP_BYTES, ExpiryList, Swept, expire_due, expire_entries, next_expiry};
 pub(crate) use sweep::{ExpiryEntry, expired_keys};
 
-use crate::Result;
 use crate::clock::StoreTime;
+use crate::{Error, Result};
 
 /// Maximum number of expired keys to examine when keys are counted, so that counting is fast even
 /// if many keys expire at once.
@@ -90,6 +92,19 @@ pub const USER_COLUMN: u8 = b'U';
 pub(crate) const SETTING_COLUMN: u8 = b'S';
 /// First byte of the engine keys that carry [messages](crate::messages).
 pub const MESSAGE_COLUMN: u8 = b'M';
+
+/// Refuses data whose large values were written by an earlier version.
+pub(crate) fn check_format(reader: &dyn Reader) -> Result<()> {
+    for database in Database::all() {
+        let mut listed = reader.scan_keys(&database.range(Column::Large), Direction::Forward);
+        if let Some(key) = listed.next()
+            && reader.value_len(&key?)? == Some(0)
+        {
+            return Err(Error::OldFormat);
+        }
+    }
+    Ok(())
+}
 
 /// Returns whether `engine_key` belongs to the format of this module.
 pub fn owns(engine_key: &[u8]) -> bool {

@@ -2,6 +2,8 @@
 
 pub mod acl;
 #[cfg(test)]
+mod costs;
+#[cfg(test)]
 mod page;
 mod permissions;
 pub(crate) mod unsupported;

@@ -1,23 +1,28 @@
 //! The records of one key, as a command reads and changes them.
 
+use std::cmp::Ordering;
 use std::collections::BTreeMap;
 use std::ops::Bound;
 
 use bytes::Bytes;
 use resp::Reply;
-use storage::{Batch, Direction, Entries, KeyRange};
+use storage::{Batch, Direction, KeyRange, Op};
 
-use super::Stored;
+use super::{Stored, visits};
 use crate::context::events::Class;
 use crate::context::key_entry::KeyEntry;
 use crate::context::lookups;
 use crate::error::{Outcome, WRONG_TYPE, refuse};
-use crate::keyspace::{Content, Descriptor, Kind, Large, RECORD_PREFIX_BYTES, Records};
+use crate::keyspace::{Content, Descriptor, Header, Kind, Large, RECORD_PREFIX_BYTES, Records};
 use crate::{Context, Error, Result};
 
 /// Maximum size of the records that are stored in the metadata, in bytes. Each change writes and
 /// replicates all of them.
 const MAX_INLINE_BYTES: usize = 1 << 10;
+/// Number of consecutive records from which one deletion of their range replaces single deletions.
+const MIN_RANGE_RECORDS: usize = 100;
+/// Number of deleted records from which it can be cheaper to copy the others.
+const MIN_ABANDONED_RECORDS: u64 = 1000;
 
 /// An ordered map of records that hides whether they are stored in the metadata or on their own.
 /// Reads see the earlier changes. Nothing is written before [`Collection::save`].
@@ -29,15 +34,18 @@ pub(crate) struct Collection<'a> {
     pub(crate) kind: Kind,
     /// Number of elements. The type keeps it up to date.
     pub(crate) len: u64,
-    /// Numbers that the type stores in the metadata.
-    pub(crate) numbers: [u64; 5],
+    pub(crate) header: Header,
     entry: KeyEntry<'a>,
     expires_at_ms: Option<u64>,
     /// The stored records; `None` if `changes` has all records.
     large: Option<Large>,
     /// The last value of each changed record; `None` for a deletion.
     changes: BTreeMap<Bytes, Option<Bytes>>,
-    /// A first byte of keys, and all stored records that have it, by their engine keys.
+    /// Ranges of keys whose stored records are deleted. `changes` apply after these deletions.
+    deleted_ranges: Vec<KeyRange>,
+    /// Number of records that were deleted, singly or in ranges.
+    deleted_records: u64,
+    /// A first byte of keys, and all records that have it, with their changes.
     loaded: Option<(u8, BTreeMap<Bytes, Bytes>)>,
     /// True if the old value of the key is removed at the end.
     replaces: bool,
@@ -92,7 +100,7 @@ impl<'a> Collection<'a> {
         Ok(Self {
             kind: descriptor.kind,
             len: descriptor.len,
-            numbers: descriptor.numbers,
+            header: descriptor.header,
             expires_at_ms: metadata.expires_at_ms,
             replaces: false,
             ..collection
@@ -106,11 +114,13 @@ impl<'a> Collection<'a> {
             key,
             kind,
             len: 0,
-            numbers: [0; 5],
+            header: Header::default(),
             entry: KeyEntry::read(context, key)?,
             expires_at_ms: None,
             large: None,
             changes: BTreeMap::new(),
+            deleted_ranges: Vec::new(),
+            deleted_records: 0,
             loaded: None,
             replaces: true,
             is_changed: true,
@@ -140,16 +150,36 @@ impl<'a> Collection<'a> {
 
     /// Returns the error for a record that must exist, but is missing or has an unknown format.
     pub(crate) fn damaged(&self) -> Error {
-        let key = String::from_utf8_lossy(self.key).into_owned();
+        let key = self.key_text();
         Error::MissingChunk { key }
+    }
+
+    /// Returns the key for an error message.
+    pub(crate) fn key_text(&self) -> String {
+        String::from_utf8_lossy(self.key).into_owned()
     }
 
     /// Returns the value of the record `key`.
     pub(crate) fn get(&self, key: &[u8]) -> Result<Option<Bytes>> {
+        visits::count();
         match (self.changes.get(key), &self.large) {
             (Some(value), _) => Ok(value.clone()),
-            (None, Some(large)) => Ok(self.context.reader.get(&large.engine_key(key))?),
-            (None, None) => Ok(None),
+            (None, Some(large)) if !self.is_in_deleted_range(key) => {
+                Ok(self.context.reader.get(&large.engine_key(key))?)
+            }
+            (None, _) => Ok(None),
+        }
+    }
+
+    /// Returns the length of the value of the record `key` in bytes, without reading it.
+    pub(crate) fn value_len(&self, key: &[u8]) -> Result<Option<usize>> {
+        visits::count();
+        match (self.changes.get(key), &self.large) {
+            (Some(value), _) => Ok(value.as_ref().map(Bytes::len)),
+            (None, Some(large)) if !self.is_in_deleted_range(key) => {
+                Ok(self.context.reader.value_len(&large.engine_key(key))?)
+            }
+            (None, _) => Ok(None),
         }
     }
 
@@ -162,13 +192,12 @@ impl<'a> Collection<'a> {
         }
     }
 
-    /// Reads all records whose keys begin with `tag`, so that scans among them need no requests to
-    /// a remote store.
+    /// Reads all records whose keys begin with `tag`. Scans among them then need no requests to a
+    /// remote store, and do not pass over deleted records.
     pub(crate) fn load(&mut self, tag: u8) -> Result<()> {
-        if let Some(range) = self.engine_range(&KeyRange::prefix(&[tag])) {
-            let records = self.context.reader.scan(&range, Direction::Forward);
-            self.loaded = Some((tag, records.collect::<storage::Result<_>>()?));
-        }
+        let records = self.scan(&KeyRange::prefix(&[tag]), Direction::Forward);
+        let records = records.collect::<Result<_>>()?;
+        self.loaded = Some((tag, records));
         Ok(())
     }
 
@@ -178,24 +207,20 @@ impl<'a> Collection<'a> {
         range: &KeyRange,
         direction: Direction,
     ) -> Stored<'_, (Bytes, Bytes)> {
-        let stored = self.engine_range(range);
         let begins_with = |tag, bound: &Bound<Bytes>| match bound {
             Bound::Included(key) | Bound::Excluded(key) => key.first() == Some(tag),
             Bound::Unbounded => false,
         };
-        let stored = stored.map(|keys| match &self.loaded {
-            Some((tag, records))
-                if begins_with(tag, &range.start) && begins_with(tag, &range.end) =>
-            {
-                let records = records.range::<[u8], _>(keys.as_slices());
-                let records = records.map(|(key, value)| Ok((key.clone(), value.clone())));
-                match direction {
-                    Direction::Forward => Box::new(records) as Entries<'_>,
-                    Direction::Reverse => Box::new(records.rev()),
-                }
-            }
-            _ => self.context.reader.scan(&keys, direction),
-        });
+        if let Some((tag, loaded)) = &self.loaded
+            && begins_with(tag, &range.start)
+            && begins_with(tag, &range.end)
+        {
+            let records = within(loaded, range, direction);
+            return Box::new(records.map(|(key, value)| Ok((key.clone(), value.clone()))));
+        }
+
+        let stored = self.engine_range(range);
+        let stored = stored.map(|range| self.context.reader.scan(&range, direction));
         self.merge(stored.into_iter().flatten(), range, direction)
     }
 
@@ -211,44 +236,98 @@ impl<'a> Collection<'a> {
 
     /// Adds a record. The caller must know that there is none with this key.
     pub(crate) fn insert(&mut self, key: Bytes, value: Bytes) {
+        let bytes = record_bytes(&key, value.len());
         if let Some(Large { usage, .. }) = &mut self.large {
             usage.keys += 1;
-            usage.bytes += record_bytes(&key, &value);
+            usage.bytes += bytes;
         }
-        self.inserted_bytes += record_bytes(&key, &value);
+        self.inserted_bytes += bytes;
+
+        if let Some(loaded) = self.loaded_with(&key) {
+            loaded.insert(key.clone(), value.clone());
+        }
         self.changes.insert(key, Some(value));
         self.is_changed = true;
     }
 
-    /// Deletes a record. The caller must know that it exists, and that it has this `value`.
-    pub(crate) fn delete(&mut self, key: Bytes, value: &[u8]) {
-        if let Some(Large { usage, .. }) = &mut self.large {
-            usage.keys = usage.keys.saturating_sub(1);
-            usage.bytes = usage.bytes.saturating_sub(record_bytes(&key, value));
+    /// Deletes a record. The caller must know that it exists, and the length of its value.
+    pub(crate) fn delete(&mut self, key: Bytes, value_len: usize) {
+        self.forget(&key, value_len);
+        if self.large.is_some() {
             self.changes.insert(key, None);
         } else {
             self.changes.remove(&key);
         }
-        self.is_changed = true;
     }
 
-    /// Adds or replaces a record. Returns its old value.
-    pub(crate) fn put(&mut self, key: Bytes, value: Bytes) -> Result<Option<Bytes>> {
-        let old = self.remove(key.clone())?;
+    /// Deletes `records`, each given as for [`Collection::delete`]. They must be in order, and no
+    /// other record may lie between them. However many they are, this writes only a few bytes.
+    pub(crate) fn delete_run(&mut self, records: impl ExactSizeIterator<Item = (Bytes, usize)>) {
+        if self.large.is_none() || records.len() < MIN_RANGE_RECORDS {
+            return records.for_each(|(key, value_len)| self.delete(key, value_len));
+        }
+
+        let mut range = KeyRange::all();
+        for (key, value_len) in records {
+            self.forget(&key, value_len);
+            if range.start == Bound::Unbounded {
+                range.start = Bound::Included(key.clone());
+            }
+            range.end = Bound::Included(key);
+        }
+
+        let bounds = (range.start.clone(), range.end.clone());
+        self.changes.extract_if(bounds, |_, _| true).for_each(drop);
+        self.deleted_ranges.push(range);
+    }
+
+    /// Adds or replaces a record, without reading the old one. Returns true if it is new.
+    pub(crate) fn put(&mut self, key: Bytes, value: Bytes) -> Result<bool> {
+        let existed = self.remove(key.clone())?;
         self.insert(key, value);
-        Ok(old)
+        Ok(!existed)
     }
 
-    /// Deletes a record if it exists. Returns its value.
-    pub(crate) fn remove(&mut self, key: Bytes) -> Result<Option<Bytes>> {
-        Ok(self.get(&key)?.inspect(|old| self.delete(key, old)))
+    /// Deletes a record without reading it. Returns true if it existed.
+    pub(crate) fn remove(&mut self, key: Bytes) -> Result<bool> {
+        let value_len = self.value_len(&key)?;
+        if let Some(value_len) = value_len {
+            self.delete(key, value_len);
+        }
+        Ok(value_len.is_some())
+    }
+
+    /// Makes the records in `range` equal to `expected`. Returns true if they were not.
+    pub(crate) fn make_equal(
+        &mut self,
+        range: &KeyRange,
+        mut expected: BTreeMap<Bytes, Bytes>,
+    ) -> Result<bool> {
+        let mut wrong = Vec::new();
+        for record in self.scan(range, Direction::Forward) {
+            let (key, value) = record?;
+            if expected.get(&key) == Some(&value) {
+                expected.remove(&key);
+            } else {
+                wrong.push((key, value.len()));
+            }
+        }
+
+        let was_equal = wrong.is_empty() && expected.is_empty();
+        for (key, value_len) in wrong {
+            self.delete(key, value_len);
+        }
+        for (key, value) in expected {
+            self.insert(key, value);
+        }
+        Ok(!was_equal)
     }
 
     /// Deletes all records in constant time. Keeps the expiry.
     pub(crate) fn clear(&mut self) {
-        (self.len, self.numbers, self.large) = (0, [0; 5], None);
-        (self.replaces, self.is_changed) = (true, true);
-        self.changes.clear();
+        self.len = 0;
+        self.header = Header::default();
+        self.start_over(BTreeMap::new());
     }
 
     /// Fails if the changes are too large for one request. A command that can add far more than its
@@ -272,14 +351,19 @@ impl<'a> Collection<'a> {
         if !self.is_changed || (is_empty && !self.exists()) {
             return Ok(());
         }
+
         if is_empty {
             self.entry.remove(batch)?;
         } else {
             context.check_key(key)?;
+            if self.is_cheaper_to_copy() {
+                self.abandon_stored_records()?;
+            }
+
             let descriptor = Descriptor {
                 kind,
                 len: self.len,
-                numbers: self.numbers,
+                header: self.header,
                 records: self.write_records(batch)?,
             };
             let content = Content::Collection(Box::new(descriptor));
@@ -289,6 +373,7 @@ impl<'a> Collection<'a> {
                 self.entry.update_collection(batch, content);
             }
         }
+
         for event in events {
             context.notify(batch, Class::Collection(kind), event, key);
         }
@@ -296,6 +381,64 @@ impl<'a> Collection<'a> {
             context.notify(batch, Class::Generic, "del", key);
         }
         Ok(())
+    }
+
+    /// Stops counting a record that is being deleted.
+    fn forget(&mut self, key: &[u8], value_len: usize) {
+        if let Some(Large { usage, .. }) = &mut self.large {
+            usage.keys = usage.keys.saturating_sub(1);
+            usage.bytes = usage.bytes.saturating_sub(record_bytes(key, value_len));
+        }
+        if let Some(loaded) = self.loaded_with(key) {
+            loaded.remove(key);
+        }
+        self.deleted_records += 1;
+        self.is_changed = true;
+    }
+
+    /// Returns the loaded records if `key` belongs among them.
+    fn loaded_with(&mut self, key: &[u8]) -> Option<&mut BTreeMap<Bytes, Bytes>> {
+        let (tag, loaded) = self.loaded.as_mut()?;
+        (key.first() == Some(tag)).then_some(loaded)
+    }
+
+    fn is_in_deleted_range(&self, key: &[u8]) -> bool {
+        self.deleted_ranges.iter().any(|range| range.contains(key))
+    }
+
+    /// Returns true if so few records are left that a copy of them is smaller than the deletions of
+    /// the others, or if the engine could not take these deletions in one batch.
+    fn is_cheaper_to_copy(&self) -> bool {
+        let Some(Large { usage: kept, .. }) = self.large else {
+            return false;
+        };
+        if self.deleted_records < MIN_ABANDONED_RECORDS || self.deleted_records < kept.keys {
+            return false;
+        }
+
+        let deletions = self.changes.iter().filter(|(_, value)| value.is_none());
+        let deletion_bytes: u64 = deletions.map(|(key, _)| record_bytes(key, 0)).sum();
+        let is_too_many = self.deleted_records > self.context.limits.batch_keys as u64 / 2;
+        kept.bytes < deletion_bytes || is_too_many
+    }
+
+    /// Moves the records to a new place. The old ones are then removed in the background.
+    fn abandon_stored_records(&mut self) -> Result<()> {
+        let kept = self.scan(&KeyRange::all(), Direction::Forward);
+        let kept = kept.map(|record| record.map(|(key, value)| (key, Some(value))));
+        let kept = kept.collect::<Result<_>>()?;
+        self.start_over(kept);
+        Ok(())
+    }
+
+    /// Replaces the stored value by one with these `records`.
+    fn start_over(&mut self, records: BTreeMap<Bytes, Option<Bytes>>) {
+        self.large = None;
+        self.changes = records;
+        self.deleted_ranges.clear();
+        self.loaded = None;
+        self.replaces = true;
+        self.is_changed = true;
     }
 
     fn write_records(&mut self, batch: &mut Batch) -> Outcome<Records> {
@@ -311,11 +454,18 @@ impl<'a> Collection<'a> {
                 let records = records.map(|(key, value)| (key.clone(), value.clone()));
                 return Ok(Records::Inline(records.collect()));
             }
-            let mut large = self.entry.allocate()?;
+            let mut large = self.entry.allocate(self.kind)?;
             large.usage.keys = changes.len() as u64;
             large.usage.bytes = (bytes + changes.len() * RECORD_PREFIX_BYTES) as u64;
             large
         };
+
+        for range in &self.deleted_ranges {
+            batch.extend(
+                self.engine_range(range)
+                    .map(|range| Op::DeleteRange { range }),
+            );
+        }
         for (key, value) in changes {
             match value {
                 Some(value) => {
@@ -352,35 +502,60 @@ impl<'a> Collection<'a> {
         range: &KeyRange,
         direction: Direction,
     ) -> Stored<'b, (Bytes, Bytes)> {
-        if range.is_empty() {
-            return Box::new(std::iter::empty());
-        }
         let stored = stored.map(|record| {
+            visits::count();
             let (key, value) = record?;
             Ok((key.slice(RECORD_PREFIX_BYTES..), value))
         });
-        let is_unchanged = |record: &Result<(Bytes, Bytes)>| !matches!(record, Ok((key, _)) if self.changes.contains_key(key));
-        let mut stored = stored.filter(is_unchanged).peekable();
-        let changes = self.changes.range::<[u8], _>(range.as_slices());
-        let mut written = changes.filter_map(|(key, value)| Some((key.clone(), value.clone()?)));
-        let mut written = std::iter::from_fn(move || match direction {
-            Direction::Forward => written.next(),
-            Direction::Reverse => written.next_back(),
-        })
-        .peekable();
+        let is_deleted = |record: &Result<(Bytes, Bytes)>| {
+            record
+                .as_ref()
+                .is_ok_and(|(key, _)| self.is_in_deleted_range(key))
+        };
+        let mut stored = stored.filter(move |record| !is_deleted(record)).peekable();
+        let mut changes = within(&self.changes, range, direction).peekable();
+
+        // Both sides advance together, so a short scan does not pass over distant deletions.
         Box::new(std::iter::from_fn(move || {
-            let comes_first = |(key, _): &(Bytes, Bytes)| match stored.peek() {
-                Some(Ok((other, _))) => (key < other) == (direction == Direction::Forward),
-                other => other.is_none(),
-            };
-            written
-                .next_if(comes_first)
-                .map(Ok)
-                .or_else(|| stored.next())
+            loop {
+                let order = match (stored.peek(), changes.peek()) {
+                    (Some(Err(_)), _) | (_, None) => return stored.next(),
+                    (None, Some(_)) => Ordering::Greater,
+                    (Some(Ok((key, _))), Some((changed, _))) => match direction {
+                        Direction::Forward => key.cmp(changed),
+                        Direction::Reverse => (*changed).cmp(key),
+                    },
+                };
+                match order {
+                    Ordering::Less => return stored.next(),
+                    Ordering::Equal => drop(stored.next()),
+                    Ordering::Greater => {}
+                }
+
+                if let (key, Some(value)) = changes.next()? {
+                    return Some(Ok((key.clone(), value.clone())));
+                }
+            }
         }))
     }
 }
 
-fn record_bytes(key: &[u8], value: &[u8]) -> u64 {
-    (RECORD_PREFIX_BYTES + key.len() + value.len()) as u64
+/// Returns the entries of `map` that are in `range`.
+fn within<'a, T>(
+    map: &'a BTreeMap<Bytes, T>,
+    range: &KeyRange,
+    direction: Direction,
+) -> impl Iterator<Item = (&'a Bytes, &'a T)> + use<'a, T> {
+    let entries = (!range.is_empty()).then(|| map.range::<[u8], _>(range.as_slices()));
+    let mut entries = entries.unwrap_or_default();
+    std::iter::from_fn(move || match direction {
+        Direction::Forward => entries.next(),
+        Direction::Reverse => entries.next_back(),
+    })
+    .inspect(|_| visits::count())
+}
+
+/// Returns the size of a record with its whole engine key, in bytes.
+fn record_bytes(key: &[u8], value_len: usize) -> u64 {
+    (RECORD_PREFIX_BYTES + key.len() + value_len) as u64
 }

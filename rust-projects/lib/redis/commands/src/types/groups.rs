@@ -1,19 +1,17 @@
 //! The consumer groups of a stream. An entry is *pending* from its delivery to a consumer until the
 //! consumer acknowledges it.
 
-use std::collections::BTreeMap;
-use std::ops::RangeInclusive;
+use std::collections::{BTreeMap, BTreeSet};
+use std::ops::{Bound, RangeInclusive};
 
 use bytes::Bytes;
 use storage::{Direction, KeyRange};
 
-use super::stream::{ENTRY, key_range};
 use super::table::digest;
-use super::{Id, Stored, Stream};
+use super::{Stored, Stream};
 use crate::Result;
-use crate::keyspace::{put_number, take_number};
+use crate::keyspace::{Fault, Id, RECOVERED_PREFIX, put_number, take_number};
 
-// These tags sort after the tag of the entries.
 const GROUP: u8 = b'g';
 const CONSUMER: u8 = b'n';
 const OWNER: u8 = b'o';
@@ -30,7 +28,7 @@ pub(crate) struct Group {
     pub(crate) consumers: u64,
     /// Number of pending entries.
     pub(crate) pending: u64,
-    /// No pending entry has a smaller id. Scans begin here, like those of the entries.
+    /// No pending entry has a smaller id. Scans begin here, to avoid the deleted ones.
     first_pending: Id,
     /// True if this command has removed `first_pending`.
     has_lost_first: bool,
@@ -80,20 +78,27 @@ impl Group {
     }
 
     fn pending_keys(&self, prefix: &[u8], ids: RangeInclusive<Id>) -> KeyRange {
-        let stored = (self.pending > 0).then_some(self.first_pending..=Id::MAX);
-        key_range(prefix, ids, stored)
+        let ids = if self.pending > 0 { ids } else { Id::NONE };
+        KeyRange {
+            start: Bound::Included(self.first_pending.max(*ids.start()).key(prefix)),
+            end: Bound::Included(ids.end().key(prefix)),
+        }
     }
 }
 
 impl Stream<'_> {
     pub(crate) fn group(&self, name: &[u8]) -> Result<Option<Group>> {
-        let record = self.0.get(&[&[GROUP][..], &digest(name)].concat())?;
+        let record = self
+            .collection
+            .get(&[&[GROUP][..], &digest(name)].concat())?;
         record.map(|record| self.decode_group(record)).transpose()
     }
 
     /// Returns all groups, in the order of their names.
     pub(crate) fn groups(&self) -> Result<Vec<Group>> {
-        let records = self.0.scan(&KeyRange::prefix(&[GROUP]), Direction::Forward);
+        let records = self
+            .collection
+            .scan(&KeyRange::prefix(&[GROUP]), Direction::Forward);
         let groups = records.map(|record| self.decode_group(record?.1));
         let mut groups: Vec<_> = Result::from_iter(groups)?;
         groups.sort_unstable_by(|a, b| a.name.cmp(&b.name));
@@ -104,7 +109,8 @@ impl Stream<'_> {
     pub(crate) fn put_group(&mut self, mut group: Group) -> Result<()> {
         if group.has_lost_first {
             let keys = group.pending_keys(&group.key(PENDING), Id::ALL);
-            group.first_pending = self.first_id_in(&keys)?;
+            let first = self.collection.scan_keys(&keys, Direction::Forward).next();
+            group.first_pending = first.map_or(Ok(Id::MIN), |key| self.id_in(&key?))?;
         }
         let numbers = [
             group.last_id.ms(),
@@ -122,10 +128,10 @@ impl Stream<'_> {
     pub(crate) fn remove_group(&mut self, group: &Group) -> Result<()> {
         for tag in [GROUP, CONSUMER, OWNER, PENDING] {
             let keys = KeyRange::prefix(&group.key(tag));
-            let records: Vec<_> = Result::from_iter(self.0.scan(&keys, Direction::Forward))?;
-            for (key, value) in records {
-                self.0.delete(key, &value);
-            }
+            let records: Vec<_> =
+                Result::from_iter(self.collection.scan(&keys, Direction::Forward))?;
+            let records = records.into_iter().map(|(key, value)| (key, value.len()));
+            self.collection.delete_run(records);
         }
         Ok(())
     }
@@ -169,14 +175,14 @@ impl Stream<'_> {
     }
 
     pub(crate) fn consumer(&self, group: &Group, name: &[u8]) -> Result<Option<Consumer>> {
-        let record = self.0.get(&group.consumer_key(CONSUMER, name))?;
+        let record = self.collection.get(&group.consumer_key(CONSUMER, name))?;
         record.map(|it| self.decode_consumer(it)).transpose()
     }
 
     /// Returns the consumers of `group`, in the order of their names.
     pub(crate) fn consumers(&self, group: &Group) -> Result<Vec<Consumer>> {
         let keys = KeyRange::prefix(&group.key(CONSUMER));
-        let records = self.0.scan(&keys, Direction::Forward);
+        let records = self.collection.scan(&keys, Direction::Forward);
         let consumers = records.map(|record| self.decode_consumer(record?.1));
         let mut consumers: Vec<_> = Result::from_iter(consumers)?;
         consumers.sort_unstable_by(|a, b| a.name.cmp(&b.name));
@@ -203,27 +209,21 @@ impl Stream<'_> {
         for pending in &owned {
             self.remove_pending(group, pending.id)?;
         }
-        let old = self.0.remove(group.consumer_key(CONSUMER, name))?;
-        group.consumers = group.consumers.saturating_sub(old.is_some().into());
+        let existed = self.collection.remove(group.consumer_key(CONSUMER, name))?;
+        group.consumers = group.consumers.saturating_sub(existed.into());
         Ok(owned.len())
     }
 
     pub(crate) fn get_pending(&self, group: &Group, id: Id) -> Result<Option<Pending>> {
-        let record = self.0.get(&id.key(&group.key(PENDING)))?;
+        let record = self.collection.get(&id.key(&group.key(PENDING)))?;
         record.map(|it| self.decode_pending(id, it)).transpose()
     }
 
     /// Announces reads or changes of the pending entries `ids`.
     pub(crate) fn prefetch_pending(&self, group: &Group, ids: &[Id]) {
         let prefix = group.key(PENDING);
-        self.0.prefetch(ids.iter().map(|id| id.key(&prefix)));
-    }
-
-    /// Like [`Stream::prefetch_pending`], and also announces reads of the entries themselves.
-    pub(crate) fn prefetch_claims(&self, group: &Group, ids: &[Id]) {
-        let prefix = group.key(PENDING);
-        let keys = ids.iter().flat_map(|id| [id.key(&prefix), id.key(ENTRY)]);
-        self.0.prefetch(keys);
+        self.collection
+            .prefetch(ids.iter().map(|id| id.key(&prefix)));
     }
 
     /// Returns the pending entries in `ids`: those of `consumer`, or those of the whole group.
@@ -235,22 +235,30 @@ impl Stream<'_> {
     ) -> Stored<'b, Pending> {
         let Some(consumer) = consumer else {
             let keys = group.pending_keys(&group.key(PENDING), ids);
-            return Box::new(self.0.scan(&keys, Direction::Forward).map(|record| {
-                let (key, value) = record?;
-                self.decode_pending(self.id_in(&key)?, value)
-            }));
+            return Box::new(
+                self.collection
+                    .scan(&keys, Direction::Forward)
+                    .map(|record| {
+                        let (key, value) = record?;
+                        self.decode_pending(self.id_in(&key)?, value)
+                    }),
+            );
         };
         let keys = group.pending_keys(&group.consumer_key(OWNER, consumer), ids);
-        Box::new(self.0.scan_keys(&keys, Direction::Forward).map(move |key| {
-            let pending = self.get_pending(group, self.id_in(&key?)?)?;
-            pending.ok_or_else(|| self.0.damaged())
-        }))
+        Box::new(
+            self.collection
+                .scan_keys(&keys, Direction::Forward)
+                .map(move |key| {
+                    let pending = self.get_pending(group, self.id_in(&key?)?)?;
+                    pending.ok_or_else(|| self.collection.damaged())
+                }),
+        )
     }
 
     /// Returns the smallest and the greatest pending id.
     pub(crate) fn pending_ends(&self, group: &Group) -> Result<Option<[Id; 2]>> {
         let keys = group.pending_keys(&group.key(PENDING), Id::ALL);
-        let last = self.0.scan_keys(&keys, Direction::Reverse).next();
+        let last = self.collection.scan_keys(&keys, Direction::Reverse).next();
         let ends = last.map(|key| Ok([group.first_pending, self.id_in(&key?)?]));
         ends.transpose()
     }
@@ -263,91 +271,118 @@ impl Stream<'_> {
             (group.first_pending, group.has_lost_first) = (id, false);
         }
         let record = encode([pending.delivered_ms, pending.deliveries], consumer);
-        self.0.insert(id.key(&group.key(PENDING)), record);
+        self.collection.insert(id.key(&group.key(PENDING)), record);
         let owner_key = id.key(&group.consumer_key(OWNER, consumer));
-        self.0.insert(owner_key, Bytes::new());
+        self.collection.insert(owner_key, Bytes::new());
         self.count_pending(group, consumer, 1)?;
-        self.0.check_size()
+        self.collection.check_size()
     }
 
     /// Removes a pending entry. Returns true if it existed.
     pub(crate) fn remove_pending(&mut self, group: &mut Group, id: Id) -> Result<bool> {
-        let Some(record) = self.0.remove(id.key(&group.key(PENDING)))? else {
+        let key = id.key(&group.key(PENDING));
+        let Some(record) = self.collection.get(&key)? else {
             return Ok(false);
         };
+        self.collection.delete(key, record.len());
+
         let consumer = self.decode_pending(id, record)?.consumer;
         let owner_key = id.key(&group.consumer_key(OWNER, &consumer));
-        self.0.delete(owner_key, b"");
+        self.collection.delete(owner_key, 0);
         group.has_lost_first |= id == group.first_pending;
         self.count_pending(group, &consumer, -1)?;
         Ok(true)
     }
 
-    /// Derives the counts and the owners from the pending entries, and deletes the records of lost
-    /// groups. Returns true if this has changed anything.
-    pub(super) fn mend_groups(&mut self) -> Result<bool> {
-        let (mut expected, mut is_changed) = (BTreeMap::new(), false);
+    /// Restores the lost records of all groups from the others, and derives their counts.
+    pub(super) fn repair_groups(&mut self) -> Result<Option<Fault>> {
+        let contents = KeyRange::half_open(vec![CONSUMER], vec![PENDING + 1]);
+        let mut digests = BTreeSet::new();
+        for key in self.collection.scan_keys(&contents, Direction::Forward) {
+            digests.extend(key?[1..].first_chunk().copied());
+        }
+
+        let mut fault = None;
+        let mut expected = BTreeMap::new();
         for mut group in self.groups()? {
+            digests.remove(&group.digest);
             let before = (group.consumers, group.pending, group.first_pending);
-            self.recount(&mut group, &mut expected)?;
-            is_changed |= before != (group.consumers, group.pending, group.first_pending);
+            let (consumers, pending) = self.surviving_records(&group)?;
+            recount(&mut group, consumers, &pending, &mut expected);
+
+            if before != (group.consumers, group.pending, group.first_pending) {
+                fault = Some(Fault::Groups);
+            }
             self.put_group(group)?;
         }
-        let keys = KeyRange::half_open(vec![CONSUMER], vec![PENDING + 1]);
-        let stored: Vec<_> = Result::from_iter(self.0.scan(&keys, Direction::Forward))?;
-        for (key, value) in stored {
-            if expected.get(&key) == Some(&value) {
-                expected.remove(&key);
-            } else {
-                self.0.delete(key, &value);
-                is_changed = true;
+
+        // The other digests belong to groups whose own records, and so their names, are lost.
+        for digest in digests {
+            let mut group = Group::new(Bytes::new(), Id::MIN, None);
+            group.digest = digest;
+            let (consumers, pending) = self.surviving_records(&group)?;
+
+            let mut name = recovered_name(&digest);
+            while self.group(&name)?.is_some() {
+                name = [&name[..], b"+"].concat().into();
             }
+            let last_id = pending.keys().next_back().copied().unwrap_or(Id::MIN);
+            group = Group::new(name.clone(), last_id, None);
+            recount(&mut group, consumers, &pending, &mut expected);
+
+            fault = Some(Fault::LostGroup(name));
+            self.put_group(group)?;
         }
-        is_changed |= !expected.is_empty();
-        for (key, value) in expected {
-            self.0.insert(key, value);
-        }
-        Ok(is_changed)
+
+        let has_wrong_records = self.collection.make_equal(&contents, expected)?;
+        Ok(fault.or(has_wrong_records.then_some(Fault::Groups)))
     }
 
-    /// Sets the counts of `group`, and adds the records that it should have to `records`.
-    fn recount(&self, group: &mut Group, records: &mut BTreeMap<Bytes, Bytes>) -> Result<()> {
-        let consumers = self.consumers(group)?.into_iter();
-        let mut consumers = BTreeMap::from_iter(consumers.map(|it| (it.name, (it.seen_ms, 0))));
-        group.pending = 0;
-        for record in self
-            .0
-            .scan(&KeyRange::prefix(&group.key(PENDING)), Direction::Forward)
-        {
+    /// Returns the consumers and the pending entries of `group`, whatever its counts say. A pending
+    /// entry of which only the owner is known counts as delivered once, long ago.
+    fn surviving_records(&self, group: &Group) -> Result<(Vec<Consumer>, BTreeMap<Id, Pending>)> {
+        let records_of = |tag| {
+            let keys = KeyRange::prefix(&group.key(tag));
+            self.collection.scan(&keys, Direction::Forward)
+        };
+
+        let mut pending = BTreeMap::new();
+        for record in records_of(PENDING) {
             let (key, value) = record?;
-            let pending = self.decode_pending(self.id_in(&key)?, value.clone())?;
-            if group.pending == 0 {
-                group.first_pending = pending.id;
-            }
-            group.pending += 1;
-            let owner_key = pending
-                .id
-                .key(&group.consumer_key(OWNER, &pending.consumer));
-            records.extend([(key, value), (owner_key, Bytes::new())]);
-            let (_, count) = consumers
-                .entry(pending.consumer)
-                .or_insert((pending.delivered_ms, 0));
-            *count += 1;
+            let id = self.id_in(&key)?;
+            pending.insert(id, self.decode_pending(id, value)?);
         }
-        group.consumers = consumers.len() as u64;
-        for (name, (seen_ms, count)) in consumers {
-            records.insert(
-                group.consumer_key(CONSUMER, &name),
-                encode([seen_ms, count], &name),
-            );
+
+        let consumers = self.consumers(group)?;
+        let names = consumers
+            .iter()
+            .map(|it| (digest(&it.name).to_vec(), &it.name));
+        let names = BTreeMap::from_iter(names);
+        for record in records_of(OWNER) {
+            let (key, _) = record?;
+            let id = self.id_in(&key)?;
+            let owner = key.get(group.key(OWNER).len()..key.len() - size_of::<Id>());
+            let owner = owner.ok_or_else(|| self.collection.damaged())?;
+
+            pending.entry(id).or_insert_with(|| Pending {
+                id,
+                consumer: names
+                    .get(owner)
+                    .map_or_else(|| recovered_name(owner), |&name| name.clone()),
+                delivered_ms: 0,
+                deliveries: 1,
+            });
         }
-        Ok(())
+        Ok((consumers, pending))
     }
 
     fn count_pending(&mut self, group: &mut Group, name: &[u8], change: i64) -> Result<()> {
         group.pending = group.pending.saturating_add_signed(change);
         let key = group.consumer_key(CONSUMER, name);
-        let record = self.0.get(&key)?.ok_or_else(|| self.0.damaged())?;
+        let record = self
+            .collection
+            .get(&key)?
+            .ok_or_else(|| self.collection.damaged())?;
         let old = self.decode_consumer(record)?;
         let pending = old.pending.saturating_add_signed(change);
         self.update(key, encode([old.seen_ms, pending], name))
@@ -355,9 +390,12 @@ impl Stream<'_> {
 
     /// Writes a record unless it is already stored.
     fn update(&mut self, key: Bytes, record: Bytes) -> Result<()> {
-        if self.0.get(&key)?.as_ref() != Some(&record) {
-            self.0.put(key, record)?;
+        match self.collection.get(&key)? {
+            Some(old) if old == record => return Ok(()),
+            Some(old) => self.collection.delete(key.clone(), old.len()),
+            None => {}
         }
+        self.collection.insert(key, record);
         Ok(())
     }
 
@@ -395,10 +433,61 @@ impl Stream<'_> {
     fn split<const N: usize>(&self, mut record: Bytes) -> Result<([u64; N], Bytes)> {
         let mut numbers = [0; N];
         for number in &mut numbers {
-            *number = take_number(&mut record).ok_or_else(|| self.0.damaged())?;
+            *number = take_number(&mut record).ok_or_else(|| self.collection.damaged())?;
         }
         Ok((numbers, record))
     }
+}
+
+/// Sets the counts of `group` from its `consumers` and its `pending` entries. Adds the records that
+/// these should have to `records`.
+fn recount(
+    group: &mut Group,
+    consumers: Vec<Consumer>,
+    pending: &BTreeMap<Id, Pending>,
+    records: &mut BTreeMap<Bytes, Bytes>,
+) {
+    let without_entries = |consumer: Consumer| {
+        (
+            consumer.name.clone(),
+            Consumer {
+                pending: 0,
+                ..consumer
+            },
+        )
+    };
+    let mut consumers = BTreeMap::from_iter(consumers.into_iter().map(without_entries));
+
+    for (id, entry) in pending {
+        let name = &entry.consumer;
+        let record = encode([entry.delivered_ms, entry.deliveries], name);
+        records.insert(id.key(&group.key(PENDING)), record);
+        records.insert(id.key(&group.consumer_key(OWNER, name)), Bytes::new());
+
+        let owner = consumers.entry(name.clone()).or_insert_with(|| Consumer {
+            name: name.clone(),
+            seen_ms: entry.delivered_ms,
+            pending: 0,
+        });
+        owner.pending += 1;
+    }
+
+    for (name, consumer) in &consumers {
+        let record = encode([consumer.seen_ms, consumer.pending], name);
+        records.insert(group.consumer_key(CONSUMER, name), record);
+    }
+
+    group.consumers = consumers.len() as u64;
+    group.pending = pending.len() as u64;
+    if let Some(&first) = pending.keys().next() {
+        group.first_pending = first;
+    }
+}
+
+/// Returns a name for the group or the consumer of which only the `digest` of its name is left.
+fn recovered_name(digest: &[u8]) -> Bytes {
+    let digits = digest.iter().take(4).map(|byte| format!("{byte:02x}"));
+    format!("{RECOVERED_PREFIX}{}", String::from_iter(digits)).into()
 }
 
 /// Returns the value of a record of this module: some numbers, and a name.

@@ -1,18 +1,17 @@
-//! Lists. The elements have consecutive positions, so an index leads directly to its record.
+//! Lists: elements in [pages](super::pages), found by their index or by their content.
 
+use std::collections::HashSet;
 use std::ops::Range;
 
-use bytes::{Buf, Bytes};
-use storage::{Direction, KeyRange};
+use bytes::Bytes;
+use storage::Direction;
 
-use super::Collection;
-use crate::Result;
-use crate::keyspace::Fault;
+use super::page::{PAGE_BYTES, Page};
+use super::{Collection, Stored, pages};
+use crate::keyspace::{Fault, PageId, Place};
+use crate::{Error, Result};
 
-/// Size of the elements after which [`List::mend`] stops moving more, in bytes.
-const MEND_STEP_BYTES: usize = 64 << 20;
-
-/// An end of a list.
+/// An end of a list or a stream.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum End {
     Left,
@@ -20,6 +19,14 @@ pub(crate) enum End {
 }
 
 impl End {
+    /// Returns the end at which a scan in `direction` begins.
+    pub(crate) fn behind(direction: Direction) -> Self {
+        match direction {
+            Direction::Forward => Self::Left,
+            Direction::Reverse => Self::Right,
+        }
+    }
+
     /// Returns the direction of a scan that begins at this end.
     pub(crate) fn inwards(self) -> Direction {
         match self {
@@ -27,157 +34,309 @@ impl End {
             Self::Right => Direction::Reverse,
         }
     }
+
+    pub(crate) fn opposite(self) -> Self {
+        match self {
+            Self::Left => Self::Right,
+            Self::Right => Self::Left,
+        }
+    }
+
+    /// Orders `items`, which go from left to right, so that they begin at this end.
+    pub(crate) fn first<T>(self, mut items: Vec<T>) -> Vec<T> {
+        if self == Self::Right {
+            items.reverse();
+        }
+        items
+    }
 }
 
-/// A list. The first number of its collection is the position of the first element, as an `i64`.
-pub(crate) struct List<'a>(pub(crate) Collection<'a>);
+/// A list. A damaged element keeps its index, equals no other element, and cannot be read.
+pub(crate) struct List<'a> {
+    pub(crate) collection: Collection<'a>,
+}
 
-impl List<'_> {
+/// A page, and the index of its first element in the list.
+type Numbered = (PageId, u64);
+
+/// A page that contains a wanted element.
+struct Match {
+    id: PageId,
+    page: Page,
+    /// The index of the page's first element in the list.
+    start: u64,
+    /// The indexes of the wanted element within the page, in the order of the search.
+    offsets: Vec<u64>,
+}
+
+impl<'a> List<'a> {
+    pub(crate) fn new(collection: Collection<'a>) -> Self {
+        Self { collection }
+    }
+
     pub(crate) fn len(&self) -> u64 {
-        self.0.len
+        self.collection.len
     }
 
     /// Returns the element at `index`, which must be below the length.
     pub(crate) fn get(&self, index: u64) -> Result<Bytes> {
-        let element = self.0.get(&self.key(index))?;
-        element.ok_or_else(|| self.0.damaged())
-    }
+        let (id, offset) = pages::locate(&self.collection, index)?;
+        let page = pages::read(&self.collection, id)?;
 
-    /// Replaces the element at `index`, which must be below the length.
-    pub(crate) fn set(&mut self, index: u64, element: Bytes) -> Result<()> {
-        self.0.put(self.key(index), element).map(drop)
+        let element = page.elements().nth(offset as usize).flatten();
+        self.share(&page, element, index)
     }
 
     /// Returns the elements at `indexes`, which must lie within the list.
-    pub(crate) fn range(
-        &self,
-        indexes: Range<u64>,
-        direction: Direction,
-    ) -> impl Iterator<Item = Result<Bytes>> {
-        let keys = KeyRange::half_open(self.key(indexes.start), self.key(indexes.end));
-        let mut records = self.0.scan(&keys, direction);
-        indexes.map(move |_| Ok(records.next().ok_or_else(|| self.0.damaged())??.1))
+    pub(crate) fn range(&self, indexes: Range<u64>, direction: Direction) -> Stored<'_, Bytes> {
+        let end = End::behind(direction);
+        let pages = match self.pages_of(indexes.clone(), end) {
+            Ok(pages) => pages::read_all(&self.collection, pages),
+            Err(error) => return Box::new(std::iter::once(Err(error))),
+        };
+
+        Box::new(pages.flat_map(move |page| {
+            let (page, start) = match page {
+                Ok(page) => page,
+                Err(error) => return vec![Err(error)],
+            };
+            let elements = (start..).zip(page.elements());
+            let wanted = elements.filter(|(index, _)| indexes.contains(index));
+            let wanted = wanted.map(|(index, element)| self.share(&page, element, index));
+            end.first(wanted.collect())
+        }))
     }
 
     /// Returns the indexes at which `wanted` occurs among the `max_len` elements at one end.
-    pub(crate) fn find(
-        &self,
-        wanted: &Bytes,
+    pub(crate) fn find<'b>(
+        &'b self,
+        wanted: &'b [u8],
         end: End,
         max_len: u64,
-    ) -> impl Iterator<Item = Result<u64>> {
-        let elements = self.range(0..self.len(), end.inwards());
-        (0..max_len)
-            .zip(elements)
-            .filter_map(move |(distance, element)| {
-                let index = match end {
-                    End::Left => distance,
-                    End::Right => self.len() - 1 - distance,
-                };
-                element
-                    .map(|it| (it == *wanted).then_some(index))
-                    .transpose()
-            })
+    ) -> Result<Stored<'b, u64>> {
+        let count = max_len.min(self.len());
+        let matches = self.matches(wanted, self.outermost(end, count), end)?;
+
+        Ok(Box::new(matches.flat_map(|found| match found {
+            Ok(Match { start, offsets, .. }) => {
+                Vec::from_iter(offsets.into_iter().map(|offset| Ok(start + offset)))
+            }
+            Err(error) => vec![Err(error)],
+        })))
     }
 
-    pub(crate) fn push(&mut self, end: End, element: Bytes) {
-        let index = match end {
-            End::Left => {
-                self.0.numbers[0] = self.0.numbers[0].wrapping_sub(1);
-                0
-            }
-            End::Right => self.len(),
+    /// Adds `elements` at `end`, one after another.
+    pub(crate) fn push(&mut self, end: End, elements: &[Bytes]) -> Result<()> {
+        let elements = elements.iter().map(|element| Some(&element[..]));
+        let page = match end {
+            End::Left => Page::new(elements.rev()),
+            End::Right => Page::new(elements),
         };
-        self.0.insert(self.key(index), element);
-        self.0.len += 1;
+        pages::push(&mut self.collection, end, &page)
     }
 
     /// Removes up to `count` elements. Returns them, the outermost first.
     pub(crate) fn pop(&mut self, end: End, count: u64) -> Result<Vec<Bytes>> {
         let count = count.min(self.len());
-        let first = if end == End::Left {
-            0
-        } else {
-            self.len() - count
-        };
+        let indexes = self.outermost(end, count);
         let elements = match count {
-            1 => vec![self.get(first)?],
-            _ => Result::from_iter(self.range(first..first + count, end.inwards()))?,
+            1 => vec![self.get(indexes.start)?],
+            _ => Result::from_iter(self.range(indexes, end.inwards()))?,
         };
-        for element in &elements {
-            self.0.len -= 1;
-            if end == End::Left {
-                self.0.delete(self.key(0), element);
-                self.0.numbers[0] = self.0.numbers[0].wrapping_add(1);
-            } else {
-                self.0.delete(self.key(self.len()), element);
-            }
-        }
+
+        pages::discard(&mut self.collection, end, count)?;
         Ok(elements)
     }
 
-    /// Replaces the elements at `indexes` by `new`. Moves the elements on the shorter side.
-    pub(crate) fn splice(&mut self, indexes: Range<u64>, mut new: Vec<Bytes>) -> Result<()> {
-        let after = self.len() - indexes.end;
-        let end = if indexes.start < after {
-            End::Left
-        } else {
-            End::Right
-        };
-        let moved = self.pop(end, indexes.start.min(after))?;
-        self.pop(end, indexes.end - indexes.start)?;
-        if end == End::Left {
-            new.reverse();
+    /// Replaces the element at `index`, which must be below the length.
+    pub(crate) fn set(&mut self, index: u64, element: &[u8]) -> Result<()> {
+        let (id, offset) = pages::locate(&self.collection, index)?;
+        let mut new = Page::of(element);
+
+        // A single element can be large, so it is not read.
+        if id.len > 1 {
+            let (before, mut after) = pages::read(&self.collection, id)?.split_at(offset);
+            after.take(End::Left, 1);
+            new = Page::join(&[&before, &new, &after]);
         }
-        for element in new.into_iter().chain(moved.into_iter().rev()) {
-            self.push(end, element);
-        }
-        Ok(())
+        pages::rewrite(&mut self.collection, id, new)
     }
 
-    /// Removes all elements outside of `indexes`. If these are the majority, builds a new list, so
-    /// that they are deleted in the background.
+    /// Inserts `element` so that it gets `index`, which must not exceed the length.
+    pub(crate) fn insert(&mut self, index: u64, element: &[u8]) -> Result<()> {
+        let new = Page::of(element);
+        if index == 0 {
+            return pages::push(&mut self.collection, End::Left, &new);
+        }
+
+        let (id, offset) = pages::locate(&self.collection, index - 1)?;
+        if let Place::Inner(position) = id.place
+            && id.len == 1
+            && id.bytes + new.bytes() > PAGE_BYTES
+        {
+            return pages::insert_after(&mut self.collection, position, vec![new]);
+        }
+
+        let (before, after) = pages::read(&self.collection, id)?.split_at(offset + 1);
+        let page = Page::join(&[&before, &new, &after]);
+        pages::rewrite(&mut self.collection, id, page)
+    }
+
+    /// Removes the first `limit` occurrences of `wanted` from `end` on. Returns their number.
+    pub(crate) fn remove(&mut self, wanted: &[u8], end: End, limit: usize) -> Result<usize> {
+        let mut removed = 0;
+        let mut changed = Vec::new();
+        for found in self.matches(wanted, 0..self.len(), end)? {
+            let mut found = found?;
+            found.offsets.truncate(limit - removed);
+            found.offsets.sort_unstable();
+            removed += found.offsets.len();
+
+            let elements = (0..).zip(found.page.elements());
+            let kept = elements.filter(|(offset, _)| found.offsets.binary_search(offset).is_err());
+            changed.push((found.id, Page::new(kept.map(|(_, element)| element))));
+            if removed == limit {
+                break;
+            }
+        }
+
+        // No page grows, so the ids of the others stay valid.
+        for (id, page) in changed {
+            pages::rewrite(&mut self.collection, id, page)?;
+        }
+        Ok(removed)
+    }
+
+    /// Removes all elements outside of `indexes`.
     pub(crate) fn trim(&mut self, indexes: Range<u64>) -> Result<()> {
-        if 2 * (indexes.end - indexes.start) < self.len() {
-            let kept: Vec<_> = Result::from_iter(self.range(indexes, Direction::Forward))?;
-            self.0.clear();
-            for element in kept {
-                self.push(End::Right, element);
-            }
-        } else {
-            self.pop(End::Right, self.len() - indexes.end)?;
-            self.pop(End::Left, indexes.start)?;
+        if indexes.is_empty() {
+            self.collection.clear();
+            return Ok(());
         }
-        Ok(())
+
+        let after = self.len() - indexes.end;
+        pages::discard(&mut self.collection, End::Right, after)?;
+        pages::discard(&mut self.collection, End::Left, indexes.start)
     }
 
-    /// Makes the list consist of all its records, if it does not. To close the gaps in a long list,
-    /// save it and call this again.
-    pub(crate) fn mend(&mut self) -> Result<Option<Fault>> {
-        let keys: Vec<_> =
-            Result::from_iter(self.0.scan_keys(&KeyRange::all(), Direction::Forward))?;
-        let expected = (0..self.len()).map(|index| self.key(index));
-        if expected.eq(keys.iter().cloned()) {
-            return Ok(None);
+    /// Makes the list consist of all its pages, if it does not.
+    pub(crate) fn repair(&mut self) -> Result<Option<Fault>> {
+        let stored = pages::stored(&self.collection)?;
+        let mut places = stored.chunk_by(|one, other| one.place == other.place);
+        let Some(&[one, ref others @ ..]) = places.find(|pages| pages.len() > 1) else {
+            return Ok(pages::recount(&mut self.collection)?.then_some(Fault::Length));
+        };
+
+        // These are versions of one page. It is unknown which is newest, so keep all elements.
+        let mut page = pages::read(&self.collection, one)?;
+        for &other in others {
+            let other = pages::take_out(&mut self.collection, other)?;
+            let known: HashSet<_> = page.elements().collect();
+            let missing = Page::new(other.elements().filter(|it| !known.contains(it)));
+            page = Page::join(&[&page, &missing]);
         }
-        self.0.len = keys.len() as u64;
-        if let Some(mut first) = keys.first().cloned() {
-            self.0.numbers[0] = first.try_get_u64().map_err(|_| self.0.damaged())? ^ 1 << 63;
-        }
-        let mut moved_bytes = 0;
-        for (index, key) in (0..).zip(keys) {
-            if key != self.key(index) && moved_bytes < MEND_STEP_BYTES {
-                let element = self.0.remove(key)?.ok_or_else(|| self.0.damaged())?;
-                moved_bytes += size_of::<Bytes>() + element.len();
-                self.0.insert(self.key(index), element);
-            }
-        }
-        Ok(Some(Fault::Positions))
+
+        pages::recount(&mut self.collection)?;
+        pages::rewrite(&mut self.collection, one, page)?;
+        Ok(Some(Fault::Pages))
     }
 
-    /// Returns the key of an element. With the sign bit flipped, negative positions come first.
-    fn key(&self, index: u64) -> Bytes {
-        let position = self.0.numbers[0].wrapping_add(index);
-        Bytes::copy_from_slice(&(position ^ 1 << 63).to_be_bytes())
+    /// Returns the indexes of the `count` elements at `end`.
+    fn outermost(&self, end: End, count: u64) -> Range<u64> {
+        match end {
+            End::Left => 0..count,
+            End::Right => self.len() - count..self.len(),
+        }
     }
+
+    /// Returns the pages that have the elements at `indexes`, beginning at `end`.
+    fn pages_of(&self, indexes: Range<u64>, end: End) -> Result<Stored<'_, Numbered>> {
+        let index = match end {
+            _ if indexes.is_empty() => return Ok(Box::new(std::iter::empty())),
+            End::Left => indexes.start,
+            End::Right => indexes.end - 1,
+        };
+        let (first, offset) = pages::locate(&self.collection, index)?;
+        let start = index - offset;
+
+        let mut following = pages::beyond(&self.collection, first.place, end);
+        let next = move |previous: &Numbered| {
+            let (page, start) = *previous;
+            let is_last = match end {
+                End::Left => start + page.len >= indexes.end,
+                End::Right => start <= indexes.start,
+            };
+            if is_last {
+                return None;
+            }
+
+            let next = following.next();
+            let next = next.unwrap_or_else(|| Err(self.collection.damaged()));
+            Some(next.map(|next| match end {
+                End::Left => (next, start + page.len),
+                End::Right => (next, start.saturating_sub(next.len)),
+            }))
+        };
+        Ok(Box::new(lazy_successors((first, start), next)))
+    }
+
+    /// Returns the pages in which `wanted` occurs at one of `indexes`, beginning at `end`.
+    fn matches<'b>(
+        &'b self,
+        wanted: &'b [u8],
+        indexes: Range<u64>,
+        end: End,
+    ) -> Result<Stored<'b, Match>> {
+        // The size of a page can show that reading it is useless.
+        let wanted_bytes = Page::of(wanted).bytes();
+        let may_match = move |page: &Result<Numbered>| match page {
+            Ok((id, _)) if id.len == 1 => id.bytes == wanted_bytes,
+            Ok((id, _)) => id.bytes > wanted_bytes,
+            Err(_) => true,
+        };
+        let candidates = self.pages_of(indexes.clone(), end)?.filter(may_match);
+        let candidates = candidates.map(|page| page.map(|(id, start)| (id, (id, start))));
+
+        let search = move |(page, (id, start)): (Page, Numbered)| {
+            let elements = (0..).zip(page.elements());
+            let equal = elements.filter(|(_, element)| *element == Some(wanted));
+            let offsets = equal.map(|(offset, _)| offset);
+            let offsets = Vec::from_iter(offsets.filter(|it| indexes.contains(&(start + it))));
+
+            (!offsets.is_empty()).then(|| Match {
+                id,
+                page,
+                start,
+                offsets: end.first(offsets),
+            })
+        };
+        let pages = pages::read_all(&self.collection, candidates);
+        Ok(Box::new(
+            pages.filter_map(move |page| page.map(&search).transpose()),
+        ))
+    }
+
+    /// Returns the `element` of `page` that has `index` in the list, without copying it.
+    fn share(&self, page: &Page, element: Option<&[u8]>, index: u64) -> Result<Bytes> {
+        let element = element.ok_or_else(|| Error::DamagedElement {
+            key: self.collection.key_text(),
+            index,
+        })?;
+        Ok(page.encoded.slice_ref(element))
+    }
+}
+
+/// Works like [`std::iter::successors`], but computes an item only when it is needed, and ends
+/// after an error.
+fn lazy_successors<T: Copy>(
+    first: T,
+    mut next: impl FnMut(&T) -> Option<Result<T>>,
+) -> impl Iterator<Item = Result<T>> {
+    let mut previous = Some(first);
+    let others = std::iter::from_fn(move || {
+        let item = next(&previous.take()?)?;
+        previous = item.as_ref().ok().copied();
+        Some(item)
+    });
+    std::iter::once(Ok(first)).chain(others)
 }

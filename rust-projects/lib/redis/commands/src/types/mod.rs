@@ -8,8 +8,11 @@
 //!   sorted set   m digest(member)             member, score
 //!                s score member               (empty)
 //!                r level lower-bound          number of members from this bound to the next
-//!   list         position                     element
-//!   stream       e id                         fields and values
+//!   list         e0                           the head: a page of elements
+//!                e1 position length size      an inner page
+//!                e2                           the tail
+//!                c bucket                     number of elements in the bucket's inner pages
+//!   stream       e0, e1, e2                   pages of entries, as in a list
 //!                g group                      last delivered id, counters, name
 //!                n group consumer             time of last activity, pending entries, name
 //!                o group consumer id          (empty)
@@ -17,24 +20,30 @@
 //!                x                            greatest deleted id
 //! ```
 //!
-//! In a key, `group` and `consumer` are the digests of the names.
+//! In a key, `group` and `consumer` are the digests of the names. [`pages`] explains positions
+//! and buckets.
 
 mod collection;
 mod groups;
 mod list;
+mod page;
+mod pages;
 mod ranks;
 mod sketch;
 mod sorted_set;
 mod stream;
 mod table;
+pub(crate) mod visits;
 
 pub(crate) use collection::Collection;
 pub(crate) use groups::{Group, Pending};
 pub(crate) use list::{End, List};
 pub(crate) use sketch::Sketch;
 pub(crate) use sorted_set::{Cut, Entry, SortedSet, decode_score};
-pub(crate) use stream::{Id, SMALL_TRIM, Stream, Threshold};
+pub(crate) use stream::{Stream, Threshold};
 pub(crate) use table::{Operation, Table};
+
+pub(crate) use crate::keyspace::Id;
 
 /// An iterator over stored items.
 pub(crate) type Stored<'a, T> = Box<dyn Iterator<Item = crate::Result<T>> + 'a>;

@@ -1,8 +1,8 @@
 //! Finds the rank of a key in the score index of a sorted set, and the key at a rank.
 //!
 //! The keys are divided into *buckets*, and a record holds the size of each bucket. The buckets of
-//! one level are grouped into those of the next, as in a counted B-tree. The first number of the
-//! collection is the number of levels. A set of up to 256 members has none.
+//! one level are grouped into those of the next, as in a counted B-tree. A set of up to 256
+//! members has no levels.
 //!
 //! ```text
 //!   level 2   [ 610                         ][ 350             ]
@@ -28,13 +28,14 @@ const TAG: u8 = b'r';
 const CAPACITY: u64 = if cfg!(test) { 8 } else { 256 };
 const FANOUT: u64 = if cfg!(test) { 4 } else { 128 };
 
+#[derive(Clone)]
 struct Bucket {
     bound: Bytes,
     size: u64,
 }
 
-/// Announces `count` calls of [`add`] or [`remove`]. If there are only a few buckets for each call,
-/// one scan of all buckets replaces the scans of all calls.
+/// Announces `count` changes of the index. If there are only a few buckets for each change, one
+/// scan of all buckets replaces the scans of all changes.
 pub(super) fn prefetch(set: &mut Collection<'_>, count: usize) -> Result<()> {
     if count > 1 && levels(set) > 0 && set.len / CAPACITY <= 4 * count as u64 {
         set.load(TAG)?;
@@ -50,31 +51,61 @@ pub(super) fn add(set: &mut Collection<'_>, key: &[u8]) -> Result<()> {
     }
     let level = levels(set) + 1;
     if set.len > capacity(level) {
-        set.numbers[0] = level.into();
+        set.header.rank_levels = level;
         store(set, level, INDEX, set.len)?;
     }
     Ok(())
 }
 
-/// Stops counting `key`, which was just removed from the index.
-pub(super) fn remove(set: &mut Collection<'_>, key: &[u8]) -> Result<()> {
-    let (mut parent, mut small) = (Bytes::from_static(INDEX), None);
+/// Stops counting `keys`, which are in order, and were just removed from the index.
+pub(super) fn remove(set: &mut Collection<'_>, mut keys: &[Bytes]) -> Result<()> {
+    // From the last key to the first, no search passes the buckets that were merged before.
+    while let Some(last) = keys.last().filter(|_| levels(set) > 0) {
+        let lowest = last_bucket(set, 1, Bound::Included(last))?;
+        let before = keys.partition_point(|key| *key < lowest.bound);
+        shrink(set, lowest, (keys.len() - before) as u64)?;
+        keys = &keys[..before];
+    }
+    Ok(())
+}
+
+/// Subtracts `count` from `lowest`, a bucket of level 1, and from the buckets above it.
+fn shrink(set: &mut Collection<'_>, lowest: Bucket, count: u64) -> Result<()> {
+    let mut parent = Bytes::from_static(INDEX);
+    let mut small = Vec::new();
+
     for level in (1..=levels(set)).rev() {
-        let bucket = last_bucket(set, level, Bound::Included(key))?;
-        resize(set, level, &bucket, bucket.size.saturating_sub(1))?;
-        if small.is_none() && bucket.size <= capacity(level) / 8 && bucket.bound != parent {
-            small = Some((level, bucket.bound.clone()));
+        let bucket = match level {
+            1 => lowest.clone(),
+            _ => last_bucket(set, level, Bound::Included(&lowest.bound))?,
+        };
+        let size = bucket.size.saturating_sub(count);
+        resize(set, level, &bucket, size)?;
+
+        if size <= capacity(level) / 8 && bucket.bound != parent {
+            small.push((level, bucket.bound.clone()));
         }
         parent = bucket.bound;
     }
-    // Merge a small bucket into the previous one. Its bound disappears from all levels.
-    if let Some((top, bound)) = small {
-        for level in 1..=top {
-            let bucket = last_bucket(set, level, Bound::Included(&bound))?;
-            set.delete(record_key(level, &bound), &encode(bucket.size));
-            let previous = last_bucket(set, level, Bound::Excluded(&bound))?;
-            resize(set, level, &previous, previous.size + bucket.size)?;
+
+    for (level, bound) in small {
+        merge(set, level, &bound)?;
+    }
+    Ok(())
+}
+
+/// Merges the bucket with this `bound` into the previous one: on the level `top`, and then on each
+/// level below. Stops at a level on which the result would be too large.
+fn merge(set: &mut Collection<'_>, top: u8, bound: &[u8]) -> Result<()> {
+    for level in (1..=top).rev() {
+        let bucket = last_bucket(set, level, Bound::Included(bound))?;
+        let previous = last_bucket(set, level, Bound::Excluded(bound))?;
+        if previous.size + bucket.size > capacity(level) {
+            break;
         }
+
+        set.delete(record_key(level, bound), encode(bucket.size).len());
+        resize(set, level, &previous, previous.size + bucket.size)?;
     }
     Ok(())
 }
@@ -106,7 +137,7 @@ pub(super) fn key_at(set: &Collection<'_>, mut rank: u64) -> Result<Bytes> {
 }
 
 /// Builds all buckets again if one is wrong. Returns true in this case.
-pub(super) fn mend(set: &mut Collection<'_>) -> Result<bool> {
+pub(super) fn repair(set: &mut Collection<'_>) -> Result<bool> {
     let records = set.scan_keys(&KeyRange::prefix(&[TAG]), Direction::Forward);
     let records: Vec<_> = records.collect::<Result<_>>()?;
     let mut is_sound = records.iter().all(|key| key.get(1) <= Some(&levels(set)));
@@ -119,9 +150,9 @@ pub(super) fn mend(set: &mut Collection<'_>) -> Result<bool> {
     for key in records {
         set.remove(key)?;
     }
-    set.numbers[0] = 0;
+    set.header.rank_levels = 0;
     while set.len > capacity(levels(set) + 1) {
-        set.numbers[0] += 1;
+        set.header.rank_levels += 1;
         // Each step is a multiple of the one below, so the levels share their bounds.
         let (level, step) = (levels(set), capacity(levels(set)) / 2);
         let keys = whole_level(set, 0).step_by(step as usize);
@@ -171,7 +202,7 @@ fn find(set: &Collection<'_>, level: u8, from: &[u8], mut rank: u64) -> Result<(
 }
 
 fn resize(set: &mut Collection<'_>, level: u8, bucket: &Bucket, size: u64) -> Result<()> {
-    set.delete(record_key(level, &bucket.bound), &encode(bucket.size));
+    set.delete(record_key(level, &bucket.bound), encode(bucket.size).len());
     store(set, level, &bucket.bound, size)
 }
 
@@ -223,7 +254,7 @@ fn buckets<'a>(
 }
 
 fn levels(set: &Collection<'_>) -> u8 {
-    set.numbers[0] as u8
+    set.header.rank_levels
 }
 
 fn capacity(level: u8) -> u64 {

@@ -4,6 +4,7 @@
 //! off and followed by its digest, and the record's value has all of it. Members with equal scores
 //! and equal first 256 bytes are therefore stored out of order, and are sorted when they are read.
 
+use std::collections::BTreeMap;
 use std::iter::Peekable;
 use std::ops::{Bound, Range};
 
@@ -87,28 +88,38 @@ impl Cut {
     }
 }
 
+/// Whether other keys lie between some keys of the index.
+#[derive(Clone, Copy)]
+enum Layout {
+    Consecutive,
+    Scattered,
+}
+
 /// A sorted set. Change its table only through the methods of this type.
-pub(crate) struct SortedSet<'a>(pub(crate) Table<'a>);
+pub(crate) struct SortedSet<'a> {
+    pub(crate) members: Table<'a>,
+}
 
 impl<'a> SortedSet<'a> {
     pub(crate) fn new(collection: Collection<'a>) -> Self {
-        Self(Table(collection))
+        let members = Table::new(collection);
+        Self { members }
     }
 
     pub(crate) fn into_collection(self) -> Collection<'a> {
-        self.0.0
+        self.members.collection
     }
 
     fn records(&self) -> &Collection<'a> {
-        &self.0.0
+        &self.members.collection
     }
 
     pub(crate) fn len(&self) -> u64 {
-        self.0.len()
+        self.members.len()
     }
 
     pub(crate) fn score(&self, member: &[u8]) -> Result<Option<f64>> {
-        Ok(self.0.get(member)?.as_deref().map(decode_score))
+        Ok(self.members.get(member)?.as_deref().map(decode_score))
     }
 
     /// Announces changes of `members`, so that a remote store gets few requests.
@@ -116,51 +127,144 @@ impl<'a> SortedSet<'a> {
         &mut self,
         members: impl ExactSizeIterator<Item = &'b Bytes>,
     ) -> Result<()> {
-        ranks::prefetch(&mut self.0.0, members.len())?;
-        self.0.prefetch(members);
+        ranks::prefetch(&mut self.members.collection, members.len())?;
+        self.members.prefetch(members);
         Ok(())
     }
 
-    /// Sets the score of `member`, and returns the old one. Stores -0 as 0.
-    pub(crate) fn insert(&mut self, member: &Bytes, score: f64) -> Result<Option<f64>> {
+    /// Sets the score of `member`.
+    pub(crate) fn insert(&mut self, member: &Bytes, score: f64) -> Result<()> {
+        self.replace(member, self.score(member)?, score)
+    }
+
+    /// Sets the score of `member`, which has the score `old` so far. Stores -0 as 0.
+    pub(crate) fn replace(&mut self, member: &Bytes, old: Option<f64>, score: f64) -> Result<()> {
         let score = score + 0.0;
-        let old = self.0.insert(member, &score.to_be_bytes())?;
-        let old = old.as_deref().map(decode_score);
-        if old != Some(score) {
-            if let Some(old) = old {
-                self.remove_from_index(member, old)?;
-            }
-            let (key, value) = Cut::at_member(score, member, false).record();
-            self.0.0.insert(key.clone(), value);
-            ranks::add(&mut self.0.0, &key)?;
+        if old == Some(score) {
+            return Ok(());
         }
-        Ok(old)
+
+        self.members.insert(member, &score.to_be_bytes())?;
+        let collection = &mut self.members.collection;
+        if let Some(old) = old {
+            let (key, value) = Cut::at_member(old, member, false).record();
+            collection.delete(key.clone(), value.len());
+            ranks::remove(collection, &[key])?;
+        }
+
+        let (key, value) = Cut::at_member(score, member, false).record();
+        collection.insert(key.clone(), value);
+        ranks::add(collection, &key)
     }
 
     /// Removes `member`. Returns whether it existed.
     pub(crate) fn remove(&mut self, member: &Bytes) -> Result<bool> {
-        let Some(score) = self.0.remove(member)? else {
+        let key = match self.score(member) {
+            Ok(score) => score.map(|score| Cut::at_member(score, member, false).record().0),
+            Err(error) if error.damaged_value().is_some() => self.search_index(member)?,
+            Err(error) => return Err(error),
+        };
+        let Some(key) = key else {
             return Ok(false);
         };
-        self.remove_from_index(member, decode_score(&score))?;
+
+        let value_len = self.remove_member_of(&key)?;
+        self.members.collection.delete(key.clone(), value_len);
+        ranks::remove(&mut self.members.collection, &[key])?;
         Ok(true)
     }
 
     /// Removes `entries`, which are different entries of this set.
     pub(crate) fn remove_all(&mut self, entries: &[Entry]) -> Result<()> {
-        if !entries.is_empty() && entries.len() as u64 == self.len() {
-            self.0.0.clear();
-            return Ok(());
-        }
-        let mut members = entries.iter().map(|entry| &entry.member);
-        self.prefetch_changes(members.clone())?;
-        members.try_for_each(|member| self.remove(member).map(drop))
+        let keys = entries.iter().map(|entry| Cut::before(entry).record().0);
+        let mut keys = Vec::from_iter(keys);
+        keys.sort_unstable();
+        self.remove_keys(&keys, Layout::Scattered)
     }
 
-    fn remove_from_index(&mut self, member: &Bytes, score: f64) -> Result<()> {
-        let (key, value) = Cut::at_member(score, member, false).record();
-        self.0.0.delete(key.clone(), &value);
-        ranks::remove(&mut self.0.0, &key)
+    /// Removes the entries between two points, and returns their number. Reads no long member,
+    /// unless one of the points lies within its group.
+    pub(crate) fn remove_between(&mut self, cuts: &Range<Cut>) -> Result<u64> {
+        let divided_groups = [&cuts.start, &cuts.end]
+            .into_iter()
+            .filter(|cut| cut.is_long());
+        let divided_groups = Vec::from_iter(divided_groups.map(Cut::prefix));
+
+        let mut keys = Vec::new();
+        let mut layout = Layout::Consecutive;
+        for key in self
+            .records()
+            .scan_keys(&index_range(cuts), Direction::Forward)
+        {
+            let key = key?;
+            let is_divided = divided_groups.iter().any(|group| key.starts_with(group));
+            if is_divided && !cuts.contains(&Cut::before(&self.decode(&key)?)) {
+                layout = Layout::Scattered;
+            } else {
+                keys.push(key);
+            }
+        }
+
+        self.remove_keys(&keys, layout)?;
+        Ok(keys.len() as u64)
+    }
+
+    /// Removes the entries with these `keys` in the index, which are in order.
+    fn remove_keys(&mut self, keys: &[Bytes], layout: Layout) -> Result<()> {
+        if !keys.is_empty() && keys.len() as u64 == self.len() {
+            self.members.collection.clear();
+            return Ok(());
+        }
+
+        ranks::prefetch(&mut self.members.collection, keys.len())?;
+        let long_keys = keys.iter().filter(|key| key.len() >= GROUP_BYTES);
+        self.records().prefetch(long_keys.cloned());
+
+        let mut records = Vec::with_capacity(keys.len());
+        for key in keys {
+            records.push((key.clone(), self.remove_member_of(key)?));
+        }
+
+        let collection = &mut self.members.collection;
+        match layout {
+            Layout::Consecutive => collection.delete_run(records.into_iter()),
+            Layout::Scattered => {
+                for (key, value_len) in records {
+                    collection.delete(key, value_len);
+                }
+            }
+        }
+        ranks::remove(collection, keys)
+    }
+
+    /// Removes the member of `key`, a key of the index, from the table. Returns the length of the
+    /// value that `key` has in the index.
+    fn remove_member_of(&mut self, key: &[u8]) -> Result<usize> {
+        let score_len = size_of::<f64>();
+        let Some(digest_of_long) = key.get(GROUP_BYTES..) else {
+            let member = key
+                .get(SCORE_END..)
+                .ok_or_else(|| self.records().damaged())?;
+            self.members
+                .delete(&digest(member), member.len(), score_len);
+            return Ok(0);
+        };
+
+        let member_len = self.records().value_len(key)?;
+        let member_len = member_len.ok_or_else(|| self.records().damaged())?;
+        self.members.delete(digest_of_long, member_len, score_len);
+        Ok(member_len)
+    }
+
+    /// Returns the key of `member` in the index, for a member whose score cannot be read.
+    fn search_index(&self, member: &Bytes) -> Result<Option<Bytes>> {
+        let (wanted, _) = Cut::at_member(0.0, member, false).record();
+        let mut keys = self
+            .records()
+            .scan_keys(&KeyRange::prefix(INDEX), Direction::Forward);
+        let is_other = |key: &Bytes| key.get(SCORE_END..) != wanted.get(SCORE_END..);
+        keys.find(|key| !key.as_ref().is_ok_and(is_other))
+            .transpose()
     }
 
     /// Returns the number of entries before `cut`.
@@ -176,13 +280,7 @@ impl<'a> SortedSet<'a> {
 
     /// Returns the entries between two points.
     pub(crate) fn between(&self, cuts: Range<Cut>, direction: Direction) -> Stored<'_, Entry> {
-        let keys = KeyRange {
-            start: Bound::Included(cuts.start.prefix()),
-            end: match cuts.end.is_long() {
-                true => KeyRange::prefix(&cuts.end.prefix()).end,
-                false => Bound::Excluded(cuts.end.prefix()),
-            },
-        };
+        let keys = index_range(&cuts);
         let is_inside = move |entry: &Result<Entry>| !matches!(entry, Ok(entry) if !cuts.contains(&Cut::before(entry)));
         Box::new(self.entries(&keys, direction).filter(is_inside))
     }
@@ -205,43 +303,44 @@ impl<'a> SortedSet<'a> {
         Ok(Box::new(self.between(cuts, direction).take(count)))
     }
 
-    /// Corrects the first of these that is wrong: the length, the index, the buckets for ranks.
-    pub(crate) fn mend(&mut self) -> Result<Option<Fault>> {
-        if let Some(fault) = self.0.mend()? {
-            return Ok(Some(fault));
-        }
-        let (mut missing, mut outdated) = (Vec::new(), Vec::new());
-        for field in self.0.fields()? {
-            let (member, score) = field?;
-            let (key, value) = Cut::at_member(decode_score(&score), &member, false).record();
-            if self.records().get(&key)?.is_none() {
-                missing.push((key, value));
-            }
-        }
+    /// Corrects the first of these that is wrong: the members and the index, the length, the
+    /// buckets for ranks. The table and the index each have all entries, so one restores the other.
+    pub(crate) fn repair(&mut self) -> Result<Option<Fault>> {
+        let mut only_indexed = Vec::new();
         for key in self
             .records()
             .scan_keys(&KeyRange::prefix(INDEX), Direction::Forward)
         {
-            let key = key?;
-            let entry = self.decode(&key)?;
-            if self.score(&entry.member)? != Some(entry.score) {
-                outdated.push(key);
+            let entry = self.decode(&key?)?;
+            if !self.members.contains(&entry.member)? {
+                only_indexed.push(entry);
             }
         }
-        if missing.is_empty() && outdated.is_empty() {
-            return Ok(ranks::mend(&mut self.0.0)?.then_some(Fault::Ranks));
+        for entry in &only_indexed {
+            self.members
+                .insert(&entry.member, &entry.score.to_be_bytes())?;
         }
-        for key in outdated {
-            self.0.0.remove(key)?;
+        let wrong_length = self.members.repair()?;
+
+        let mut index = BTreeMap::new();
+        for field in self.members.fields()? {
+            let (member, score) = field?;
+            index.extend([Cut::at_member(decode_score(&score), &member, false).record()]);
         }
-        for (key, value) in missing {
-            self.0.0.insert(key, value);
-        }
-        Ok(Some(Fault::ScoreIndex))
+        let collection = &mut self.members.collection;
+        let has_wrong_index = collection.make_equal(&KeyRange::prefix(INDEX), index)?;
+
+        Ok(if has_wrong_index || !only_indexed.is_empty() {
+            Some(Fault::ScoreIndex)
+        } else if wrong_length.is_some() {
+            wrong_length
+        } else {
+            ranks::repair(collection)?.then_some(Fault::Ranks)
+        })
     }
 
     /// Returns a point with `rank` entries before it.
-    fn cut_at(&self, rank: u64) -> Result<Cut> {
+    pub(crate) fn cut_at(&self, rank: u64) -> Result<Cut> {
         if rank == 0 {
             return Ok(Cut::FIRST);
         } else if rank == self.len() {
@@ -312,6 +411,17 @@ impl<'a> SortedSet<'a> {
     }
 }
 
+/// Returns the keys of the index between two points, and the rest of the groups at both ends.
+fn index_range(cuts: &Range<Cut>) -> KeyRange {
+    KeyRange {
+        start: Bound::Included(cuts.start.prefix()),
+        end: match cuts.end.is_long() {
+            true => KeyRange::prefix(&cuts.end.prefix()).end,
+            false => Bound::Excluded(cuts.end.prefix()),
+        },
+    }
+}
+
 /// Returns the score in a value of a [`Table`]. The members of a plain set have the score 1.
 pub(crate) fn decode_score(value: &[u8]) -> f64 {
     value.try_into().map_or(1.0, f64::from_be_bytes)
@@ -329,8 +439,6 @@ fn ordered(score: f64) -> u64 {
 
 #[cfg(test)]
 mod tests {
-    use std::collections::BTreeMap;
-
     use proptest::prelude::*;
     use storage::{Batch, Engine, MemoryEngine};
 
@@ -378,17 +486,25 @@ mod tests {
                 for &(number, score, chance) in steps {
                     let member = member(number);
                     if chance < [9, 0, 0, 5][round / 4] {
-                        let old = model.insert(member.clone(), score).map(f64::from);
-                        assert_eq!(set.insert(&member, score.into()).unwrap(), old);
+                        model.insert(member.clone(), score);
+                        set.insert(&member, score.into()).unwrap();
                     } else {
                         assert_eq!(set.remove(&member).unwrap(), model.remove(&member).is_some());
                     }
                 }
-                assert_eq!(set.mend().unwrap(), None);
+                if round % 3 == 2 {
+                    let ranks = set.len() / 4..set.len() / 2;
+                    for entry in set.at_ranks(ranks.clone(), Direction::Forward).unwrap() {
+                        model.remove(&entry.unwrap().member);
+                    }
+                    let cuts = set.cut_at(ranks.start).unwrap()..set.cut_at(ranks.end).unwrap();
+                    assert_eq!(set.remove_between(&cuts).unwrap(), ranks.end - ranks.start);
+                }
+                assert_eq!(set.repair().unwrap(), None);
                 // Sometimes go on with buckets that a repair has built.
                 if round % 5 == 3 {
-                    set.0.0.numbers[0] += 1;
-                    assert_eq!(set.mend().unwrap(), Some(Fault::Ranks));
+                    set.members.collection.header.rank_levels += 1;
+                    assert_eq!(set.repair().unwrap(), Some(Fault::Ranks));
                 }
                 check_ranks(&set, &model);
                 let mut batch = Batch::new();

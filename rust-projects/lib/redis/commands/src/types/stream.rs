@@ -1,82 +1,22 @@
-//! Streams: entries in the order of their ids. [`super::groups`] adds the consumer groups.
+//! Streams: entries in [pages](super::pages), in the order of their ids. [`super::groups`] adds the
+//! consumer groups.
+//!
+//! An entry is its id as 16 bytes, and then its fields and values, each after its length.
 
-use std::fmt;
-use std::ops::{Bound, RangeInclusive};
+use std::ops::RangeInclusive;
 
 use bytes::Bytes;
-use storage::{Direction, KeyRange};
+use storage::Direction;
 
-use super::Collection;
-use crate::Result;
-use crate::keyspace::{Fault, put_bytes, take_bytes};
+use super::page::Page;
+use super::{Collection, End, Stored, pages};
+use crate::keyspace::{Fault, Id, PageId, Place, put_bytes, take_bytes};
+use crate::{Error, Result};
 
-pub(super) const ENTRY: &[u8] = b"e";
 /// Key of the record with the greatest id that XDEL has deleted.
 const MAX_DELETED: &[u8] = b"x";
-
-// Indexes of the numbers in the metadata. An id takes two.
-const FIRST_ID: usize = 0;
-const LAST_ID: usize = 2;
-const ENTRIES_ADDED: usize = 4;
-
 /// An approximate trim waits until it can remove this many entries, so most calls read nothing.
 const TRIM_STEP: u64 = 100;
-/// Number of entries that a command can remove without a noticeable delay for other clients.
-pub(crate) const SMALL_TRIM: u64 = 1000;
-/// Approximate size of a deletion in a batch, in bytes.
-const DELETION_BYTES: u64 = 32;
-
-/// The id of an entry: a Unix time in milliseconds, and a sequence number.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) struct Id(u128);
-
-impl Id {
-    /// `0-0`, which no entry has.
-    pub(crate) const MIN: Self = Self(0);
-    pub(crate) const MAX: Self = Self(u128::MAX);
-    pub(crate) const ALL: RangeInclusive<Self> = Self::MIN..=Self::MAX;
-    const NONE: RangeInclusive<Self> = Self::MAX..=Self::MIN;
-
-    pub(crate) fn new(ms: u64, seq: u64) -> Self {
-        Self(u128::from(ms) << 64 | u128::from(seq))
-    }
-
-    pub(crate) fn ms(self) -> u64 {
-        (self.0 >> 64) as u64
-    }
-
-    pub(crate) fn seq(self) -> u64 {
-        self.0 as u64
-    }
-
-    pub(crate) fn next(self) -> Option<Self> {
-        self.0.checked_add(1).map(Self)
-    }
-
-    pub(crate) fn previous(self) -> Option<Self> {
-        self.0.checked_sub(1).map(Self)
-    }
-
-    /// Returns all greater ids.
-    pub(crate) fn above(self) -> RangeInclusive<Self> {
-        self.next().map_or(Self::NONE, |next| next..=Self::MAX)
-    }
-
-    fn below(self) -> RangeInclusive<Self> {
-        self.previous().map_or(Self::NONE, |last| Self::MIN..=last)
-    }
-
-    /// Returns `prefix` followed by this id.
-    pub(super) fn key(self, prefix: &[u8]) -> Bytes {
-        [prefix, &self.0.to_be_bytes()].concat().into()
-    }
-}
-
-impl fmt::Display for Id {
-    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(formatter, "{}-{}", self.ms(), self.seq())
-    }
-}
 
 /// The rule that says which entries a trim removes.
 #[derive(Debug, Clone, Copy)]
@@ -86,53 +26,86 @@ pub(crate) enum Threshold {
 }
 
 /// A stream. The contents of an entry are its fields, each followed by its value.
-pub(crate) struct Stream<'a>(pub(crate) Collection<'a>);
+pub(crate) struct Stream<'a> {
+    pub(crate) collection: Collection<'a>,
+}
 
-impl Stream<'_> {
-    pub(crate) fn len(&self) -> u64 {
-        self.0.len
+/// An entry of a page.
+struct Slot {
+    /// The entry's id. Of a damaged entry, all ids that its neighbours allow.
+    ids: RangeInclusive<Id>,
+    /// The encoded contents; `None` if the entry is damaged.
+    contents: Option<Bytes>,
+}
+
+impl<'a> Stream<'a> {
+    pub(crate) fn new(collection: Collection<'a>) -> Self {
+        Self { collection }
     }
 
-    /// Returns the id of the first entry, or `0-0` if there is none. Scans begin here, because TiKV
-    /// would read the deleted entries before it.
+    pub(crate) fn len(&self) -> u64 {
+        self.collection.len
+    }
+
+    /// Returns the id of the first entry, or `0-0` if there is none.
     pub(crate) fn first_id(&self) -> Id {
-        self.id_at(FIRST_ID)
+        self.collection.header.first_id
     }
 
     /// Returns the id that the next entry must exceed. Its own entry may be deleted.
     pub(crate) fn last_id(&self) -> Id {
-        self.id_at(LAST_ID)
+        self.collection.header.last_id
     }
 
     /// Sets the last id. No entry may have a greater one.
     pub(crate) fn set_last_id(&mut self, id: Id) {
-        self.set_id_at(LAST_ID, id);
+        self.collection.header.last_id = id;
+        self.collection.touch();
     }
 
     /// Returns how many entries were ever added.
     pub(crate) fn entries_added(&self) -> u64 {
-        self.0.numbers[ENTRIES_ADDED]
+        self.collection.header.entries_added
     }
 
     pub(crate) fn set_entries_added(&mut self, count: u64) {
-        self.0.numbers[ENTRIES_ADDED] = count;
-        self.0.touch();
+        self.collection.header.entries_added = count;
+        self.collection.touch();
     }
 
     /// Returns the greatest id that [`Stream::remove`] has removed, or `0-0`. Trims do not count.
     pub(crate) fn max_deleted_id(&self) -> Result<Id> {
-        let record = self.0.get(MAX_DELETED)?;
+        let record = self.collection.get(MAX_DELETED)?;
         record.map_or(Ok(Id::MIN), |record| self.id_in(&record))
     }
 
     pub(crate) fn set_max_deleted_id(&mut self, id: Id) -> Result<()> {
-        self.0.put(MAX_DELETED.into(), id.key(b"")).map(drop)
+        self.collection.put(MAX_DELETED.into(), id.key(b""))?;
+        Ok(())
     }
 
     /// Returns the contents of the entry `id`.
     pub(crate) fn get(&self, id: Id) -> Result<Option<Vec<Bytes>>> {
-        let record = self.0.get(&id.key(ENTRY))?;
-        record.map(|record| self.decode(record)).transpose()
+        let Some(page) = self.page_for(id)? else {
+            return Ok(None);
+        };
+        if let Some(only_id) = only_id(page)
+            && only_id != id
+        {
+            return Ok(None);
+        }
+
+        let slots = self.read_slots(page)?;
+        let slot = slots.into_iter().find(|slot| slot.ids.contains(&id));
+        slot.map(|slot| Ok(self.decode(slot)?.1)).transpose()
+    }
+
+    /// Returns true if the entry `id` exists. Does not read a large entry.
+    pub(crate) fn contains(&self, id: Id) -> Result<bool> {
+        match self.page_for(id)? {
+            Some(page) => Ok(self.offset_of(id, page)?.is_some()),
+            None => Ok(false),
+        }
     }
 
     /// Returns the ids and contents of the entries in `ids`.
@@ -140,46 +113,59 @@ impl Stream<'_> {
         &self,
         ids: RangeInclusive<Id>,
         direction: Direction,
-    ) -> impl Iterator<Item = Result<(Id, Vec<Bytes>)>> {
-        self.0.scan(&self.keys(ids), direction).map(|record| {
-            let (key, value) = record?;
-            Ok((self.id_in(&key)?, self.decode(value)?))
-        })
+    ) -> Stored<'_, (Id, Vec<Bytes>)> {
+        let end = End::behind(direction);
+        let pages = match self.pages_of(ids.clone(), end) {
+            Ok(pages) => pages.map(|page| page.map(|page| (page, page))),
+            Err(error) => return Box::new(std::iter::once(Err(error))),
+        };
+
+        let pages = pages::read_all(&self.collection, pages);
+        let pages = pages.map(|page| page.and_then(|(page, id)| self.slots(id, &page)));
+        let slots = pages.flat_map(move |slots| match slots {
+            Ok(slots) => end.first(slots.into_iter().map(Ok).collect()),
+            Err(error) => vec![Err(error)],
+        });
+        let is_wanted = move |slot: &Result<Slot>| match slot {
+            Ok(slot) => slot.ids.start() <= ids.end() && ids.start() <= slot.ids.end(),
+            Err(_) => true,
+        };
+        Box::new(slots.filter(is_wanted).map(|slot| self.decode(slot?)))
     }
 
     /// Appends an entry. Returns false and changes nothing unless `id` exceeds the last id.
-    pub(crate) fn add(&mut self, id: Id, contents: &[Bytes]) -> bool {
+    pub(crate) fn add(&mut self, id: Id, contents: &[Bytes]) -> Result<bool> {
         if id <= self.last_id() {
-            return false;
+            return Ok(false);
         }
-        let mut record = Vec::with_capacity(contents.iter().map(|part| part.len() + 2).sum());
+
+        let contents_bytes: usize = contents.iter().map(|part| part.len() + 2).sum();
+        let mut entry = Vec::with_capacity(size_of::<Id>() + contents_bytes);
+        entry.extend(id.0.to_be_bytes());
         for part in contents {
-            put_bytes(part, &mut record);
+            put_bytes(part, &mut entry);
         }
-        self.0.insert(id.key(ENTRY), record.into());
+
         if self.len() == 0 {
-            self.set_id_at(FIRST_ID, id);
+            self.collection.header.first_id = id;
         }
-        self.0.len += 1;
+        pages::push(&mut self.collection, End::Right, &Page::of(&entry))?;
         self.set_last_id(id);
         self.set_entries_added(self.entries_added().saturating_add(1));
-        true
+        Ok(true)
     }
 
     /// Removes the entries `ids`, and returns how many existed.
     pub(crate) fn remove(&mut self, ids: &[Id]) -> Result<usize> {
-        let entry_keys = ids.iter().map(|id| id.key(ENTRY));
-        self.0.prefetch(entry_keys.chain([MAX_DELETED.into()]));
         let mut removed = Vec::new();
         for &id in ids {
-            removed.extend(self.0.remove(id.key(ENTRY))?.map(|_| id));
+            if self.remove_one(id)? {
+                removed.push(id);
+            }
         }
-        self.0.len = self.len().saturating_sub(removed.len() as u64);
+
         if let Some(&greatest) = removed.iter().max() {
             self.set_max_deleted_id(greatest.max(self.max_deleted_id()?))?;
-        }
-        if removed.contains(&self.first_id()) {
-            self.find_first_id(self.first_id())?;
         }
         Ok(removed.len())
     }
@@ -199,151 +185,298 @@ impl Stream<'_> {
         self.remove_first(limit.min(excess - excess % TRIM_STEP))
     }
 
-    /// Corrects the first of these that is wrong: the length and the ends, or the groups.
-    pub(crate) fn mend(&mut self) -> Result<Option<Fault>> {
-        let (mut len, mut first, mut last) = (0, None, self.last_id());
-        for key in self
-            .0
-            .scan_keys(&KeyRange::prefix(ENTRY), Direction::Forward)
-        {
-            let id = self.id_in(&key?)?;
-            (len, first, last) = (len + 1, first.or(Some(id)), last.max(id));
+    /// Corrects the first of these that is wrong: the order of the pages, the length and the ids in
+    /// the header, the groups.
+    pub(crate) fn repair(&mut self) -> Result<Option<Fault>> {
+        let before = self.collection.header;
+
+        // A page is misplaced if it overlaps an earlier one: one of them is an old version.
+        let mut misplaced = Vec::new();
+        let mut greatest = Id::MIN;
+        for id in pages::stored(&self.collection)? {
+            let page = pages::read(&self.collection, id)?;
+            let entries = page.elements().flatten().filter_map(pages::split_entry);
+            let ids = Vec::from_iter(entries.map(|(id, _)| id));
+
+            if ids.first().is_some_and(|&first| first <= greatest) {
+                misplaced.push(pages::take_out(&mut self.collection, id)?);
+            } else if let Some(&last) = ids.last() {
+                greatest = last;
+            }
         }
-        let first = first.unwrap_or(Id::MIN);
-        if (len, first, last) == (self.len(), self.first_id(), self.last_id()) {
-            return Ok(self.mend_groups()?.then_some(Fault::Groups));
+        let has_wrong_length = pages::recount(&mut self.collection)?;
+
+        // New entries must get ids that no client has seen.
+        let delivered = self.groups()?.into_iter().map(|group| group.last_id);
+        if self.last_id() == Id::MIN && self.len() > 0 {
+            greatest = delivered.fold(greatest.max(self.max_deleted_id()?), Id::max);
         }
-        self.0.len = len;
-        self.set_id_at(FIRST_ID, first);
-        self.set_last_id(last);
-        self.set_entries_added(self.entries_added().max(len));
-        Ok(Some(Fault::Length))
+        self.collection.header.last_id = self.last_id().max(greatest);
+
+        for entry in misplaced.iter().flat_map(Page::elements).flatten() {
+            self.put_back(entry)?;
+        }
+        self.find_first_id()?;
+        self.collection.header.entries_added = self.entries_added().max(self.len());
+
+        Ok(if !misplaced.is_empty() {
+            Some(Fault::Pages)
+        } else if has_wrong_length || self.collection.header != before {
+            Some(Fault::Length)
+        } else {
+            self.repair_groups()?
+        })
+    }
+
+    /// Returns the id at the end of `key`.
+    pub(super) fn id_in(&self, key: &[u8]) -> Result<Id> {
+        let bytes = key.last_chunk().ok_or_else(|| self.collection.damaged())?;
+        Ok(Id(u128::from_be_bytes(*bytes)))
+    }
+
+    /// Inserts an encoded entry of a misplaced page, unless the stream has it.
+    fn put_back(&mut self, entry: &[u8]) -> Result<()> {
+        let (id, _) = pages::split_entry(entry).ok_or_else(|| self.collection.damaged())?;
+        self.collection.header.last_id = self.last_id().max(id);
+
+        let new = Page::of(entry);
+        let Some(old) = self.page_for(id)? else {
+            return pages::push(&mut self.collection, End::Right, &new);
+        };
+
+        let page = pages::read(&self.collection, old)?;
+        let slots = self.slots(old, &page)?;
+        if slots.iter().any(|slot| slot.ids.contains(&id)) {
+            return Ok(());
+        }
+        let offset = slots.partition_point(|slot| *slot.ids.end() < id);
+        let (before, after) = page.split_at(offset as u64);
+        pages::rewrite(
+            &mut self.collection,
+            old,
+            Page::join(&[&before, &new, &after]),
+        )
+    }
+
+    fn remove_one(&mut self, id: Id) -> Result<bool> {
+        // Queues often delete their first entry, which is cheaper in this way.
+        if id == self.first_id() && self.len() > 0 {
+            return Ok(self.remove_first(1)? == 1);
+        }
+
+        let Some(old) = self.page_for(id)? else {
+            return Ok(false);
+        };
+        let Some(offset) = self.offset_of(id, old)? else {
+            return Ok(false);
+        };
+
+        let mut rest = Page::default();
+        if old.len > 1 {
+            let (before, mut after) = pages::read(&self.collection, old)?.split_at(offset);
+            after.take(End::Left, 1);
+            rest = Page::join(&[&before, &after]);
+        }
+        pages::rewrite(&mut self.collection, old, rest)?;
+
+        // Only a damaged entry can have an id below the first one.
+        if id < self.first_id() {
+            self.find_first_id()?;
+        }
+        Ok(true)
+    }
+
+    fn remove_first(&mut self, count: u64) -> Result<u64> {
+        if count > 0 {
+            pages::discard(&mut self.collection, End::Left, count)?;
+            self.find_first_id()?;
+        }
+        Ok(count)
     }
 
     /// Returns the number of entries beyond `threshold`, but at most `max`.
     fn excess(&self, threshold: Threshold, max: u64) -> Result<u64> {
         let min_id = match threshold {
             Threshold::MaxLen(len) => return Ok(self.len().saturating_sub(len).min(max)),
+            Threshold::MinId(id) if id <= self.first_id() => return Ok(0),
             Threshold::MinId(id) => id,
         };
-        let keys = |ids| self.0.scan_keys(&self.keys(ids), Direction::Forward);
-        let (mut beyond, mut kept) = (keys(min_id.below()), None);
-        for count in 0..max.min(self.len()) {
-            if beyond.next().transpose()?.is_none() {
-                return Ok(count);
-            }
-            // It may be quicker to count the other side.
-            if let Some(kept_count) = count.checked_sub(SMALL_TRIM) {
-                let kept = kept.get_or_insert_with(|| keys(min_id..=Id::MAX));
-                if kept.next().transpose()?.is_none() {
-                    return Ok((self.len() - kept_count).min(max));
+
+        let mut count = 0;
+        for page in pages::all(&self.collection, End::Left) {
+            let page = page?;
+            let older = match page.place {
+                Place::Inner(last) if Id(last) < min_id => page.len,
+                Place::Inner(_) if page.len == 1 => 0,
+                _ => {
+                    let slots = self.read_slots(page)?;
+                    slots.partition_point(|slot| *slot.ids.end() < min_id) as u64
                 }
+            };
+
+            count += older;
+            if older < page.len || count >= max {
+                break;
             }
         }
-        Ok(max.min(self.len()))
+        Ok(count.min(max))
     }
 
-    fn remove_first(&mut self, count: u64) -> Result<u64> {
-        if count == 0 {
-            return Ok(0);
-        }
-        let (len, mut last_removed) = (self.len() - count, self.first_id());
-        if count > SMALL_TRIM
-            && let Some(kept) = self.records_with_last(len, count * DELETION_BYTES)?
-        {
-            // The old records are deleted in the background.
-            let numbers = self.0.numbers;
-            self.0.clear();
-            self.0.numbers = numbers;
-            for (key, value) in kept {
-                self.0.insert(key, value);
-            }
-        } else {
-            let records = self.0.scan(&self.keys(Id::ALL), Direction::Forward);
-            let records: Vec<_> = Result::from_iter(records.take(count as usize))?;
-            for (key, value) in records {
-                last_removed = self.id_in(&key)?;
-                self.0.delete(key, &value);
-            }
-        }
-        self.0.len = len;
-        self.find_first_id(last_removed)?;
-        Ok(count)
-    }
-
-    /// Returns the records of the last `count` entries, and all records that are not entries.
-    /// Returns `None` if they take more than `max_bytes`.
-    fn records_with_last(&self, count: u64, max_bytes: u64) -> Result<Option<Vec<(Bytes, Bytes)>>> {
-        let others = KeyRange {
-            start: Bound::Excluded(Id::MAX.key(ENTRY)),
-            end: Bound::Unbounded,
+    fn find_first_id(&mut self) -> Result<()> {
+        let first_page = pages::all(&self.collection, End::Left).next().transpose()?;
+        self.collection.header.first_id = match first_page {
+            None => Id::MIN,
+            Some(page) => match only_id(page) {
+                Some(id) => id,
+                None => self
+                    .read_slots(page)?
+                    .first()
+                    .map_or(Id::MIN, |it| *it.ids.end()),
+            },
         };
-        let entries = self.0.scan(&self.keys(Id::ALL), Direction::Reverse);
-        let others = self.0.scan(&others, Direction::Forward);
-        let (mut records, mut bytes) = (Vec::new(), 0);
-        for record in entries.take(count as usize).chain(others) {
-            let (key, value) = record?;
-            bytes += (key.len() + value.len()) as u64;
-            if bytes > max_bytes {
-                return Ok(None);
-            }
-            records.push((key, value));
-        }
-        Ok(Some(records))
-    }
-
-    /// Updates the first id after the removal of all entries up to `removed`.
-    fn find_first_id(&mut self, removed: Id) -> Result<()> {
-        let first = self.first_id_in(&self.keys(removed.above()))?;
-        self.set_id_at(FIRST_ID, first);
         Ok(())
     }
 
-    /// Returns the id at the end of the first key in `keys`, or `0-0` if there is none.
-    pub(super) fn first_id_in(&self, keys: &KeyRange) -> Result<Id> {
-        let first = self.0.scan_keys(keys, Direction::Forward).next();
-        first.map_or(Ok(Id::MIN), |key| self.id_in(&key?))
-    }
-
-    /// Returns the id at the end of `key`.
-    pub(super) fn id_in(&self, key: &[u8]) -> Result<Id> {
-        let bytes = key.last_chunk().ok_or_else(|| self.0.damaged())?;
-        Ok(Id(u128::from_be_bytes(*bytes)))
-    }
-
-    fn keys(&self, ids: RangeInclusive<Id>) -> KeyRange {
-        let stored = (self.len() > 0).then(|| self.first_id()..=self.last_id());
-        key_range(ENTRY, ids, stored)
-    }
-
-    fn decode(&self, mut record: Bytes) -> Result<Vec<Bytes>> {
-        let mut contents = Vec::new();
-        while !record.is_empty() {
-            contents.push(take_bytes(&mut record).ok_or_else(|| self.0.damaged())?);
+    /// Returns the only page that can have the entry `id`: the first one that does not end before.
+    fn page_for(&self, id: Id) -> Result<Option<PageId>> {
+        let outer = self.collection.header.pages;
+        let is_near_start = outer
+            .first_inner
+            .is_none_or(|it| Place::Inner(id.0) <= it.place);
+        if !is_near_start {
+            let positions = id.0..=u128::MAX;
+            let mut inner = pages::inner_pages(&self.collection, positions, Direction::Forward);
+            return Ok(inner.next().transpose()?.or(outer.tail));
         }
-        Ok(contents)
+
+        if let Some(head) = outer.head
+            && let Some(last) = self.read_slots(head)?.pop()
+            && id <= *last.ids.end()
+        {
+            return Ok(Some(head));
+        }
+        Ok(outer.first_inner.or(outer.tail))
     }
 
-    fn id_at(&self, index: usize) -> Id {
-        Id::new(self.0.numbers[index], self.0.numbers[index + 1])
+    /// Returns the pages that can have entries in `ids`, beginning at `end`.
+    fn pages_of(&self, ids: RangeInclusive<Id>, end: End) -> Result<Stored<'_, PageId>> {
+        let (first, last) = ids.into_inner();
+        if first > last || first > self.last_id() {
+            return Ok(Box::new(std::iter::empty()));
+        }
+
+        let start = self.page_for(if end == End::Left { first } else { last })?;
+        let mut pages = match (start, end) {
+            (Some(start), _) => {
+                let others = pages::beyond(&self.collection, start.place, end);
+                Box::new(std::iter::once(Ok(start)).chain(others))
+            }
+            (None, End::Left) => return Ok(Box::new(std::iter::empty())),
+            (None, End::Right) => pages::all(&self.collection, End::Right),
+        };
+
+        // The position of a page is the id of its last entry.
+        let mut is_finished = false;
+        let pages = std::iter::from_fn(move || {
+            let page = if is_finished { None } else { pages.next() }?;
+            match (page.as_ref().map(|page| page.place), end) {
+                (Ok(Place::Inner(position)), End::Left) => is_finished = Id(position) >= last,
+                (Ok(Place::Inner(position)), End::Right) if Id(position) < first => return None,
+                _ => {}
+            }
+            Some(page)
+        });
+        let may_be_wanted = move |page: &Result<PageId>| match page {
+            Ok(page) => only_id(*page).is_none_or(|id| (first..=last).contains(&id)),
+            Err(_) => true,
+        };
+        Ok(Box::new(pages.fuse().filter(may_be_wanted)))
     }
 
-    fn set_id_at(&mut self, index: usize, id: Id) {
-        self.0.numbers[index..index + 2].copy_from_slice(&[id.ms(), id.seq()]);
-        self.0.touch();
+    /// Returns the index of the entry `id` within `page`. Does not read a large entry.
+    fn offset_of(&self, id: Id, page: PageId) -> Result<Option<u64>> {
+        if let Some(only_id) = only_id(page) {
+            return Ok((only_id == id).then_some(0));
+        }
+
+        let slots = self.read_slots(page)?;
+        let offset = slots.iter().position(|slot| slot.ids.contains(&id));
+        Ok(offset.map(|offset| offset as u64))
+    }
+
+    fn read_slots(&self, id: PageId) -> Result<Vec<Slot>> {
+        self.slots(id, &pages::read(&self.collection, id)?)
+    }
+
+    /// Returns the entries of `page`, which has this `id`.
+    fn slots(&self, id: PageId, page: &Page) -> Result<Vec<Slot>> {
+        let mut slots = Vec::with_capacity(page.len as usize);
+        let mut lowest = Id::MIN;
+        for entry in page.elements() {
+            slots.push(match entry.and_then(pages::split_entry) {
+                Some((id, contents)) => {
+                    lowest = id.next().unwrap_or(Id::MAX);
+                    Slot {
+                        ids: id..=id,
+                        contents: Some(page.encoded.slice_ref(contents)),
+                    }
+                }
+                None => Slot {
+                    ids: lowest..=Id::MAX,
+                    contents: None,
+                },
+            });
+        }
+
+        if slots.iter().all(|slot| slot.contents.is_some()) {
+            return Ok(slots);
+        }
+
+        // A damaged entry ends before the next intact one, or where its page ends.
+        let mut highest = match id.place {
+            Place::Head => self.end_of_head()?.max(lowest),
+            Place::Inner(position) => Id(position),
+            Place::Tail => self.last_id(),
+        };
+        for slot in slots.iter_mut().rev() {
+            match slot.contents {
+                Some(_) => highest = slot.ids.start().previous().unwrap_or(Id::MIN),
+                None => slot.ids = *slot.ids.start()..=highest,
+            }
+        }
+        Ok(slots)
+    }
+
+    /// Returns the greatest id that an entry of the head can have.
+    fn end_of_head(&self) -> Result<Id> {
+        let Some(next) = pages::beyond(&self.collection, Place::Head, End::Left).next() else {
+            return Ok(self.last_id());
+        };
+
+        let slots = self.read_slots(next?)?;
+        let before = slots.first().and_then(|first| first.ids.start().previous());
+        Ok(before.unwrap_or(Id::MIN))
+    }
+
+    fn decode(&self, slot: Slot) -> Result<(Id, Vec<Bytes>)> {
+        let id = *slot.ids.end();
+        let mut encoded = slot.contents.ok_or_else(|| Error::DamagedEntry {
+            key: self.collection.key_text(),
+            id: id.to_string(),
+        })?;
+
+        let mut contents = Vec::new();
+        while !encoded.is_empty() {
+            contents.push(take_bytes(&mut encoded).ok_or_else(|| self.collection.damaged())?);
+        }
+        Ok((id, contents))
     }
 }
 
-/// Returns the keys with `prefix` whose ids are both in `wanted` and in `stored`.
-pub(super) fn key_range(
-    prefix: &[u8],
-    wanted: RangeInclusive<Id>,
-    stored: Option<RangeInclusive<Id>>,
-) -> KeyRange {
-    let (start, end) = wanted.into_inner();
-    let (first, last) = stored.unwrap_or(Id::NONE).into_inner();
-    KeyRange {
-        start: Bound::Included(start.max(first).key(prefix)),
-        end: Bound::Included(end.min(last).key(prefix)),
+/// Returns the id of the entry in an inner page that has only one.
+fn only_id(page: PageId) -> Option<Id> {
+    match page.place {
+        Place::Inner(position) if page.len == 1 => Some(Id(position)),
+        _ => None,
     }
 }

@@ -30,7 +30,9 @@ const NEIGHBOURS: usize = 16;
 pub(crate) type Field = (Bytes, Bytes);
 
 /// A map from names to values.
-pub(crate) struct Table<'a>(pub(crate) Collection<'a>);
+pub(crate) struct Table<'a> {
+    pub(crate) collection: Collection<'a>,
+}
 
 /// A way to combine tables.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -44,42 +46,69 @@ pub(crate) enum Operation {
 /// A name, and its values, each with the index of its table.
 pub(crate) type Combined = (Bytes, Vec<(usize, Bytes)>);
 
-impl Table<'_> {
+impl<'a> Table<'a> {
+    pub(crate) fn new(collection: Collection<'a>) -> Self {
+        Self { collection }
+    }
+
     pub(crate) fn len(&self) -> u64 {
-        self.0.len
+        self.collection.len
     }
 
     pub(crate) fn get(&self, name: &[u8]) -> Result<Option<Bytes>> {
-        self.value_in(self.0.get(&key(name))?)
+        let record = self.collection.get(&key(name))?;
+        record.map(|record| Ok(self.decode(record)?.1)).transpose()
+    }
+
+    /// Returns the length of the value of `name` in bytes, without reading it.
+    pub(crate) fn value_len(&self, name: &[u8]) -> Result<Option<usize>> {
+        let record_len = self.collection.value_len(&key(name))?;
+        Ok(record_len.map(|len| len.saturating_sub(encoded_len(name.len()))))
+    }
+
+    pub(crate) fn contains(&self, name: &[u8]) -> Result<bool> {
+        Ok(self.value_len(name)?.is_some())
     }
 
     /// Announces reads or changes of `names`.
     pub(crate) fn prefetch<'b>(&self, names: impl ExactSizeIterator<Item = &'b Bytes>) {
         if names.len() > 1 {
-            self.0.prefetch(names.map(|name| key(name)));
+            self.collection.prefetch(names.map(|name| key(name)));
         }
     }
 
-    /// Sets the value of `name`, and returns the old one. An equal value is not a change.
-    pub(crate) fn insert(&mut self, name: &[u8], value: &[u8]) -> Result<Option<Bytes>> {
-        let (key, mut record) = (key(name), Vec::with_capacity(name.len() + value.len() + 4));
-        put_bytes(name, &mut record);
-        record.extend(value);
-        let old = self.0.get(&key)?;
-        match &old {
-            Some(old) if *old == record => return self.value_in(Some(old.clone())),
-            Some(old) => self.0.delete(key.clone(), old),
-            None => self.0.len += 1,
-        }
-        self.0.insert(key, record.into());
-        self.value_in(old)
+    /// Sets the value of `name`, without reading the old one. Returns true if `name` is new.
+    pub(crate) fn insert(&mut self, name: &[u8], value: &[u8]) -> Result<bool> {
+        let is_new = self.collection.put(key(name), encode(name, value))?;
+        self.collection.len += u64::from(is_new);
+        Ok(is_new)
     }
 
-    /// Removes `name`, and returns its value.
-    pub(crate) fn remove(&mut self, name: &[u8]) -> Result<Option<Bytes>> {
-        let old = self.0.remove(key(name))?;
-        self.0.len = self.len().saturating_sub(old.is_some().into());
-        self.value_in(old)
+    /// Works like [`Table::insert`], but changes nothing if `name` exists.
+    pub(crate) fn insert_new(&mut self, name: &[u8], value: &[u8]) -> Result<bool> {
+        let key = key(name);
+        let is_new = self.collection.value_len(&key)?.is_none();
+        if is_new {
+            self.collection.insert(key, encode(name, value));
+            self.collection.len += 1;
+        }
+        Ok(is_new)
+    }
+
+    /// Removes `name`, without reading its value. Returns true if it existed.
+    pub(crate) fn remove(&mut self, name: &[u8]) -> Result<bool> {
+        let existed = self.collection.remove(key(name))?;
+        self.collection.len = self.len().saturating_sub(existed.into());
+        Ok(existed)
+    }
+
+    /// Removes the name with this `digest`. The caller must know that it exists, its length, and
+    /// the length of its value.
+    pub(super) fn delete(&mut self, digest: &[u8], name_len: usize, value_len: usize) {
+        let key = [&[TAG], digest].concat().into();
+        self.collection
+            .delete(key, encoded_len(name_len) + value_len);
+        self.collection.len = self.len().saturating_sub(1);
     }
 
     /// Returns all fields.
@@ -100,7 +129,7 @@ impl Table<'_> {
         cursor: u64,
         mut is_full: impl FnMut(&Field) -> bool,
     ) -> Result<(u64, Vec<Field>)> {
-        if cursor == 0 && self.len() <= SMALL_LEN && self.0.stored_bytes() <= SMALL_BYTES {
+        if cursor == 0 && self.len() <= SMALL_LEN && self.collection.stored_bytes() <= SMALL_BYTES {
             return Ok((0, self.fields()?.collect::<Result<_>>()?));
         }
         let (mut fields, mut last) = (Vec::new(), None);
@@ -179,15 +208,17 @@ impl Table<'_> {
     }
 
     /// Corrects the length if it is wrong.
-    pub(crate) fn mend(&mut self) -> Result<Option<Fault>> {
-        let names = self.0.scan_keys(&range_from(0), Direction::Forward);
+    pub(crate) fn repair(&mut self) -> Result<Option<Fault>> {
+        let names = self
+            .collection
+            .scan_keys(&range_from(0), Direction::Forward);
         let len = names.map(|name| name.map(|_| 1)).sum::<Result<u64>>()?;
-        Ok((std::mem::replace(&mut self.0.len, len) != len).then_some(Fault::Length))
+        Ok((std::mem::replace(&mut self.collection.len, len) != len).then_some(Fault::Length))
     }
 
     fn union(tables: &[Self], order: Vec<usize>) -> Result<Stored<'_, Combined>> {
         let (mut union, mut bytes) = (BTreeMap::<_, Vec<_>>::new(), 0);
-        let max_bytes = tables[0].0.context.max_reply_bytes;
+        let max_bytes = tables[0].collection.context.max_reply_bytes;
         for index in order {
             for field in tables[index].fields()? {
                 let (name, value) = field?;
@@ -209,29 +240,47 @@ impl Table<'_> {
 
     fn random_field(&self) -> Result<Field> {
         let skipped = self.random_below(NEIGHBOURS);
-        let keys = |start| self.0.scan_keys(&range_from(start), Direction::Forward);
-        let around = [self.0.context.random(), 0].into_iter().flat_map(keys);
+        let keys = |start| {
+            self.collection
+                .scan_keys(&range_from(start), Direction::Forward)
+        };
+        let around = [self.collection.context.random(), 0]
+            .into_iter()
+            .flat_map(keys);
         let neighbours: Vec<_> = around.take(skipped + 1).collect::<Result<_>>()?;
-        let record = neighbours.last().map(|key| self.0.get(key)).transpose()?;
-        self.decode(record.flatten().ok_or_else(|| self.0.damaged())?)
+        let record = neighbours
+            .last()
+            .map(|key| self.collection.get(key))
+            .transpose()?;
+        self.decode(record.flatten().ok_or_else(|| self.collection.damaged())?)
     }
 
     fn random_below(&self, end: usize) -> usize {
-        (self.0.context.random() % end as u64) as usize
+        (self.collection.context.random() % end as u64) as usize
     }
 
     fn records_from(&self, digest: u64) -> Stored<'_, (Bytes, Bytes)> {
-        self.0.scan(&range_from(digest), Direction::Forward)
+        self.collection
+            .scan(&range_from(digest), Direction::Forward)
     }
 
     fn decode(&self, mut record: Bytes) -> Result<Field> {
-        let name = take_bytes(&mut record).ok_or_else(|| self.0.damaged())?;
+        let name = take_bytes(&mut record).ok_or_else(|| self.collection.damaged())?;
         Ok((name, record))
     }
+}
 
-    fn value_in(&self, record: Option<Bytes>) -> Result<Option<Bytes>> {
-        record.map(|record| Ok(self.decode(record)?.1)).transpose()
-    }
+/// Returns the record of a field.
+fn encode(name: &[u8], value: &[u8]) -> Bytes {
+    let mut record = Vec::with_capacity(encoded_len(name.len()) + value.len());
+    put_bytes(name, &mut record);
+    record.extend(value);
+    record.into()
+}
+
+/// Returns the number of bytes that a name of `len` bytes takes in its record.
+fn encoded_len(len: usize) -> usize {
+    len.max(1).ilog(128) as usize + 1 + len
 }
 
 /// Returns the keys of the names whose digests begin with `digest` or a greater number.

@@ -8,6 +8,7 @@ mod eviction;
 mod expiry;
 mod large_values;
 mod model;
+mod pages;
 mod repair;
 mod streams;
 mod support;

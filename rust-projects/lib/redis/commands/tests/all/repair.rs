@@ -1,5 +1,7 @@
 //! Tests of `integrity::check` and `integrity::repair` on data that has lost records.
 
+use std::collections::BTreeSet;
+
 use bytes::Bytes;
 use commands::integrity::{self, Fault};
 use commands::keyspace;
@@ -28,7 +30,7 @@ fn repair(store: &Store) -> Vec<Fault> {
     let before = stored(&store.data);
     let found = integrity::check(&store.data).unwrap();
     assert!(stored(&store.data) == before);
-    let repaired = integrity::repair(&store.data).unwrap();
+    let repaired = integrity::repair(&store.data, &[]).unwrap();
     assert_eq!(found.first(), repaired.first());
     assert_eq!(integrity::check(&store.data).unwrap(), []);
     repaired.into_iter().map(|finding| finding.fault).collect()
@@ -42,6 +44,7 @@ fn lose_changes(store: &Store, command: &str, is_lost: impl Fn(&[u8]) -> bool) {
         match op {
             Op::Put { key, value } if !is_lost(key) => kept.put(key.clone(), value.clone()),
             Op::Delete { key } if !is_lost(key) => kept.delete(key.clone()),
+            Op::DeleteRange { .. } => kept.push(op.clone()),
             _ => continue,
         };
     }
@@ -176,16 +179,146 @@ fn key_without_any_records_is_removed() {
 }
 
 #[test]
-fn list_keeps_its_order_when_the_gaps_are_closed() {
+fn two_versions_of_a_page_are_merged() {
     let mut store = large("RPUSH");
-    lose_changes(&store, "LPOP k", |key| is_record(key, b""));
-    store.call("LPOP k");
-    lose_changes(&store, "RPUSH k lost", |key| is_record(key, b""));
-    store.call("RPUSH k last");
-    assert_eq!(repair(&store), [Fault::Size, Fault::Positions]);
-    let numbers = [0].into_iter().chain(2..600).map(|it| it.to_string());
-    let expected = numbers.chain(["last".into()]).map(Reply::bulk);
-    assert!(store.call("LRANGE k 0 -1") == Reply::Array(expected.collect()));
+    let (_, batch) = store.effects(&store.data, &words("LINSERT k AFTER 580 new"));
+    let writes = batch.into_iter().filter(|op| matches!(op, Op::Put { .. }));
+    store.data.write(&writes.collect()).unwrap();
+
+    assert_eq!(repair(&store), [Fault::Size, Fault::Pages]);
+    assert_eq!(store.call("LLEN k"), Reply::Integer(601));
+    assert_eq!(store.call("LREM k 0 new"), Reply::Integer(1));
+}
+
+/// Returns the elements of the key `k`, and of a stream also its pending ids.
+fn elements(store: &mut Store, read: &str) -> BTreeSet<String> {
+    fn flatten(reply: Reply, found: &mut Vec<String>) {
+        match reply {
+            Reply::Bulk(text) => found.push(text.escape_ascii().to_string()),
+            Reply::Array(items) | Reply::Set(items) => {
+                items.into_iter().for_each(|item| flatten(item, found));
+            }
+            Reply::Map(pairs) => pairs.into_iter().for_each(|(_, item)| flatten(item, found)),
+            Reply::Error(text) => panic!("{text}"),
+            _ => {}
+        }
+    }
+
+    let mut found = Vec::new();
+    flatten(store.call(read), &mut found);
+    found
+        .into_iter()
+        .filter(|text| text.starts_with('<'))
+        .collect()
+}
+
+/// Loses each record of the key `k` in turn, and repairs the rest. Afterwards, `read` must return
+/// each element that another record has. Elements have the form `<7>`.
+fn lose_each_record(mut store: Store, read: &str, check: impl Fn(&mut Store)) {
+    store.call("EXPIRE k 100");
+    let all = elements(&mut store, read);
+    let records = stored(&store.data);
+
+    // Records with the same first bytes are of one kind. Their ends have special cases.
+    let kind = |key: &Bytes| (key[0], key.get(9).copied(), key.len());
+    let kinds = records.chunk_by(|one, other| kind(&one.0) == kind(&other.0));
+    let samples = kinds.flat_map(|kind| [0, kind.len() / 2, kind.len() - 1].map(|at| &kind[at].0));
+
+    for lost in BTreeSet::from_iter(samples) {
+        let mut damaged = Store::new();
+        let mut rest = Vec::new();
+        for (key, value) in records.iter().filter(|(key, _)| key != lost) {
+            damaged.data.put(key, value).unwrap();
+            rest.extend([key, value].map(|part| part.escape_ascii().to_string()));
+        }
+        let rest = rest.concat();
+
+        let findings = integrity::repair(&damaged.data, std::slice::from_ref(lost)).unwrap();
+        assert!(
+            findings.iter().any(|it| it.key.as_deref() == Some(b"k")),
+            "{lost:?}"
+        );
+        assert_eq!(integrity::check(&damaged.data).unwrap(), [], "{lost:?}");
+
+        let intact = all
+            .iter()
+            .filter(|element| rest.contains(*element))
+            .cloned();
+        assert_eq!(elements(&mut damaged, read), intact.collect(), "{lost:?}");
+        assert_eq!(damaged.call("TTL k"), Reply::Integer(100), "{lost:?}");
+        check(&mut damaged);
+    }
+}
+
+#[test]
+fn loss_of_any_record_keeps_the_other_elements() {
+    for (add, read) in [
+        ("HSET k # <#>", "HGETALL k"),
+        ("SADD k <#>", "SMEMBERS k"),
+        ("ZADD k # <#>", "ZRANGE k 0 -1"),
+        ("RPUSH k <#>", "LRANGE k 0 -1"),
+        ("LPUSH k <#>", "LRANGE k 0 -1"),
+    ] {
+        let mut store = Store::new();
+        for number in 0..600 {
+            store.call(&add.replace('#', &number.to_string()));
+        }
+        lose_each_record(store, read, |_| ());
+    }
+}
+
+#[test]
+fn loss_of_any_record_keeps_the_rest_of_a_stream() {
+    let mut store = Store::new();
+    for id in 1..=300 {
+        store.call(&format!("XADD k {id} job <{id}>"));
+    }
+    store.call("XTRIM k MINID 3");
+    store.call("XDEL k 200");
+    store.call("XGROUP CREATE k billing 0");
+    store.call("XREADGROUP GROUP billing ann COUNT 30 STREAMS k >");
+    store.call("XREADGROUP GROUP billing bob COUNT 20 STREAMS k >");
+
+    lose_each_record(store, "XRANGE k - +", |store| {
+        let groups = format!("{:?}", store.call("XINFO GROUPS k"));
+        assert!(
+            groups.contains(r#"(Bulk(b"pending"), Integer(50))"#),
+            "{groups}"
+        );
+        assert!(
+            groups.contains(r#"(Bulk(b"consumers"), Integer(2))"#),
+            "{groups}"
+        );
+        assert!(matches!(
+            store.call("XADD k 300 job again"),
+            Reply::Error(_)
+        ));
+    });
+}
+
+#[test]
+fn large_string_survives_the_loss_of_its_metadata() {
+    let mut store = Store::new();
+    store.call("SETRANGE k 200000 end");
+    store.call("SETRANGE k 7 start");
+    let value = store.call("GET k");
+
+    lose(&store, b"r");
+    assert_eq!(repair(&store), [Fault::LostMetadata]);
+    assert!(store.call("GET k") == value);
+}
+
+#[test]
+fn data_of_an_earlier_version_is_refused() {
+    for (key, value) in [
+        (&b"\xb0k"[..], &b""[..]),
+        (b"rk", b"\x04\x03\0\0\0\0\0\0\0"),
+    ] {
+        let store = Store::new();
+        store.data.put(key, value).unwrap();
+        let error = integrity::repair(&store.data, &[]).unwrap_err();
+        assert!(error.to_string().contains("kvs-admin copy"), "{error}");
+    }
 }
 
 #[test]
@@ -211,8 +344,10 @@ fn stream_keeps_its_entries_and_their_owners() {
         store.call(&format!("XADD k {id} field {}", "x".repeat(200)));
     }
     store.call("XGROUP CREATE k group 0");
-    lose_changes(&store, "XDEL k 1", |key| is_record(key, b"e"));
-    assert_eq!(repair(&store), [Fault::Size, Fault::Length]);
+    let (_, batch) = store.effects(&store.data, &words("XDEL k 2"));
+    let writes = batch.into_iter().filter(|op| matches!(op, Op::Put { .. }));
+    store.data.write(&writes.collect()).unwrap();
+    assert_eq!(repair(&store), [Fault::Size, Fault::Pages]);
     let read = "XREADGROUP GROUP group ann COUNT 3 STREAMS k >";
     lose_changes(&store, read, |key| !is_record(key, b"p"));
     assert_eq!(repair(&store), [Fault::Size, Fault::Groups]);
@@ -224,12 +359,19 @@ fn stream_keeps_its_entries_and_their_owners() {
 }
 
 #[test]
-fn orphaned_records_become_garbage() {
-    let store = large("SADD");
-    lose_changes(&store, "DEL k", |key| key != b"rk");
-    assert_eq!(repair(&store), [Fault::WronglyListed, Fault::Orphans(600)]);
-    while reclaim_step(&store) {}
-    assert!(stored(&store.data).is_empty());
+fn records_without_a_name_get_a_new_key() {
+    let mut store = large("SADD");
+    lose(&store, &[b'r', 0xb0]);
+    assert_eq!(repair(&store), [Fault::LostMetadata, Fault::Length]);
+
+    let Reply::Bulk(key) = store.call("RANDOMKEY") else {
+        panic!("no key");
+    };
+    assert!(key.starts_with(b"kvs-admin-recovered:"));
+    assert_eq!(
+        store.run(&[Bytes::from("SCARD"), key]).0,
+        Reply::Integer(600)
+    );
 }
 
 #[test]
@@ -269,7 +411,7 @@ fn repair_never_leaves_two_keys_on_one_collection() {
 }
 
 /// Commands that change the keys `a` and `b`. `#` stands for a number, and `*` for many.
-const CHANGES: [&str; 19] = [
+const CHANGES: [&str; 22] = [
     "XADD a #-1 *",
     "XGROUP CREATE a g 0 MKSTREAM",
     "XREADGROUP GROUP g # COUNT 2 STREAMS a >",
@@ -281,6 +423,9 @@ const CHANGES: [&str; 19] = [
     "RPUSH b *",
     "LPOP b #",
     "LREM b 0 #",
+    "LINSERT b AFTER # #",
+    "LTRIM b # -9",
+    "XDEL a #-1",
     "HSET a *",
     "SADD b *",
     "SPOP b #",

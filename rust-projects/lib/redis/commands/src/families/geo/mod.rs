@@ -89,7 +89,7 @@ pub(crate) fn geohash(args: &[Bytes], context: &Context<'_>, _: &mut Batch) -> O
 /// Returns one item for each of the members in `args`.
 fn describe(args: &[Bytes], context: &Context<'_>, item: fn(Option<Point>) -> Reply) -> Outcome {
     let (set, members) = (read(context, &args[1])?, args[2..].iter());
-    set.0.prefetch(members.clone());
+    set.members.prefetch(members.clone());
     let points = members.map(|member| locate(&set, member));
     Ok(Items::of(context, points, |point| [item(point)])?.into_reply())
 }

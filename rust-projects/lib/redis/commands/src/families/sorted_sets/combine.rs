@@ -25,7 +25,7 @@ fn read_inputs<'a>(
         return refuse(SYNTAX);
     };
     let read = |key: &'a Bytes| Collection::read_any(context, key, &[Kind::SortedSet, Kind::Set]);
-    let tables = keys.iter().map(|key| read(key).map(Table));
+    let tables = keys.iter().map(|key| read(key).map(Table::new));
     Ok((tables.collect::<Outcome<_>>()?, options))
 }
 

@@ -40,7 +40,7 @@ pub(crate) fn store(
     for entry in entries {
         let Entry { member, score } = entry?;
         target.insert(&member, score)?;
-        target.0.0.check_size()?;
+        target.members.collection.check_size()?;
     }
     target.into_collection().save_result(batch, event)
 }
@@ -135,7 +135,7 @@ fn add(
                 continue;
             }
         }
-        set.insert(member, score)?;
+        set.replace(member, old, score)?;
         counted += u64::from(old.is_none() || (options.counts_changes && old != Some(score)));
         last_score = Reply::Double(score + 0.0);
     }
@@ -168,7 +168,7 @@ pub(crate) fn zscore(args: &[Bytes], context: &Context<'_>, _: &mut Batch) -> Ou
 }
 
 pub(crate) fn zmscore(args: &[Bytes], context: &Context<'_>, _: &mut Batch) -> Outcome {
-    look_up_names(&read(context, &args[1])?.0, &args[2..], |value| {
+    look_up_names(&read(context, &args[1])?.members, &args[2..], |value| {
         value.map_or(Reply::Null, |value| Reply::Double(decode_score(&value)))
     })
 }

@@ -47,22 +47,51 @@ impl Bounds {
         })
     }
 
-    /// Returns the bounds as points in `set`; `None` for ranks. A range of members assumes that all
-    /// scores equal the lowest one.
+    /// Returns the bounds as points in `set`; `None` for ranks.
     fn cuts(&self, set: &SortedSet<'_>) -> Result<Option<Range<Cut>>> {
         let (min, max) = match self {
             Self::Ranks(..) => return Ok(None),
             Self::Scores(cuts) => return Ok(Some(cuts.clone())),
             Self::Members(min, max) => (min, max),
         };
-        let first = set.between(Cut::FIRST..Cut::LAST, Forward).next();
-        let score = first.transpose()?.map_or(0.0, |entry| entry.score);
-        let cut = |bound: &MemberBound| match bound {
-            MemberBound::First => Cut::FIRST,
-            MemberBound::Last => Cut::LAST,
-            MemberBound::At(member, is_after) => Cut::at_member(score, member, *is_after),
+
+        let score = common_score(set)?;
+        let cut = |bound: &MemberBound| match (bound, score) {
+            (MemberBound::First, _) => Ok(Cut::FIRST),
+            (MemberBound::Last, _) => Ok(Cut::LAST),
+            (MemberBound::At(member, is_after), Some(score)) => {
+                Ok(Cut::at_member(score, member, *is_after))
+            }
+            (MemberBound::At(..), None) => bound.search(set),
         };
-        Ok(Some(cut(min)..cut(max)))
+        Ok(Some(cut(min)?..cut(max)?))
+    }
+
+    /// Returns false if `entry` lies outside of a range of members. If the scores differ, such
+    /// entries can lie between the [cuts](Self::cuts).
+    fn admits(&self, entry: &Entry) -> bool {
+        match self {
+            Self::Members(min, max) => min.precedes(&entry.member) && !max.precedes(&entry.member),
+            Self::Ranks(..) | Self::Scores(_) => true,
+        }
+    }
+
+    /// Removes the entries in the range, and returns their number.
+    fn remove(&self, set: &mut SortedSet<'_>) -> Result<u64> {
+        if matches!(self, Self::Members(..)) && common_score(set)?.is_none() {
+            let entries: Vec<_> = self.entries(set, Forward, 0)?.collect::<Result<_>>()?;
+            set.remove_all(&entries)?;
+            return Ok(entries.len() as u64);
+        }
+
+        let cuts = match self.cuts(set)? {
+            Some(cuts) => cuts,
+            None => match self.ranks(set, Forward)? {
+                ranks if ranks.is_empty() => return Ok(0),
+                ranks => set.cut_at(ranks.start)?..set.cut_at(ranks.end)?,
+            },
+        };
+        set.remove_between(&cuts)
     }
 
     /// Returns the ranks of the entries in the range, counted from the lowest score.
@@ -82,23 +111,71 @@ impl Bounds {
 
     /// Returns the entries in the range, without the first `offset` of them.
     fn entries<'a>(
-        &self,
+        &'a self,
         set: &'a SortedSet<'_>,
         direction: Direction,
         offset: u64,
     ) -> Result<Stored<'a, Entry>> {
-        if offset == 0
+        let entries = if offset == 0
             && let Some(cuts) = self.cuts(set)?
         {
-            return Ok(set.between(cuts, direction));
-        }
-        let Range { start, end } = self.ranks(set, direction)?;
-        let ranks = match direction {
-            Forward => start.saturating_add(offset)..end,
-            Reverse => start..end.saturating_sub(offset),
+            set.between(cuts, direction)
+        } else {
+            let Range { start, end } = self.ranks(set, direction)?;
+            let ranks = match direction {
+                Forward => start.saturating_add(offset)..end,
+                Reverse => start..end.saturating_sub(offset),
+            };
+            set.at_ranks(ranks, direction)?
         };
-        set.at_ranks(ranks, direction)
+
+        let is_outside = |entry: &Result<Entry>| entry.as_ref().is_ok_and(|it| !self.admits(it));
+        Ok(Box::new(
+            entries.take_while(move |entry| !is_outside(entry)),
+        ))
     }
+}
+
+impl MemberBound {
+    /// Returns true if this point lies before `member`.
+    fn precedes(&self, member: &Bytes) -> bool {
+        match self {
+            Self::First => true,
+            Self::Last => false,
+            Self::At(bound, true) => bound < member,
+            Self::At(bound, false) => bound <= member,
+        }
+    }
+
+    /// Finds this point in a set with different scores. Like Redis, this searches as if the members
+    /// were in order.
+    fn search(&self, set: &SortedSet<'_>) -> Result<Cut> {
+        let mut ranks = 0..set.len();
+        while !ranks.is_empty() {
+            let middle = ranks.start.midpoint(ranks.end);
+            let entry = set
+                .at_ranks(middle..middle + 1, Forward)?
+                .next()
+                .transpose()?;
+            if entry.is_some_and(|entry| self.precedes(&entry.member)) {
+                ranks.end = middle;
+            } else {
+                ranks.start = middle + 1;
+            }
+        }
+        set.cut_at(ranks.start)
+    }
+}
+
+/// Returns the score of all members, unless their scores differ.
+fn common_score(set: &SortedSet<'_>) -> Result<Option<f64>> {
+    let score_at = |direction| -> Result<_> {
+        let entry = set.between(Cut::FIRST..Cut::LAST, direction).next();
+        Ok(entry.transpose()?.map_or(0.0, |entry| entry.score))
+    };
+
+    let lowest = score_at(Forward)?;
+    Ok((lowest == score_at(Reverse)?).then_some(lowest))
 }
 
 fn score_bound(text: &[u8], is_max: bool) -> Outcome<Cut> {
@@ -172,7 +249,7 @@ impl Query {
         })
     }
 
-    fn entries<'a>(&self, set: &'a SortedSet<'_>) -> Result<Stored<'a, Entry>> {
+    fn entries<'a>(&'a self, set: &'a SortedSet<'_>) -> Result<Stored<'a, Entry>> {
         let entries = self.bounds.entries(set, self.direction, self.offset)?;
         Ok(Box::new(entries.take(self.limit)))
     }
@@ -262,8 +339,7 @@ fn remove_range(
 ) -> Outcome {
     let bounds = Bounds::parse(by, &args[2], &args[3])?;
     let mut set = open(context, &args[1])?;
-    let entries: Vec<_> = bounds.entries(&set, Forward, 0)?.collect::<Result<_>>()?;
-    set.remove_all(&entries)?;
+    let removed = bounds.remove(&mut set)?;
     set.into_collection().save(batch, &[event])?;
-    Ok(count(entries.len()))
+    Ok(count(removed))
 }

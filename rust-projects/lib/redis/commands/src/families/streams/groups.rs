@@ -15,7 +15,7 @@ use crate::types::{Group, Stream};
 
 /// Returns the error of XGROUP and XINFO for a missing group.
 pub(super) fn no_group(stream: &Stream<'_>, group: &[u8]) -> Stop {
-    let (key, group) = (one_line(stream.0.key), one_line(group));
+    let (key, group) = (one_line(stream.collection.key), one_line(group));
     error(format!(
         "NOGROUP No such consumer group '{group}' for key name '{key}'"
     ))
@@ -23,7 +23,7 @@ pub(super) fn no_group(stream: &Stream<'_>, group: &[u8]) -> Stop {
 
 /// Returns the error of the other commands for a missing group. It ends with `suffix`.
 pub(super) fn no_key_or_group(stream: &Stream<'_>, group: &[u8], suffix: &str) -> Stop {
-    let (key, group) = (one_line(stream.0.key), one_line(group));
+    let (key, group) = (one_line(stream.collection.key), one_line(group));
     error(format!(
         "NOGROUP No such key '{key}' or consumer group '{group}'{suffix}"
     ))
@@ -43,7 +43,7 @@ pub(super) fn see_consumer(
     group: &mut Group,
     name: &[u8],
 ) -> crate::Result<Option<&'static str>> {
-    let is_new = stream.see_consumer(group, name, stream.0.context.now.unix_ms())?;
+    let is_new = stream.see_consumer(group, name, stream.collection.context.now.unix_ms())?;
     Ok(is_new.then_some("xgroup-createconsumer"))
 }
 
@@ -56,7 +56,7 @@ pub(crate) fn xgroup(args: &[Bytes], context: &Context<'_>, batch: &mut Batch) -
     }
     let (creates_stream, entries_read) = parse_options(name, args)?;
     let mut stream = open(context, &args[2])?;
-    if !stream.0.exists() && !creates_stream {
+    if !stream.collection.exists() && !creates_stream {
         return refuse(
             "ERR The XGROUP subcommand requires the key to exist. Note that for CREATE you may \
              want to use the MKSTREAM option to create an empty stream automatically.",
@@ -87,7 +87,7 @@ pub(crate) fn xgroup(args: &[Bytes], context: &Context<'_>, batch: &mut Batch) -
                 id => parse_bound(id, 0)?,
             };
             stream.put_group(group)?;
-            stream.0.touch();
+            stream.collection.touch();
             Reply::OK
         }
         ("CREATECONSUMER", Some(group)) if stream.consumer(&group, &args[4])?.is_some() => count(0),
@@ -103,7 +103,7 @@ pub(crate) fn xgroup(args: &[Bytes], context: &Context<'_>, batch: &mut Batch) -
         }
     };
     let event = format!("xgroup-{}", name.to_ascii_lowercase());
-    stream.0.save(batch, &[&event])?;
+    stream.collection.save(batch, &[&event])?;
     Ok(reply)
 }
 

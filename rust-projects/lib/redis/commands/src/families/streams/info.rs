@@ -24,7 +24,7 @@ pub(crate) fn xinfo(args: &[Bytes], context: &Context<'_>, _: &mut Batch) -> Out
         return Ok(subcommand::help("XINFO"));
     }
     let stream = &read(context, &args[2])?;
-    if !stream.0.exists() {
+    if !stream.collection.exists() {
         return refuse(NO_SUCH_KEY);
     }
     let is = |arg: &Bytes, word: &str| arg.eq_ignore_ascii_case(word.as_bytes());
@@ -52,7 +52,11 @@ pub(crate) fn xinfo(args: &[Bytes], context: &Context<'_>, _: &mut Batch) -> Out
 
 /// Returns an array with a description of each of `things`.
 fn list<T>(stream: &Stream<'_>, things: Vec<T>, describe: impl Fn(T) -> Outcome) -> Outcome {
-    let mut items = Items::new(stream.0.context, "the reply", "ask for fewer details");
+    let mut items = Items::new(
+        stream.collection.context,
+        "the reply",
+        "ask for fewer details",
+    );
     for thing in things {
         items.push(describe(thing)?)?;
     }
@@ -61,7 +65,7 @@ fn list<T>(stream: &Stream<'_>, things: Vec<T>, describe: impl Fn(T) -> Outcome)
 
 fn consumers(stream: &Stream<'_>, name: &[u8]) -> Outcome {
     let group = stream.group(name)?.ok_or_else(|| no_group(stream, name))?;
-    let now_ms = stream.0.context.now.unix_ms();
+    let now_ms = stream.collection.context.now.unix_ms();
     list(stream, stream.consumers(&group)?, |consumer| {
         Ok(map([
             ("name", Reply::Bulk(consumer.name)),
@@ -120,7 +124,7 @@ fn full(stream: &Stream<'_>, max: usize) -> Outcome {
 fn full_group(stream: &Stream<'_>, group: &Group, max: usize) -> Outcome {
     let pending_of = |consumer: Option<&[u8]>| -> Outcome {
         let pending = stream.pending(group, consumer, Id::ALL).take(max);
-        let items = Items::of(stream.0.context, pending, |pending| {
+        let items = Items::of(stream.collection.context, pending, |pending| {
             let mut parts = vec![id_reply(pending.id)];
             parts.extend(consumer.is_none().then_some(Reply::Bulk(pending.consumer)));
             parts.extend([pending.delivered_ms, pending.deliveries].map(count));

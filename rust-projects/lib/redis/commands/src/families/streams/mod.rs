@@ -22,17 +22,19 @@ use crate::families::replies::{Items, count};
 use crate::keyspace::Kind;
 use crate::parse::arguments::{integer, wrong_arity};
 use crate::parse::options::upper;
-use crate::types::{Collection, Id, SMALL_TRIM, Stream, Threshold};
+use crate::types::{Collection, Id, Stream, Threshold};
 
 const INVALID_ID: &str = "ERR Invalid stream ID specified as stream command argument";
 const NO_SUCH_KEY: &str = "ERR no such key";
+/// Maximum number of entries that an approximate trim without LIMIT removes.
+const DEFAULT_TRIM_LIMIT: u64 = 1000;
 
 fn read<'a>(context: &'a Context<'a>, key: &'a [u8]) -> Outcome<Stream<'a>> {
-    Collection::read(context, key, Kind::Stream).map(Stream)
+    Collection::read(context, key, Kind::Stream).map(Stream::new)
 }
 
 fn open<'a>(context: &'a Context<'a>, key: &'a [u8]) -> Outcome<Stream<'a>> {
-    Collection::open(context, key, Kind::Stream).map(Stream)
+    Collection::open(context, key, Kind::Stream).map(Stream::new)
 }
 
 fn error(message: String) -> Stop {
@@ -112,7 +114,10 @@ fn entries_reply(
     max: usize,
 ) -> Outcome {
     let entries = stream.entries(ids, direction).take(max);
-    Ok(Items::of(stream.0.context, entries, |entry| [entry_reply(entry)])?.into_reply())
+    Ok(Items::of(stream.collection.context, entries, |entry| {
+        [entry_reply(entry)]
+    })?
+    .into_reply())
 }
 
 /// The options of XADD and XTRIM.
@@ -184,7 +189,9 @@ impl Options {
             (None, _) => Ok(0),
             (Some(threshold), _) if !self.is_approximate => stream.trim(threshold),
             (Some(threshold), Some(0)) => stream.trim_roughly(threshold, u64::MAX),
-            (Some(threshold), limit) => stream.trim_roughly(threshold, limit.unwrap_or(SMALL_TRIM)),
+            (Some(threshold), limit) => {
+                stream.trim_roughly(threshold, limit.unwrap_or(DEFAULT_TRIM_LIMIT))
+            }
         }
     }
 }
@@ -231,7 +238,7 @@ pub(crate) fn xadd(args: &[Bytes], context: &Context<'_>, batch: &mut Batch) -> 
         return refuse("ERR The ID specified in XADD must be greater than 0-0");
     }
     let mut stream = open(context, &args[1])?;
-    if options.must_exist && !stream.0.exists() {
+    if options.must_exist && !stream.collection.exists() {
         return Ok(Reply::Null);
     }
     let Some(next) = stream.last_id().next() else {
@@ -240,7 +247,7 @@ pub(crate) fn xadd(args: &[Bytes], context: &Context<'_>, batch: &mut Batch) -> 
         );
     };
     let id = id.choose(next, context.now.unix_ms());
-    if !stream.add(id, &rest[1..]) {
+    if !stream.add(id, &rest[1..])? {
         return refuse(
             "ERR The ID specified in XADD is equal or smaller than the target stream top item",
         );
@@ -249,7 +256,7 @@ pub(crate) fn xadd(args: &[Bytes], context: &Context<'_>, batch: &mut Batch) -> 
         0 => &["xadd"],
         _ => &["xadd", "xtrim"],
     };
-    stream.0.save(batch, events)?;
+    stream.collection.save(batch, events)?;
     Ok(id_reply(id))
 }
 
@@ -262,17 +269,17 @@ pub(crate) fn xtrim(args: &[Bytes], context: &Context<'_>, batch: &mut Batch) ->
     options.check(false)?;
     let mut stream = open(context, &args[1])?;
     let removed = options.trim(&mut stream)?;
-    stream.0.save(batch, &["xtrim"])?;
+    stream.collection.save(batch, &["xtrim"])?;
     Ok(count(removed))
 }
 
 pub(crate) fn xdel(args: &[Bytes], context: &Context<'_>, batch: &mut Batch) -> Outcome {
     let mut stream = open(context, &args[1])?;
-    if !stream.0.exists() {
+    if !stream.collection.exists() {
         return Ok(count(0));
     }
     let removed = stream.remove(&parse_ids(&args[2..])?)?;
-    stream.0.save(batch, &["xdel"])?;
+    stream.collection.save(batch, &["xdel"])?;
     Ok(count(removed))
 }
 
@@ -304,7 +311,7 @@ fn range(
         }
     }
     let stream = read(context, &args[1])?;
-    if max == 0 && stream.0.exists() {
+    if max == 0 && stream.collection.exists() {
         return Ok(Reply::NullArray);
     }
     entries_reply(&stream, ids, direction, max)
@@ -327,7 +334,7 @@ pub(crate) fn xsetid(args: &[Bytes], context: &Context<'_>, batch: &mut Batch) -
         }
     }
     let mut stream = open(context, &args[1])?;
-    if !stream.0.exists() {
+    if !stream.collection.exists() {
         return refuse(NO_SUCH_KEY);
     }
     let later = stream.entries(last_id.above(), Direction::Forward).next();
@@ -344,6 +351,6 @@ pub(crate) fn xsetid(args: &[Bytes], context: &Context<'_>, batch: &mut Batch) -
     if max_deleted != Id::MIN {
         stream.set_max_deleted_id(max_deleted)?;
     }
-    stream.0.save(batch, &["xsetid"])?;
+    stream.collection.save(batch, &["xsetid"])?;
     Ok(Reply::OK)
 }

@@ -40,7 +40,7 @@ pub(crate) fn xack(args: &[Bytes], context: &Context<'_>, batch: &mut Batch) -> 
         removed += u64::from(stream.remove_pending(&mut group, id)?);
     }
     stream.put_group(group)?;
-    stream.0.save(batch, &[])?;
+    stream.collection.save(batch, &[])?;
     Ok(count(removed))
 }
 
@@ -83,7 +83,7 @@ fn summary(stream: &Stream<'_>, group: &[u8]) -> Outcome {
     };
     let consumers = stream.consumers(&group)?.into_iter();
     let owners = consumers.filter(|consumer| consumer.pending > 0).map(Ok);
-    let owners = Items::of(stream.0.context, owners, |owner| {
+    let owners = Items::of(stream.collection.context, owners, |owner| {
         let pending = Reply::bulk(owner.pending.to_string());
         [Reply::Array(vec![Reply::Bulk(owner.name), pending])]
     })?;
@@ -119,7 +119,11 @@ struct ClaimOptions {
 impl<'a> Claim<'a> {
     fn new(stream: Stream<'a>, group: Group, consumer: &'a Bytes, options: ClaimOptions) -> Self {
         Self {
-            claimed: Items::new(stream.0.context, "the reply", "claim fewer entries"),
+            claimed: Items::new(
+                stream.collection.context,
+                "the reply",
+                "claim fewer entries",
+            ),
             stream,
             group,
             consumer,
@@ -133,11 +137,13 @@ impl<'a> Claim<'a> {
     /// Returns false if nothing has changed.
     fn take(&mut self, id: Id, old: Option<&Pending>) -> Outcome<bool> {
         let (stream, group, options) = (&mut self.stream, &mut self.group, &self.options);
-        let context = stream.0.context;
-        let Some(contents) = stream.get(id)? else {
+        let context = stream.collection.context;
+        // An entry can be large, so it is read only for the reply.
+        if !stream.contains(id)? {
             self.deleted.push(id_reply(id));
             return Ok(stream.remove_pending(group, id)?);
-        };
+        }
+
         let earlier = match old {
             Some(old) if idle_ms(old, context) >= options.min_idle_ms => old.deliveries,
             None if options.force => 1,
@@ -156,7 +162,7 @@ impl<'a> Claim<'a> {
         self.claimed.push(if options.just_id {
             id_reply(id)
         } else {
-            entry_reply((id, contents))
+            entry_reply((id, stream.get(id)?.unwrap_or_default()))
         })?;
         Ok(true)
     }
@@ -164,7 +170,7 @@ impl<'a> Claim<'a> {
     /// Saves the stream. Returns the claimed entries and the deleted ids.
     fn finish(mut self, batch: &mut Batch) -> Outcome<[Reply; 2]> {
         self.stream.put_group(self.group)?;
-        self.stream.0.save(batch, &self.events)?;
+        self.stream.collection.save(batch, &self.events)?;
         Ok([self.claimed.into_reply(), Reply::Array(self.deleted)])
     }
 }
@@ -211,7 +217,7 @@ pub(crate) fn xclaim(args: &[Bytes], context: &Context<'_>, batch: &mut Batch) -
             _ => return Err(unknown()),
         }
     }
-    stream.prefetch_claims(&group, &ids);
+    stream.prefetch_pending(&group, &ids);
     let mut claim = Claim::new(stream, group, &args[3], options);
     for id in ids {
         let old = claim.stream.get_pending(&claim.group, id)?;
@@ -242,7 +248,7 @@ pub(crate) fn xautoclaim(args: &[Bytes], context: &Context<'_>, batch: &mut Batc
     let candidates = stream.pending(&group, None, ids);
     let candidates: Vec<_> =
         crate::Result::from_iter(candidates.take(max_examined.saturating_add(1)))?;
-    stream.prefetch_claims(&group, &Vec::from_iter(candidates.iter().map(|it| it.id)));
+    stream.prefetch_pending(&group, &Vec::from_iter(candidates.iter().map(|it| it.id)));
     let mut claim = Claim::new(stream, group, &args[3], options);
     let mut candidates = candidates.iter();
     for pending in candidates.by_ref().take(max_examined) {

@@ -1,20 +1,24 @@
 //! XREAD and XREADGROUP. They only try once: see [`crate::Blocking`].
 
 use std::collections::btree_map::{BTreeMap, Entry};
-use std::ops::Range;
+use std::ops::{Range, RangeInclusive};
 
 use bytes::Bytes;
 use resp::Reply;
 use storage::{Batch, Direction};
 
 use super::groups::{no_key_or_group, see_consumer};
-use super::{entries_reply, entry_reply, id_reply, open, parse_count, parse_id, read};
+use super::{entry_reply, id_reply, open, parse_count, parse_id, read};
 use crate::error::{Outcome, SYNTAX, refuse};
 use crate::families::replies::Items;
 use crate::number::parse_i64;
 use crate::parse::options::upper;
 use crate::types::{Group, Id, Pending, Stream};
-use crate::{Blocking, Context};
+use crate::{Blocking, Context, Error};
+
+/// A reply is never shortened below this size, in bytes. A caller that sets a lower limit expects an
+/// error, and then executes the command again in a place for long requests.
+const MIN_SHORTENED_BYTES: usize = 8 << 20;
 
 /// The arguments of XREAD or XREADGROUP.
 #[derive(Default)]
@@ -92,6 +96,57 @@ impl<'a> Read<'a> {
     }
 }
 
+/// The room that is left in a request. A consumer with a large backlog gets the entries that fit,
+/// and the others with its next calls.
+struct Room {
+    reply_bytes: usize,
+    /// Number of entries that can still become pending.
+    deliveries: usize,
+}
+
+impl Room {
+    /// Takes half of each limit, so that a script or a transaction can go on.
+    fn new(context: &Context<'_>, request: &Read<'_>) -> Self {
+        // A pending entry has two records, and one of them has the consumer's name.
+        let deliveries = request.member.map_or(usize::MAX, |(_, consumer)| {
+            let by_size = context.limits.batch_bytes / (128 + consumer.len());
+            by_size.min(context.limits.batch_keys / 2) / 2
+        });
+
+        Self {
+            reply_bytes: MIN_SHORTENED_BYTES.max(context.max_reply_bytes / 2),
+            deliveries,
+        }
+    }
+
+    /// Returns the first of `entries` that fit. Each stream gets at least one.
+    fn fill<T>(
+        &mut self,
+        entries: impl Iterator<Item = crate::Result<(T, Reply)>>,
+    ) -> Outcome<(Vec<T>, Vec<Reply>)> {
+        let mut notes = Vec::new();
+        let mut replies = Vec::new();
+
+        for entry in entries {
+            let (note, reply) = match entry {
+                // The entries before a damaged one are delivered first.
+                Err(Error::DamagedEntry { .. }) if !replies.is_empty() => break,
+                entry => entry?,
+            };
+
+            let bytes = reply.memory_bytes();
+            if !replies.is_empty() && (bytes > self.reply_bytes || self.deliveries == 0) {
+                break;
+            }
+            self.reply_bytes = self.reply_bytes.saturating_sub(bytes);
+            self.deliveries = self.deliveries.saturating_sub(1);
+            notes.push(note);
+            replies.push(reply);
+        }
+        Ok((notes, replies))
+    }
+}
+
 fn parse_timeout(text: &[u8]) -> Outcome<Blocking> {
     let timeout_ms = match parse_i64(text) {
         None => return refuse("ERR timeout is not an integer or out of range"),
@@ -105,6 +160,8 @@ fn parse_timeout(text: &[u8]) -> Outcome<Blocking> {
 pub(crate) fn xread(args: &[Bytes], context: &Context<'_>, batch: &mut Batch) -> Outcome {
     let request = Read::parse(args)?;
     let mut found = Items::new(context, "the reply", "ask for fewer entries with COUNT");
+    let mut room = Room::new(context, &request);
+
     // A key can occur twice, but must be opened and saved only once.
     let mut streams = BTreeMap::new();
     for (key, id) in request.streams(args) {
@@ -113,9 +170,9 @@ pub(crate) fn xread(args: &[Bytes], context: &Context<'_>, batch: &mut Batch) ->
                 Entry::Occupied(entry) => entry.into_mut(),
                 Entry::Vacant(entry) => entry.insert((open(context, key)?, Vec::new())),
             };
-            read_in_group(stream, id, member, &request, events)?
+            read_in_group(stream, id, member, &request, &mut room, events)?
         } else {
-            read_after(&read(context, key)?, id, &request)?
+            read_after(&read(context, key)?, id, &request, &mut room)?
         };
         if let Some(entries) = entries {
             found.push(Reply::Bulk(key.clone()))?;
@@ -123,7 +180,7 @@ pub(crate) fn xread(args: &[Bytes], context: &Context<'_>, batch: &mut Batch) ->
         }
     }
     for (stream, events) in streams.into_values() {
-        stream.0.save(batch, &events)?;
+        stream.collection.save(batch, &events)?;
     }
     Ok(match found.into_pairs() {
         found if found.is_empty() => Reply::NullArray,
@@ -132,7 +189,12 @@ pub(crate) fn xread(args: &[Bytes], context: &Context<'_>, batch: &mut Batch) ->
 }
 
 /// Returns the entries after `id`, if there are any.
-fn read_after(stream: &Stream<'_>, id: &[u8], request: &Read<'_>) -> Outcome<Option<Reply>> {
+fn read_after(
+    stream: &Stream<'_>,
+    id: &[u8],
+    request: &Read<'_>,
+    room: &mut Room,
+) -> Outcome<Option<Reply>> {
     let ids = match id {
         b"$" => return Ok(None),
         b">" => {
@@ -143,8 +205,21 @@ fn read_after(stream: &Stream<'_>, id: &[u8], request: &Read<'_>) -> Outcome<Opt
         }
         _ => parse_id(id)?.above(),
     };
-    let entries = entries_reply(stream, ids, Direction::Forward, request.max_entries())?;
-    Ok((entries != Reply::Array(Vec::new())).then_some(entries))
+
+    let (_, entries) = room.fill(entries_in(stream, ids, request))?;
+    Ok((!entries.is_empty()).then_some(Reply::Array(entries)))
+}
+
+/// Returns the requested number of entries in `ids`, each as its id and its reply.
+fn entries_in<'a>(
+    stream: &'a Stream<'_>,
+    ids: RangeInclusive<Id>,
+    request: &Read<'_>,
+) -> impl Iterator<Item = crate::Result<(Id, Reply)>> + use<'a> {
+    let entries = stream
+        .entries(ids, Direction::Forward)
+        .take(request.max_entries());
+    entries.map(|entry| entry.map(|(id, contents)| (id, entry_reply((id, contents)))))
 }
 
 /// Delivers the new entries if `id` is `>`, and otherwise the consumer's pending entries after
@@ -154,24 +229,25 @@ fn read_in_group(
     id: &[u8],
     (group, consumer): (&Bytes, &Bytes),
     request: &Read<'_>,
+    room: &mut Room,
     events: &mut Vec<&str>,
 ) -> Outcome<Option<Reply>> {
     let missing = || no_key_or_group(stream, group, " in XREADGROUP with GROUP option");
     let mut group = stream.group(group)?.ok_or_else(missing)?;
     let (deliveries, entries) = match id {
         b"$" => return refuse("ERR The $ ID is meaningless in the context of XREADGROUP: use >"),
-        b">" => match deliver_new(stream, &mut group, consumer, request)? {
+        b">" => match deliver_new(stream, &mut group, consumer, request, room)? {
             Some(delivered) => delivered,
             None => return Ok(None),
         },
-        _ => deliver_again(stream, &group, consumer, parse_id(id)?, request)?,
+        _ => deliver_again(stream, &group, consumer, parse_id(id)?, request, room)?,
     };
     events.extend(see_consumer(stream, &mut group, consumer)?);
     for pending in &deliveries {
         stream.put_pending(&mut group, pending)?;
     }
     stream.put_group(group)?;
-    Ok(Some(entries.into_reply()))
+    Ok(Some(Reply::Array(entries)))
 }
 
 /// Moves `group` past its next entries. Returns the pending entries to store, and the reply.
@@ -180,12 +256,9 @@ fn deliver_new(
     group: &mut Group,
     consumer: &Bytes,
     request: &Read<'_>,
-) -> Outcome<Option<(Vec<Pending>, Items)>> {
-    let (context, mut ids) = (stream.0.context, Vec::new());
-    let entries = stream.entries(group.last_id.above(), Direction::Forward);
-    let entries = entries.take(request.max_entries());
-    let entries = entries.inspect(|entry| ids.extend(entry.iter().map(|(id, _)| *id)));
-    let entries = Items::of(context, entries, |entry| [entry_reply(entry)])?;
+    room: &mut Room,
+) -> Outcome<Option<(Vec<Pending>, Vec<Reply>)>> {
+    let (mut ids, entries) = room.fill(entries_in(stream, group.last_id.above(), request))?;
     if ids.is_empty() {
         return Ok(None);
     }
@@ -197,7 +270,7 @@ fn deliver_new(
     let delivery = |id| Pending {
         id,
         consumer: consumer.clone(),
-        delivered_ms: context.now.unix_ms(),
+        delivered_ms: stream.collection.context.now.unix_ms(),
         deliveries: 1,
     };
     Ok(Some((ids.into_iter().map(delivery).collect(), entries)))
@@ -210,22 +283,24 @@ fn deliver_again(
     consumer: &[u8],
     id: Id,
     request: &Read<'_>,
-) -> Outcome<(Vec<Pending>, Items)> {
-    let (context, mut deliveries) = (stream.0.context, Vec::new());
+    room: &mut Room,
+) -> Outcome<(Vec<Pending>, Vec<Reply>)> {
     let owned = stream.pending(group, Some(consumer), id.above());
     let entries = owned.take(request.max_entries()).map(|pending| {
         let pending = pending?;
         let id = pending.id;
         let Some(contents) = stream.get(id)? else {
-            return Ok(Reply::Array(vec![id_reply(id), Reply::NullArray]));
+            return Ok((None, Reply::Array(vec![id_reply(id), Reply::NullArray])));
         };
-        deliveries.push(Pending {
-            delivered_ms: context.now.unix_ms(),
+
+        let delivery = Pending {
+            delivered_ms: stream.collection.context.now.unix_ms(),
             deliveries: pending.deliveries.saturating_add(1),
             ..pending
-        });
-        Ok(entry_reply((id, contents)))
+        };
+        Ok((Some(delivery), entry_reply((id, contents))))
     });
-    let entries = Items::of(context, entries, |entry| [entry])?;
-    Ok((deliveries, entries))
+
+    let (deliveries, entries) = room.fill(entries)?;
+    Ok((deliveries.into_iter().flatten().collect(), entries))
 }

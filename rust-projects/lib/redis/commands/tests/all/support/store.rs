@@ -15,6 +15,8 @@ pub(crate) struct Store {
     pub(crate) now_ms: u64,
     pub(crate) local: LocalState,
     pub(crate) is_full: bool,
+    pub(crate) limits: Limits,
+    pub(crate) max_reply_bytes: usize,
     database: Database,
 }
 
@@ -33,6 +35,8 @@ impl Store {
             data,
             now_ms: 1_000_000,
             is_full: false,
+            limits: Limits::default(),
+            max_reply_bytes: usize::MAX,
             database: Database::default(),
         }
     }
@@ -53,8 +57,8 @@ impl Store {
             now: StoreTime::at(self.now_ms),
             user: None,
             scripts: None,
-            limits: Limits::default(),
-            max_reply_bytes: usize::MAX,
+            limits: self.limits,
+            max_reply_bytes: self.max_reply_bytes,
             database: self.database,
             is_full: self.is_full,
             local: &self.local,
@@ -127,6 +131,11 @@ impl Reader for Metered<'_> {
 
     fn multi_get(&self, keys: &[&[u8]]) -> storage::Result<Vec<Option<Bytes>>> {
         keys.iter().map(|key| self.get(key)).collect()
+    }
+
+    fn value_len(&self, key: &[u8]) -> storage::Result<Option<usize>> {
+        self.count(0);
+        self.data.value_len(key)
     }
 
     fn scan(&self, range: &KeyRange, direction: Direction) -> Entries<'_> {
