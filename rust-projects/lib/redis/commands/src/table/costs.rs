@@ -41,6 +41,7 @@ impl Sample {
         write(&format!("SADD s{}", all(" #")));
         write(&format!("ZADD z{}", all(" # #")));
         write(&format!("ZADD e{}", all(" 0 #")));
+        write(&format!("ZADD w{}", all(" 0 {long}#")));
         write(&format!("GEOADD g{}", all(" #e-2 0 #")));
         write("SADD t 1 2 3");
 
@@ -65,6 +66,7 @@ impl Sample {
     fn effects(&self, line: &str) -> Batch {
         let mut text = line.replace("{half}", &(self.len / 2).to_string());
         text = text.replace("{last}", &self.len.to_string());
+        text = text.replace("{long}", &"x".repeat(300));
         if let Some((start, repeated)) = text.split_once("{many:") {
             let elements = (1..=self.len).step_by(2);
             let many = elements.map(|it| numbered(repeated.trim_end_matches('}'), it));

@@ -7,6 +7,7 @@
 //!   set          m digest(member)             member
 //!   sorted set   m digest(member)             member, score
 //!                s score member               (empty)
+//!                q start of keys              a reference for long members
 //!                r level lower-bound          number of members from this bound to the next
 //!   list         e0                           the head: a page of elements
 //!                e1 position length size      an inner page
@@ -26,6 +27,7 @@
 mod collection;
 mod groups;
 mod list;
+mod long_members;
 mod page;
 mod pages;
 mod ranks;

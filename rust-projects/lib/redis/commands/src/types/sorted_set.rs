@@ -1,8 +1,7 @@
 //! Sorted sets: a [`Table`] from members to scores, and an index in the order of the scores.
 //!
-//! A key of the index is the score and the member. Members can be whole jobs, so a long one is cut
-//! off and followed by its digest, and the record's value has all of it. Members with equal scores
-//! and equal first 256 bytes are therefore stored out of order, and are sorted when they are read.
+//! A key of the index is the score and the member. A [long member](super::long_members) is cut off,
+//! and the record's value has all of it.
 
 use std::collections::BTreeMap;
 use std::iter::Peekable;
@@ -11,17 +10,14 @@ use std::ops::{Bound, Range};
 use bytes::{Buf, Bytes};
 use storage::{Direction, KeyRange};
 
+use super::long_members::{self, LONG_MEMBER_BYTES, group_in};
 use super::ranks::{self, INDEX};
 use super::table::digest;
 use super::{Collection, Stored, Table};
 use crate::Result;
 use crate::keyspace::Fault;
 
-/// Length from which a member counts as long, in bytes.
-const LONG_MEMBER_BYTES: usize = 256;
 const SCORE_END: usize = INDEX.len() + size_of::<f64>();
-/// Length of the part of a key that the long members of one group share.
-const GROUP_BYTES: usize = SCORE_END + LONG_MEMBER_BYTES;
 
 /// A member and its score, which is never NaN.
 #[derive(Debug, Clone, PartialEq)]
@@ -71,19 +67,39 @@ impl Cut {
         self.member.len() >= LONG_MEMBER_BYTES
     }
 
-    /// Returns the key in the index; for a long member, the common start of the keys of its group.
-    fn prefix(&self) -> Bytes {
+    /// Returns the key in the index; for a long member, only its start.
+    fn start(&self) -> Bytes {
         let start = &self.member[..self.member.len().min(LONG_MEMBER_BYTES)];
         [INDEX, &self.score.to_be_bytes(), start].concat().into()
     }
 
-    /// Returns the key and the value of the record in the index.
-    fn record(&self) -> (Bytes, Bytes) {
+    /// Returns the key in the index of `set`; for a long member, its group.
+    fn prefix(&self, set: &Collection<'_>) -> Result<Bytes> {
+        match self.is_long() {
+            true => long_members::group_of(set, &self.start(), &self.member),
+            false => Ok(self.start()),
+        }
+    }
+
+    /// Returns the key and the value of the record in the index of `set`.
+    fn record(&self, set: &Collection<'_>) -> Result<(Bytes, Bytes)> {
+        Ok(self.record_with(self.prefix(set)?))
+    }
+
+    /// Works like [`Cut::record`] for a member that is about to be added.
+    fn new_record(&self, set: &mut Collection<'_>) -> Result<(Bytes, Bytes)> {
+        Ok(self.record_with(match self.is_long() {
+            true => long_members::new_group(set, &self.start(), &self.member)?,
+            false => self.start(),
+        }))
+    }
+
+    fn record_with(&self, prefix: Bytes) -> (Bytes, Bytes) {
         if self.is_long() {
-            let key = [&self.prefix()[..], &digest(&self.member)].concat();
+            let key = [&prefix[..], &digest(&self.member)].concat();
             (key.into(), self.member.clone())
         } else {
-            (self.prefix(), Bytes::new())
+            (prefix, Bytes::new())
         }
     }
 }
@@ -147,12 +163,12 @@ impl<'a> SortedSet<'a> {
         self.members.insert(member, &score.to_be_bytes())?;
         let collection = &mut self.members.collection;
         if let Some(old) = old {
-            let (key, value) = Cut::at_member(old, member, false).record();
+            let (key, value) = Cut::at_member(old, member, false).record(collection)?;
             collection.delete(key.clone(), value.len());
-            ranks::remove(collection, &[key])?;
+            finish_removal(collection, &[key])?;
         }
 
-        let (key, value) = Cut::at_member(score, member, false).record();
+        let (key, value) = Cut::at_member(score, member, false).new_record(collection)?;
         collection.insert(key.clone(), value);
         ranks::add(collection, &key)
     }
@@ -160,24 +176,29 @@ impl<'a> SortedSet<'a> {
     /// Removes `member`. Returns whether it existed.
     pub(crate) fn remove(&mut self, member: &Bytes) -> Result<bool> {
         let key = match self.score(member) {
-            Ok(score) => score.map(|score| Cut::at_member(score, member, false).record().0),
+            Ok(Some(score)) => {
+                Cut::at_member(score, member, false)
+                    .record(self.records())?
+                    .0
+            }
+            Ok(None) => return Ok(false),
             Err(error) if error.damaged_value().is_some() => self.search_index(member)?,
             Err(error) => return Err(error),
-        };
-        let Some(key) = key else {
-            return Ok(false);
         };
 
         let value_len = self.remove_member_of(&key)?;
         self.members.collection.delete(key.clone(), value_len);
-        ranks::remove(&mut self.members.collection, &[key])?;
+        finish_removal(&mut self.members.collection, &[key])?;
         Ok(true)
     }
 
     /// Removes `entries`, which are different entries of this set.
     pub(crate) fn remove_all(&mut self, entries: &[Entry]) -> Result<()> {
-        let keys = entries.iter().map(|entry| Cut::before(entry).record().0);
-        let mut keys = Vec::from_iter(keys);
+        let mut keys = Vec::with_capacity(entries.len());
+        for entry in entries {
+            let (key, _) = Cut::before(entry).record(self.records())?;
+            keys.push(key);
+        }
         keys.sort_unstable();
         self.remove_keys(&keys, Layout::Scattered)
     }
@@ -188,14 +209,13 @@ impl<'a> SortedSet<'a> {
         let divided_groups = [&cuts.start, &cuts.end]
             .into_iter()
             .filter(|cut| cut.is_long());
-        let divided_groups = Vec::from_iter(divided_groups.map(Cut::prefix));
+        let divided_groups = divided_groups.map(|cut| cut.prefix(self.records()));
+        let divided_groups: Vec<_> = divided_groups.collect::<Result<_>>()?;
+        let range = index_range(self.records(), cuts)?;
 
         let mut keys = Vec::new();
         let mut layout = Layout::Consecutive;
-        for key in self
-            .records()
-            .scan_keys(&index_range(cuts), Direction::Forward)
-        {
+        for key in self.records().scan_keys(&range, Direction::Forward) {
             let key = key?;
             let is_divided = divided_groups.iter().any(|group| key.starts_with(group));
             if is_divided && !cuts.contains(&Cut::before(&self.decode(&key)?)) {
@@ -217,7 +237,7 @@ impl<'a> SortedSet<'a> {
         }
 
         ranks::prefetch(&mut self.members.collection, keys.len())?;
-        let long_keys = keys.iter().filter(|key| key.len() >= GROUP_BYTES);
+        let long_keys = keys.iter().filter(|key| group_in(key).is_some());
         self.records().prefetch(long_keys.cloned());
 
         let mut records = Vec::with_capacity(keys.len());
@@ -234,14 +254,14 @@ impl<'a> SortedSet<'a> {
                 }
             }
         }
-        ranks::remove(collection, keys)
+        finish_removal(collection, keys)
     }
 
     /// Removes the member of `key`, a key of the index, from the table. Returns the length of the
     /// value that `key` has in the index.
     fn remove_member_of(&mut self, key: &[u8]) -> Result<usize> {
         let score_len = size_of::<f64>();
-        let Some(digest_of_long) = key.get(GROUP_BYTES..) else {
+        let Some(group) = group_in(key) else {
             let member = key
                 .get(SCORE_END..)
                 .ok_or_else(|| self.records().damaged())?;
@@ -252,26 +272,32 @@ impl<'a> SortedSet<'a> {
 
         let member_len = self.records().value_len(key)?;
         let member_len = member_len.ok_or_else(|| self.records().damaged())?;
-        self.members.delete(digest_of_long, member_len, score_len);
+        self.members
+            .delete(&key[group.len()..], member_len, score_len);
         Ok(member_len)
     }
 
     /// Returns the key of `member` in the index, for a member whose score cannot be read.
-    fn search_index(&self, member: &Bytes) -> Result<Option<Bytes>> {
-        let (wanted, _) = Cut::at_member(0.0, member, false).record();
+    fn search_index(&self, member: &[u8]) -> Result<Bytes> {
+        let digest = digest(member);
+        let is_other = |key: &Bytes| match group_in(key) {
+            Some(_) => !key.ends_with(&digest),
+            None => key.get(SCORE_END..) != Some(member),
+        };
+
         let mut keys = self
             .records()
             .scan_keys(&KeyRange::prefix(INDEX), Direction::Forward);
-        let is_other = |key: &Bytes| key.get(SCORE_END..) != wanted.get(SCORE_END..);
-        keys.find(|key| !key.as_ref().is_ok_and(is_other))
-            .transpose()
+        let key = keys.find(|key| !key.as_ref().is_ok_and(is_other));
+        key.ok_or_else(|| self.records().damaged())?
     }
 
     /// Returns the number of entries before `cut`.
     pub(crate) fn rank(&self, cut: &Cut) -> Result<u64> {
-        let mut rank = ranks::count_before(self.records(), &cut.prefix())?;
+        let prefix = cut.prefix(self.records())?;
+        let mut rank = ranks::count_before(self.records(), &prefix)?;
         if cut.is_long() {
-            for entry in self.entries(&KeyRange::prefix(&cut.prefix()), Direction::Forward) {
+            for entry in self.entries(&KeyRange::prefix(&prefix), Direction::Forward) {
                 rank += u64::from(entry?.member < cut.member);
             }
         }
@@ -280,7 +306,10 @@ impl<'a> SortedSet<'a> {
 
     /// Returns the entries between two points.
     pub(crate) fn between(&self, cuts: Range<Cut>, direction: Direction) -> Stored<'_, Entry> {
-        let keys = index_range(&cuts);
+        let keys = match index_range(self.records(), &cuts) {
+            Ok(keys) => keys,
+            Err(error) => return Box::new(std::iter::once(Err(error))),
+        };
         let is_inside = move |entry: &Result<Entry>| !matches!(entry, Ok(entry) if !cuts.contains(&Cut::before(entry)));
         Box::new(self.entries(&keys, direction).filter(is_inside))
     }
@@ -325,7 +354,8 @@ impl<'a> SortedSet<'a> {
         let mut index = BTreeMap::new();
         for field in self.members.fields()? {
             let (member, score) = field?;
-            index.extend([Cut::at_member(decode_score(&score), &member, false).record()]);
+            let cut = Cut::at_member(decode_score(&score), &member, false);
+            index.extend([cut.record(self.records())?]);
         }
         let collection = &mut self.members.collection;
         let has_wrong_index = collection.make_equal(&KeyRange::prefix(INDEX), index)?;
@@ -347,7 +377,7 @@ impl<'a> SortedSet<'a> {
             return Ok(Cut::LAST);
         }
         let key = ranks::key_at(self.records(), rank)?;
-        let Some(group) = key.get(..GROUP_BYTES) else {
+        let Some(group) = group_in(&key) else {
             return Ok(Cut::before(&self.decode(&key)?));
         };
         let before = ranks::count_before(self.records(), group)?;
@@ -365,7 +395,7 @@ impl<'a> SortedSet<'a> {
         Box::new(std::iter::from_fn(move || {
             if group.is_empty() {
                 match keys.next()? {
-                    Ok(key) if key.len() < GROUP_BYTES => return Some(self.decode(&key)),
+                    Ok(key) if group_in(&key).is_none() => return Some(self.decode(&key)),
                     Ok(key) => group = self.read_group(&key, &mut keys, direction),
                     Err(error) => return Some(Err(error)),
                 }
@@ -382,7 +412,7 @@ impl<'a> SortedSet<'a> {
         direction: Direction,
     ) -> Vec<Result<Entry>> {
         let is_alike =
-            |key: &Result<Bytes>| matches!(key, Ok(key) if key.starts_with(&first[..GROUP_BYTES]));
+            |key: &Result<Bytes>| matches!(key, Ok(key) if group_in(key) == group_in(first));
         let mut group = vec![self.decode(first)];
         while let Some(key) = keys.next_if(is_alike) {
             group.push(key.and_then(|key| self.decode(&key)));
@@ -395,10 +425,9 @@ impl<'a> SortedSet<'a> {
     }
 
     fn decode(&self, key: &Bytes) -> Result<Entry> {
-        let member = match key.len() {
-            ..SCORE_END => None,
-            SCORE_END..GROUP_BYTES => Some(key.slice(SCORE_END..)),
-            _ => self.records().get(key)?,
+        let member = match group_in(key) {
+            Some(_) => self.records().get(key)?,
+            None => (key.len() >= SCORE_END).then(|| key.slice(SCORE_END..)),
         };
         let member = member.ok_or_else(|| self.records().damaged())?;
         let bits = (&key[INDEX.len()..]).get_u64();
@@ -412,14 +441,21 @@ impl<'a> SortedSet<'a> {
 }
 
 /// Returns the keys of the index between two points, and the rest of the groups at both ends.
-fn index_range(cuts: &Range<Cut>) -> KeyRange {
-    KeyRange {
-        start: Bound::Included(cuts.start.prefix()),
+fn index_range(set: &Collection<'_>, cuts: &Range<Cut>) -> Result<KeyRange> {
+    let end = cuts.end.prefix(set)?;
+    Ok(KeyRange {
+        start: Bound::Included(cuts.start.prefix(set)?),
         end: match cuts.end.is_long() {
-            true => KeyRange::prefix(&cuts.end.prefix()).end,
-            false => Bound::Excluded(cuts.end.prefix()),
+            true => KeyRange::prefix(&end).end,
+            false => Bound::Excluded(end),
         },
-    }
+    })
+}
+
+/// Stops counting `keys`, which are in order, and were just removed from the index of `set`.
+fn finish_removal(set: &mut Collection<'_>, keys: &[Bytes]) -> Result<()> {
+    long_members::release_references(set, keys)?;
+    ranks::remove(set, keys)
 }
 
 /// Returns the score in a value of a [`Table`]. The members of a plain set have the score 1.
@@ -446,10 +482,16 @@ mod tests {
     use crate::keyspace::Kind;
     use crate::{Context, LocalState};
 
-    /// Returns one of many members; a third of them are long and share their start.
+    /// Returns one of many members. Most are long, and differ at one or two distant places.
     fn member(number: u16) -> Bytes {
-        let padding = if number.is_multiple_of(3) { 300 } else { 0 };
-        format!("{}{number}", "x".repeat(padding)).into()
+        let padding = |len: u16| "x".repeat(len.into());
+        match number % 4 {
+            0 => number.to_string(),
+            1 => format!("{}{number}", padding(300)),
+            2 => format!("{}{}{}{number}", padding(300), number % 3, padding(40)),
+            _ => padding(250 + 5 * number),
+        }
+        .into()
     }
 
     fn check_ranks(set: &SortedSet<'_>, model: &BTreeMap<Bytes, i8>) {
@@ -475,7 +517,7 @@ mod tests {
         /// Buckets are small in this test, so the set gets four levels.
         #[test]
         fn ranks_stay_right_while_the_set_grows_and_shrinks(
-            steps in prop::collection::vec((0..700_u16, -9..9_i8, 0..10_usize), 3200)
+            steps in prop::collection::vec((0..700_u16, -2..2_i8, 0..10_usize), 3200)
         ) {
             let (engine, local) = (MemoryEngine::new(), LocalState::default());
             let context = Context::unlimited(&engine, &local);

@@ -15,7 +15,7 @@ use crate::keyspace::{Fault, put_bytes, take_bytes};
 use crate::{Error, Result};
 
 const TAG: u8 = b'm';
-const DIGEST_BYTES: usize = 16;
+pub(super) const DIGEST_BYTES: usize = 16;
 /// A cursor is the first 53 bits of a digest, because JavaScript has no longer integers.
 const CURSOR_SHIFT: u32 = 64 - 53;
 /// Maximum length of a table that is listed in one step and in the order of its names.

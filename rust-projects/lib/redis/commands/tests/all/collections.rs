@@ -90,6 +90,21 @@ fn busy_queue_keeps_a_bounded_number_of_records() {
 }
 
 #[test]
+fn long_members_with_one_start_leave_no_records() {
+    let store = &mut Store::new();
+    fill(store, "ZADD z", true, 100);
+    let before = records(store);
+
+    let start = "x".repeat(300);
+    for job in 0..100 {
+        store.call(&format!("ZADD z -1 {start}{}{start}{job}", job % 3));
+    }
+    store.call("ZPOPMIN z 50");
+    store.call("ZREMRANGEBYSCORE z -1 -1");
+    assert_eq!(records(store), before);
+}
+
+#[test]
 fn scan_finds_each_member_that_stays_in_the_set() {
     let store = &mut Store::new();
     fill(store, "SADD s", false, 1000);
