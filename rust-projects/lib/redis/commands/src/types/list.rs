@@ -4,6 +4,7 @@ use std::collections::HashSet;
 use std::ops::Range;
 
 use bytes::Bytes;
+use memchr::memmem;
 use storage::Direction;
 
 use super::page::{PAGE_BYTES, Page};
@@ -288,7 +289,8 @@ impl<'a> List<'a> {
         end: End,
     ) -> Result<Stored<'b, Match>> {
         // The size of a page can show that reading it is useless.
-        let wanted_bytes = Page::of(wanted).bytes();
+        let encoded = Page::of(wanted).encoded;
+        let wanted_bytes = encoded.len();
         let may_match = move |page: &Result<Numbered>| match page {
             Ok((id, _)) if id.len == 1 => id.bytes == wanted_bytes,
             Ok((id, _)) => id.bytes > wanted_bytes,
@@ -297,7 +299,11 @@ impl<'a> List<'a> {
         let candidates = self.pages_of(indexes.clone(), end)?.filter(may_match);
         let candidates = candidates.map(|page| page.map(|(id, start)| (id, (id, start))));
 
+        let finder = memmem::Finder::new(&encoded).into_owned();
         let search = move |(page, (id, start)): (Page, Numbered)| {
+            // A search for the bytes is much faster than a comparison of each element.
+            finder.find(&page.encoded)?;
+
             let elements = (0..).zip(page.elements());
             let equal = elements.filter(|(_, element)| *element == Some(wanted));
             let offsets = equal.map(|(offset, _)| offset);
