@@ -72,6 +72,11 @@ pub fn check_users(ports: [u16; 2]) {
         2 INCR app:1 => :3
         2 CLIENT ID => NOPERM
         1 APPEND app:1 1 => :2
+
+        0 ACL SETUSER app -select
+        1 EVAL redis.pcall('select',1)return(redis.call('get','app:1')) 0 => 31
+        0 ACL SETUSER app +select
+        1 EVAL redis.pcall('select',1)return(redis.call('get','app:1')) 0 => $-1
         0 FLUSHALL
     ",
     );

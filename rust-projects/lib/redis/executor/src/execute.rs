@@ -268,7 +268,7 @@ fn run_transaction(
             CommandKind::Connection => Reply::OK,
             _ => commands::execute(&command, &context, batch)?,
         };
-        database = command.database_after(&context);
+        database = command.database_after(&reply, &context);
         reply_bytes += reply.memory_bytes();
         written_bytes += size(&batch.ops()[before..]);
         budget.check_size(reply_bytes, written_bytes)?;

@@ -96,7 +96,7 @@ impl<'a> Calls<'a> {
             self.failure = Some(error);
             Limit::Unreadable
         })?;
-        self.context.database = command.database_after(&context);
+        self.context.database = command.database_after(&reply, &context);
         let added = &self.changes.ops()[before..];
         let sizes = added.iter().map(|op| ITEM_BYTES + keyspace::op_bytes(op));
         self.changed_bytes += sizes.sum::<usize>();

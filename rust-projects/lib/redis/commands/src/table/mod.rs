@@ -608,10 +608,13 @@ impl<'a> Command<'a> {
         }
     }
 
-    /// Returns the database for the next command: the one that a valid SELECT names, otherwise that
-    /// of `context`.
-    pub fn database_after(&self, context: &Context<'_>) -> Database {
-        self.selected().unwrap_or(context.database)
+    /// Returns the database for the next command, after this one has got `reply`. Only a SELECT
+    /// that was not refused leaves the database of `context`.
+    pub fn database_after(&self, reply: &Reply, context: &Context<'_>) -> Database {
+        match reply {
+            Reply::Error(_) => context.database,
+            _ => self.selected().unwrap_or(context.database),
+        }
     }
 
     /// Returns the database that this command selects, or `None` if it is not a valid SELECT.
