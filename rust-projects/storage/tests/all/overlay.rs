@@ -88,8 +88,108 @@ fn scan_does_not_read_the_keys_of_a_deleted_range() {
     assert_eq!(below.1.load(Ordering::Relaxed), 2);
 }
 
+#[test]
+fn taking_keys_one_by_one_reads_each_key_only_a_few_times() {
+    const KEYS: u16 = 2000;
+
+    for direction in [Direction::Forward, Direction::Reverse] {
+        let below = Counting(MemoryEngine::new(), AtomicUsize::new(0));
+        for number in 0..KEYS {
+            below.0.put(&number.to_be_bytes(), b"").unwrap();
+        }
+
+        let mut overlay = Overlay::new(&below);
+        let mut taken = 0;
+        while let Some(key) = first_key(&overlay, direction) {
+            overlay.apply(&[Op::Delete { key }]);
+            taken += 1;
+        }
+
+        assert_eq!(taken, KEYS);
+        assert!(below.1.load(Ordering::Relaxed) < 10 * usize::from(KEYS));
+    }
+}
+
+fn first_key(reader: &dyn Reader, direction: Direction) -> Option<Bytes> {
+    let mut keys = reader.scan_keys(&KeyRange::all(), direction);
+    keys.next().map(Result::unwrap)
+}
+
+/// Generates changes of the keys 0 to 255: a new value, a run of deleted keys, or a short range.
+fn change_of_numbered_keys() -> impl Strategy<Value = Vec<Op>> {
+    let key = |number: u8| Bytes::from(vec![number]);
+
+    (0..3, any::<u8>(), 1..20_u8).prop_map(move |(kind, first, count)| {
+        let end = first.saturating_add(count);
+        match kind {
+            0 => vec![Op::Put {
+                key: key(first),
+                value: "new".into(),
+            }],
+            1 => (first..end)
+                .map(|number| Op::Delete { key: key(number) })
+                .collect(),
+            _ => vec![Op::DeleteRange {
+                range: KeyRange::half_open(key(first), key(first.saturating_add(count / 4))),
+            }],
+        }
+    })
+}
+
+proptest! {
+    #[test]
+    fn scans_that_jump_over_deleted_keys_miss_no_other_key(
+        steps in vec((change_of_numbered_keys(), any::<u8>(), any::<u8>(), any::<bool>()), 1..60),
+    ) {
+        let below = MemoryEngine::new();
+        let expected = MemoryEngine::new();
+        for number in 0..=u8::MAX {
+            below.put(&[number], b"old").unwrap();
+            expected.put(&[number], b"old").unwrap();
+        }
+
+        let mut overlay = Overlay::new(&below);
+        for (ops, from, to, is_forward) in steps {
+            overlay.apply(&ops);
+            apply(&expected, &ops);
+
+            let range = KeyRange::half_open(vec![from.min(to)], vec![from.max(to)]);
+            let direction = if is_forward { Direction::Forward } else { Direction::Reverse };
+            prop_assert_eq!(pairs(&overlay, &range, direction), pairs(&expected, &range, direction));
+        }
+    }
+}
+
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(1000))]
+
+    #[test]
+    fn final_changes_have_the_same_result_as_all_changes(
+        stored in vec(op(), 0..20),
+        ops in vec(op(), 0..20),
+    ) {
+        let engine = MemoryEngine::new();
+        apply(&engine, &stored);
+        let expected = MemoryEngine::new();
+        apply(&expected, &[stored, ops.clone()].concat());
+
+        let mut overlay = Overlay::new(&engine);
+        overlay.apply(&ops);
+        let changes = overlay.into_changes();
+        let announced = (changes.count(), changes.bytes());
+        let final_ops: Vec<_> = changes.into_ops().collect();
+        apply(&engine, &final_ops);
+
+        let all = KeyRange::all();
+        prop_assert_eq!(pairs(&engine, &all, Direction::Forward), pairs(&expected, &all, Direction::Forward));
+
+        let bytes = final_ops.iter().map(|op| match op {
+            Op::Put { key, value } => key.len() + value.len(),
+            Op::Delete { key } => key.len(),
+            Op::DeleteRange { .. } => 0,
+        });
+        prop_assert_eq!(announced, (final_ops.len(), bytes.sum()));
+    }
 
     #[test]
     fn overlay_shows_unwritten_changes_as_if_they_were_written(
