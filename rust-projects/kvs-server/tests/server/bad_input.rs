@@ -187,11 +187,11 @@ fn changes_of_a_transaction_must_fit_into_the_memory_budget() {
     let (server, _dir) = Server::in_memory(&["--max-client-memory-mib", "16"]);
     let mut raw = server.raw();
     raw.set_large(1 << 20);
-    for (command, count) in [("COPY k c REPLACE\r\n", 20), ("FLUSHALL\r\n", 4000)] {
-        raw.send(format!("MULTI\r\n{}EXEC\r\n", command.repeat(count)).as_bytes());
-        raw.expect(format!("+OK\r\n{}", "+QUEUED\r\n".repeat(count)).as_bytes());
-        raw.expect(b"-ERR the request would write more than 16777216 bytes; nothing was done, ask for less at a time\r\n");
-    }
+
+    let copies: String = (0..20).map(|copy| format!("COPY k {copy}\r\n")).collect();
+    raw.send(format!("MULTI\r\n{copies}EXEC\r\n").as_bytes());
+    raw.expect(format!("+OK\r\n{}", "+QUEUED\r\n".repeat(20)).as_bytes());
+    raw.expect(b"-ERR the request would write more than 16777216 bytes; nothing was done");
 }
 
 #[test]

@@ -2,7 +2,7 @@
 
 use commands::clock::StoreTime;
 use commands::keyspace::{self, EXPIRY_STEP_BYTES, Swept};
-use commands::{CommandKind, Context, LocalState, OUT_OF_MEMORY, Overlay, Result, Scripts};
+use commands::{CommandKind, Context, LocalState, OUT_OF_MEMORY, Result, Scripts, StagedChanges};
 use resp::Reply;
 use storage::{Batch, Op, Reader};
 
@@ -252,29 +252,35 @@ fn run_transaction(
             "EXECABORT Transaction discarded because of: {why}"
         )));
     }
-    let (mut overlay, mut database) = (Overlay::new(context.reader), context.database);
-    let (began, mut reply_bytes, mut written_bytes) = ((budget.clock)(), 0, 0);
+
+    let mut changes = StagedChanges::new(context.reader);
+    let mut command_batch = Batch::new();
+    let mut database = context.database;
     let mut replies = Vec::with_capacity(calls.len());
+    let mut reply_bytes = 0;
+    let began = (budget.clock)();
+
     for command in calls.iter().map(Call::command) {
         budget.check_transaction_time(began)?;
-        let before = batch.len();
         let context = Context {
-            reader: &overlay,
+            reader: changes.reader(),
             database,
             ..*context
         };
         let reply = match command.kind() {
             // The client's connection executes these after the commit, and replaces the reply.
             CommandKind::Connection => Reply::OK,
-            _ => commands::execute(&command, &context, batch)?,
+            _ => commands::execute(&command, &context, &mut command_batch)?,
         };
         database = command.database_after(&reply, &context);
+
+        changes.take(&mut command_batch);
         reply_bytes += reply.memory_bytes();
-        written_bytes += size(&batch.ops()[before..]);
-        budget.check_size(reply_bytes, written_bytes)?;
-        overlay.apply(&batch.ops()[before..]);
+        budget.check_size(reply_bytes, changes.bytes())?;
         replies.push(reply);
     }
+
+    changes.append_to(batch);
     Ok(Reply::Array(replies))
 }
 

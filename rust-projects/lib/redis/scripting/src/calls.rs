@@ -1,7 +1,7 @@
 //! Executes the Redis commands that a script calls.
 
 use bytes::Bytes;
-use commands::{Command, CommandKind, Context, Overlay, keyspace};
+use commands::{Command, CommandKind, Context, StagedChanges};
 use mlua::{MultiValue, Value};
 use resp::Reply;
 use storage::Batch;
@@ -12,9 +12,9 @@ use crate::limits::{Guard, ITEM_BYTES, Limit, MAX_DATA_BYTES, MAX_MEMORY_BYTES};
 pub(crate) struct Calls<'a> {
     context: Context<'a>,
     is_read_only: bool,
-    overlay: Overlay<'a>,
-    changes: Batch,
-    changed_bytes: usize,
+    changes: StagedChanges<'a>,
+    /// The changes of the current command; reused to save allocations.
+    batch: Batch,
     failure: Option<commands::Error>,
 }
 
@@ -26,9 +26,8 @@ impl<'a> Calls<'a> {
                 ..*context
             },
             is_read_only,
-            overlay: Overlay::new(context.reader),
-            changes: Batch::new(),
-            changed_bytes: 0,
+            changes: StagedChanges::new(context.reader),
+            batch: Batch::new(),
             failure: None,
         }
     }
@@ -85,30 +84,33 @@ impl<'a> Calls<'a> {
 
     fn execute(&mut self, command: &Command<'_>) -> Result<Reply, Limit> {
         let context = Context {
-            reader: &self.overlay,
+            reader: self.changes.reader(),
             // As in Redis, a script that has written may finish. Otherwise it could delete a value
             // and fail to store it again.
-            is_full: self.context.is_full && self.changes.is_empty(),
+            is_full: self.context.is_full && self.changes.count() == 0,
             ..self.context
         };
-        let before = self.changes.len();
-        let reply = commands::execute(command, &context, &mut self.changes).map_err(|error| {
+        let reply = commands::execute(command, &context, &mut self.batch).map_err(|error| {
             self.failure = Some(error);
             Limit::Unreadable
         })?;
         self.context.database = command.database_after(&reply, &context);
-        let added = &self.changes.ops()[before..];
-        let sizes = added.iter().map(|op| ITEM_BYTES + keyspace::op_bytes(op));
-        self.changed_bytes += sizes.sum::<usize>();
-        if self.changed_bytes > MAX_DATA_BYTES {
+
+        self.changes.take(&mut self.batch);
+        if self.changes.bytes() + ITEM_BYTES * self.changes.count() > MAX_DATA_BYTES {
             return Err(Limit::Changes);
         }
-        self.overlay.apply(added);
         Ok(reply)
     }
 
     /// Returns the changes of all commands, or the error if one of them could not read the data.
     pub(crate) fn finish(self) -> commands::Result<Batch> {
-        self.failure.map_or(Ok(self.changes), Err)
+        if let Some(error) = self.failure {
+            return Err(error);
+        }
+
+        let mut batch = self.batch;
+        self.changes.append_to(&mut batch);
+        Ok(batch)
     }
 }

@@ -176,9 +176,10 @@ fn transaction_too_large_for_one_log_entry_changes_nothing() {
     let mut cluster = Cluster::new(|_| {});
     cluster.write(1, &format!("SET big {}", "x".repeat(4 << 20)));
     for (copies, reads) in [(9, 0), (0, 9), (7, 7)] {
+        let copies: Vec<_> = (0..copies).map(|copy| format!("COPY big {copy}")).collect();
         let commands = [
             vec!["INCR n"],
-            vec!["COPY big c REPLACE"; copies],
+            copies.iter().map(String::as_str).collect(),
             vec!["GET big"; reads],
         ];
         let client = cluster.request(1, transaction(&commands.concat(), Vec::new()));

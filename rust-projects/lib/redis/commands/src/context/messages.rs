@@ -94,10 +94,15 @@ pub fn take_field(input: &mut Bytes) -> Option<Bytes> {
     (len <= input.len()).then(|| input.split_to(len))
 }
 
+/// Returns true if `op` stands for messages, and not for a change of the data.
+#[inline]
+pub(super) fn is_message(op: &Op) -> bool {
+    matches!(op, Op::Put { key, .. } if key == MESSAGE_KEY)
+}
+
 /// Moves the messages among the changes of `batch` from position `start` on to `messages`.
 #[inline]
 pub fn extract(batch: &mut Batch, start: usize, messages: &mut Vec<u8>) {
-    let is_message = |op: &Op| matches!(op, Op::Put { key, .. } if key == MESSAGE_KEY);
     if !batch.ops()[start..].iter().any(is_message) {
         return;
     }

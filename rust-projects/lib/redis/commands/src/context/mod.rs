@@ -8,6 +8,7 @@ pub(crate) mod local;
 pub mod lookups;
 pub mod messages;
 mod recency;
+pub(crate) mod staged;
 pub(crate) mod user;
 
 use std::time::Duration;

@@ -57,6 +57,18 @@ fn transaction_above_its_budget_changes_nothing() {
 }
 
 #[test]
+fn only_the_last_version_of_a_record_counts_as_written() {
+    let mut client = Client::new(&Store::new(), 1);
+    client.send(&format!("SET big {}", "x".repeat(1000)));
+    client.budget().limits.batch_bytes = 20_000;
+
+    let script = "for _ = 1, 50 do redis.call('append', 'big', 'x') end";
+    client.call(vec!["EVAL".into(), script.into(), "0".into()]);
+    client.send(&format!("MULTI; {}EXEC", "APPEND big x; ".repeat(50)));
+    assert_eq!(client.send("STRLEN big"), Reply::Integer(1100));
+}
+
+#[test]
 fn transaction_above_the_memory_limit_changes_nothing() {
     let store = Store::new();
     let mut client = Client::new(&store, 1);
