@@ -184,6 +184,8 @@ pub struct Core {
     /// The leader of the current term; `None` if this server does not know it.
     pub(crate) leader: Option<NodeId>,
     pub(crate) heard_from_leader: Time,
+    /// See [`Core::expect_delay`].
+    pub(crate) delayed_until: Time,
     pub(crate) election_deadline: Time,
     /// The latest snapshot that can be sent to a follower that lags behind.
     pub(crate) snapshot: Option<SnapshotMeta>,
@@ -214,6 +216,7 @@ impl Core {
             part: RoleState::Follower,
             leader: None,
             heard_from_leader: now,
+            delayed_until: Time::ZERO,
             election_deadline: now,
             snapshot: None,
             asked: BTreeSet::new(),

@@ -49,14 +49,28 @@ impl Core {
         }
     }
 
+    /// Announces that the servers may be busy until `until`, for example with a very large entry.
+    /// The [`MAX_BUSY_TIMEOUTS`] then count from this time.
+    pub fn expect_delay(&mut self, until: Time) {
+        self.delayed_until = self.delayed_until.max(until);
+    }
+
+    /// Returns the latest time that was passed to [`Core::expect_delay`].
+    #[must_use]
+    pub fn delayed_until(&self) -> Time {
+        self.delayed_until
+    }
+
     fn keep_alive(&mut self, peer: NodeId, at: Time) {
         let timeout = self.config.election_timeout;
-        let max_busy = timeout * MAX_BUSY_TIMEOUTS;
+        let delayed_until = self.delayed_until;
+        let busy_until = |heard: Time| heard.max(delayed_until) + timeout * MAX_BUSY_TIMEOUTS;
+
         if let RoleState::Leader(leader) = &mut self.part {
             if let Some(progress) = leader.progress.get_mut(&peer) {
-                progress.kept_alive = at.min(progress.heard + max_busy);
+                progress.kept_alive = at.min(busy_until(progress.heard));
             }
-        } else if self.leader == Some(peer) && at <= self.heard_from_leader + max_busy {
+        } else if self.leader == Some(peer) && at <= busy_until(self.heard_from_leader) {
             let spread = self.random.below(self.config.election_spread);
             self.election_deadline = at.max(self.heard_from_leader) + timeout + spread;
         }

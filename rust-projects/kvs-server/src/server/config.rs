@@ -7,7 +7,8 @@ use std::time::Duration;
 
 use clap::builder::{PossibleValuesParser, TypedValueParser};
 use clap::{Parser, ValueEnum};
-use storage::{EngineKind, SyncPolicy};
+use executor::Budget;
+use storage::{EngineKind, Limits, SyncPolicy};
 
 const EXAMPLES: &str = "\
 Examples:
@@ -210,11 +211,9 @@ impl Config {
         }
     }
 
-    /// Returns the maximum size of a request or a reply in bytes: half of the memory budget,
-    /// because the server needs a copy of each message. One more MiB is added, so that a value
-    /// of this size fits together with its key.
+    /// Returns the maximum size of a request or a reply, in bytes.
     pub(crate) fn max_message_bytes(&self) -> usize {
-        self.clients.client_memory_bytes() / 2 + (1 << 20)
+        Budget::within(self.clients.client_memory_bytes(), Limits::default()).reply_bytes
     }
 }
 

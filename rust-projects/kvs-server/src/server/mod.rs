@@ -18,7 +18,7 @@ use std::net::SocketAddr;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
-use executor::{Backend, ClientHandler};
+use executor::{Backend, ClientHandler, RunningScripts};
 use resp_server::http::Monitored;
 use resp_server::{Client, Clients, Server};
 use storage::EngineKind;
@@ -86,6 +86,9 @@ trait Data: Send + std::marker::Sync + 'static {
 
     /// Returns the backend for a new connection.
     fn backend(self: &Arc<Self>, client: Arc<Client>) -> Self::Backend;
+
+    /// Returns the scripts that are running on the data.
+    fn running_scripts(&self) -> &RunningScripts;
 
     /// Finishes all commits, after the last client has gone.
     fn close(&self) -> Result<(), ServerError>;
@@ -177,6 +180,7 @@ async fn serve<D: Data>(config: &Config) -> Result<Option<Arc<D>>, ServerError> 
         own.backend(client)
     }));
     serving.await;
+    data.running_scripts().kill();
     Ok(Some(data))
 }
 

@@ -215,12 +215,15 @@ fn size_of_a_reply_with_many_values_is_limited() {
     raw.set_large(1_000_000);
     let before = memory_bytes(server.process.id(), "VmHWM");
     raw.send(format!("MGET{}\r\n", " k".repeat(1000)).as_bytes());
+    let advice = "(--max-client-memory-mib raises this limit, for changes up to about 1 GiB)\r\n";
     raw.expect(
-        b"-ERR the reply would take more than 67108864 bytes: ask for fewer keys at a time\r\n",
+        b"-ERR the reply would take more than 67108864 bytes: ask for fewer keys at a time ",
     );
+    raw.expect(advice.as_bytes());
     raw.send(format!("MULTI\r\n{}EXEC\r\n", "GET k\r\n".repeat(1000)).as_bytes());
     raw.expect(format!("+OK\r\n{}", "+QUEUED\r\n".repeat(1000)).as_bytes());
-    raw.expect(b"-ERR the request would return more than 67108864 bytes; nothing was done, ask for less at a time\r\n");
+    raw.expect(b"-ERR the request would return more than 67108864 bytes; nothing was done, ask for less at a time ");
+    raw.expect(advice.as_bytes());
     let grown = memory_bytes(server.process.id(), "VmHWM") - before;
     assert!(grown < 100 << 20, "{grown} bytes more");
     // A reply within the limit is sent.

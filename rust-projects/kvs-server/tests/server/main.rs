@@ -14,6 +14,7 @@ mod harness;
 mod monitoring;
 mod operation;
 mod programs;
+mod scripts;
 mod session;
 mod tour;
 mod waiting;

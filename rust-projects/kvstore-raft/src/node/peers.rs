@@ -45,9 +45,8 @@ const RAFT_QUEUE: usize = 4096;
 const FORWARD_BYTES: usize = 64 << 20;
 /// Maximum number of messages that wait to be sent in one stream.
 const STREAM_QUEUE: usize = 64;
-/// Maximum size of a message. An entry of the log must fit into a message, so requests are limited
-/// to 16 MiB and changes of TiKV's clients to three quarters of this size.
-pub(crate) const MAX_MESSAGE_BYTES: usize = 64 << 20;
+/// Maximum size of a message. An entry of the log must fit into it, and so must a transaction.
+const MAX_MESSAGE_BYTES: usize = redis_replica::MAX_EFFECT_BYTES + (128 << 20);
 /// Pause between two attempts to reach a peer.
 const PAUSE: Duration = Duration::from_millis(100);
 /// gRPC metadata key in the refusal of a message. It means that the sender of the message was
@@ -92,8 +91,10 @@ struct Link {
 }
 
 impl Link {
-    /// Reserves room for a message of `bytes` that Raft does not need.
+    /// Reserves room for a message of `bytes` that Raft does not need. A very large one takes all
+    /// the room.
     fn reserve(&self, bytes: usize) -> Option<OwnedSemaphorePermit> {
+        let bytes = bytes.min(FORWARD_BYTES);
         let permit = Arc::clone(&self.forward_bytes).try_acquire_many_owned(bytes.try_into().ok()?);
         permit.ok().filter(|_| self.queue.capacity() > RAFT_QUEUE)
     }
@@ -506,6 +507,16 @@ impl Peer for Service {
             Answer::Readable(_) => Ok(Response::new(pb::End {})),
             _ => Err(Status::unavailable("the cluster accepts no writes")),
         }
+    }
+
+    async fn kill_script(
+        &self,
+        request: Request<pb::KillScriptRequest>,
+    ) -> Result<Response<pb::KillScriptReply>, Status> {
+        let request = request.get_ref();
+        self.check_member(&request.cluster, request.from)?;
+        let has_killed = self.inbox.running_scripts().kill();
+        Ok(Response::new(pb::KillScriptReply { has_killed }))
     }
 
     async fn messages(

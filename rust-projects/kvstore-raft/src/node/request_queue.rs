@@ -16,6 +16,7 @@ use std::collections::{BTreeMap, VecDeque};
 use std::sync::{Arc, Condvar, Mutex, MutexGuard, OnceLock, PoisonError};
 use std::time::{Duration, Instant};
 
+use executor::RunningScripts;
 use percolator::Timestamp;
 use raft::{Configuration, Envelope, Index, LogId, NodeId, Refused, Role, Term};
 use redis_replica::Answer;
@@ -206,6 +207,8 @@ struct Queues {
     others: VecDeque<Item>,
     /// Number of times that the node's thread has looked for a request. It wraps around.
     turn: u32,
+    /// See [`raft::Core::expect_delay`].
+    delayed_until: Option<Instant>,
     /// True while clients are refused, because the node's thread takes no requests.
     is_stuck: bool,
     /// True once the node's thread has started to take requests.
@@ -237,6 +240,7 @@ struct Waiting {
     disk_speeds: Arc<DiskSpeeds>,
     stalls: watch::Sender<()>,
     redis_clients: OnceLock<Arc<Clients>>,
+    running_scripts: RunningScripts,
 }
 
 impl Waiting {
@@ -365,6 +369,11 @@ impl NodeHandle {
         &self.waiting.redis_clients
     }
 
+    /// Returns the scripts that this node runs as the leader.
+    pub(crate) fn running_scripts(&self) -> &RunningScripts {
+        &self.waiting.running_scripts
+    }
+
     /// Returns the node's metrics.
     pub(crate) fn metrics(&self) -> &Arc<Metrics> {
         &self.metrics
@@ -388,6 +397,17 @@ impl NodeHandle {
     /// Returns a number that changes whenever the node's thread looks for a request.
     pub(super) fn turn(&self) -> u32 {
         self.waiting.queues().turn
+    }
+
+    /// Announces that a large entry may keep the node's thread busy until `until`.
+    pub(super) fn expect_delay(&self, until: Instant) {
+        self.waiting.queues().delayed_until = Some(until);
+    }
+
+    /// Returns true until the time from [`NodeHandle::expect_delay`].
+    pub(super) fn expects_delay(&self) -> bool {
+        let until = self.waiting.queues().delayed_until;
+        until.is_some_and(|until| Instant::now() < until)
     }
 
     /// Returns whether clients are refused, because the node's thread takes no requests.

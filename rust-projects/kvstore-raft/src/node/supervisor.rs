@@ -130,11 +130,10 @@ impl Supervisor {
             config.election_timeout,
         )?;
         let incoming = Arc::clone(&self.incoming);
-        let budget = executor::Budget {
-            reply_bytes: config.clients.client_memory_bytes() / 2 + (1 << 20),
-            ..Default::default()
-        };
-        let replica = redis_replica::RedisReplica::new(replica, budget)?;
+        let memory_bytes = config.clients.client_memory_bytes();
+        let budget = executor::Budget::within(memory_bytes, storage::Limits::default());
+        let mut replica = redis_replica::RedisReplica::new(replica, budget)?;
+        replica.running_scripts = inbox.running_scripts().clone();
         let disk = (log, self.states.clone());
         Node::new(replica, disk, peers, shared, inbox, incoming, started)?.run(ever_applied)
     }

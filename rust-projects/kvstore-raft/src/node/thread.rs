@@ -363,6 +363,7 @@ impl Node {
             let reader = self.replica.machine().engine().latest();
             let stored = |name: &[u8]| commands::stored_settings::read(reader, name);
             let events = clients.settings().stored_keyspace_events(stored);
+            let script_limits = clients.settings().stored_script_limits(stored);
             // The Redis service reads these records too, and so reports their damage.
             if let Ok(limit) = clients.settings().stored_memory_limit(stored) {
                 self.replica.memory_limit = limit;
@@ -370,6 +371,7 @@ impl Node {
             if let Ok(events) = events {
                 self.replica.keyspace_events = events;
             }
+            self.replica.script_limits = script_limits;
             self.replica.pauses_long_reads = clients.is_budget_exceeded();
         }
         while let Some(finished) = self.workers.finished() {
@@ -443,6 +445,10 @@ impl Node {
             self.replica.observe(peer, arrived - self.started, hint);
         }
         let mut actions = self.replica.step(now, event)?;
+        let delayed_until = self.replica.core().delayed_until();
+        if delayed_until > now.time {
+            self.inbox.expect_delay(self.started + delayed_until);
+        }
         let mut turned_away = Vec::new();
         for (to, message) in actions.messages.drain(..) {
             turned_away.extend(self.send(to, message).map(|why| (to, why)));

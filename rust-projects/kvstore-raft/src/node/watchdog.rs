@@ -24,6 +24,9 @@ pub(super) async fn watch_thread(shared: Shared, inbox: NodeHandle, election_tim
     let mut hang = Duration::ZERO;
     loop {
         tokio::time::sleep(CHECK_INTERVAL).await;
+        if !is_stuck && inbox.expects_delay() {
+            continue;
+        }
         hang = if inbox.disk_speeds().has_old_operation() {
             hang + CHECK_INTERVAL
         } else {

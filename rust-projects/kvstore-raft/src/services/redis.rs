@@ -3,6 +3,7 @@
 mod attest;
 mod backend;
 mod failover;
+mod kill;
 mod refusal;
 
 use std::sync::Arc;

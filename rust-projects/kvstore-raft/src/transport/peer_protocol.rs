@@ -55,6 +55,7 @@ pub(crate) fn encode(cluster: &str, from: NodeId, to: NodeId, message: PeerMessa
                 node,
             })
         }
+        PeerMessage::Delay(delay) => pb::message::Body::DelayMs(delay.as_millis() as u64),
         PeerMessage::Headroom(bytes) => pb::message::Body::Headroom(bytes),
         PeerMessage::Clock(message) => encode_clock(message),
         PeerMessage::UsedKeys(keys) => pb::message::Body::UsedKeys(pb::UsedKeys { keys }),
@@ -117,6 +118,7 @@ pub(crate) fn decode(message: pb::Message) -> Result<PeerMessage> {
                 }
             },
         },
+        pb::message::Body::DelayMs(ms) => PeerMessage::Delay(Duration::from_millis(ms)),
         pb::message::Body::Headroom(bytes) => PeerMessage::Headroom(bytes),
         pb::message::Body::ClockRequest(request) => {
             PeerMessage::Clock(ClockMessage::Request(decode_clock_request(request)))
@@ -526,6 +528,7 @@ mod tests {
         });
         let others = [
             PeerMessage::UsedKeys(vec!["rkey".into()]),
+            PeerMessage::Delay(Duration::from_secs(7)),
             PeerMessage::Forward {
                 term: 5,
                 origin,

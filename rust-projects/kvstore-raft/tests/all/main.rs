@@ -11,6 +11,7 @@ mod first_contact;
 mod logs;
 mod operating;
 mod readme;
+mod scripts;
 mod slow_disk;
 mod snapshots;
 mod stale;

@@ -43,6 +43,7 @@ pub fn check_reply_modes(port: u16) {
     }
     assert!(exchange(port, "MULTI\nCLIENT REPLY OFF\nEXEC\nQUIT\n").contains("-EXECABORT"));
     // The requests after a slow script are executed although the client has closed the connection.
+    ask(port, &["CONFIG", "SET", "max-script-time-ms", "1000"]);
     let requests = b"CLIENT REPLY OFF\nEVAL 'while 1 do end' 0\nSET last 1\n";
     let sent = TcpStream::connect(("127.0.0.1", port)).and_then(|mut to| to.write_all(requests));
     sent.expect("the server receives the requests");
@@ -53,7 +54,7 @@ pub fn check_reply_modes(port: u16) {
 
 /// Checks that the server drops the pipelined slow scripts of a client that has gone.
 pub fn check_scripts_of_closed_connection(port: u16) {
-    ask(port, &["SET", "a", "1"]);
+    ask(port, &["CONFIG", "SET", "max-script-time-ms", "1000"]);
     // The server cannot receive these requests with one read, and they would take more than two
     // hours.
     let scripts = "EVAL 'while 1 do end' 0\n".repeat(8000);

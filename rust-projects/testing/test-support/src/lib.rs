@@ -19,6 +19,7 @@ mod ports;
 mod process;
 mod rpc_proxy;
 mod scenarios;
+pub mod scripts;
 mod server;
 pub mod waiting;
 

@@ -5,12 +5,12 @@ use std::time::Duration;
 
 use commands::ServerInfo;
 use commands::keyspace::PREFETCH_KEYS;
-use executor::{Backend, Budget, Request, Watch};
+use executor::{Backend, Budget, Effects, Request, View, Watch};
 use resp::Reply;
 use resp_server::{Client, Memory, coarse_time};
 use storage::Seq;
 
-use super::turn::{Reads, Turn};
+use super::turn::{Obstacle, Reads, SHORT_SCRIPT_TIME, Turn};
 use super::{Store, lock};
 
 /// A turn ends when its replies or its reads have these sizes in bytes, or after this time.
@@ -22,11 +22,16 @@ const WARM_UP_REQUESTS: usize = 64;
 /// Number of warm-ups after which a request may wait for the disk under the lock. It may need
 /// other data each time, or more than a warm-up loads.
 const MAX_WARM_UPS: usize = 2;
+/// Time between two attempts to kill a script that is about to get its own thread.
+const KILL_INTERVAL: Duration = Duration::from_millis(10);
 
 pub(crate) struct LocalBackend {
     store: Arc<Store>,
     client: Arc<Client>,
     durations: Vec<Duration>,
+    /// True if the client's last script was long. The next one then gets its own thread at once,
+    /// because job queues repeat such scripts in a loop.
+    expects_long_script: bool,
 }
 
 impl LocalBackend {
@@ -35,29 +40,113 @@ impl LocalBackend {
             store,
             client,
             durations: Vec::new(),
+            expects_long_script: false,
         }
     }
 
-    /// Executes requests until the turn ends, or until one of them needs the disk. `reads` applies
-    /// to the first one. Returns the position that must be durable before the replies are sent.
+    /// Executes at least the first of `requests`. Returns the position that must be durable before
+    /// the replies are sent.
+    async fn execute(&mut self, requests: &[Request], replies: &mut Vec<Reply>) -> Seq {
+        let first = &requests[0];
+        if first.reads_records() && self.store.gate.try_read().is_err() {
+            replies.push(self.read_records(first));
+            return 0;
+        }
+        if self.expects_long_script && first.can_be_slow() {
+            return self.run_long_script(first, replies).await;
+        }
+
+        let store = Arc::clone(&self.store);
+        let mut warm_ups = 0;
+        loop {
+            let reads = if warm_ups < MAX_WARM_UPS {
+                Reads::CachedOnly
+            } else {
+                Reads::MayWait
+            };
+            let passage = store.gate.read().await;
+            let (position, obstacle) = self.take_turn(requests, reads, replies);
+            drop(passage);
+
+            match obstacle {
+                _ if !replies.is_empty() => return position,
+                Some(Obstacle::Time) => return self.run_long_script(first, replies).await,
+                Some(Obstacle::Disk) => {
+                    let next = requests.iter().take(WARM_UP_REQUESTS).cloned().collect();
+                    store.warm_up(next).await;
+                    warm_ups += 1;
+                }
+                None => self.client.wait_for_memory().await,
+            }
+        }
+    }
+
+    /// Reads users or settings from the acknowledged data, without a turn. So a client can log in
+    /// during a long script, and kill it.
+    fn read_records(&self, request: &Request) -> Reply {
+        let Store {
+            host,
+            local,
+            budget,
+            ..
+        } = &*self.store;
+        let view = View::new(&*host.engine, host.clock.now(), local);
+        executor::execute(request, &view, budget, &mut Effects::default())
+            .unwrap_or_else(|error| error.to_reply())
+    }
+
+    /// Executes `request` on another thread, while all other turns wait at the gate. Returns the
+    /// position that must be durable before the reply is sent.
+    async fn run_long_script(&mut self, request: &Request, replies: &mut Vec<Reply>) -> Seq {
+        let closed_gate = Arc::clone(&self.store.gate).write_owned().await;
+        let store = Arc::clone(&self.store);
+        let request = request.clone();
+        let began = coarse_time();
+
+        let run = move || {
+            let mut replies = Vec::new();
+            let mut turn = Turn::for_long_script(&store);
+            turn.execute(&request, Reads::MayWait, &mut replies);
+            let position = turn.finish(&mut replies);
+            drop(closed_gate);
+            (position, replies)
+        };
+        let ended = tokio::task::spawn_blocking(run).await;
+        let (position, own_replies) = ended.expect("a request does not panic");
+
+        let took = coarse_time() - began;
+        self.durations.push(took);
+        self.expects_long_script = took > SHORT_SCRIPT_TIME / 4;
+
+        let reply_bytes = own_replies.iter().map(Reply::memory_bytes).sum();
+        self.client.set_memory(Memory::Replies, reply_bytes);
+        replies.extend(own_replies);
+        position
+    }
+
+    /// Executes requests until the turn ends, or until one of them meets an obstacle. `reads`
+    /// applies to the first one. Returns the position that must be durable before the replies are
+    /// sent. Executes nothing while the clients use too much memory.
     fn take_turn(
         &mut self,
         requests: &[Request],
         mut reads: Reads,
         replies: &mut Vec<Reply>,
-    ) -> Seq {
+    ) -> (Seq, Option<Obstacle>) {
         let mut turn = Turn::new(&self.store);
         // Check this under the lock, so that several threads cannot each add a large reply.
         if self.client.is_budget_exceeded() {
-            return 0;
+            return (0, None);
         }
+        let mut obstacle = None;
         let mut began = coarse_time();
         let (deadline, mut reply_bytes) = (began + TURN_TIME, 0);
         for (index, request) in requests.iter().enumerate() {
             if index % PREFETCH_KEYS == 0 {
                 Request::prefetch(&requests[index..], self.store.host.engine.latest());
             }
-            if !turn.execute(request, reads, replies) {
+            obstacle = turn.execute(request, reads, replies);
+            if obstacle.is_some() {
                 break;
             }
             reply_bytes += replies[index].memory_bytes();
@@ -72,7 +161,7 @@ impl LocalBackend {
             }
         }
         self.client.set_memory(Memory::Replies, reply_bytes);
-        turn.finish(replies)
+        (turn.finish(replies), obstacle)
     }
 }
 
@@ -87,23 +176,8 @@ impl Backend for LocalBackend {
 
     async fn submit(&mut self, requests: &[Request], replies: &mut Vec<Reply>) {
         self.durations.clear();
-        let (mut position, mut warm_ups) =
-            (self.take_turn(requests, Reads::CachedOnly, replies), 0);
-        while replies.is_empty() {
-            if self.client.is_budget_exceeded() {
-                self.client.wait_for_memory().await;
-            } else {
-                let next = requests.iter().take(WARM_UP_REQUESTS).cloned().collect();
-                self.store.warm_up(next).await;
-                warm_ups += 1;
-            }
-            let reads = if warm_ups < MAX_WARM_UPS {
-                Reads::CachedOnly
-            } else {
-                Reads::MayWait
-            };
-            position = self.take_turn(requests, reads, replies);
-        }
+        let position = self.execute(requests, replies).await;
+
         let committer = &self.store.host.committer;
         // With this pause, a client with many pipelined connections is woken once for many replies.
         if replies.len() > 1 && committer.has_acknowledged(position) {
@@ -120,7 +194,19 @@ impl Backend for LocalBackend {
         &self.durations
     }
 
+    async fn kill_script(&mut self) -> Result<bool, Reply> {
+        while !self.store.running_scripts.kill() {
+            let passage = tokio::time::timeout(KILL_INTERVAL, self.store.gate.read());
+            if passage.await.is_ok() {
+                return Ok(false);
+            }
+        }
+        Ok(true)
+    }
+
     fn unwatch(&mut self, watches: &[Watch]) {
-        lock(&self.store.state).executor.unwatch(watches);
+        if let Ok(_passage) = self.store.gate.try_read() {
+            lock(&self.store.state).executor.unwatch(watches);
+        }
     }
 }

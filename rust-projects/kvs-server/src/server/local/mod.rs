@@ -6,6 +6,9 @@
 //! - Replies wait until the `committer` has made all changes durable that they may depend on.
 //! - A read that needs the disk discards its request. Another thread loads the data into the
 //!   caches, and the request is executed again.
+//!
+//! A script that does not end quickly is discarded too, and runs again on another thread. The other
+//! requests wait at the [gate](Store::gate), so the server can still receive SCRIPT KILL.
 
 mod backend;
 mod clock;
@@ -22,9 +25,10 @@ use std::thread::JoinHandle;
 use std::time::Duration;
 
 use commands::{LocalState, keyspace};
-use executor::{Budget, EXPIRY_INTERVAL, Executor, Request, View};
+use executor::{Budget, EXPIRY_INTERVAL, Executor, Request, RunningScripts, View};
 use resp_server::{Client, Clients};
 use storage::{EngineKind, Limits};
+use tokio::sync::RwLock;
 use tokio::time;
 
 pub(super) use clock::Clock;
@@ -49,7 +53,11 @@ pub(super) struct Store {
     pub(super) host: Arc<ServerHost>,
     budget: Budget,
     local: Arc<LocalState>,
+    /// Each turn holds this lock before it takes that of `state`: a long script for writing, all
+    /// others for reading. So no thread that serves connections blocks during a long script.
+    gate: Arc<RwLock<()>>,
     state: Mutex<State>,
+    running_scripts: RunningScripts,
     outbox: Outbox,
     committing: Mutex<Option<JoinHandle<()>>>,
 }
@@ -72,8 +80,15 @@ impl Data for Store {
         LocalBackend::new(Arc::clone(self), client)
     }
 
+    fn running_scripts(&self) -> &RunningScripts {
+        &self.running_scripts
+    }
+
     fn close(&self) -> Result<(), ServerError> {
-        lock(&self.state).time.save();
+        // Do not wait for a script that has not noticed its end.
+        if let Ok(_passage) = self.gate.try_read() {
+            lock(&self.state).time.save();
+        }
         self.host.committer.stop(lock(&self.committing).take());
         let synced = self.host.committer.sync();
         synced.map_err(|unknown| ServerError::NotSynced(unknown.to_string()))
@@ -109,7 +124,9 @@ impl Store {
         let time = ClockUpdater::resume(Arc::clone(&engine))?;
         let (local, own) = (LocalState::load(engine.latest())?, Arc::clone(clients));
         let local = Arc::new(local.with_receivers(move |message| own.receivers(message)));
-        let executor = Executor::new(Arc::clone(&local), 0, resp_server::coarse_time);
+        let running_scripts = RunningScripts::default();
+        let executor = Executor::new(Arc::clone(&local), 0, resp_server::coarse_time)
+            .listed_in(running_scripts.clone());
         let (committer, thread) =
             Committer::start(Arc::clone(&engine)).map_err(ServerError::Start)?;
         Ok(Arc::new(Self {
@@ -126,7 +143,9 @@ impl Store {
                 evicted_keys: Arc::default(),
             }),
             local,
+            gate: Arc::default(),
             state: Mutex::new(State::new(executor, time)),
+            running_scripts,
             outbox: Outbox::default(),
             committing: Mutex::new(thread),
         }))
@@ -159,13 +178,26 @@ impl Store {
 
     /// Removes some expired keys. Returns true if there may be more.
     async fn expire_some(self: &Arc<Self>) -> bool {
-        let mut has_more = Turn::new(self).expire(Reads::CachedOnly);
+        let mut has_more = self.expire_in_turn(Reads::CachedOnly).await;
         if has_more.is_none() {
             self.warm_up(vec![Request::expire()]).await;
-            has_more = Turn::new(self).expire(Reads::MayWait);
+            has_more = self.expire_in_turn(Reads::MayWait).await;
         }
         self.host.committer.request_commit();
         has_more == Some(true)
+    }
+
+    async fn expire_in_turn(&self, reads: Reads) -> Option<bool> {
+        let _passage = self.gate.read().await;
+        Turn::new(self).expire(reads)
+    }
+
+    /// Returns the budget of a request with the current settings.
+    fn current_budget(&self) -> Budget {
+        Budget {
+            scripts: self.host.clients.settings().script_limits(),
+            ..self.budget
+        }
     }
 
     /// Loads the data for `requests` into the caches, on another thread.
@@ -177,7 +209,7 @@ impl Store {
                 store.host.clock.now(),
                 &store.local,
             );
-            executor::warm_up(&requests, &view, &store.budget);
+            executor::warm_up(&requests, &view, &store.current_budget());
         });
         // After a failure, the request reads from the disk itself.
         let _ = loading.await;
@@ -187,17 +219,13 @@ impl Store {
 fn budget(config: &Config, engine: Limits) -> Budget {
     // SETRANGE and APPEND must not build a value that is too long for a reply.
     let value_bytes = config.max_value_bytes.min(config.max_message_bytes());
-    Budget {
-        limits: Limits {
-            value_bytes: engine
-                .value_bytes
-                .min(value_bytes + keyspace::VALUE_OVERHEAD_BYTES),
-            batch_bytes: engine.batch_bytes.min(config.clients.client_memory_bytes()),
-            ..engine
-        },
-        reply_bytes: config.max_message_bytes(),
-        ..Budget::default()
-    }
+    let limits = Limits {
+        value_bytes: engine
+            .value_bytes
+            .min(value_bytes + keyspace::VALUE_OVERHEAD_BYTES),
+        ..engine
+    };
+    Budget::within(config.clients.client_memory_bytes(), limits)
 }
 
 /// Ignores poisoning: the next turn discards everything that a panic has left unfinished.

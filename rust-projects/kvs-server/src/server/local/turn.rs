@@ -2,9 +2,10 @@
 
 use std::cell::RefCell;
 use std::sync::MutexGuard;
+use std::time::Duration;
 
 use commands::clock::StoreTime;
-use executor::{Effects, Error, Executor, Request, Result};
+use executor::{Budget, Effects, Error, Executor, Request, Result};
 use resp::Reply;
 use storage::{Reader, Seq};
 
@@ -12,6 +13,9 @@ use super::clock::ClockUpdater;
 use super::damage::DamagedAsEmpty;
 use super::pending::{Pending, PendingReader};
 use super::{Store, lock};
+
+/// Maximum time for a script on a thread that serves connections.
+pub(super) const SHORT_SCRIPT_TIME: Duration = Duration::from_millis(50);
 
 /// The state that the lock protects.
 pub(super) struct State {
@@ -43,11 +47,22 @@ pub(super) enum Reads {
     MayWait,
 }
 
+/// The reason why a turn has discarded a request.
+pub(super) enum Obstacle {
+    /// It needs data from the disk.
+    Disk,
+    /// It takes more than [`SHORT_SCRIPT_TIME`].
+    Time,
+}
+
 /// The execution of some requests under the lock. All of them see the same time.
 pub(super) struct Turn<'a> {
     store: &'a Store,
     state: MutexGuard<'a, State>,
     now: StoreTime,
+    budget: Budget,
+    /// True if scripts are discarded after [`SHORT_SCRIPT_TIME`].
+    shortens_scripts: bool,
     /// True after a failed commit. Writes are then refused, and reads must not return changes that
     /// were never acknowledged.
     has_failed: bool,
@@ -56,6 +71,7 @@ pub(super) struct Turn<'a> {
 }
 
 impl<'a> Turn<'a> {
+    /// Begins a turn on a thread that serves connections.
     pub(super) fn new(store: &'a Store) -> Self {
         let mut state = lock(&store.state);
         state.pending.get_mut().clear();
@@ -63,9 +79,12 @@ impl<'a> Turn<'a> {
         store.local.set_keyspace_events(settings.keyspace_events());
         let memory_limit = settings.memory_limit();
         store.local.limit_memory(memory_limit);
+        let budget = store.current_budget();
         Self {
             store,
             state,
+            shortens_scripts: budget.scripts.time > SHORT_SCRIPT_TIME,
+            budget,
             now: store.host.clock.now(),
             has_failed: store.host.committer.has_failed(),
             // Eviction cannot be left to the background task, because writes would get OOM.
@@ -74,22 +93,30 @@ impl<'a> Turn<'a> {
         }
     }
 
+    /// Begins a turn on a thread of its own, in which a script may use all its time.
+    pub(super) fn for_long_script(store: &'a Store) -> Self {
+        Self {
+            shortens_scripts: false,
+            ..Self::new(store)
+        }
+    }
+
     /// Executes a client's request, and appends its reply to the `replies` for [`Turn::finish`].
-    /// Returns false if it needs the disk.
+    /// Returns the obstacle instead if the request must be executed again.
     #[inline]
     pub(super) fn execute(
         &mut self,
         request: &Request,
         reads: Reads,
         replies: &mut Vec<Reply>,
-    ) -> bool {
+    ) -> Option<Obstacle> {
         let engine = &*self.store.host.engine;
         // Also refuse writes that would change nothing. DEL would confirm that a key is absent, but
         // a write with an unknown outcome may create it at the restart.
         if self.has_failed && request.writes() {
             let cause = engine.poisoned().unwrap_or_default();
             replies.push(Error::from(storage::Error::Poisoned { cause }).to_reply());
-            return true;
+            return None;
         }
         while let Some(step) = self.state.executor.next_maintenance()
             && self.maintain(&step, self.maintenance_reads).is_ok()
@@ -102,10 +129,15 @@ impl<'a> Turn<'a> {
                 pending.add(replies.len(), &mut state.effects, engine);
                 replies.push(reply);
             }
-            Err(error) if matches!(reads, Reads::CachedOnly) && needs_disk(&error) => return false,
+            Err(error) if matches!(reads, Reads::CachedOnly) && needs_disk(&error) => {
+                return Some(Obstacle::Disk);
+            }
+            Err(Error::Timeout(time)) if time < self.budget.scripts.time => {
+                return Some(Obstacle::Time);
+            }
             Err(error) => replies.push(error.to_reply()),
         }
-        true
+        None
     }
 
     /// Submits the pending changes, and replaces the replies to those that the engine has refused.
@@ -183,13 +215,23 @@ impl<'a> Turn<'a> {
             exact
         };
         effects.clear();
-        let mut execute =
-            || executor.execute(request, reader, self.now, &self.store.budget, effects);
+
+        let can_be_slow = request.can_be_slow();
+        let mut short_budget;
+        let budget = if can_be_slow && self.shortens_scripts {
+            short_budget = self.budget;
+            short_budget.scripts.time = SHORT_SCRIPT_TIME;
+            &short_budget
+        } else {
+            &self.budget
+        };
+
+        let mut execute = || executor.execute(request, reader, self.now, budget, effects);
         let result = match reads {
             Reads::MayWait => execute(),
             Reads::CachedOnly => storage::file::without_waiting(|| {
                 // Interrupting a script is expensive, so try its keys first.
-                if request.can_be_slow() {
+                if can_be_slow {
                     let mut errors = request.keys().filter_map(|key| exact.get(&key).err());
                     errors
                         .find(storage::Error::would_block)

@@ -45,6 +45,10 @@ impl Backend for RemoteBackend {
         }
     }
 
+    async fn kill_script(&mut self) -> Result<bool, Reply> {
+        Ok(self.0.running_scripts.kill())
+    }
+
     async fn prepare(&mut self, command: &Command<'_>, _: &Session) -> Option<Reply> {
         match command.name() {
             "PSUBSCRIBE" | "SSUBSCRIBE" | "SUBSCRIBE" => self.other_servers().await.err(),

@@ -23,7 +23,7 @@ use std::time::{Duration, Instant};
 
 use commands::clock::StoreTime;
 use commands::{Connections, LocalState, ServerInfo, keyspace};
-use executor::Budget;
+use executor::{Budget, RunningScripts};
 use resp_server::prometheus::Counter;
 use resp_server::{Client, Clients, REDIS_VERSION};
 use storage::{Engine, Limits};
@@ -54,6 +54,7 @@ pub(super) struct Store {
     budget: Budget,
     timeout: Duration,
     local: LocalState,
+    running_scripts: RunningScripts,
     scheduler: Mutex<Scheduler>,
     relay: Relay,
     /// Number of transactions that were started, including those that only read and those that
@@ -84,6 +85,7 @@ impl Data for Store {
             clock: config.store_test.map(|test| test.clock),
             timeout: config.store_timeout,
             local: LocalState::default().with_receivers(move |message| own.receivers(message)),
+            running_scripts: RunningScripts::default(),
             scheduler: Mutex::new(Scheduler::new(max_running)),
             attempts: Counter::default(),
             transactions: Counter::default(),
@@ -113,6 +115,10 @@ impl Data for Store {
 
     fn backend(self: &Arc<Self>, _: Arc<Client>) -> RemoteBackend {
         RemoteBackend(Arc::clone(self))
+    }
+
+    fn running_scripts(&self) -> &RunningScripts {
+        &self.running_scripts
     }
 
     /// Transactions are blocking tasks, so the runtime has already waited for their commits.
@@ -172,6 +178,11 @@ fn budget(config: &Config, limits: Limits) -> Budget {
         },
         reply_bytes: test.map_or(reply_bytes, |test| test.reply_bytes),
         read_time: Some(config.store_timeout),
+        advice: if test.is_none() {
+            " (--store-timeout raises the limit on time; the sizes are fixed with --store)"
+        } else {
+            ""
+        },
         ..Budget::default()
     }
 }

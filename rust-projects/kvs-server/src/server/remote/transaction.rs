@@ -3,13 +3,14 @@
 //! A transaction that writes also locks the keys that it has only read. Under snapshot isolation
 //! alone, two transactions could each miss the write of the other one.
 
+use std::cell::OnceCell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use commands::{Database, Overlay};
 use executor::Error::Storage;
-use executor::{Effects, Interpreter, Refusal, Request, Result, Version, Watch, Watcher};
+use executor::{Budget, Effects, Interpreter, Refusal, Request, Result, Version, Watch, Watcher};
 use resp::Reply;
 use storage::{Batch, Error, Op, Reader};
 use storage_tikv::{Changes, Timestamp, ValueHash, View};
@@ -33,7 +34,7 @@ const MAX_LOCK_AGE: Duration = Duration::from_millis(500);
 const CONTENDED_TIME: Duration = Duration::from_secs(2);
 
 thread_local! {
-    static SCRIPTS: Interpreter = Interpreter::new(resp_server::coarse_time);
+    static SCRIPTS: OnceCell<Interpreter> = const { OnceCell::new() };
 }
 
 /// The result of a job, which is a list of requests.
@@ -263,13 +264,20 @@ impl Transaction<'_, '_> {
             }
         }
         let (store, began) = (self.store, Instant::now());
+        let budget = Budget {
+            scripts: store.clients.settings().script_limits(),
+            ..store.budget
+        };
         let reply = SCRIPTS.with(|scripts| {
+            let scripts = scripts.get_or_init(|| {
+                Interpreter::new(budget.clock).listed_in(store.running_scripts.clone())
+            });
             let view = executor::View {
                 scripts: Some(scripts),
                 watcher: Some(self),
                 ..executor::View::new(&self.overlay, store.time_of(self.view), &store.local)
             };
-            executor::execute(request, &view, &store.budget, effects)
+            executor::execute(request, &view, &budget, effects)
         });
         if request.can_be_slow() {
             self.slow_time += began.elapsed();

@@ -52,7 +52,10 @@ impl NodeBackend {
             clients: Arc::clone(&clients),
             shared: shared.clone(),
             inbox: inbox.clone(),
-            budget: redis_replica::write_budget(Budget::default()),
+            budget: redis_replica::write_budget(Budget::within(
+                clients.memory_budget_bytes(),
+                storage::Limits::default(),
+            )),
             status: None,
         }
     }
@@ -122,6 +125,10 @@ impl Backend for NodeBackend {
                 request.count_receivers(reply, |message| self.clients.receivers(message));
             }
         }
+    }
+
+    async fn kill_script(&mut self) -> Result<bool, Reply> {
+        super::kill::kill_script(&self.shared, &self.inbox).await
     }
 
     async fn prepare(&mut self, command: &Command<'_>, session: &Session) -> Option<Reply> {

@@ -50,7 +50,6 @@ use super::waiters::Waiters;
 use super::work::{Class, Readers, detached};
 use crate::metrics::Metrics;
 use crate::node::cluster_state::{Leadership, Shared, TikvClock};
-use crate::node::peers::MAX_MESSAGE_BYTES;
 use crate::node::request_queue::NodeHandle;
 
 /// Maximum time that a request waits for its part of the quota for client requests, or for a
@@ -58,9 +57,8 @@ use crate::node::request_queue::NodeHandle;
 pub(super) const REQUEST_TIMEOUT: Duration = Duration::from_millis(1500);
 /// Pause before a change that the log did not accept is proposed again.
 const PAUSE: Duration = Duration::from_millis(10);
-/// Approximate maximum size of a request's changes: their entry of the log must fit into a message
-/// to the peers.
-pub(super) const MAX_CHANGE_BYTES: usize = MAX_MESSAGE_BYTES / 4 * 3;
+/// Approximate maximum size of a request's changes. A larger entry would delay the other clients.
+pub(super) const MAX_CHANGE_BYTES: usize = 48 << 20;
 /// Approximate memory of a change in addition to its bytes.
 const CHANGE_OVERHEAD_BYTES: usize = 64;
 

@@ -5,8 +5,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use commands::eviction::MemoryLimit;
-use commands::{KeyspaceEvents, LocalState};
-use executor::{Budget, Executor, MAX_WAIT, Request, View};
+use commands::{KeyspaceEvents, LocalState, ScriptLimits};
+use executor::{Budget, Executor, MAX_WAIT, Request, RunningScripts, View};
 use raft::{Refused, Time};
 use replica::{
     Actions, Client, Event, Job, JobResult, Now, PeerMessage, Replica, StateMachineError,
@@ -15,7 +15,7 @@ use resp::Reply;
 
 use crate::reads::{Outcome, Read, SHORT_BYTES};
 use crate::snapshot::{error_reply, with_usage};
-use crate::writes::{Removed, Writer, can_be_slow, decode_replies, write_budget};
+use crate::writes::{LongRequests, Removed, Writer, can_be_slow, decode_replies, write_budget};
 
 /// Number of bytes that the reads between two calls of [`RedisReplica::take_work`], or those of one
 /// [`Task`], may read and return together.
@@ -41,7 +41,7 @@ pub enum Work {
     Run(Task),
 }
 
-/// Scripts or long reads.
+/// Scripts, or other requests that take long.
 pub struct Task(Box<dyn FnOnce() -> Done + Send>);
 
 /// The result of a [`Task`], for [`RedisReplica::finish`].
@@ -77,6 +77,10 @@ pub struct RedisReplica {
     pub memory_limit: Option<MemoryLimit>,
     /// The keyspace notifications that this server publishes as the leader.
     pub keyspace_events: KeyspaceEvents,
+    /// The limits on the scripts that this server runs as the leader.
+    pub script_limits: ScriptLimits,
+    /// The list of these scripts. Set it before the first step.
+    pub running_scripts: RunningScripts,
     /// While this is true, no long read begins, for example because earlier replies fill the
     /// memory.
     pub pauses_long_reads: bool,
@@ -87,6 +91,8 @@ pub struct RedisReplica {
     /// Identifies the latest executor: the term in the upper half, a counter in the lower half.
     epoch: u64,
     has_job_task: bool,
+    /// True if the next job begins with a request that has turned out to be long.
+    is_next_job_long: bool,
     has_read_task: bool,
     /// The reads that wait for [`replica::Answer::Readable`].
     reads: BTreeMap<Client, Read>,
@@ -124,11 +130,14 @@ impl RedisReplica {
             replica,
             memory_limit: None,
             keyspace_events: KeyspaceEvents::default(),
+            script_limits: budget.scripts,
+            running_scripts: RunningScripts::default(),
             pauses_long_reads: false,
             budget,
             executor: None,
             epoch: 0,
             has_job_task: false,
+            is_next_job_long: false,
             has_read_task: false,
             reads: BTreeMap::new(),
             long_reads: VecDeque::new(),
@@ -170,6 +179,10 @@ impl RedisReplica {
         }
         if !self.is_leader() {
             self.executor = None;
+            // The result of a former leader's script would be dropped.
+            if self.has_job_task {
+                self.running_scripts.kill();
+            }
             actions.messages.extend(self.report_used_keys());
         }
         for (client, answer) in actions.answers.drain(..) {
@@ -297,21 +310,34 @@ impl RedisReplica {
         let executor = current.unwrap_or_else(|| {
             self.epoch = (self.epoch + 1).max(job.term() << 32);
             Executor::new(Arc::clone(&self.local), self.epoch, self.budget.clock)
+                .listed_in(self.running_scripts.clone())
         });
         self.local.limit_memory(self.memory_limit);
         self.local.set_keyspace_events(self.keyspace_events);
+
+        let is_long = std::mem::take(&mut self.is_next_job_long) || job.requests().any(can_be_slow);
+        let long_requests = if self.has_job_task {
+            LongRequests::Refuse
+        } else if is_long {
+            LongRequests::Execute
+        } else {
+            LongRequests::Postpone
+        };
         let mut writer = Writer {
             executor,
             local: Arc::clone(&self.local),
-            budget: write_budget(self.budget),
-            // While an abandoned job still runs, slow requests are refused.
-            may_be_slow: !self.has_job_task && job.requests().any(can_be_slow),
+            budget: Budget {
+                scripts: self.script_limits,
+                ..write_budget(self.budget)
+            },
+            long_requests,
+            has_postponed: false,
             began: (self.budget.clock)(),
             work_bytes: 0,
             removed: Removed::default(),
         };
         let (engine, epoch) = (self.machine().engine(), self.epoch);
-        if !writer.may_be_slow {
+        if long_requests != LongRequests::Execute {
             let result = job.run(engine.latest(), &mut writer);
             self.finish_job(result, writer, epoch);
             return Ok(());
@@ -329,6 +355,7 @@ impl RedisReplica {
     fn finish_job(&mut self, result: JobResult, writer: Writer, epoch: u64) {
         if epoch == self.epoch {
             self.executor = Some(writer.executor);
+            self.is_next_job_long = writer.has_postponed;
             self.removed.expired += writer.removed.expired;
             self.removed.evicted += writer.removed.evicted;
         }

@@ -14,22 +14,23 @@ use storage::clock::SAVE_INTERVAL_MS;
 
 use crate::snapshot::error_reply;
 
-/// Maximum size of the changes of one request, and of its reply, in bytes.
-pub const MAX_EFFECT_BYTES: usize = 32 << 20;
-/// Maximum size of both together in a log entry, which must fit into one message between servers.
-const MAX_ENTRY_BYTES: usize = 48 << 20;
+/// Maximum size of the changes and the reply of one request together, in bytes, however large its
+/// budget is. The engine must accept its log entry and some earlier ones as one batch.
+pub const MAX_EFFECT_BYTES: usize = 896 << 20;
 /// A job takes no further request once it has read and written this many bytes, or after this time.
 const JOB_BYTES: usize = 4 << 20;
 const JOB_TIME: Duration = Duration::from_millis(20);
+/// A request on the thread that runs Raft may read [`JOB_BYTES`], for this time. If it needs more,
+/// it is executed again on another thread.
+const SHORT_READ_TIME: Duration = Duration::from_millis(100);
 /// Number of steps of expiry in one maintenance.
 const EXPIRY_STEPS: usize = 8;
 
 /// Returns the part of `budget` that a request on the leader may use.
 #[must_use]
 pub fn write_budget(mut budget: Budget) -> Budget {
-    budget.limits.batch_bytes = MAX_EFFECT_BYTES;
-    budget.reply_bytes = budget.reply_bytes.min(MAX_EFFECT_BYTES);
-    budget.read_time = Some(Duration::from_secs(2));
+    budget.limits.batch_bytes = budget.limits.batch_bytes.min(MAX_EFFECT_BYTES);
+    budget.reply_bytes = budget.reply_bytes.min(budget.limits.batch_bytes);
     budget
 }
 
@@ -37,8 +38,11 @@ pub fn write_budget(mut budget: Budget) -> Budget {
 /// the following ones. The answer has a reply for each executed request.
 #[must_use]
 pub fn encode(requests: &[Request]) -> replica::Request {
-    let mut out = Vec::with_capacity(requests.iter().map(Request::memory_bytes).sum());
-    out.push(requests.iter().any(Request::can_be_slow).into());
+    let bytes = requests.iter().map(Request::memory_bytes).sum();
+    let can_be_slow = bytes > JOB_BYTES || requests.iter().any(Request::can_be_slow);
+
+    let mut out = Vec::with_capacity(bytes);
+    out.push(can_be_slow.into());
     requests.iter().for_each(|request| request.encode(&mut out));
     replica::Request::Execute(out.into())
 }
@@ -61,13 +65,25 @@ pub struct Removed {
     pub evicted: u64,
 }
 
+/// What a job does with a request that takes long.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum LongRequests {
+    /// The job has a thread of its own.
+    Execute,
+    /// The job is on the thread that runs Raft, and the next one can get another thread.
+    Postpone,
+    /// A job of an earlier term still occupies the other thread.
+    Refuse,
+}
+
 /// The executor during one job.
 pub(crate) struct Writer {
     pub(crate) executor: Executor,
     pub(crate) local: Arc<LocalState>,
     pub(crate) budget: Budget,
-    /// False on the thread that runs Raft.
-    pub(crate) may_be_slow: bool,
+    pub(crate) long_requests: LongRequests,
+    /// True if the job has left a long request to the next one.
+    pub(crate) has_postponed: bool,
     pub(crate) began: Duration,
     pub(crate) work_bytes: usize,
     pub(crate) removed: Removed,
@@ -77,13 +93,14 @@ impl Writer {
     fn run(
         &mut self,
         request: &Request,
+        budget: Budget,
         transaction: &Transaction<'_>,
-    ) -> storage::Result<(Reply, executor::Effects)> {
+    ) -> (commands::Result<Reply>, executor::Effects) {
         let (reader, now) = (transaction.reader(), transaction.now);
         let mut effects = executor::Effects::default();
         let execute = || {
             self.executor
-                .execute(request, reader, now, &self.budget, &mut effects)
+                .execute(request, reader, now, &budget, &mut effects)
         };
         // A retry would cause the same panic on the next leader.
         let result = catch_unwind(AssertUnwindSafe(execute)).unwrap_or_else(|_| {
@@ -93,7 +110,7 @@ impl Writer {
             ))
         });
         self.work_bytes += effects.read_bytes;
-        Ok((result.or_else(error_reply)?, effects))
+        (result, effects)
     }
 
     fn write(
@@ -112,20 +129,42 @@ impl Writer {
         request: &Request,
         transaction: &mut Transaction<'_>,
     ) -> Result<(), Failure> {
-        let (reply, executed) = self.run(request, transaction)?;
+        let must_be_short = self.long_requests != LongRequests::Execute;
+        let mut budget = self.budget;
+        if must_be_short {
+            budget.read_bytes = JOB_BYTES;
+            budget.read_time = Some(SHORT_READ_TIME);
+        }
+
+        let (result, executed) = self.run(request, budget, transaction);
+        let reply = match result {
+            Err(commands::Error::OverBudget(_)) if must_be_short => return Err(self.turn_away()),
+            result => result.or_else(error_reply)?,
+        };
+
+        let max_bytes = budget.limits.batch_bytes;
         let mut effects = Effects {
             batch: executed.batch,
             frees_space: !executed.needs_space,
             broadcast: executed.messages,
             ..only(&reply)
         };
-        if effects.size() > MAX_ENTRY_BYTES {
+        if effects.size() > max_bytes {
             self.local.restart_eviction();
             effects = only(&Reply::error(format!(
-                "ERR the request would write and return more than {MAX_ENTRY_BYTES} bytes; nothing was done, ask for less at a time"
+                "ERR the request would write and return more than {max_bytes} bytes; nothing was done, ask for less at a time{}",
+                budget.advice
             )));
         }
         Ok(self.write(effects, transaction)?)
+    }
+
+    /// Returns the failure for a long request that this job must not execute.
+    fn turn_away(&self) -> Failure {
+        match self.long_requests {
+            LongRequests::Postpone => Failure::Postponed,
+            LongRequests::Execute | LongRequests::Refuse => Refused::Busy.into(),
+        }
     }
 
     /// Executes a step of expiry or eviction. Returns true if it has left work for another one.
@@ -134,7 +173,8 @@ impl Writer {
         step: &Request,
         transaction: &mut Transaction<'_>,
     ) -> Result<bool, Failure> {
-        let (_, executed) = self.run(step, transaction)?;
+        let (result, executed) = self.run(step, self.budget, transaction);
+        result.or_else(error_reply)?;
         if !executed.batch.is_empty() {
             let effects = Effects {
                 batch: executed.batch,
@@ -179,9 +219,11 @@ impl Application for Writer {
         encoded: &Bytes,
         transaction: &mut Transaction<'_>,
     ) -> Result<(), Failure> {
-        if can_be_slow(encoded) && !self.may_be_slow {
-            return Err(Refused::Busy.into());
+        if can_be_slow(encoded) && self.long_requests != LongRequests::Execute {
+            return Err(self.turn_away());
         }
+
+        let mut has_replies = false;
         let mut rest = encoded.slice(encoded.len().min(1)..);
         loop {
             let Some(request) = Request::decode(&mut rest) else {
@@ -189,7 +231,15 @@ impl Application for Writer {
                 return Ok(transaction.write(only(&reply))?);
             };
             self.catch_up(transaction)?;
-            self.serve(&request, transaction)?;
+            match self.serve(&request, transaction) {
+                // The client's server sends the remaining requests again.
+                Err(Failure::Postponed) if has_replies => return Ok(()),
+                Err(failure) => {
+                    self.has_postponed = matches!(failure, Failure::Postponed);
+                    return Err(failure);
+                }
+                Ok(()) => has_replies = true,
+            }
             if rest.is_empty() || self.should_yield() {
                 return Ok(());
             }

@@ -1,5 +1,7 @@
 //! The messages between replicas.
 
+use std::time::Duration;
+
 use raft::{Envelope, Refused, Term, Time};
 
 use crate::format::member::Member;
@@ -39,6 +41,9 @@ pub enum PeerMessage {
         /// The reason why the request was not proposed.
         why: Refused,
     },
+    /// The leader is working on a long request, or proposes a very large entry. The timeouts of
+    /// waiting requests begin again after this time.
+    Delay(Duration),
     /// The number of bytes that the sender can still accept for its disk. Only servers with little
     /// space send this message.
     Headroom(u64),

@@ -171,8 +171,8 @@ impl Replica {
     }
 
     /// Returns the requests that this leader must execute next. The caller passes the result of
-    /// [`Job::run`] in [`Event::Executed`], and gets no further job until then, unless the job
-    /// takes too long. It can pass several events before it takes a job, to get a larger one.
+    /// [`Job::run`] in [`Event::Executed`], and gets no further job of this term until then.
+    /// It can pass several events before it takes a job, to get a larger one.
     ///
     /// # Errors
     /// After a [`StateMachineError`], this server must stop.
@@ -292,12 +292,16 @@ impl Replica {
             } => self
                 .requests
                 .not_proposed(server, boot, sequence, attempt, why),
+            PeerMessage::Delay(delay) if server.core.leader() == Some(from) => {
+                let until = server.now.time.saturating_add(delay);
+                server.core.expect_delay(until);
+            }
             PeerMessage::Headroom(headroom) => {
                 self.disks.reports.insert(from, (headroom, server.now.time));
             }
             PeerMessage::Clock(message) => self.clocks.receive_clock_message(server, from, message),
             PeerMessage::Announce(member) => announce::announced(server, from, member)?,
-            PeerMessage::UsedKeys(_) => {}
+            PeerMessage::Delay(_) | PeerMessage::UsedKeys(_) => {}
             PeerMessage::Removed => server.actions.stop = Some(Stop::Removed),
         }
         Ok(())

@@ -1,6 +1,7 @@
 //! The consensus core together with the state machine: what all tasks of a replica work on.
 
 use std::collections::{BTreeSet, VecDeque};
+use std::time::Duration;
 
 use raft::{
     Configuration, Core, Entry, Envelope, Index, Input, LogId, Message, NodeId, Outgoing, Outputs,
@@ -20,6 +21,15 @@ use crate::state::error::StateMachineError;
 use crate::state::machine::{Applied, StateMachine};
 use crate::state::snapshot::Snapshot;
 use crate::state::staging::ReceivedSnapshot;
+
+/// Number of bytes that even a busy server can receive, store and apply in a second.
+const BYTES_PER_SECOND: usize = 4 << 20;
+
+/// Returns the time that the servers get for a request or for entries of this many bytes, in
+/// addition to the usual timeouts.
+pub(crate) fn extra_time(bytes: usize) -> Duration {
+    Duration::from_secs((bytes / BYTES_PER_SECOND) as u64)
+}
 
 /// The state that the tasks of a replica share.
 #[derive(Debug)]
@@ -103,6 +113,21 @@ impl Server {
         } else {
             self.actions.messages.push((to, message));
         }
+    }
+
+    /// Tells all members that this leader is working, and will be for `delay`.
+    pub(crate) fn announce_delay(&mut self, delay: Duration) {
+        self.core.expect_delay(self.now.time + delay);
+
+        let own_id = self.core.id();
+        let peers = self.core.progress().filter(|peer| peer.node != own_id);
+        let messages = peers.map(|peer| (peer.node, PeerMessage::Delay(delay)));
+        self.actions.messages.extend(messages);
+    }
+
+    /// Returns the time before which no request fails, because the leader has announced a delay.
+    pub(crate) fn earliest_timeout(&self) -> Time {
+        self.core.delayed_until() + self.settings.request_timeout
     }
 
     /// Returns whether this server is the leader of `term`.

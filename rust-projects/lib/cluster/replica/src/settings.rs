@@ -18,7 +18,7 @@ pub struct Settings {
     /// Time without an answer after which a server repeats a forwarded request or a question to
     /// the leader.
     pub retry: Duration,
-    /// Time after which a request without an answer fails.
+    /// Time after which a request without an answer fails, unless the leader announces a delay.
     pub request_timeout: Duration,
     /// Number of bytes of log entries after which [`crate::Replica::step`] leaves the remaining
     /// entries to the next step.

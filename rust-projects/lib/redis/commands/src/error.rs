@@ -8,10 +8,18 @@ pub type Result<T> = std::result::Result<T, Error>;
 /// The reason why a command could not be executed.
 #[derive(Debug, Clone, thiserror::Error)]
 pub enum Error {
-    /// The request exceeds a limit on its time or memory. Unlike an error reply, this discards the
+    /// The request would read, write or return too much. Unlike an error reply, this discards the
     /// whole transaction or script.
     #[error("{0}")]
     OverBudget(String),
+    /// A script or a transaction has exceeded [`crate::ScriptLimits::time`].
+    #[error(
+        "the request took more than {} ms, and was stopped; nothing was done, do less at a time or raise --max-script-time-ms", .0.as_millis()
+    )]
+    Timeout(std::time::Duration),
+    /// A script was killed, or has exceeded another one of its limits.
+    #[error("the script was stopped and changed nothing: {0}")]
+    ScriptStopped(String),
     /// The engine failed to read.
     #[error(transparent)]
     Storage(#[from] storage::Error),

@@ -58,7 +58,7 @@ pub mod waiting;
 pub use context::events::KeyspaceEvents;
 pub use context::local::LocalState;
 pub use context::staged::StagedChanges;
-pub use context::{Context, Scripts, eviction, lookups, messages};
+pub use context::{Context, ScriptLimits, Scripts, eviction, lookups, messages};
 pub use error::{Error, OUT_OF_MEMORY, Result};
 pub use families::serialised::{Pair, stored_pairs};
 pub use families::stored_settings;

@@ -45,6 +45,12 @@ pub trait Backend: Send + 'static {
         &[]
     }
 
+    /// Kills the running script, without waiting for the requests of other clients. Returns false
+    /// if no script runs. The error is the reply for the client.
+    fn kill_script(&mut self) -> impl Future<Output = Result<bool, Reply>> + Send {
+        async { Ok(false) }
+    }
+
     /// Announces that no transaction will use `watches`. This only frees memory early.
     fn unwatch(&mut self, _watches: &[Watch]) {}
 

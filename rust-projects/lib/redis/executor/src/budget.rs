@@ -6,16 +6,13 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use commands::clock::StoreTime;
-use commands::{Error, Result, keyspace};
+use commands::{Error, Result, ScriptLimits, keyspace};
 use storage::{Direction, Entries, KeyRange, Keys, Limits, Reader, Usage};
 
-/// Time after which a transaction starts no further command, and is discarded.
-const MAX_TRANSACTION_TIME: Duration = Duration::from_secs(5);
 /// Number of bytes added to each record that is read, because even a small record takes time.
 const RECORD_BYTES: usize = 256;
 
-/// The limits on one request. Above a limit, it fails with [`Error::OverBudget`] and changes
-/// nothing. Transactions and scripts also have fixed limits on their time.
+/// The limits on one request. Above a limit, it fails and changes nothing.
 #[derive(Debug, Clone, Copy)]
 pub struct Budget {
     /// Limits on the length of a key, of a value, and of all changed keys and values together.
@@ -26,6 +23,10 @@ pub struct Budget {
     pub read_bytes: usize,
     /// Time after which the request may read no further record.
     pub read_time: Option<Duration>,
+    /// The limits on scripts, and on the time of a transaction.
+    pub scripts: ScriptLimits,
+    /// The end of the message of each [`Error::OverBudget`]. It names the options for the limits.
+    pub advice: &'static str,
     /// Returns the time since a fixed moment. A simulator passes a constant.
     pub clock: fn() -> Duration,
 }
@@ -38,12 +39,29 @@ impl Default for Budget {
             reply_bytes: usize::MAX,
             read_bytes: usize::MAX,
             read_time: None,
+            scripts: ScriptLimits::default(),
+            advice: "",
             clock: resp_server::coarse_time,
         }
     }
 }
 
 impl Budget {
+    /// Returns the budget of a server whose clients may use `memory_bytes` together. A reply may
+    /// take half of that, because the server needs a copy of it. One more MiB is added, so that a
+    /// value of this size fits together with its key.
+    pub fn within(memory_bytes: usize, engine: Limits) -> Self {
+        Self {
+            limits: Limits {
+                batch_bytes: engine.batch_bytes.min(memory_bytes),
+                ..engine
+            },
+            reply_bytes: memory_bytes / 2 + (1 << 20),
+            advice: " (--max-client-memory-mib raises this limit, for changes up to about 1 GiB)",
+            ..Self::default()
+        }
+    }
+
     #[inline]
     pub(crate) fn check_size(&self, reply_bytes: usize, written_bytes: usize) -> Result<()> {
         if reply_bytes > self.reply_bytes {
@@ -62,10 +80,8 @@ impl Budget {
     }
 
     pub(crate) fn check_transaction_time(&self, began: Duration) -> Result<()> {
-        if (self.clock)().saturating_sub(began) > MAX_TRANSACTION_TIME {
-            return Err(exceeded(format_args!(
-                "take more than {MAX_TRANSACTION_TIME:?}"
-            )));
+        if (self.clock)().saturating_sub(began) > self.scripts.time {
+            return Err(Error::Timeout(self.scripts.time));
         }
         Ok(())
     }
@@ -102,8 +118,16 @@ impl Meter<'_> {
         Ok(())
     }
 
-    /// Names the limit if `error` comes from this meter. A reader can only return storage errors.
+    /// Adds the budget's advice to an error about its limits.
     pub(crate) fn explain(&self, error: Error) -> Error {
+        match self.name_limit(error) {
+            Error::OverBudget(text) => Error::OverBudget(text + self.budget.advice),
+            other => other,
+        }
+    }
+
+    /// Names the limit if `error` comes from this meter. A reader can only return storage errors.
+    fn name_limit(&self, error: Error) -> Error {
         if !matches!(error, Error::Storage(storage::Error::TooSlow)) {
             error
         } else if self.read_bytes() > self.budget.read_bytes {

@@ -1,5 +1,7 @@
 //! The function that turns a request into a reply and effects.
 
+use std::time::Duration;
+
 use commands::clock::StoreTime;
 use commands::keyspace::{self, EXPIRY_STEP_BYTES, Swept};
 use commands::{CommandKind, Context, LocalState, OUT_OF_MEMORY, Result, Scripts, StagedChanges};
@@ -136,6 +138,9 @@ pub fn execute(
         user: user.as_deref(),
         local: view.local,
     };
+    if let Some(scripts) = view.scripts {
+        scripts.begin_request(budget.scripts);
+    }
     let before = effects.batch.len();
     let result = run(&request.body, &context, view.watcher, budget, effects).and_then(|reply| {
         let written_bytes = size(&effects.batch.ops()[before..]);
@@ -151,9 +156,6 @@ pub fn execute(
     });
     // The mark is about this request, and the batch can hold several.
     effects.batch.set_frees_space(false);
-    if let Some(scripts) = view.scripts {
-        scripts.end_request();
-    }
     effects.read_bytes += reader.meter.read_bytes();
     effects.expired_from_ms = effects.expired_from_ms.max(reader.expired_from_ms.get());
     result.map_err(|error| {
@@ -167,6 +169,7 @@ pub fn execute(
 /// backend can wait for its disk here without holding a lock.
 pub fn warm_up(requests: &[Request], view: &View<'_>, budget: &Budget) {
     const MAX_BYTES: usize = 16 << 20;
+    const MAX_SCRIPT_TIME: Duration = Duration::from_secs(1);
     let scripts = crate::Interpreter::new(budget.clock);
     let view = View {
         scripts: Some(&scripts),
@@ -178,6 +181,7 @@ pub fn warm_up(requests: &[Request], view: &View<'_>, budget: &Budget) {
         read_bytes: MAX_BYTES,
         ..*budget
     };
+    budget.scripts.time = budget.scripts.time.min(MAX_SCRIPT_TIME);
     commands::lookups::uncounted(|| {
         for request in requests {
             let mut effects = Effects::default();
@@ -200,7 +204,13 @@ fn run(
     let (reader, now, batch) = (context.reader, context.now, &mut effects.batch);
     let start = batch.len();
     match body {
-        Body::Command(call) => commands::execute(&call.command(), context, batch),
+        Body::Command(call) => {
+            let reply = commands::execute(&call.command(), context, batch)?;
+            if call.command().kind() == CommandKind::Script {
+                budget.check_size(reply.memory_bytes(), 0)?;
+            }
+            Ok(reply)
+        }
         Body::Transaction(_, watches) if watch::any_changed(watches, context, watcher)? => {
             Ok(Reply::NullArray)
         }

@@ -51,6 +51,6 @@ pub use handler::ClientHandler;
 pub use pipeline::Pipeline;
 pub use records::follow_records;
 pub use request::{Access, Request};
-pub use scripting::Interpreter;
+pub use scripting::{Interpreter, RunningScripts};
 pub use serial::{EXPIRY_INTERVAL, Executor};
 pub use watch::{Version, Watch, Watcher};

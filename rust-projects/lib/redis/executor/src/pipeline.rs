@@ -26,6 +26,8 @@ const MAX_STEPS: usize = 1024;
 const IDLE_STEPS: usize = 16;
 /// Maximum memory for the watched keys of a connection, in bytes.
 const MAX_WATCHED_BYTES: usize = 8 << 20;
+/// Maximum time for the commands about the connection or the server in one transaction.
+const MAX_FINISH_TIME: Duration = Duration::from_secs(5);
 
 /// Turns the commands of one connection into requests, and returns the replies in order.
 pub struct Pipeline<B: Backend> {
@@ -288,7 +290,7 @@ impl<B: Backend> Pipeline<B> {
         for (call, reply) in calls.iter().zip(replies) {
             if is_about_connection(call) {
                 let fits =
-                    bytes <= budget.reply_bytes && budget.check_transaction_time(began).is_ok();
+                    bytes <= budget.reply_bytes && (budget.clock)() <= began + MAX_FINISH_TIME;
                 // The following commands have already used the database of a SELECT.
                 *reply = if fits || call.command().selected().is_some() {
                     self.execute(call).await
@@ -304,7 +306,11 @@ impl<B: Backend> Pipeline<B> {
 
     async fn execute_alone(&mut self, call: &Call) -> Reply {
         let began = coarse_time();
-        let reply = self.execute(call).await;
+        let reply = if call.command().kills_script() {
+            kill_script(&mut self.backend).await
+        } else {
+            self.execute(call).await
+        };
         if let Some(client) = &self.client {
             client.record_command(&self.session, &call.args);
             client.record_duration(&self.session, &call.args, 0, coarse_time() - began);
@@ -392,6 +398,14 @@ async fn survey(client: &Client, args: &[Bytes], backend: &mut impl Backend) -> 
             let mut records = BackendRecords { backend, reads };
             client.survey(args, others, &mut records).await
         }
+        Err(refusal) => refusal,
+    }
+}
+
+async fn kill_script(backend: &mut impl Backend) -> Reply {
+    match backend.kill_script().await {
+        Ok(true) => Reply::OK,
+        Ok(false) => Reply::error(scripting::NOT_BUSY),
         Err(refusal) => refusal,
     }
 }

@@ -192,6 +192,12 @@ impl Request {
         matches!(&self.body, Body::Command(call) if call.command().kind() != commands::CommandKind::Script)
     }
 
+    /// Returns true if the request only reads users or settings, which no script can change.
+    pub fn reads_records(&self) -> bool {
+        matches!(&self.body, Body::Command(call) if call.command().is_about_server())
+            && !self.writes()
+    }
+
     /// Returns true if the request only removes, lists or overwrites keys, so that it can work on
     /// damaged values.
     pub fn ignores_values(&self) -> bool {

@@ -8,7 +8,7 @@ use commands::clock::StoreTime;
 use commands::keyspace::ExpiryList;
 use commands::{Database, LocalState, Result};
 use resp::Reply;
-use scripting::Interpreter;
+use scripting::{Interpreter, RunningScripts};
 use storage::{Op, Reader};
 
 use crate::execute::EXPIRY_STEP_KEYS;
@@ -46,6 +46,15 @@ impl Executor {
             watches: RefCell::new(WatchTable::new(epoch)),
             expiry_debt: 0,
             eviction_allowance: MAX_EVICTED_AT_ONCE,
+        }
+    }
+
+    /// Lists the scripts of this executor in `running`, so that they can be killed.
+    #[must_use]
+    pub fn listed_in(self, running: RunningScripts) -> Self {
+        Self {
+            scripts: self.scripts.listed_in(running),
+            ..self
         }
     }
 

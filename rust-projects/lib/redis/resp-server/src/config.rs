@@ -4,6 +4,7 @@ use std::net::SocketAddr;
 use std::path::PathBuf;
 
 use clap::builder::{PossibleValuesParser, TypedValueParser};
+use commands::ScriptLimits;
 use commands::eviction::Policy;
 use secrets::Secret;
 use tokio_rustls::TlsAcceptor;
@@ -73,10 +74,24 @@ pub struct ClientOptions {
     /// that expire first
     #[arg(long, alias = "maxmemory-policy", value_name = "POLICY", default_value = Policy::default().name(), value_parser = policy())]
     pub max_memory_policy: Policy,
+
+    /// Maximum length of a script, in bytes or with the unit kb, mb or gb
+    #[arg(long, value_name = "SIZE", default_value_t = Self::default().max_script_size, value_parser = size)]
+    pub max_script_size: u64,
+
+    /// Maximum memory for the variables of a script, and as much for its changes, in bytes or with
+    /// the unit kb, mb or gb
+    #[arg(long, value_name = "SIZE", default_value_t = Self::default().max_script_memory, value_parser = size)]
+    pub max_script_memory: u64,
+
+    /// Time after which a script or a transaction is stopped and changes nothing, in milliseconds
+    #[arg(long, value_name = "MS", default_value_t = Self::default().max_script_time_ms, value_parser = clap::value_parser!(u32).range(1..))]
+    pub max_script_time_ms: u32,
 }
 
 impl Default for ClientOptions {
     fn default() -> Self {
+        let scripts = ScriptLimits::default();
         Self {
             addr: DEFAULT_ADDR.parse().into_iter().collect(),
             port: None,
@@ -91,6 +106,9 @@ impl Default for ClientOptions {
             slowlog_ms: 10,
             max_memory: 0,
             max_memory_policy: Policy::default(),
+            max_script_size: scripts.text_bytes as u64,
+            max_script_memory: scripts.memory_bytes as u64,
+            max_script_time_ms: scripts.time.as_millis() as u32,
         }
     }
 }

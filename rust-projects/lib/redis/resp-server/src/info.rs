@@ -180,6 +180,11 @@ impl Clients {
         fixed.into_iter().chain(changeable).collect()
     }
 
+    /// Returns the memory budget of all connections together, in bytes.
+    pub fn memory_budget_bytes(&self) -> usize {
+        self.options.client_memory_bytes()
+    }
+
     fn port(&self) -> u16 {
         self.options.tcp_addr().map_or(0, |addr| addr.port())
     }

@@ -5,8 +5,8 @@ use std::sync::atomic::{AtomicBool, AtomicI64, AtomicUsize, Ordering::Relaxed};
 use std::time::Duration;
 
 use bytes::Bytes;
-use commands::KeyspaceEvents;
 use commands::eviction::{MemoryLimit, Policy};
+use commands::{KeyspaceEvents, ScriptLimits};
 use resp::Reply;
 
 use crate::config::size;
@@ -22,12 +22,15 @@ pub(crate) enum Setting {
     SlowlogEntries,
     IdleSeconds,
     KeyspaceEvents,
+    MaxScriptSize,
+    MaxScriptMemory,
+    MaxScriptMillis,
     /// Has no effect. It only tunes the memory of Redis, but test suites must be able to set it.
     ListNodeSize,
 }
 
 impl Setting {
-    pub(crate) const ALL: [Self; 8] = [
+    pub(crate) const ALL: [Self; 11] = [
         Self::MaxClients,
         Self::MaxMemory,
         Self::MaxMemoryPolicy,
@@ -35,11 +38,20 @@ impl Setting {
         Self::SlowlogEntries,
         Self::IdleSeconds,
         Self::KeyspaceEvents,
+        Self::MaxScriptSize,
+        Self::MaxScriptMemory,
+        Self::MaxScriptMillis,
         Self::ListNodeSize,
     ];
     /// The settings about the data, which must be the same on all nodes of a cluster.
-    pub(crate) const REPLICATED: [Self; 3] =
-        [Self::MaxMemory, Self::MaxMemoryPolicy, Self::KeyspaceEvents];
+    pub(crate) const REPLICATED: [Self; 6] = [
+        Self::MaxMemory,
+        Self::MaxMemoryPolicy,
+        Self::KeyspaceEvents,
+        Self::MaxScriptSize,
+        Self::MaxScriptMemory,
+        Self::MaxScriptMillis,
+    ];
 
     pub(crate) fn name(self) -> &'static str {
         match self {
@@ -50,6 +62,9 @@ impl Setting {
             Self::SlowlogEntries => "slowlog-max-len",
             Self::IdleSeconds => "timeout",
             Self::KeyspaceEvents => "notify-keyspace-events",
+            Self::MaxScriptSize => "max-script-size",
+            Self::MaxScriptMemory => "max-script-memory",
+            Self::MaxScriptMillis => "max-script-time-ms",
             Self::ListNodeSize => "list-max-ziplist-size",
         }
     }
@@ -63,6 +78,9 @@ impl Setting {
             Self::SlowlogEntries => 128,
             Self::IdleSeconds => options.idle_timeout_s.into(),
             Self::KeyspaceEvents => 0,
+            Self::MaxScriptSize => options.max_script_size.cast_signed(),
+            Self::MaxScriptMemory => options.max_script_memory.cast_signed(),
+            Self::MaxScriptMillis => options.max_script_time_ms.into(),
             Self::ListNodeSize => -2,
         }
     }
@@ -80,8 +98,10 @@ impl Setting {
             })
         };
         match self {
-            Self::MaxClients => number(1..=u32::MAX.into()),
-            Self::MaxMemory => Ok(size(text)?.cast_signed()),
+            Self::MaxClients | Self::MaxScriptMillis => number(1..=u32::MAX.into()),
+            Self::MaxMemory | Self::MaxScriptSize | Self::MaxScriptMemory => {
+                Ok(size(text)?.cast_signed())
+            }
             Self::MaxMemoryPolicy => {
                 let names = Policy::ALL.map(Policy::name);
                 let position = names
@@ -99,7 +119,9 @@ impl Setting {
     pub(crate) fn show(self, value: i64) -> String {
         match self {
             Self::MaxMemoryPolicy => Policy::ALL[value as usize].name().to_owned(),
-            Self::MaxMemory => value.cast_unsigned().to_string(),
+            Self::MaxMemory | Self::MaxScriptSize | Self::MaxScriptMemory => {
+                value.cast_unsigned().to_string()
+            }
             Self::KeyspaceEvents => KeyspaceEvents(value as u16).to_string(),
             _ => value.to_string(),
         }
@@ -177,6 +199,24 @@ impl Settings {
         Ok(KeyspaceEvents(
             self.with_stored(setting, stored.as_deref()) as u16
         ))
+    }
+
+    /// Returns the limits on scripts.
+    #[inline]
+    pub fn script_limits(&self) -> ScriptLimits {
+        script_limits(|setting| self.get(setting))
+    }
+
+    /// Works like [`Settings::stored_memory_limit`], for the limits on scripts. If `read` fails,
+    /// the last known value counts.
+    pub fn stored_script_limits<E>(
+        &self,
+        read: impl Fn(&[u8]) -> Result<Option<Bytes>, E>,
+    ) -> ScriptLimits {
+        script_limits(|setting| match read(setting.name().as_bytes()) {
+            Ok(stored) => self.with_stored(setting, stored.as_deref()),
+            Err(_) => self.get(setting),
+        })
     }
 
     /// Lets CONFIG SET refuse a memory limit, because the backend cannot enforce one.
@@ -337,4 +377,14 @@ fn memory_limit([max_bytes, policy]: [i64; 2]) -> Option<MemoryLimit> {
         max_bytes: max_bytes.cast_unsigned(),
         policy: Policy::ALL[policy as usize],
     })
+}
+
+#[inline]
+fn script_limits(value: impl Fn(Setting) -> i64) -> ScriptLimits {
+    let bytes = |setting| usize::try_from(value(setting)).unwrap_or(usize::MAX);
+    ScriptLimits {
+        text_bytes: bytes(Setting::MaxScriptSize),
+        memory_bytes: bytes(Setting::MaxScriptMemory),
+        time: Duration::from_millis(value(Setting::MaxScriptMillis).cast_unsigned()),
+    }
 }

@@ -69,7 +69,7 @@ pub(crate) fn add(
     let stored = reader.get(&prefix)?.unwrap_or_default();
     let mut total = stored.first_chunk().copied().map_or(0, u64::from_be_bytes);
     let size = script.text.len() as u64 + OVERHEAD_BYTES;
-    if total > MAX_BYTES - size {
+    if total + size > MAX_BYTES {
         batch.delete_range(KeyRange::prefix(&prefix));
         total = 0;
     }

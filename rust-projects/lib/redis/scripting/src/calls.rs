@@ -6,7 +6,7 @@ use mlua::{MultiValue, Value};
 use resp::Reply;
 use storage::Batch;
 
-use crate::limits::{Guard, ITEM_BYTES, Limit, MAX_DATA_BYTES, MAX_MEMORY_BYTES};
+use crate::limits::{Guard, ITEM_BYTES, Limit};
 
 /// The data as one script sees it, and the script's changes.
 pub(crate) struct Calls<'a> {
@@ -21,10 +21,7 @@ pub(crate) struct Calls<'a> {
 impl<'a> Calls<'a> {
     pub(crate) fn new(context: &Context<'a>, is_read_only: bool) -> Self {
         Self {
-            context: Context {
-                max_reply_bytes: context.max_reply_bytes.min(MAX_MEMORY_BYTES),
-                ..*context
-            },
+            context: *context,
             is_read_only,
             changes: StagedChanges::new(context.reader),
             batch: Batch::new(),
@@ -49,13 +46,15 @@ impl<'a> Calls<'a> {
                 }
             };
             bytes += ITEM_BYTES + arg.len();
-            if bytes > MAX_DATA_BYTES {
+            if bytes > guard.max_bytes() {
                 return Err(guard.stop(Limit::Command));
             }
             args.push(arg);
         }
         match self.parse(&args) {
-            Ok(command) => self.execute(&command).map_err(|limit| guard.stop(limit)),
+            Ok(command) => self
+                .execute(&command, guard)
+                .map_err(|limit| guard.stop(limit)),
             Err(message) => Ok(Reply::error(message)),
         }
     }
@@ -82,7 +81,7 @@ impl<'a> Calls<'a> {
         }
     }
 
-    fn execute(&mut self, command: &Command<'_>) -> Result<Reply, Limit> {
+    fn execute(&mut self, command: &Command<'_>, guard: &Guard) -> Result<Reply, Limit> {
         let context = Context {
             reader: self.changes.reader(),
             // As in Redis, a script that has written may finish. Otherwise it could delete a value
@@ -97,7 +96,7 @@ impl<'a> Calls<'a> {
         self.context.database = command.database_after(&reply, &context);
 
         self.changes.take(&mut self.batch);
-        if self.changes.bytes() + ITEM_BYTES * self.changes.count() > MAX_DATA_BYTES {
+        if self.changes.bytes() + ITEM_BYTES * self.changes.count() > guard.max_bytes() {
             return Err(Limit::Changes);
         }
         Ok(reply)

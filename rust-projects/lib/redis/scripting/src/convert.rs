@@ -4,7 +4,7 @@ use bytes::Bytes;
 use mlua::{IntoLua, Lua, Result, Table, Value};
 use resp::Reply;
 
-use crate::limits::{Guard, ITEM_BYTES, Limit, MAX_DATA_BYTES, MAX_DEPTH};
+use crate::limits::{Guard, ITEM_BYTES, Limit, MAX_DEPTH};
 
 /// Maximum length of a status or an error message from a script. The rest is cut off.
 const MAX_LINE_BYTES: usize = 4096;
@@ -85,7 +85,7 @@ impl ReplyBuilder<'_> {
             Reply::Simple(text) | Reply::Error(text) => ITEM_BYTES + text.len(),
             _ => ITEM_BYTES,
         };
-        if self.bytes > MAX_DATA_BYTES {
+        if self.bytes > self.guard.max_bytes() {
             Err(self.guard.stop(Limit::Reply))
         } else {
             Ok(reply)

@@ -9,7 +9,7 @@
 //! # What it guarantees
 //!
 //! A script can reach only the stored data. It leaves nothing in the interpreter that another
-//! script can see. A script that exceeds a limit on time or memory is stopped, cannot catch this
+//! script can see. A script that is killed or exceeds a limit is stopped, cannot catch this
 //! error, and changes nothing.
 //!
 //! # Limits
@@ -46,13 +46,14 @@ use std::sync::LazyLock;
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
-use commands::{Context, Scripts};
+use commands::{Context, ScriptLimits, Scripts};
 use resp::Reply;
 use storage::Batch;
 
 use cache::Source;
 use calls::Calls;
-use limits::{Limit, MAX_TIME};
+use limits::Limit;
+pub use limits::{NOT_BUSY, RunningScripts};
 use sandbox::Sandbox;
 use script::Script;
 
@@ -71,6 +72,9 @@ pub struct Interpreter {
     /// Created for the first script, and again after a script has exceeded a limit or has left
     /// much garbage.
     sandbox: Cell<Option<Sandbox>>,
+    running: RunningScripts,
+    /// The limits of the current request.
+    limits: Cell<ScriptLimits>,
     /// Time that the scripts of the current request have taken.
     used: Cell<Duration>,
     /// Number of scripts executed so far, for the seed of `math.random`.
@@ -81,6 +85,7 @@ pub struct Interpreter {
 enum Failure {
     /// The text of an error reply.
     Refused(String),
+    Stopped(Limit),
     Data(commands::Error),
 }
 
@@ -98,9 +103,7 @@ impl From<storage::Error> for Failure {
 
 impl From<Limit> for Failure {
     fn from(limit: Limit) -> Self {
-        Self::Data(commands::Error::OverBudget(format!(
-            "the script was stopped and changed nothing: {limit}"
-        )))
+        Self::Stopped(limit)
     }
 }
 
@@ -119,13 +122,15 @@ impl Scripts for Interpreter {
         match result {
             Ok(reply) => Ok(reply),
             Err(Failure::Refused(message)) => Ok(Reply::error(message)),
+            Err(Failure::Stopped(limit)) => Err(limit.to_error(self.limits.get())),
             Err(Failure::Data(error)) => Err(error),
         }
     }
 
     #[inline]
-    fn end_request(&self) -> Duration {
-        self.used.take()
+    fn begin_request(&self, limits: ScriptLimits) {
+        self.limits.set(limits);
+        self.used.set(Duration::ZERO);
     }
 }
 
@@ -135,9 +140,17 @@ impl Interpreter {
         Self {
             clock,
             sandbox: Cell::new(None),
+            running: RunningScripts::default(),
+            limits: Cell::default(),
             used: Cell::default(),
             runs: Cell::default(),
         }
+    }
+
+    /// Lists the scripts of this interpreter in `running`, so that they can be killed.
+    #[must_use]
+    pub fn listed_in(self, running: RunningScripts) -> Self {
+        Self { running, ..self }
     }
 
     /// Executes EVAL or one of its variants. `name` is in capitals, and `args` follow it.
@@ -217,8 +230,8 @@ impl Interpreter {
                 Ok(Reply::OK)
             }
             (b"FLUSH", _) => refuse("ERR SCRIPT FLUSH only support SYNC|ASYNC option"),
-            // The server executes this command only after the running script has ended.
-            (b"KILL", []) => refuse("NOTBUSY No scripts in execution right now."),
+            // Only a transaction gets here. The connection handles this command otherwise.
+            (b"KILL", []) => refuse(NOT_BUSY),
             _ => refuse("ERR syntax error"),
         }
     }
@@ -227,7 +240,8 @@ impl Interpreter {
     /// over. All of `work` counts towards the limit: reading a script and creating a Lua state
     /// can take much longer than running the script.
     fn timed(&self, work: impl FnOnce(Duration) -> Result<Reply>) -> Result<Reply> {
-        let left = MAX_TIME.checked_sub(self.used.get()).ok_or(Limit::Time)?;
+        let max_time = self.limits.get().time;
+        let left = max_time.checked_sub(self.used.get()).ok_or(Limit::Time)?;
         let start = (self.clock)();
         let result = work(start + left);
         let time = (self.clock)().saturating_sub(start);
@@ -245,12 +259,18 @@ impl Interpreter {
             Some(sandbox) => sandbox,
             None => Sandbox::new(self.clock)?,
         };
-        sandbox.guard.set_deadline(deadline);
+        sandbox.limit(self.limits.get(), deadline)?;
+
+        let listed = self.running.add(&sandbox.guard);
         let result = work(&sandbox);
+        drop(listed);
+
         let exceeded = sandbox.guard.exceeded();
         self.sandbox.set(Some(sandbox).filter(Sandbox::is_reusable));
         match (result, exceeded) {
-            (Err(Failure::Data(error)), _) => Err(Failure::Data(error)),
+            (Err(Failure::Data(error)), Some(Limit::Unreadable) | None) => {
+                Err(Failure::Data(error))
+            }
             (_, Some(limit)) => Err(limit.into()),
             (result, None) => result,
         }

@@ -3,8 +3,10 @@
 use std::cell::RefCell;
 use std::hash::{DefaultHasher, Hasher};
 use std::sync::Arc;
+use std::time::Duration;
 
 use bytes::Bytes;
+use commands::ScriptLimits;
 use mlua::chunk::ChunkMode;
 use mlua::{
     Error, FromLuaMulti, Function, HookTriggers, IntoLuaMulti, Lua, LuaOptions, LuaString, StdLib,
@@ -14,7 +16,7 @@ use resp::Reply;
 use storage::Batch;
 
 use crate::calls::Calls;
-use crate::limits::{Guard, Limit, MAX_MEMORY_BYTES};
+use crate::limits::{Guard, Limit};
 use crate::script::{Script, sha1_hex};
 use crate::{Clock, Failure, Result, bit, convert, json, msgpack, structs};
 
@@ -87,7 +89,6 @@ impl Sandbox {
         lua.set_global_hook(triggers, move |_, _| {
             timer.check().map(|()| VmState::Continue)
         })?;
-        lua.set_memory_limit(MAX_MEMORY_BYTES)?;
         Ok(Self {
             guard,
             run,
@@ -97,11 +98,21 @@ impl Sandbox {
         })
     }
 
+    /// Sets the limits of the next script. `deadline` replaces their time.
+    pub(crate) fn limit(&self, limits: ScriptLimits, deadline: Duration) -> mlua::Result<()> {
+        self.guard.begin(limits, deadline);
+
+        // For `mlua`, 0 means no limit.
+        let max_bytes = limits.memory_bytes.clamp(1, isize::MAX.cast_unsigned());
+        self.lua.set_memory_limit(max_bytes).map(drop)
+    }
+
     pub(crate) fn is_reusable(&self) -> bool {
         self.guard.exceeded().is_none() && self.guard.memory_bytes(&self.lua) <= MAX_KEPT_BYTES
     }
 
     pub(crate) fn compile(&self, script: &Script) -> Result<Function> {
+        self.guard.check_text(&script.text)?;
         if let Some(function) = self.compiled.raw_get(&*script.sha)? {
             return Ok(function);
         }
@@ -189,7 +200,7 @@ fn catch(lua: &Lua, error: Value, guard: &Guard) -> mlua::Result<(Value, bool)> 
     if let Value::Error(error) = &error {
         guard.count_error(error);
     }
-    if guard.memory_bytes(lua) > MAX_MEMORY_BYTES {
+    if guard.memory_bytes(lua) > guard.max_bytes() {
         return Err(guard.stop(Limit::Memory));
     }
     let (message, has_code) = match &error {

@@ -4,10 +4,6 @@ use bytes::Bytes;
 
 use crate::{Result, refuse};
 
-/// Maximum length of a script. Lua's compiler cannot be interrupted, and its time can grow with the
-/// square of the length.
-const MAX_SCRIPT_BYTES: usize = 64 << 10;
-
 pub(crate) struct Script {
     pub(crate) text: Bytes,
     /// The text without a first line such as `#!lua flags=no-writes`.
@@ -32,12 +28,6 @@ impl Script {
 
     /// Parses a script whose hash is known. Hashing a long script takes longer than running it.
     pub(crate) fn with_hash(sha: String, text: Bytes) -> Result<Self> {
-        if text.len() > MAX_SCRIPT_BYTES {
-            return refuse(format!(
-                "ERR the script is {} bytes long, the limit is {MAX_SCRIPT_BYTES}: pass data as arguments",
-                text.len()
-            ));
-        }
         let (mut code, mut flags) = (text.clone(), None);
         if text.starts_with(b"#!") {
             let Some(end) = memchr::memchr(b'\n', &text) else {

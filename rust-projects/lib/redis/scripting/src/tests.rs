@@ -16,6 +16,17 @@ fn stopped_clock() -> Duration {
     Duration::ZERO
 }
 
+/// Limits that a test reaches quickly.
+const LIMITS: ScriptLimits = ScriptLimits {
+    text_bytes: 64 << 10,
+    memory_bytes: 32 << 20,
+    time: Duration::from_secs(1),
+};
+
+fn is_stopped_by(reply: &str, limit: Limit) -> bool {
+    reply.ends_with(&limit.to_error(LIMITS).to_string())
+}
+
 struct Store {
     engine: MemoryEngine,
     scripts: Interpreter,
@@ -24,9 +35,11 @@ struct Store {
 
 impl Store {
     fn new(clock: Clock) -> Self {
+        let scripts = Interpreter::new(clock);
+        scripts.begin_request(LIMITS);
         Self {
             engine: MemoryEngine::new(),
-            scripts: Interpreter::new(clock),
+            scripts,
             is_full: false,
         }
     }
@@ -63,7 +76,7 @@ impl Store {
     }
 
     fn eval(&self, code: &str) -> String {
-        self.scripts.end_request();
+        self.scripts.begin_request(LIMITS);
         self.send(&["EVAL", code, "0"])
     }
 
@@ -71,7 +84,7 @@ impl Store {
     /// works.
     fn expect_stop(&self, code: &str, limit: Limit) {
         let reply = self.eval(&format!("redis.call('set', 'written', 1) {code}"));
-        assert!(reply.ends_with(&limit.to_string()), "{code}: {reply}");
+        assert!(is_stopped_by(&reply, limit), "{code}: {reply}");
         assert_eq!(self.eval("return redis.call('exists', 'written')"), ":0");
     }
 }
@@ -116,6 +129,21 @@ fn script_cannot_evade_the_time_limit() {
         let code = format!("local function spin() while true do end end {code}");
         store.expect_stop(&code, Limit::Time);
     }
+}
+
+#[test]
+fn killed_script_changes_nothing_and_cannot_catch_the_error() {
+    let running = RunningScripts::default();
+    let mut store = Store::new(stopped_clock);
+    store.scripts = store.scripts.listed_in(running.clone());
+    assert!(!running.kill());
+
+    std::thread::scope(|scope| {
+        scope.spawn(|| test_support::until("a script runs", || running.kill().then_some(())));
+        let endless = "while true do pcall(function() while true do end end) end";
+        store.expect_stop(endless, Limit::Killed);
+    });
+    assert!(!running.kill());
 }
 
 /// Lua gives colliding keys the last free places, so `pairs` would return them one after another.
@@ -182,10 +210,10 @@ fn time_can_end_at_any_step_of_a_script() {
         let code = format!("redis.call('set', 'k', 1) pcall(cjson.decode, '[1,') {end}");
         let is_stopped = |millis| {
             let store = Store::new(fast_clock);
-            let used = MAX_TIME.saturating_sub(Duration::from_millis(millis));
+            let used = LIMITS.time.saturating_sub(Duration::from_millis(millis));
             store.scripts.used.set(used);
             let reply = store.send(&["EVAL", &code, "0"]);
-            let is_stopped = reply.ends_with(&Limit::Time.to_string());
+            let is_stopped = is_stopped_by(&reply, Limit::Time);
             assert_eq!(store.send(&["EXISTS", "k"]) == ":0", is_stopped, "{reply}");
             is_stopped
         };
@@ -222,7 +250,7 @@ fn script_cannot_evade_the_memory_limits() {
             Limit::Memory,
         ),
         (
-            "for i = 1, 20 do pcall(redis.pcall, 'set', i, big) end",
+            "for i = 1, 40 do pcall(redis.pcall, 'set', i, big) end",
             Limit::Changes,
         ),
         (

@@ -10,11 +10,7 @@ const SHOWN_LINES: usize = 8;
 
 /// Returns true if our server has given up a request because it took too long.
 pub(super) fn is_over_time(reply: &Reply) -> bool {
-    let limits = [
-        "request took more",
-        "request would take more",
-        "read for more",
-    ];
+    let limits = ["request took more", "read for more"];
     matches!(reply, Reply::Error(text) if limits.iter().any(|limit| text.contains(limit)))
 }
 

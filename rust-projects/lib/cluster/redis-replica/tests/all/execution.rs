@@ -76,22 +76,66 @@ fn slow_script_runs_once_and_does_not_delay_reads() {
 }
 
 #[test]
-fn script_that_does_not_end_blocks_only_other_scripts() {
+fn clients_of_all_servers_wait_for_a_long_script() {
     let (mut cluster, leader, follower) = with_slow_scripts();
-    let watches = watch(&mut cluster);
-    let endless = cluster.write(follower, "EVAL return(redis.call('incr','m')) 0");
-    let write = cluster.write(follower, "INCRBY n 10");
-    cluster.pass(4000);
-    assert_eq!(number(&mut cluster, write), 10);
-    cluster.write(leader, "DEL n");
-    let next = cluster.write(leader, INCREMENT);
-    for script in [endless, next] {
-        assert_eq!(cluster.answer(script), Some(Answer::Refused(Refused::Busy)));
-    }
+    let script = cluster.write(follower, INCREMENT);
+    let writes = [follower, leader].map(|node| cluster.write(node, "INCR n"));
+
+    cluster.pass(20_000);
+    assert_eq!(cluster.leader(), leader);
     cluster.release_tasks();
-    assert!(!holds(&mut cluster, watches));
-    let clients = cluster.writes(leader, &[INCREMENT, "INCR m"]);
-    assert!(clients.into_iter().all(|id| number(&mut cluster, id) == 1));
+
+    assert_eq!(number(&mut cluster, script), 1);
+    assert_eq!(writes.map(|id| number(&mut cluster, id)), [2, 3]);
+}
+
+#[test]
+fn client_stops_waiting_for_a_script_without_a_leader() {
+    let (mut cluster, _, follower) = with_slow_scripts();
+    let script = cluster.write(follower, INCREMENT);
+    cluster.pass(10_000);
+
+    cluster.cut_off.insert(follower);
+    cluster.pass(6000);
+    assert_eq!(cluster.answer(script), Some(Answer::Unknown));
+}
+
+#[test]
+fn write_that_reads_much_moves_to_another_thread() {
+    let mut cluster = Cluster::new(|_| {});
+    for _ in 0..5 {
+        cluster.write(1, &format!("APPEND big {}", "x".repeat(1 << 20)));
+    }
+    cluster.tasks = Some(Vec::new());
+
+    let [copy, next] = ["COPY big copy", "STRLEN copy"].map(|words| cluster.write(1, words));
+    cluster.pass(100);
+    assert_eq!(cluster.answer(copy), None);
+
+    cluster.release_tasks();
+    assert_eq!(
+        [copy, next].map(|id| number(&mut cluster, id)),
+        [1, 5 << 20]
+    );
+}
+
+#[test]
+fn clients_wait_longer_for_the_commit_of_a_large_entry() {
+    let mut cluster = Cluster::new(|settings| settings.raft.max_uncommitted_bytes = 1 << 20);
+    let follower = cluster.follower();
+    (1..=3).for_each(|node| cluster.hold_disk(node));
+
+    let script = "EVAL return(redis.call('append','big',('x'):rep(2^24))) 0";
+    let [large, next] = [script, "INCR n"].map(|words| cluster.write(follower, words));
+    cluster.pass(3500);
+    assert_eq!(cluster.answer(next), None);
+
+    (1..=3).for_each(|node| cluster.release_disk(node));
+    cluster.pass(100);
+    assert_eq!(
+        [large, next].map(|id| number(&mut cluster, id)),
+        [1 << 24, 1]
+    );
 }
 
 #[test]

@@ -86,7 +86,7 @@ pub(crate) fn transaction(commands: &[&str], watches: Vec<executor::Watch>) -> R
 pub(crate) fn with_redis(replica: Replica) -> RedisReplica {
     let budget = Budget {
         clock: || Duration::ZERO,
-        ..Budget::default()
+        ..Budget::within(32 << 20, storage::Limits::default())
     };
     RedisReplica::new(replica, budget).unwrap()
 }

@@ -41,6 +41,10 @@ pub enum Failure {
     /// The client gets this refusal, unless the application has already written effects.
     #[error(transparent)]
     Refused(#[from] Refused),
+    /// The request must begin the next job, for example to run on another thread. The effects that
+    /// the application has written count as maintenance, so they must not include replies.
+    #[error("the request needs another job")]
+    Postponed,
     /// The engine cannot be read. The whole job has no effect, and the server stops.
     #[error(transparent)]
     Engine(#[from] storage::Error),
@@ -177,6 +181,10 @@ impl Job {
         for task in self.tasks {
             transaction.alarm.headroom = self.alarm.headroom.min(task.headroom);
             let outcome = executed.request(task, &mut transaction, application);
+            if matches!(outcome, Err(Failure::Postponed)) {
+                executed.push_maintenance(&mut transaction);
+                break;
+            }
             executed.refusals.push(split(outcome)?.err());
             if application.should_yield() {
                 break;
@@ -196,9 +204,7 @@ impl Executed {
     ) -> storage::Result<()> {
         let has_more = split(application.maintain(transaction))?;
         self.needs_maintenance = has_more == Ok(true);
-        if let Some(effects) = transaction.written.take() {
-            self.push(Body::Write(Source::Maintenance, effects), transaction.now);
-        }
+        self.push_maintenance(transaction);
         // If the time goes back, expired keys that are still stored would exist again.
         if let Some(ms) = offset_ms
             && (ms > transaction.now.offset_ms || has_more == Ok(false))
@@ -222,7 +228,10 @@ impl Executed {
         let source = Source::Request(task.origin);
         let body = match task.request {
             Request::Execute(request) => {
-                let outcome = split(application.execute(&request, transaction))?;
+                let outcome = match application.execute(&request, transaction) {
+                    Err(Failure::Postponed) => return Err(Failure::Postponed),
+                    outcome => split(outcome)?,
+                };
                 match (transaction.written.take(), outcome) {
                     (None, Err(why)) => return Err(why.into()),
                     (written, _) => Body::Write(source, written.unwrap_or_default()),
@@ -237,6 +246,12 @@ impl Executed {
         };
         self.push(body, transaction.now);
         Ok(())
+    }
+
+    fn push_maintenance(&mut self, transaction: &mut Transaction<'_>) {
+        if let Some(effects) = transaction.written.take() {
+            self.push(Body::Write(Source::Maintenance, effects), transaction.now);
+        }
     }
 
     fn push(&mut self, body: Body, now: StoreTime) {
@@ -254,6 +269,7 @@ fn split<T>(result: Result<T, Failure>) -> storage::Result<Result<T, Refused>> {
     match result {
         Ok(value) => Ok(Ok(value)),
         Err(Failure::Refused(why)) => Ok(Err(why)),
+        Err(Failure::Postponed) => Ok(Err(Refused::Busy)),
         Err(Failure::Engine(error)) => Err(error),
     }
 }

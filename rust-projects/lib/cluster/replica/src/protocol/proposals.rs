@@ -10,22 +10,28 @@
 //! One job runs at a time, and the next one does not wait for a commit. A job takes the pending
 //! state with it, and returns it only if all its entries get into the log. So no request ever sees
 //! effects that were dropped.
+//!
+//! A job may take any time. The leader then announces the delay, so that the servers let their
+//! clients wait.
 
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::{BTreeMap, VecDeque};
+use std::time::Duration;
 
 use raft::{Index, Input, NodeId, Refused, Term, Time};
 
 use crate::execution::job::{Job, JobResult, Task};
 use crate::execution::pending::PendingState;
 use crate::format::record::{Body, Record};
-use crate::format::request::MAX_BOOT;
+use crate::format::request::{MAX_BOOT, RequestId};
 use crate::message::PeerMessage;
-use crate::server::Server;
+use crate::server::{Server, extra_time};
 use crate::state::error::StateMachineError;
 use crate::state::sessions::WINDOW;
 
 /// Maximum number of requests in one job.
 const MAX_JOB_REQUESTS: usize = 1024;
+/// Number of times that the leader announces a long job within one request timeout.
+const NOTICES_PER_TIMEOUT: u32 = 5;
 
 /// One attempt of a server to get a request executed.
 #[derive(Debug)]
@@ -39,8 +45,10 @@ struct Attempt {
 struct Running {
     attempts: Vec<Attempt>,
     maintains: bool,
-    /// The time at which the leader abandons the job, so that other requests can continue.
-    deadline: Time,
+    /// The time at which the leader announces that the job is still running.
+    next_notice: Time,
+    /// True once the leader has done so.
+    is_long: bool,
 }
 
 /// The requests that this server has accepted as the leader of its current term.
@@ -104,11 +112,27 @@ impl Proposals {
         let outside_window = origin.sequence >= origin.oldest.saturating_add(WINDOW);
         if !server.leads_in(term) {
             refuse(server, [attempt], Refused::NotLeader(server.core.leader()));
-        } else if outside_window || (from != server.core.id() && server.is_behind()) {
+        } else if outside_window
+            || (from != server.core.id() && server.is_behind())
+            || self.waits_for_long_job(origin)
+        {
             refuse(server, [attempt], Refused::Busy);
         } else {
             self.queue.push_back(attempt);
         }
+    }
+
+    /// Returns true if an earlier attempt of this request is in a long job, or behind it. Further
+    /// attempts would pile up. Their refusal does not reach the client while the earlier one is
+    /// open.
+    fn waits_for_long_job(&self, origin: RequestId) -> bool {
+        let Some(job) = self.running.as_ref().filter(|job| job.is_long) else {
+            return false;
+        };
+
+        let identity = |id: RequestId| (id.node, id.boot, id.sequence);
+        let mut attempts = job.attempts.iter().chain(&self.queue);
+        attempts.any(|attempt| identity(attempt.task.origin) == identity(origin))
     }
 
     /// Drops the pending state and refuses all requests. Their servers send them to the new leader.
@@ -126,10 +150,10 @@ impl Proposals {
         (self.offset_ms, self.next_maintenance) = (Some(offset_ms), (Time::ZERO, 0));
     }
 
-    /// Returns the time at which a job must begin, or must have ended.
+    /// Returns the time at which a job must begin, or must be announced.
     pub(crate) fn deadline(&self, server: &Server) -> Option<Time> {
         match &self.running {
-            Some(running) => Some(running.deadline),
+            Some(running) => Some(running.next_notice),
             None if !self.is_log_open || server.steady.is_none() => None,
             None if self.queue.is_empty() => self.maintenance_time(server),
             None => Some(server.now.time),
@@ -161,7 +185,8 @@ impl Proposals {
         let running = self.running.insert(Running {
             attempts: self.queue.drain(..count).collect(),
             maintains,
-            deadline: now + server.settings.request_timeout / 2,
+            next_notice: now + server.settings.request_timeout / NOTICES_PER_TIMEOUT,
+            is_long: false,
         });
         self.jobs += 1;
         Ok(Some(Job {
@@ -175,7 +200,7 @@ impl Proposals {
         }))
     }
 
-    /// Proposes the entries of a job, unless the leader has abandoned it.
+    /// Proposes the entries of a job, unless its term has ended.
     pub(crate) fn finish(
         &mut self,
         server: &mut Server,
@@ -190,7 +215,11 @@ impl Proposals {
         for attempt in running.attempts.drain(executed.refusals.len()..).rev() {
             self.queue.push_front(attempt);
         }
-        let entries = executed.records.iter().map(Record::encode).collect();
+        let entries: Vec<_> = executed.records.iter().map(Record::encode).collect();
+        let delay = extra_time(entries.iter().map(bytes::Bytes::len).sum());
+        if !delay.is_zero() {
+            server.announce_delay(delay);
+        }
         if let Err(why) = server.propose(Input::Propose(entries))? {
             refuse(server, running.attempts, why);
             return Ok(());
@@ -215,29 +244,27 @@ impl Proposals {
         Ok(())
     }
 
-    /// Refuses the requests that cannot be committed in time.
+    /// Announces a long job, and refuses the requests that cannot be committed in time.
     pub(crate) fn keep_deadlines(&mut self, server: &mut Server) -> Result<(), StateMachineError> {
         let now = server.now.time;
-        if let Some(job) = self.running.take_if(|job| job.deadline <= now) {
-            server.is_executing = false;
-            // Retries of the job's requests would get stuck too.
-            let id = |it: &Attempt| (it.task.origin.node, it.task.origin.sequence);
-            let stuck: BTreeSet<_> = job.attempts.iter().map(id).collect();
-            let retries;
-            (retries, self.queue) = self.queue.drain(..).partition(|it| stuck.contains(&id(it)));
-            refuse(
-                server,
-                job.attempts.into_iter().chain(retries),
-                Refused::Busy,
-            );
+        if let Some(job) = self.running.as_mut().filter(|job| job.next_notice <= now) {
+            job.next_notice = now + server.settings.request_timeout / NOTICES_PER_TIMEOUT;
+            job.is_long = true;
+            server.announce_delay(Duration::ZERO);
         }
+
+        let delayed_until = server.core.delayed_until();
         let max_wait = server.settings.request_timeout * 3 / 5;
-        let old = self.queue.partition_point(|it| it.arrived + max_wait < now);
+        let is_old = |attempt: &Attempt| attempt.arrived.max(delayed_until) + max_wait < now;
+        let old = self.queue.partition_point(is_old);
         refuse(server, self.queue.drain(..old), Refused::Busy);
+
         if !self.is_log_open && server.is_leader() {
             // Ask with an empty proposal, so that an overloaded leader executes nothing in vain.
             match server.propose(Input::Propose(Vec::new()))? {
                 Ok(_) => self.is_log_open = true,
+                // A large entry is not committed yet.
+                Err(Refused::Busy) if now < delayed_until => {}
                 Err(why) => refuse(server, self.queue.drain(..), why),
             }
         }

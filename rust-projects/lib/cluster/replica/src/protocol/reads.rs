@@ -179,15 +179,18 @@ impl Reads {
     }
 
     fn time_out_reads(&mut self, server: &mut Server, now: Time) {
+        let earliest = server.earliest_timeout();
         let answers = &mut server.actions.answers;
-        let mut request_timeout = |waiting: &Waiting| {
+        let mut request_timeout = |waiting: &mut Waiting| {
+            waiting.deadline = waiting.deadline.max(earliest);
             let is_old = waiting.deadline <= now;
             if is_old {
                 answers.push((waiting.client, Answer::NoLeader));
             }
             !is_old
         };
-        self.waiting.retain(&mut request_timeout);
-        self.ready.retain(|(_, waiting)| request_timeout(waiting));
+        self.waiting.retain_mut(&mut request_timeout);
+        self.ready
+            .retain_mut(|(_, waiting)| request_timeout(waiting));
     }
 }

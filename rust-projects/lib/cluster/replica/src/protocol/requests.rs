@@ -11,7 +11,7 @@ use raft::{NodeId, Refused, Term, Time};
 use crate::event::{Answer, Client};
 use crate::format::request::{Request, RequestId};
 use crate::message::PeerMessage;
-use crate::server::Server;
+use crate::server::{Server, extra_time};
 use crate::state::sessions::WINDOW;
 
 /// Size of unanswered requests, in bytes, for which a server waits one more
@@ -122,13 +122,14 @@ impl Requests {
                 continue;
             }
             self.last_sequence = next;
+            let timeout = server.settings.request_timeout + extra_time(request.size());
             let pending = Pending {
                 client,
                 request,
                 open: BTreeSet::new(),
                 given: None,
                 next_try: server.now.time,
-                deadline: server.now.time + server.settings.request_timeout,
+                deadline: server.now.time + timeout,
             };
             self.pending.insert(next, pending);
             taken.push(next);
@@ -221,6 +222,9 @@ impl Requests {
         let now = server.now.time;
         if self.deadline().is_none_or(|deadline| deadline > now) {
             return;
+        }
+        for pending in self.pending.values_mut() {
+            pending.deadline = pending.deadline.max(server.earliest_timeout());
         }
         let old = self
             .pending

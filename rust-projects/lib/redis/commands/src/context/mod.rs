@@ -180,7 +180,29 @@ pub trait Scripts {
     /// Reading failed, or the stored data has an unknown format. The batch is then unchanged.
     fn execute(&self, args: &[Bytes], context: &Context<'_>, batch: &mut Batch) -> Result<Reply>;
 
-    /// Returns the time that scripts have taken since the last call. Call it after each request:
-    /// all scripts between two calls share one time limit.
-    fn end_request(&self) -> Duration;
+    /// Sets the limits for the scripts of the next request. They share its time.
+    fn begin_request(&self, limits: ScriptLimits);
+}
+
+/// The limits on a script. A script that exceeds one of them changes nothing.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct ScriptLimits {
+    /// Maximum length of the script's text, in bytes.
+    pub text_bytes: usize,
+    /// Maximum memory in bytes. It applies separately to the interpreter with its garbage, to the
+    /// changes, to the reply, and to each command that the script calls.
+    pub memory_bytes: usize,
+    /// Maximum time for all scripts of one request, and for a transaction.
+    pub time: Duration,
+}
+
+impl Default for ScriptLimits {
+    /// Returns limits within which the scripts of job queues can remove a million jobs.
+    fn default() -> Self {
+        Self {
+            text_bytes: 1 << 20,
+            memory_bytes: 1 << 30,
+            time: Duration::from_secs(300),
+        }
+    }
 }

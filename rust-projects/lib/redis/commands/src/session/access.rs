@@ -58,7 +58,7 @@ impl Session {
                 matches!(command.name(), "DISCARD" | "EXEC" | "MULTI" | "UNWATCH")
             }
             CommandKind::Read => command.keys().next().is_some(),
-            _ => true,
+            _ => !command.kills_script(),
         };
         let can_pass = !command.needs_login() || copy_suffices && user.check(&command).is_ok();
         (!can_pass).then_some(user.name().as_bytes())

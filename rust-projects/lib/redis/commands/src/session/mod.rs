@@ -79,7 +79,7 @@ impl Session {
         {
             return Admitted::Reply(transaction.queue(args, max_transaction_bytes));
         }
-        if command.kind() != CommandKind::Connection {
+        if command.kind() != CommandKind::Connection && !command.kills_script() {
             return Admitted::Execute(command);
         }
         match command.name() {

@@ -557,6 +557,14 @@ impl<'a> Command<'a> {
         self.spec.kind_of.is_some()
     }
 
+    /// Returns true for SCRIPT KILL and FUNCTION KILL. They must not wait for the running script.
+    #[inline]
+    pub fn kills_script(&self) -> bool {
+        self.spec.has_subcommands
+            && matches!(self.name(), "FUNCTION" | "SCRIPT")
+            && matches!(self.args, [_, verb] if verb.eq_ignore_ascii_case(b"KILL"))
+    }
+
     /// Returns false for the commands that every client may send.
     pub(crate) fn needs_login(&self) -> bool {
         !matches!(self.name(), "AUTH" | "HELLO" | "QUIT" | "RESET")

@@ -43,17 +43,31 @@ fn transaction_above_its_budget_changes_nothing() {
         "GETDEL big",
         "reply would take",
     );
-    check(|it| it.clock = fast_clock, "GET a; GET a", "more than 5s");
+    let little_time = |it: &mut Budget| {
+        it.clock = fast_clock;
+        it.scripts.time = Duration::from_secs(5);
+    };
+    check(little_time, "GET a; GET a", "--max-script-time-ms");
     let slow_reads =
         |it: &mut Budget| (it.clock, it.read_time) = (fast_clock, Some(Duration::ZERO));
     check(slow_reads, "GET a", "read for more");
     check(
-        |_| {},
+        |it| it.scripts.memory_bytes = 1 << 20,
         "EVAL return(string.rep('x',2^25)) 0",
-        "script was stopped",
+        "--max-script-memory",
     );
     let catches = "EVAL pcall(redis.pcall,'GET','big') 0";
     check(|it| it.read_bytes = 50_000, catches, "read more");
+}
+
+#[test]
+fn reply_of_a_script_must_fit_into_the_budget() {
+    let mut client = Client::new(&Store::new(), 1);
+    *client.budget() = Budget::within(1 << 20, Default::default());
+
+    let script = "EVAL redis.call('set','a',1)return(('x'):rep(2^21)) 0";
+    assert_error(&client.send(script), "--max-client-memory-mib");
+    assert_eq!(client.send("GET a"), Reply::Null);
 }
 
 #[test]

@@ -57,6 +57,8 @@ fn pipeline_of_slow_scripts_lets_other_clients_write() {
     let cluster = Cluster::any_tikv(changing_regions());
     let (_server, port) = server(&cluster);
     let (mut slow, mut other) = (connect(port), connect(port));
+    let short_time = ["CONFIG", "SET", "max-script-time-ms", "1000"];
+    assert_eq!(call(&mut slow, &short_time), Reply::OK);
     let script = ["EVAL", "while true do end", "2", "x", "y"].map(str::as_bytes);
     (0..200).for_each(|_| slow.send(&script).unwrap());
     slow.send(&["MSET", "last", "1", "y", "1"].map(str::as_bytes))
