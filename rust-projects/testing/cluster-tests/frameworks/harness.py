@@ -1,4 +1,4 @@
-"""Installs the frameworks, and starts servers and applications for `check` and `failover`."""
+"""Installs the frameworks, and starts servers and applications for `check`, `backlog` and `failover`."""
 
 import argparse
 import contextlib
@@ -140,6 +140,23 @@ def start_nodes(program, machines):
     for address in addresses:
         wait_for_writes(address)
     return addresses, peers
+
+
+def start_redis(program, run):
+    """Starts Redis or Valkey without persistence, and returns its address."""
+    address = Machine(run).free_address()
+    run.start("redis", [program, "--bind", "127.0.0.1", "--port", address.split(":")[1], "--dir", run.dir, "--save", ""])
+    wait_for_writes(address)
+    return address
+
+
+def single_server(run, args):
+    return [start_server(args.kvs_server, Machine(run), "server", f"--data-dir={run.dir}/server")] * 2
+
+
+def followers(run, args):
+    addresses, _ = start_nodes(args.kvs_node, [Machine(run)] * 3)
+    return sorted(addresses, key=lambda address: "master" in call(address, "ROLE"))[:2]
 
 
 if __name__ == "__main__":
