@@ -164,6 +164,9 @@ impl CommonSettings {
                 "--max-memory-policy={}",
                 config.clients.max_memory_policy.name()
             ),
+            format!("--max-script-size={}", config.clients.max_script_size),
+            format!("--max-script-memory={}", config.clients.max_script_memory),
+            format!("--max-script-time-ms={}", config.clients.max_script_time_ms),
             format!(
                 "--password-file={}",
                 is_set(config.clients.password_file.is_some())

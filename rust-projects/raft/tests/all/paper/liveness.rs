@@ -1,5 +1,7 @@
 //! Tests of the transport's hints about whether a server is running.
 
+use std::time::Duration;
+
 use raft::{Input, Liveness, NodeId, Role, Term};
 
 use crate::support::Cluster;
@@ -25,6 +27,20 @@ fn exchange_keep_alives(cluster: &mut Cluster, term: Term, ms: u64) {
 fn keep_alives_alone_keep_the_leader_only_for_a_limited_time() {
     let mut cluster = Cluster::with_leader([1, 2, 3]);
     exchange_keep_alives(&mut cluster, 1, 1400);
+    assert_eq!([1, 2].map(|id| cluster.core(id).leader()), [Some(1); 2]);
+    exchange_keep_alives(&mut cluster, 1, 500);
+    assert_eq!([1, 2].map(|id| cluster.core(id).leader()), [None; 2]);
+}
+
+#[test]
+fn expected_delay_extends_the_time_for_keep_alives() {
+    let mut cluster = Cluster::with_leader([1, 2, 3]);
+    let until = cluster.now + Duration::from_secs(3);
+    for id in [1, 2] {
+        cluster.server(id).core.expect_delay(until);
+    }
+
+    exchange_keep_alives(&mut cluster, 1, 4400);
     assert_eq!([1, 2].map(|id| cluster.core(id).leader()), [Some(1); 2]);
     exchange_keep_alives(&mut cluster, 1, 500);
     assert_eq!([1, 2].map(|id| cluster.core(id).leader()), [None; 2]);
