@@ -35,7 +35,11 @@ impl DiskAlarm {
     /// Counts `effects` as accepted. Fails with [`Refused::DiskFull`] if they do not fit, and with
     /// [`Refused::Busy`] if they may fit after the next measurement.
     pub(crate) fn admit(&mut self, effects: &Effects) -> Result<(), Refused> {
-        let (bytes, purpose) = (effects.size() as u64, purpose(effects));
+        self.admit_bytes(effects.size() as u64, purpose(effects))
+    }
+
+    /// Works like [`DiskAlarm::admit`], for effects of this size and [`purpose`].
+    pub(crate) fn admit_bytes(&mut self, bytes: u64, purpose: Purpose) -> Result<(), Refused> {
         let limit = match purpose {
             Purpose::Growth => self.headroom,
             Purpose::Deletion | Purpose::Essential => self.headroom.saturating_add(self.reserve),

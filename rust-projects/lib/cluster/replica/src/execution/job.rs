@@ -3,9 +3,10 @@
 use bytes::Bytes;
 use raft::{Refused, Term};
 use storage::clock::StoreTime;
+use storage::kvs::Purpose;
 use storage::{Overlay, Reader};
 
-use super::alarm::DiskAlarm;
+use super::alarm::{DiskAlarm, purpose};
 use super::pending::PendingState;
 use crate::format::record::{Body, Effects, Record, Source};
 use crate::format::request::{Request, RequestId};
@@ -121,8 +122,12 @@ pub struct JobResult {
 
 #[derive(Debug)]
 pub(crate) struct Executed {
-    pub(crate) records: Vec<Record>,
-    /// The pending state after `records`.
+    /// The encoded records. Encoding and freeing millions of changes takes seconds, so the job's
+    /// thread does it.
+    pub(crate) entries: Vec<Bytes>,
+    /// The size in bytes and the purpose of the effects in each entry, for the disk alarm.
+    pub(crate) written: Vec<(u64, Purpose)>,
+    /// The pending state after `entries`.
     pub(crate) pending: PendingState,
     /// For each of the job's first tasks: the reason if it was refused.
     pub(crate) refusals: Vec<Option<Refused>>,
@@ -170,7 +175,8 @@ impl Job {
             written: None,
         };
         let mut executed = Executed {
-            records: Vec::new(),
+            entries: Vec::new(),
+            written: Vec::new(),
             pending: self.pending,
             refusals: Vec::new(),
             needs_maintenance: false,
@@ -260,7 +266,11 @@ impl Executed {
             body,
         };
         self.pending.state.advance(&record);
-        self.records.push(record);
+
+        if let Body::Write(_, effects) = &record.body {
+            self.written.push((effects.size() as u64, purpose(effects)));
+        }
+        self.entries.push(record.encode());
     }
 }
 

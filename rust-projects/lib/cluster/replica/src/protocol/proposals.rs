@@ -21,7 +21,6 @@ use raft::{Index, Input, NodeId, Refused, Term, Time};
 
 use crate::execution::job::{Job, JobResult, Task};
 use crate::execution::pending::PendingState;
-use crate::format::record::{Body, Record};
 use crate::format::request::{MAX_BOOT, RequestId};
 use crate::message::PeerMessage;
 use crate::server::{Server, extra_time};
@@ -215,21 +214,18 @@ impl Proposals {
         for attempt in running.attempts.drain(executed.refusals.len()..).rev() {
             self.queue.push_front(attempt);
         }
-        let entries: Vec<_> = executed.records.iter().map(Record::encode).collect();
-        let delay = extra_time(entries.iter().map(bytes::Bytes::len).sum());
+        let delay = extra_time(executed.entries.iter().map(bytes::Bytes::len).sum());
         if !delay.is_zero() {
             server.announce_delay(delay);
         }
-        if let Err(why) = server.propose(Input::Propose(entries))? {
+        if let Err(why) = server.propose(Input::Propose(executed.entries))? {
             refuse(server, running.attempts, why);
             return Ok(());
         }
         self.pending = Some(executed.pending);
-        for record in &executed.records {
-            if let Body::Write(_, effects) = &record.body {
-                // The job's copy of the alarm has admitted the effects. This only counts them.
-                let _ = server.alarm.admit(effects);
-            }
+        for (bytes, purpose) in executed.written {
+            // The job's copy of the alarm has admitted the effects. This only counts them.
+            let _ = server.alarm.admit_bytes(bytes, purpose);
         }
         for (attempt, refusal) in running.attempts.into_iter().zip(executed.refusals) {
             if let Some(why) = refusal {
