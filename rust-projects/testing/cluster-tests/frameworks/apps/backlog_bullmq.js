@@ -85,8 +85,9 @@ const SCENARIOS = {
     await step("change one delay", withJob(1, (job) => job.changeDelay(HOUR_MS)));
     await step("promote one job", withJob(2, (job) => job.promote()));
     await removeOneJob();
-    await step("promote all", () => queue.promoteJobs());
+    // With waiting jobs, this takes quadratic time on Valkey too: it searches the list for each job.
     await step("remove orphaned jobs", () => queue.removeOrphanedJobs());
+    await step("promote all", () => queue.promoteJobs());
     await step("obliterate", () => queue.obliterate());
   },
   async "drain-delayed"() {
