@@ -8,7 +8,7 @@ use commands::keyspace::{KeyCount, Summary};
 use commands::{REDIS_VERSION, lookups};
 
 use crate::Clients;
-use crate::process::Usage;
+use crate::process::{Usage, system_memory_bytes};
 use crate::settings::Setting;
 
 /// The reply to INFO while it is being collected.
@@ -77,6 +77,22 @@ impl Info<'_> {
         }
     }
 
+    /// Adds the memory and the processor time of the process, if the system reports them.
+    fn set_process(&mut self) {
+        if let Some(usage) = Usage::read() {
+            self.set("Memory", "used_memory", usage.resident_bytes);
+            self.set("Memory", "used_memory_rss", usage.resident_bytes);
+            self.set("Memory", "used_memory_peak", usage.peak_resident_bytes);
+            // Redis defines this as `used_memory_rss` divided by `used_memory`.
+            self.set("Memory", "mem_fragmentation_ratio", "1.00");
+            self.set("CPU", "used_cpu_sys", usage.system_seconds);
+            self.set("CPU", "used_cpu_user", usage.user_seconds);
+        }
+        if let Some(bytes) = system_memory_bytes() {
+            self.set("Memory", "total_system_memory", bytes);
+        }
+    }
+
     /// Returns the text of the reply.
     pub fn into_text(self) -> String {
         let sections = self.sections.iter().map(|(title, fields)| {
@@ -116,13 +132,7 @@ impl Clients {
         let blocked = self.waiters().blocked.load(Relaxed);
         info.set("Clients", "blocked_clients", blocked);
         info.set("Clients", "maxclients", settings.max_connections());
-        if let Some(usage) = Usage::read() {
-            info.set("Memory", "used_memory", usage.resident_bytes);
-            info.set("Memory", "used_memory_rss", usage.resident_bytes);
-            info.set("Memory", "used_memory_peak", usage.peak_resident_bytes);
-            info.set("CPU", "used_cpu_sys", usage.system_seconds);
-            info.set("CPU", "used_cpu_user", usage.user_seconds);
-        }
+        info.set_process();
         info.set(
             "Memory",
             "mem_clients_normal",

@@ -25,21 +25,29 @@ impl Usage {
     }
 
     fn parse(status: &str, stat: &str) -> Option<Self> {
-        let bytes = |name: &str| {
-            let kib = status.split_once(name)?.1.split_whitespace().next()?;
-            Some(kib.parse::<u64>().ok()? << 10)
-        };
         // The times are fields 14 and 15; see `man 5 proc`. Field 2 is the program's name in
         // parentheses, and may contain spaces.
         let mut fields = stat.rsplit_once(')')?.1.split_whitespace().skip(11);
         let mut seconds = || Some(fields.next()?.parse::<f64>().ok()? / TICKS_PER_SECOND);
         Some(Self {
-            resident_bytes: bytes("VmRSS:")?,
-            peak_resident_bytes: bytes("VmHWM:")?,
+            resident_bytes: size_field(status, "VmRSS:")?,
+            peak_resident_bytes: size_field(status, "VmHWM:")?,
             user_seconds: seconds()?,
             system_seconds: seconds()?,
         })
     }
+}
+
+/// Returns the memory of the machine, in bytes; `None` if the system has no `/proc`.
+pub(crate) fn system_memory_bytes() -> Option<u64> {
+    size_field(&fs::read_to_string("/proc/meminfo").ok()?, "MemTotal:")
+}
+
+/// Returns the size after `name` in the `text` of a file in `/proc`, in bytes.
+fn size_field(text: &str, name: &str) -> Option<u64> {
+    let (_, rest) = text.split_once(name)?;
+    let kib: u64 = rest.split_whitespace().next()?.parse().ok()?;
+    Some(kib << 10)
 }
 
 /// Ignores SIGHUP from now on, as Redis does, so that the server keeps running when its terminal is
