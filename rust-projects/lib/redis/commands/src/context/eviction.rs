@@ -7,7 +7,7 @@ use bytes::Bytes;
 use storage::{Batch, Op, Reader, Usage};
 
 use crate::clock::StoreTime;
-use crate::context::recency::Recency;
+use crate::context::recency::{Recency, Scope};
 use crate::keyspace::{self, ExpiryEntry, Metadata};
 use crate::{Database, Result};
 
@@ -30,19 +30,27 @@ pub enum Policy {
     NoEviction,
     /// Removes the keys that were not used for the longest time.
     AllKeysLru,
+    /// Works like [`Policy::AllKeysLru`], but keeps all keys without an expiry.
+    VolatileLru,
     /// Removes the keys that expire first. Keeps all keys without an expiry.
     VolatileTtl,
 }
 
 impl Policy {
     /// All policies.
-    pub const ALL: [Self; 3] = [Self::NoEviction, Self::AllKeysLru, Self::VolatileTtl];
+    pub const ALL: [Self; 4] = [
+        Self::NoEviction,
+        Self::AllKeysLru,
+        Self::VolatileLru,
+        Self::VolatileTtl,
+    ];
 
     /// Returns the name on the command line and in INFO.
     pub fn name(self) -> &'static str {
         match self {
             Self::NoEviction => "noeviction",
             Self::AllKeysLru => "allkeys-lru",
+            Self::VolatileLru => "volatile-lru",
             Self::VolatileTtl => "volatile-ttl",
         }
     }
@@ -120,10 +128,14 @@ pub(crate) struct Evictor {
 
 impl Evictor {
     pub(crate) fn new(limit: MemoryLimit, recency: Option<Recency>) -> Self {
+        let scope = match limit.policy {
+            Policy::AllKeysLru => Some(Scope::AllKeys),
+            Policy::VolatileLru => Some(Scope::ExpiringKeys),
+            Policy::NoEviction | Policy::VolatileTtl => None,
+        };
         Self {
             limit,
-            recency: (limit.policy == Policy::AllKeysLru)
-                .then(|| recency.unwrap_or_default().restart(limit.max_bytes)),
+            recency: scope.map(|scope| recency.unwrap_or_default().restart(scope, limit.max_bytes)),
             written: 0,
             room: None,
             is_full: false,

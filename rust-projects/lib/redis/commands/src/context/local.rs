@@ -12,8 +12,8 @@ use crate::context::eviction::{Eviction, Evictor, MemoryLimit};
 use crate::context::messages::Message;
 use crate::context::recency::Recency;
 use crate::hash::hash;
-use crate::keyspace::{Column, KEY_OVERHEAD_BYTES};
-use crate::{Database, KeyspaceEvents, Result};
+use crate::keyspace::{Column, KEY_OVERHEAD_BYTES, Metadata};
+use crate::{Context, Database, KeyspaceEvents, Result};
 
 /// Size of the filter for keys with extra records, in bytes. With one million such keys, its false
 /// positive rate is 6 %.
@@ -178,8 +178,9 @@ impl LocalState {
         Ok(())
     }
 
-    pub(crate) fn note_read(&self, database: Database, key: &[u8]) {
-        self.with_recency(|recency| recency.touch(&database.value_key(key), true));
+    pub(crate) fn note_read(&self, database: Database, key: &[u8], metadata: &Metadata) {
+        let expires_at_ms = metadata.expires_at_ms;
+        self.with_recency(|recency| recency.note_read(&database.value_key(key), expires_at_ms));
     }
 
     fn with_recency<T>(&self, work: impl FnOnce(&mut Recency) -> T) -> Option<T> {

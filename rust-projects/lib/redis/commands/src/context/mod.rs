@@ -61,7 +61,7 @@ impl Context<'_> {
     pub(crate) fn use_key(&self, key: &[u8]) -> Result<Option<Metadata>> {
         Ok(self
             .look_up(key)?
-            .inspect(|_| self.local.note_read(self.database, key)))
+            .inspect(|metadata| self.local.note_read(self.database, key, metadata)))
     }
 
     /// Works like [`Context::use_key`], but refuses the command if the value is not a string.

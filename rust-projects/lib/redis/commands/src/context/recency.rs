@@ -1,7 +1,8 @@
-//! The order in which keys were used, for the eviction policy `allkeys-lru`.
+//! The order in which keys were used, for the eviction policies `allkeys-lru` and `volatile-lru`.
 //!
 //! The order exists only in memory. Keys that were not used since the server started count as the
-//! oldest ones. All keys in this module are the engine keys of metadata records.
+//! oldest ones. Unless stated otherwise, keys in this module are the engine keys of metadata
+//! records.
 
 use std::collections::BTreeMap;
 
@@ -9,7 +10,7 @@ use bytes::Bytes;
 use storage::{Direction, Op, Reader};
 
 use crate::context::cursors::starting_at;
-use crate::keyspace::Column;
+use crate::keyspace::{self, Column};
 use crate::{Database, Result};
 
 /// Maximum number of used keys that one search for unused keys skips.
@@ -17,9 +18,33 @@ const MAX_SKIPPED: usize = 10_000;
 /// Maximum size of the keys that [`Recency::take_reads`] returns, in bytes.
 const MAX_READS_BYTES: usize = 1 << 20;
 
-/// The keys that were used since the server started.
+/// The keys that may be evicted.
+#[derive(Debug, Default, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Scope {
+    #[default]
+    AllKeys,
+    ExpiringKeys,
+}
+
+impl Scope {
+    /// Returns the column that has an entry for each of these keys.
+    fn column(self) -> Column {
+        match self {
+            Self::AllKeys => Column::Metadata,
+            Self::ExpiringKeys => Column::Expiry,
+        }
+    }
+
+    /// Returns true if `key` with the metadata `record` is one of these keys.
+    fn contains(self, key: &[u8], record: &[u8]) -> bool {
+        self == Self::AllKeys || keyspace::expiry_in(key, record).is_some()
+    }
+}
+
+/// The keys in a scope that were used since the server started.
 #[derive(Debug, Default)]
 pub(crate) struct Recency {
+    scope: Scope,
     /// For each key, the sequence number of its latest use.
     last_use: BTreeMap<Bytes, u64>,
     /// The same keys, ordered by their last use. The flag is true if this use was a read.
@@ -28,7 +53,7 @@ pub(crate) struct Recency {
     uses: u64,
     /// The value of `uses` at the last call of [`Recency::take_reads`].
     reported: u64,
-    /// All stored keys before this one are in `last_use`.
+    /// An engine key in the column of the scope. The keys of all earlier entries are in `last_use`.
     first_unused: Bytes,
     /// Total [`cost`] of the keys in `last_use`.
     bytes: u64,
@@ -44,13 +69,26 @@ fn cost(key: &[u8]) -> u64 {
 }
 
 impl Recency {
-    /// Keeps the order for data with a memory limit of `data_bytes`, and searches for unused keys
-    /// from the beginning.
-    pub(crate) fn restart(self, data_bytes: u64) -> Self {
+    /// Prepares for data with a memory limit of `data_bytes`, and searches for unused keys from the
+    /// beginning. Keeps the order unless the scope changes.
+    pub(crate) fn restart(self, scope: Scope, data_bytes: u64) -> Self {
+        let kept = if scope == self.scope {
+            self
+        } else {
+            Self::default()
+        };
         Self {
+            scope,
             max_bytes: data_bytes.saturating_mul(2),
             first_unused: Bytes::new(),
-            ..self
+            ..kept
+        }
+    }
+
+    /// Records a read of `key`, which has the expiry time `expires_at_ms`.
+    pub(crate) fn note_read(&mut self, key: &[u8], expires_at_ms: Option<u64>) {
+        if self.scope == Scope::AllKeys || expires_at_ms.is_some() {
+            self.touch(key, true);
         }
     }
 
@@ -81,18 +119,24 @@ impl Recency {
         }
     }
 
+    fn forget(&mut self, key: &[u8]) {
+        if let Some(last) = self.last_use.remove(key) {
+            self.bytes -= cost(key);
+            self.by_use.remove(&last);
+        }
+    }
+
     pub(crate) fn record(&mut self, ops: &[Op]) {
         for op in ops {
             match op {
-                Op::Put { key, .. } if Database::of_value_key(key).is_some() => {
-                    self.touch(key, false);
-                }
-                Op::Delete { key } => {
-                    if let Some(last) = self.last_use.remove(key) {
-                        self.bytes -= cost(key);
-                        self.by_use.remove(&last);
+                Op::Put { key, value } if Database::of_value_key(key).is_some() => {
+                    if self.scope.contains(key, value) {
+                        self.touch(key, false);
+                    } else {
+                        self.forget(key);
                     }
                 }
+                Op::Delete { key } => self.forget(key),
                 Op::DeleteRange { range } if !range.is_empty() => {
                     let bounds = (range.start.clone(), range.end.clone());
                     for (key, last) in self.last_use.extract_if(bounds, |_, _| true) {
@@ -121,13 +165,15 @@ impl Recency {
         keys
     }
 
-    /// Returns the keys in the order in which they should be evicted.
+    /// Returns [victims](super::eviction::Eviction::victims) in the order in which they should be
+    /// evicted.
     pub(crate) fn oldest_first<'a>(
         &'a mut self,
         reader: &'a dyn Reader,
     ) -> impl Iterator<Item = Result<Bytes>> {
-        let mut stored = stored_from(reader, self.first_unused.clone());
-        // This key sorts after the keys of all metadata records.
+        let scope = self.scope;
+        let mut stored = stored_from(reader, scope.column(), self.first_unused.clone());
+        // This key sorts after the keys of all columns.
         let end = Bytes::from_static(&[u8::MAX]);
         let mut next_start = Some(&mut self.first_unused);
         let last_use = &self.last_use;
@@ -142,7 +188,7 @@ impl Recency {
                     **start = key.clone().unwrap_or(end.clone());
                 }
                 let key = key?;
-                if !last_use.contains_key(&key) {
+                if !keyspace::metadata_key_of(&key).is_some_and(|it| last_use.contains_key(&it)) {
                     // The next search starts at this key, because the caller may fail to remove it.
                     next_start = None;
                     return Some(Ok(key));
@@ -151,18 +197,40 @@ impl Recency {
             }
             None
         });
-        unused.chain(self.by_use.values().map(|(key, _)| Ok(key.clone())))
+
+        // The order can be wrong about an expiry: a script may have set it, and then have failed.
+        let used = self.by_use.values().filter_map(move |(key, _)| {
+            let is_protected = is_outside(scope, reader, key);
+            is_protected
+                .map(|is_protected| (!is_protected).then(|| key.clone()))
+                .transpose()
+        });
+        unused.chain(used)
     }
 }
 
-/// Returns the stored keys of all databases in order, beginning at `start`.
-fn stored_from(reader: &dyn Reader, start: Bytes) -> impl Iterator<Item = storage::Result<Bytes>> {
+/// Returns true if `key` is stored, but does not belong to `scope`.
+fn is_outside(scope: Scope, reader: &dyn Reader, key: &[u8]) -> Result<bool> {
+    if scope == Scope::AllKeys {
+        return Ok(false);
+    }
+    Ok(reader
+        .get(key)?
+        .is_some_and(|record| !scope.contains(key, &record)))
+}
+
+/// Returns the engine keys in `column` of all databases in order, beginning at `start`.
+fn stored_from(
+    reader: &dyn Reader,
+    column: Column,
+    start: Bytes,
+) -> impl Iterator<Item = storage::Result<Bytes>> {
     let first_column = start.first().copied().unwrap_or(0);
     Database::all()
-        .filter(move |database| database.column(Column::Metadata) >= first_column)
+        .filter(move |database| database.column(column) >= first_column)
         .flat_map(move |database| {
             reader.scan_keys(
-                &starting_at(&database.range(Column::Metadata), &start),
+                &starting_at(&database.range(column), &start),
                 Direction::Forward,
             )
         })

@@ -67,7 +67,7 @@ pub(crate) fn getex(args: &[Bytes], context: &Context<'_>, batch: &mut Batch) ->
     let Some(old) = entry.metadata() else {
         return Ok(Reply::Null);
     };
-    context.local.note_read(context.database, key);
+    context.local.note_read(context.database, key, old);
     match options {
         GetexOptions::Leave => {}
         // The key has no expiry. Write nothing, because EXEC would treat a write as a change of the

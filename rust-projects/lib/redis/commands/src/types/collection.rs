@@ -74,8 +74,8 @@ impl<'a> Collection<'a> {
     ) -> Outcome<Self> {
         let collection = Self::open_any(context, key, kinds)?;
         lookups::count(collection.exists());
-        if collection.exists() {
-            context.local.note_read(context.database, key);
+        if let Some(metadata) = collection.entry.metadata() {
+            context.local.note_read(context.database, key, metadata);
         }
         Ok(collection)
     }

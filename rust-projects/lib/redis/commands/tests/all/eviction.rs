@@ -96,6 +96,36 @@ fn lru_first_evicts_keys_that_are_unused_since_the_start() {
 }
 
 #[test]
+fn volatile_lru_evicts_the_least_used_key_with_an_expiry() {
+    let store = &mut Store::new();
+    run(store, "SET queue V, SET a V EX 5, SET b V EX 9");
+    limit(store, Policy::VolatileLru);
+
+    // At first, `b` is unused since the start.
+    assert_eq!(run(store, "GET a, SET c V EX 9, KEYS *"), keys("a c queue"));
+    assert_eq!(run(store, "GET a, SET d V EX 9, KEYS *"), keys("a d queue"));
+    assert_eq!(
+        run(store, "PERSIST a, SET e V EX 9, KEYS *"),
+        keys("a e queue")
+    );
+
+    assert!(is_out_of_memory(&run(store, "SET f V, SET g V, SET h V")));
+    assert_eq!(run(store, "KEYS *"), keys("a f g queue"));
+}
+
+#[test]
+fn volatile_lru_keeps_a_key_whose_expiry_was_discarded() {
+    let store = &mut Store::new();
+    limit(store, Policy::VolatileLru);
+    run(store, "SET queue V");
+    let (_, discarded) = store.effects(&store.data, &["EXPIRE", "queue", "9"]);
+    store.local.record(discarded.ops());
+
+    let lines = "SET a V EX 9, SET b V EX 9, SET c V EX 9, KEYS *";
+    assert_eq!(run(store, lines), keys("b c queue"));
+}
+
+#[test]
 fn volatile_ttl_evicts_only_keys_with_an_expiry() {
     let store = &mut Store::new();
     limit(store, Policy::VolatileTtl);
