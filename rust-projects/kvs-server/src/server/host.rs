@@ -2,7 +2,10 @@
 
 use std::sync::Arc;
 
-use commands::{Connections, ServerInfo, keyspace};
+use bytes::Bytes;
+use commands::messages::Message;
+use commands::{Connections, Context, Host, ServerInfo, keyspace};
+use resp::Reply;
 use resp_server::prometheus::Counter;
 use resp_server::{Clients, Info, REDIS_VERSION};
 use storage::{Durability, EngineKind};
@@ -54,12 +57,25 @@ impl ServerHost {
     }
 }
 
+impl Host for ServerHost {
+    fn receivers(&self, message: &Message) -> i64 {
+        self.clients.receivers(message)
+    }
+
+    fn execute(&self, args: &[Bytes], context: &Context<'_>) -> commands::Result<Reply> {
+        if args[0].eq_ignore_ascii_case(b"LASTSAVE") {
+            return Ok(Reply::Integer(self.last_backup_s().cast_signed()));
+        }
+        Host::execute(&*self.clients, args, context)
+    }
+}
+
 impl ServerInfo for ServerHost {
     fn connections(&self) -> &dyn Connections {
         &*self.clients
     }
 
-    fn start_backup(&self) -> resp::Reply {
+    fn start_backup(&self) -> Reply {
         self.backups.start()
     }
 

@@ -7,7 +7,9 @@ use std::path::Path;
 use std::process::Command;
 
 use resp::Reply;
-use test_support::administration::{check_memory_limit, check_users, play};
+use test_support::administration::{
+    check_memory_limit, check_scripts_see_server, check_users, play,
+};
 use test_support::client_commands::exchange;
 use test_support::{
     Process, ask, free_ports, http_get, is_installed, private_file, skip, stderr, until,
@@ -27,6 +29,13 @@ fn can_write(dir: &Path, options: &str) -> bool {
         .unwrap()
         .status
         .success()
+}
+
+#[test]
+fn scripts_see_the_server() {
+    let dir = tempfile::tempdir().unwrap();
+    let server = Server::start(dir.path(), &[]);
+    check_scripts_see_server(server.addr.port());
 }
 
 #[test]

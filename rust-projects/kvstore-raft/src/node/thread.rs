@@ -372,6 +372,7 @@ impl Node {
                 self.replica.keyspace_events = events;
             }
             self.replica.script_limits = script_limits;
+            self.replica.set_host(clients);
             self.replica.pauses_long_reads = clients.is_budget_exceeded();
         }
         while let Some(finished) = self.workers.finished() {

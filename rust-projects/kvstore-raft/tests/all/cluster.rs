@@ -64,6 +64,33 @@ fn new_leader_knows_the_scripts_and_aborts_older_watches() {
 }
 
 #[test]
+fn scripts_see_their_node() {
+    let place = place(1, 1);
+    let _node = place.start(1);
+    place.ask(1, &["SET", "is", "ready"]);
+    test_support::administration::check_scripts_see_server(place.port(1));
+}
+
+#[test]
+fn new_leader_calls_the_latest_version_of_a_function() {
+    let place = place(3, 3);
+    let mut nodes: Vec<_> = (1..=3).map(|id| place.start(id)).collect();
+    for version in 1..=2 {
+        let code = format!(
+            "#!lua name=app\nredis.register_function('version', function() return {version} end)"
+        );
+        place.ask(version, &["FUNCTION", "LOAD", "REPLACE", &code]);
+        let reply = place.ask(3, &["FCALL", "version", "0"]);
+        assert_eq!(reply, Reply::Integer(version as i64));
+    }
+
+    let dead = leader(place.port(1));
+    nodes.remove(dead - 1).kill();
+    let reply = place.ask(dead % 3 + 1, &["FCALL", "version", "0"]);
+    assert_eq!(reply, Reply::Integer(2));
+}
+
+#[test]
 fn unwatch_in_a_transaction_is_queued_and_has_no_effect() {
     let place = place(1, 1);
     let _node = place.start(1);

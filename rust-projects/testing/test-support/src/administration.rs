@@ -35,6 +35,8 @@ pub fn check_users(ports: [u16; 2]) {
         "
         0 ACL SETUSER app on >old >new ~app:* %R~r:* %W~w:* +@all -@dangerous -append
         0 ACL SETUSER app allkeys +nonsense => Unknown command
+        0 ACL SETUSER app -config|rewrit => Unknown command
+        0 ACL SETUSER app -MIGRATE -config|rewrite -module|load
         0 ACL SETUSER default off => --password-file
         1 AUTH app wrong => WRONGPASS
         1 AUTH app old
@@ -58,7 +60,13 @@ pub fn check_users(ports: [u16; 2]) {
         1 ACL RECORD app => unknown subcommand
         1 EVAL return(redis.call('incr','app:1')) 0 => :2
         1 EVAL return(redis.call('get','secret')) 0 => NOPERM
-        1 EVAL return(redis.call('acl','record','app')) 0 => not allowed
+        1 EVAL return(redis.call('acl','record','app')) 0 => Unknown Redis command
+        1 EVAL return(redis.call('acl','whoami')) 0 => not allowed
+        1 EVAL return(redis.call('info')) 0 => NOPERM
+        1 EVAL return(redis.acl_check_cmd('get','app:1')) 0 => :1
+        1 EVAL return(redis.acl_check_cmd('get','secret')) 0 => $-1
+        1 FCALL_RO unknown 1 r:1 => not found
+        1 FCALL unknown 1 r:1 => NOPERM
         1 MULTI
         1 GET secret => NOPERM
         1 EXEC => EXECABORT
@@ -100,6 +108,25 @@ pub fn check_users(ports: [u16; 2]) {
         ));
     }
     play(ports, "0 ACL DELUSER gone => :1");
+}
+
+/// Checks what a script learns about the server on `port`, which must be the one that executes it.
+pub fn check_scripts_see_server(port: u16) {
+    play(
+        [port; 2],
+        "
+        1 SUBSCRIBE news => subscribe
+        0 EVAL return(redis.call('publish','news','x')) 0 => :1
+        0 EVAL return(redis.call('pubsub','numsub','news')) 0 => :1
+        0 EVAL return(redis.call('info','server')) 0 => redis_version:7
+        0 EVAL return(redis.call('lastsave')) 0 => :0
+        0 EVAL return(redis.call('command','getkeys','get','name')) 0 => name
+        0 EVAL redis.setresp(3)return(redis.call('lolwut').verbatim_string.format) 0 => txt
+        0 SELECT 9
+        0 EVAL redis.call('set','k',1)return(redis.call('info','keyspace')) 0 => db9:keys=1,
+        0 DEL k => :1
+    ",
+    );
 }
 
 /// Checks that a memory limit from the first port applies on the second one. Leaves a limit of one

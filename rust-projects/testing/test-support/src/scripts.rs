@@ -54,6 +54,17 @@ pub fn check_kill(ports: [u16; 2], wait_until_running: impl Fn()) {
         (call(&mut operator, &["SCRIPT", "KILL"]) == Reply::OK).then_some(())
     });
     assert_killed(&mut script);
+
+    let library = "#!lua name=endless
+        redis.register_function('spin', function() redis.call('set', 'written', 1) while true do end end)";
+    ask(ports[0], &["FUNCTION", "LOAD", library]);
+    let sent = script.send(&[b"FCALL", b"spin", b"0"]);
+    sent.and_then(|()| script.flush())
+        .expect("FCALL can be sent");
+    until("FUNCTION KILL finds the function", || {
+        (call(&mut operator, &["FUNCTION", "KILL"]) == Reply::OK).then_some(())
+    });
+    assert_killed(&mut script);
     assert_eq!(ask(ports[1], &["GET", "written"]), Reply::Null);
 }
 

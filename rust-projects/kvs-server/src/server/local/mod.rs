@@ -122,14 +122,13 @@ impl Store {
             clients.settings().forbid_memory_limit();
         }
         let time = ClockUpdater::resume(Arc::clone(&engine))?;
-        let (local, own) = (LocalState::load(engine.latest())?, Arc::clone(clients));
-        let local = Arc::new(local.with_receivers(move |message| own.receivers(message)));
+        let local = Arc::new(LocalState::load(engine.latest())?);
         let running_scripts = RunningScripts::default();
         let executor = Executor::new(Arc::clone(&local), 0, resp_server::coarse_time)
             .listed_in(running_scripts.clone());
         let (committer, thread) =
             Committer::start(Arc::clone(&engine)).map_err(ServerError::Start)?;
-        Ok(Arc::new(Self {
+        let store = Self {
             budget: budget(config, engine.limits()),
             host: Arc::new(ServerHost {
                 backups: Backups::new(opened.checkpoint, &config.data_dir),
@@ -148,7 +147,9 @@ impl Store {
             running_scripts,
             outbox: Outbox::default(),
             committing: Mutex::new(thread),
-        }))
+        };
+        store.local.set_host(&store.host);
+        Ok(Arc::new(store))
     }
 
     /// Commits writes, removes expired keys and follows the wall clock. This task must run as long

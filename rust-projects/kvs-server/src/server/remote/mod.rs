@@ -76,7 +76,8 @@ impl Data for Store {
         clients.settings().replicate();
         let engine = connect(address, config.store_timeout)?;
         let max_running = (config.clients.client_memory_bytes() / TRANSACTION_BYTES).clamp(8, 128);
-        let own = Arc::clone(clients);
+        let local = LocalState::default();
+        local.set_host(clients);
         let store = Arc::new(Self {
             relay: Relay::start(engine.clone(), Arc::clone(clients)).map_err(ServerError::Start)?,
             budget: budget(config, engine.limits()),
@@ -84,7 +85,7 @@ impl Data for Store {
             clients: Arc::clone(clients),
             clock: config.store_test.map(|test| test.clock),
             timeout: config.store_timeout,
-            local: LocalState::default().with_receivers(move |message| own.receivers(message)),
+            local,
             running_scripts: RunningScripts::default(),
             scheduler: Mutex::new(Scheduler::new(max_running)),
             attempts: Counter::default(),

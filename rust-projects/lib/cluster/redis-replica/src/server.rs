@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use commands::eviction::MemoryLimit;
-use commands::{KeyspaceEvents, LocalState, ScriptLimits};
+use commands::{Host, KeyspaceEvents, LocalState, ScriptLimits};
 use executor::{Budget, Executor, MAX_WAIT, Request, RunningScripts, View};
 use raft::{Refused, Time};
 use replica::{
@@ -148,6 +148,12 @@ impl RedisReplica {
             now: Time::ZERO,
             next_report: Time::ZERO,
         })
+    }
+
+    /// Calls [`LocalState::set_host`]. A snapshot replaces the state, so repeat it before requests
+    /// are executed.
+    pub fn set_host(&self, host: &Arc<impl Host + 'static>) {
+        self.local.set_host(host);
     }
 
     /// Works like [`Replica::step`], but keeps the answers for [`Self::take_answers`].

@@ -56,7 +56,7 @@ mod types;
 pub mod waiting;
 
 pub use context::events::KeyspaceEvents;
-pub use context::local::LocalState;
+pub use context::local::{Host, LocalState};
 pub use context::staged::StagedChanges;
 pub use context::{Context, ScriptLimits, Scripts, eviction, lookups, messages};
 pub use error::{Error, OUT_OF_MEMORY, Result};

@@ -5,10 +5,10 @@ use std::io::{BufRead, BufReader, Read, Seek, SeekFrom, Take};
 use bytes::Bytes;
 
 use crate::input::{Input, Numbers};
+use crate::libraries::LIBRARY;
 use crate::{CRC, Error, Result, Value, ensure};
 
 const SLOT_SIZES: u8 = 0xf4;
-const FUNCTIONS: u8 = 0xf5;
 const MODULE_DATA: u8 = 0xf7;
 const IDLE_TIME: u8 = 0xf8;
 const FREQUENCY: u8 = 0xf9;
@@ -31,12 +31,12 @@ pub struct Record {
     pub expires_at_ms: Option<u64>,
 }
 
-/// The keys of an RDB file, in the file's order. Stored functions are skipped. Do not continue
-/// after an error.
+/// The keys of an RDB file, in the file's order. Do not continue after an error.
 pub struct File<R> {
     /// The unread bytes before the checksum.
     rest: BufReader<Take<R>>,
     database: u64,
+    libraries: Vec<Bytes>,
 }
 
 impl<R: Read + Seek> File<R> {
@@ -68,7 +68,21 @@ impl<R: Read + Seek> File<R> {
         file.rewind()?;
         let mut rest = BufReader::new(file.take(len));
         rest.array::<HEADER_BYTES>()?;
-        Ok(Self { rest, database: 0 })
+        Ok(Self {
+            rest,
+            database: 0,
+            libraries: Vec::new(),
+        })
+    }
+
+    /// Returns the code of each library of stored functions. Redis writes them before the first
+    /// key.
+    ///
+    /// # Errors
+    /// As [`File::read`].
+    pub fn into_libraries(mut self) -> Result<Vec<Bytes>> {
+        self.read()?;
+        Ok(self.libraries)
     }
 
     /// Returns the next key; `None` at the end.
@@ -89,7 +103,7 @@ impl<R: Read + Seek> File<R> {
                 SLOT_SIZES => _ = (input.length()?, input.length()?, input.length()?),
                 DATABASE_SIZES => _ = (input.length()?, input.length()?),
                 PROPERTY => _ = (input.string()?, input.string()?),
-                FUNCTIONS => _ = input.string()?,
+                LIBRARY => self.libraries.push(input.string()?),
                 IDLE_TIME => _ = input.length()?,
                 FREQUENCY => _ = input.bytes.byte()?,
                 MODULE_DATA => return Err(Error::Unsupported("files with data of modules")),

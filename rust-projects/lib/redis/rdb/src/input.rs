@@ -13,7 +13,7 @@ use std::io::{self, Read};
 
 use bytes::Bytes;
 
-use crate::{Error, Result, ensure};
+use crate::{CRC, Error, Result, ensure};
 
 /// Memory that a string of a value takes in addition to its bytes.
 const STRING_OVERHEAD_BYTES: usize = size_of::<Bytes>();
@@ -44,6 +44,17 @@ impl<R: Read + ?Sized> Numbers for R {}
 pub(crate) fn split<'a>(input: &mut &'a [u8], len: usize) -> Result<&'a [u8]> {
     let start = input.split_off(..len);
     start.ok_or(Error::Damaged("a length is too large"))
+}
+
+/// Verifies the checksum of `payload`, and returns the bytes before its version.
+pub(crate) fn payload_body(payload: &[u8]) -> Result<&[u8]> {
+    let (checked, sum) = payload.split_last_chunk().ok_or(Error::Checksum)?;
+    if CRC.checksum(checked) != u64::from_le_bytes(*sum) {
+        return Err(Error::Checksum);
+    }
+
+    let (body, _version) = checked.split_last_chunk::<2>().ok_or(Error::Checksum)?;
+    Ok(body)
 }
 
 /// The bytes of a payload or a file.

@@ -4,7 +4,7 @@
 //!
 //! A [`Value`] is the content of one key, of any type. [`Value::to_payload`] and
 //! [`Value::from_payload`] convert it to and from the *payload* of DUMP and RESTORE. [`File`] reads
-//! the keys of a `dump.rdb`.
+//! the keys of a `dump.rdb`. Stored functions have [a payload](libraries_to_payload) of their own.
 //!
 //! ```text
 //!   payload   type: u8, value, version: u16, CRC-64
@@ -24,12 +24,14 @@
 
 mod file;
 mod input;
+mod libraries;
 mod output;
 mod packed;
 mod stream;
 mod value;
 
 pub use file::{File, Record};
+pub use libraries::{libraries_from_payload, libraries_to_payload};
 pub use stream::{Group, Pending, Stream, StreamId};
 pub use value::Value;
 

@@ -2,6 +2,12 @@
 
 use bytes::BufMut;
 
+use crate::CRC;
+
+/// The version of the format in Redis 7.0. It is not checked when reading, because a new encoding
+/// always gets a new type.
+const VERSION: u16 = 10;
+
 /// A payload that is being written.
 #[derive(Default)]
 pub(crate) struct Output(pub(crate) Vec<u8>);
@@ -22,5 +28,13 @@ impl Output {
     pub(crate) fn string(&mut self, string: &[u8]) {
         self.length(string.len() as u64);
         self.0.extend_from_slice(string);
+    }
+
+    /// Appends the version and the checksum.
+    pub(crate) fn into_payload(self) -> Vec<u8> {
+        let Self(mut payload) = self;
+        payload.put_u16_le(VERSION);
+        payload.put_u64_le(CRC.checksum(&payload));
+        payload
     }
 }

@@ -4,13 +4,9 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::{BufMut, Bytes};
 
-use crate::input::{Input, Numbers};
+use crate::input::{Input, Numbers, payload_body};
 use crate::output::Output;
-use crate::{CRC, Error, Result, Stream, ensure};
-
-/// The version of the format in Redis 7.0. It is not checked when reading, because a new encoding
-/// always gets a new type.
-const VERSION: u16 = 10;
+use crate::{Error, Result, Stream, ensure};
 
 const STRING: u8 = 0;
 const LIST: u8 = 1;
@@ -80,12 +76,7 @@ impl Value {
     /// # Errors
     /// The payload is damaged, or its value is too large or not supported.
     pub fn from_payload(payload: &[u8], max_bytes: usize) -> Result<Self> {
-        let (mut body, _version) = match payload.split_last_chunk() {
-            Some((checked, sum)) if CRC.checksum(checked) == u64::from_le_bytes(*sum) => {
-                checked.split_last_chunk::<2>().ok_or(Error::Checksum)?
-            }
-            _ => return Err(Error::Checksum),
-        };
+        let mut body = payload_body(payload)?;
         let kind = body.byte()?;
         let mut input = Input {
             bytes: &mut body,
@@ -136,9 +127,7 @@ impl Value {
                 out.stream(stream);
             }
         }
-        out.0.put_u16_le(VERSION);
-        out.0.put_u64_le(CRC.checksum(&out.0));
-        out.0
+        out.into_payload()
     }
 }
 

@@ -45,6 +45,7 @@ mod process;
 pub mod prometheus;
 mod records;
 mod reloading;
+mod script_host;
 mod server;
 mod settings;
 mod slowlog;

@@ -20,7 +20,7 @@ use tokio::sync::{Notify, mpsc};
 use tokio::time::{Instant, timeout_at};
 
 use crate::subscribers::{Audience, Table};
-use crate::{Client, Records, integer, lock};
+use crate::{Client, Clients, Records, integer, lock};
 
 /// Time after which a server that has not answered counts as one without subscribers.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(3);
@@ -177,14 +177,28 @@ impl<'a> Query<'a> {
     }
 }
 
+fn invalid_query() -> Reply {
+    Reply::error(format!(
+        "ERR expected at most one pattern, of at most {MAX_PATTERN_BYTES} bytes"
+    ))
+}
+
+impl Clients {
+    /// Executes PUBSUB with the `args` after its name, without asking the other servers.
+    pub(crate) fn count_own_subscribers(&self, args: &[Bytes]) -> Reply {
+        match Query::parse(args) {
+            Some(query) => query.reply(query.count(&lock(&self.subscribers.table))),
+            None => invalid_query(),
+        }
+    }
+}
+
 impl Client {
     /// Executes PUBSUB with the `args` after its name. `others` is the number of other servers that
     /// can answer.
     pub async fn survey(&self, args: &[Bytes], others: usize, records: &mut impl Records) -> Reply {
         let Some(query) = Query::parse(args) else {
-            return Reply::error(format!(
-                "ERR expected at most one pattern, of at most {MAX_PATTERN_BYTES} bytes"
-            ));
+            return invalid_query();
         };
         let mut counts = query.count(&lock(&self.clients.subscribers.table));
         let surveys = &self.clients.surveys;

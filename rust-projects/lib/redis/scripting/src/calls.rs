@@ -7,6 +7,9 @@ use resp::Reply;
 use storage::Batch;
 
 use crate::limits::{Guard, ITEM_BYTES, Limit};
+use crate::sandbox::error_reply;
+
+const INVALID_ARGUMENT: &str = "ERR Lua redis lib command arguments must be strings or integers";
 
 /// The data as one script sees it, and the script's changes.
 pub(crate) struct Calls<'a> {
@@ -33,24 +36,9 @@ impl<'a> Calls<'a> {
     /// stop.
     pub(crate) fn call(&mut self, values: MultiValue, guard: &Guard) -> mlua::Result<Reply> {
         guard.check()?;
-        let (mut args, mut bytes) = (Vec::with_capacity(values.len()), 0);
-        for value in values {
-            let arg = match value {
-                Value::String(text) => Bytes::copy_from_slice(&text.as_bytes()),
-                Value::Integer(number) => number.to_string().into(),
-                Value::Number(number) => number.to_string().into(),
-                _ => {
-                    return Ok(Reply::error(
-                        "ERR Lua redis lib command arguments must be strings or integers",
-                    ));
-                }
-            };
-            bytes += ITEM_BYTES + arg.len();
-            if bytes > guard.max_bytes() {
-                return Err(guard.stop(Limit::Command));
-            }
-            args.push(arg);
-        }
+        let Some(args) = arguments(values, guard)? else {
+            return Ok(Reply::error(INVALID_ARGUMENT));
+        };
         match self.parse(&args) {
             Ok(command) => self
                 .execute(&command, guard)
@@ -59,26 +47,27 @@ impl<'a> Calls<'a> {
         }
     }
 
+    /// `redis.acl_check_cmd`: returns true if the user may send the command `values`.
+    pub(crate) fn is_permitted(&self, values: MultiValue, guard: &Guard) -> mlua::Result<bool> {
+        let args = arguments(values, guard)?.ok_or_else(|| error_reply(INVALID_ARGUMENT))?;
+        let if_unknown = "ERR Invalid command passed to redis.acl_check_cmd()";
+        let command = find(&args, if_unknown).map_err(error_reply)?;
+        Ok(self
+            .context
+            .user
+            .is_none_or(|user| user.check(&command).is_ok()))
+    }
+
     /// Finds the command, or returns Redis' error message if this script must not call it.
     fn parse<'b>(&self, args: &'b [Bytes]) -> Result<Command<'b>, &'static str> {
-        let command = Command::parse(args).map_err(|_| match args.first() {
-            None => "ERR Please specify at least one argument for this redis lib call",
-            Some(name) if Command::exists(name) => {
-                "ERR Wrong number of args calling Redis command from script"
-            }
-            Some(_) => "ERR Unknown Redis command called from script",
-        })?;
-        match command.kind() {
-            _ if command.is_about_server() => {
-                Err("ERR This Redis command is not allowed from script")
-            }
-            CommandKind::Write if self.is_read_only => {
-                Err("ERR Write commands are not allowed from read-only scripts.")
-            }
-            CommandKind::Read | CommandKind::Write => Ok(command),
-            _ if command.name() == "SELECT" => Ok(command),
-            _ => Err("ERR This Redis command is not allowed from script"),
+        let command = find(args, "ERR Unknown Redis command called from script")?;
+        if !command.is_allowed_in_scripts() {
+            return Err("ERR This Redis command is not allowed from script");
         }
+        if self.is_read_only && command.kind() == CommandKind::Write {
+            return Err("ERR Write commands are not allowed from read-only scripts.");
+        }
+        Ok(command)
     }
 
     fn execute(&mut self, command: &Command<'_>, guard: &Guard) -> Result<Reply, Limit> {
@@ -112,4 +101,38 @@ impl<'a> Calls<'a> {
         self.changes.append_to(&mut batch);
         Ok(batch)
     }
+}
+
+/// Finds the command, or returns Redis' error message. The internal subcommands count as unknown.
+fn find<'a>(args: &'a [Bytes], if_unknown: &'static str) -> Result<Command<'a>, &'static str> {
+    if args.is_empty() {
+        return Err("ERR Please specify at least one argument for this redis lib call");
+    }
+    Command::parse_for_client(args).map_err(|refusal| match refusal {
+        Reply::Error(text) if text.starts_with("ERR wrong number") => {
+            "ERR Wrong number of args calling Redis command from script"
+        }
+        _ => if_unknown,
+    })
+}
+
+/// Converts Lua values to the arguments of a command. Returns `None` unless all of them are strings
+/// or numbers.
+fn arguments(values: MultiValue, guard: &Guard) -> mlua::Result<Option<Vec<Bytes>>> {
+    let mut args = Vec::with_capacity(values.len());
+    let mut bytes = 0;
+    for value in values {
+        let arg = match value {
+            Value::String(text) => Bytes::copy_from_slice(&text.as_bytes()),
+            Value::Integer(number) => number.to_string().into(),
+            Value::Number(number) => number.to_string().into(),
+            _ => return Ok(None),
+        };
+        bytes += ITEM_BYTES + arg.len();
+        if bytes > guard.max_bytes() {
+            return Err(guard.stop(Limit::Command));
+        }
+        args.push(arg);
+    }
+    Ok(Some(args))
 }

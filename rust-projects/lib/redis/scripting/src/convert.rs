@@ -1,57 +1,123 @@
-//! Converts between replies and Lua values, by the rules of Redis for scripts that use RESP2.
+//! Converts between replies and Lua values, by the rules of Redis.
 
 use bytes::Bytes;
 use mlua::{IntoLua, Lua, Result, Table, Value};
-use resp::Reply;
+use resp::{Protocol, Reply};
 
 use crate::limits::{Guard, ITEM_BYTES, Limit, MAX_DEPTH};
 
 /// Maximum length of a status or an error message from a script. The rest is cut off.
 const MAX_LINE_BYTES: usize = 4096;
 
-/// Converts the reply to a command to the value that the script gets.
-pub(crate) fn to_lua(lua: &Lua, reply: Reply) -> Result<Value> {
-    Ok(match reply {
-        Reply::Simple(text) => Value::Table(lua.create_table_from([("ok", &*text)])?),
-        Reply::Error(text) => Value::Table(lua.create_table_from([("err", &*text)])?),
-        Reply::Integer(number) => Value::Number(number as f64),
-        Reply::Boolean(is_true) => Value::Integer(is_true.into()),
-        Reply::Double(number) => Value::String(lua.create_string(resp::format_double(number))?),
-        Reply::Bulk(text) | Reply::BigNumber(text) | Reply::Verbatim { text, .. } => {
-            Value::String(lua.create_string(text)?)
-        }
-        Reply::Null | Reply::NullArray => Value::Boolean(false),
-        Reply::Array(items) | Reply::Set(items) | Reply::Push(items) | Reply::Several(items) => {
-            list(lua, items)?
-        }
-        Reply::Map(pairs) | Reply::Pairs(pairs) => {
-            list(lua, pairs.into_iter().flat_map(<[_; 2]>::from))?
-        }
-        Reply::NestedMap(pairs) => {
-            let nested = |(key, value)| Reply::Array(vec![key, value]);
-            list(lua, pairs.into_iter().map(nested))?
-        }
-    })
-}
-
-/// Converts `items` to a Lua table.
-pub(crate) fn list(lua: &Lua, items: impl IntoIterator<Item = Reply>) -> Result<Value> {
-    let items = items.into_iter().map(Item);
-    lua.create_sequence_from(items).map(Value::Table)
-}
-
-/// An item of a list, which is converted only when Lua stores it.
-struct Item(Reply);
-
-impl IntoLua for Item {
-    fn into_lua(self, lua: &Lua) -> Result<Value> {
-        to_lua(lua, self.0)
+/// Converts the reply to a command to the value that a script with `protocol` gets.
+pub(crate) fn to_lua(lua: &Lua, reply: Reply, protocol: Protocol) -> Result<Value> {
+    match protocol {
+        Protocol::Resp2 => from_resp2(lua, reply),
+        Protocol::Resp3 => from_resp3(lua, reply),
     }
 }
 
-/// Converts the result of a script to its reply. Calls no metamethods.
-pub(crate) fn to_reply(value: Value, guard: &Guard) -> Result<Reply> {
-    ReplyBuilder { guard, bytes: 0 }.value(value, 0)
+fn from_resp2(lua: &Lua, reply: Reply) -> Result<Value> {
+    match reply {
+        Reply::Simple(text) => tagged(lua, "ok", &*text),
+        Reply::Error(text) => tagged(lua, "err", &*text),
+        Reply::Integer(number) => Ok(Value::Number(number as f64)),
+        Reply::Boolean(is_true) => Ok(Value::Integer(is_true.into())),
+        Reply::Double(number) => lua
+            .create_string(resp::format_double(number))
+            .map(Value::String),
+        Reply::Bulk(text) | Reply::BigNumber(text) | Reply::Verbatim { text, .. } => {
+            lua.create_string(text).map(Value::String)
+        }
+        Reply::Null | Reply::NullArray => Ok(Value::Boolean(false)),
+        Reply::Array(items) | Reply::Set(items) | Reply::Push(items) | Reply::Several(items) => {
+            list(lua, items)
+        }
+        Reply::Map(pairs) | Reply::Pairs(pairs) => {
+            list(lua, pairs.into_iter().flat_map(<[_; 2]>::from))
+        }
+        Reply::NestedMap(pairs) => list(lua, pairs.into_iter().map(pair_as_array)),
+    }
+}
+
+fn from_resp3(lua: &Lua, reply: Reply) -> Result<Value> {
+    match reply {
+        Reply::Simple(_) | Reply::Error(_) | Reply::Integer(_) | Reply::Bulk(_) => {
+            from_resp2(lua, reply)
+        }
+        Reply::Null | Reply::NullArray => Ok(Value::Nil),
+        Reply::Boolean(is_true) => Ok(Value::Boolean(is_true)),
+        Reply::Double(number) => tagged(lua, "double", number),
+        Reply::BigNumber(digits) => tagged(lua, "big_number", lua.create_string(digits)?),
+        Reply::Verbatim { format, text } => {
+            let fields = [
+                ("format", lua.create_string(format)?),
+                ("string", lua.create_string(text)?),
+            ];
+            tagged(lua, "verbatim_string", lua.create_table_from(fields)?)
+        }
+        Reply::Array(items) | Reply::Push(items) | Reply::Several(items) => {
+            let items = items.into_iter().map(Resp3);
+            lua.create_sequence_from(items).map(Value::Table)
+        }
+        Reply::Pairs(pairs) => {
+            let items = pairs.into_iter().map(pair_as_array).map(Resp3);
+            lua.create_sequence_from(items).map(Value::Table)
+        }
+        Reply::Set(members) => {
+            let pairs = members.into_iter().map(|member| (Resp3(member), true));
+            tagged(lua, "set", lua.create_table_from(pairs)?)
+        }
+        Reply::Map(pairs) | Reply::NestedMap(pairs) => {
+            let pairs = pairs
+                .into_iter()
+                .map(|(key, value)| (Resp3(key), Resp3(value)));
+            tagged(lua, "map", lua.create_table_from(pairs)?)
+        }
+    }
+}
+
+/// Returns a table whose only key names the type of `value`.
+fn tagged(lua: &Lua, tag: &str, value: impl IntoLua) -> Result<Value> {
+    lua.create_table_from([(tag, value)]).map(Value::Table)
+}
+
+fn pair_as_array((key, value): (Reply, Reply)) -> Reply {
+    Reply::Array(vec![key, value])
+}
+
+/// Converts `items` to a Lua table, by the rules for RESP2.
+pub(crate) fn list(lua: &Lua, items: impl IntoIterator<Item = Reply>) -> Result<Value> {
+    let items = items.into_iter().map(Resp2);
+    lua.create_sequence_from(items).map(Value::Table)
+}
+
+/// An item of a table, which is converted only when Lua stores it.
+struct Resp2(Reply);
+
+impl IntoLua for Resp2 {
+    fn into_lua(self, lua: &Lua) -> Result<Value> {
+        from_resp2(lua, self.0)
+    }
+}
+
+/// The same as [`Resp2`], for a script that uses RESP3.
+struct Resp3(Reply);
+
+impl IntoLua for Resp3 {
+    fn into_lua(self, lua: &Lua) -> Result<Value> {
+        from_resp3(lua, self.0)
+    }
+}
+
+/// Converts the result of a script with `protocol` to its reply. Calls no metamethods.
+pub(crate) fn to_reply(value: Value, protocol: Protocol, guard: &Guard) -> Result<Reply> {
+    let mut builder = ReplyBuilder {
+        guard,
+        protocol,
+        bytes: 0,
+    };
+    builder.value(value, 0)
 }
 
 /// Converts `text` to a status or an error message.
@@ -63,12 +129,14 @@ pub(crate) fn line(text: &[u8]) -> String {
 /// or table many times.
 struct ReplyBuilder<'a> {
     guard: &'a Guard,
+    protocol: Protocol,
     bytes: usize,
 }
 
 impl ReplyBuilder<'_> {
     fn value(&mut self, value: Value, depth: usize) -> Result<Reply> {
         let reply = match value {
+            Value::Boolean(is_true) if self.protocol == Protocol::Resp3 => Reply::Boolean(is_true),
             Value::Boolean(true) => Reply::Integer(1),
             Value::Integer(number) => Reply::Integer(number),
             // Redis also drops the fraction.

@@ -2,21 +2,90 @@
 
 use std::io::Write;
 
-use mlua::{Error, Lua, LuaString, Result, Table, Value};
+use mlua::{Error, FromLua, Function, Lua, LuaString, Result, Table, Value};
 
 use crate::limits::Guard;
 
 /// Maximum nesting of arrays and objects. Each level needs about 2 kB of stack.
-const MAX_DEPTH: usize = 128;
+pub(crate) const MAX_DEPTH: usize = 128;
+/// Number of digits to which Lua rounds a number when it converts it to text.
+const LUA_PRECISION: u8 = 14;
 /// The bytes that have a short escape sequence.
 const ESCAPED: &[u8] = b"\"\\/\x08\x0c\n\r\t";
 /// The letter after the backslash, for each byte of [`ESCAPED`].
 const ESCAPE_LETTERS: &[u8] = b"\"\\/bfnrt";
 
+/// The settings that a script can change: see `cjson.lua`.
+#[derive(Clone, Copy)]
+pub(crate) struct Settings {
+    /// True if a sparse array becomes an object, instead of causing an error.
+    converts_sparse: bool,
+    /// An array is sparse if its length exceeds its number of items times this ratio. 0 means
+    /// never.
+    sparse_ratio: i64,
+    /// Length up to which an array is never sparse.
+    sparse_safe: i64,
+    /// Maximum number of digits of an encoded number.
+    precision: u8,
+    encode_depth: usize,
+    decode_depth: usize,
+    encodes_invalid: InvalidNumbers,
+    /// True if `decode` accepts numbers that JSON forbids, such as `inf` and `0x1f`.
+    decodes_invalid: bool,
+}
+
+/// The encoding of NaN and infinity.
+#[derive(Clone, Copy)]
+enum InvalidNumbers {
+    Refuse,
+    Print,
+    Null,
+}
+
+impl FromLua for Settings {
+    /// Reads the table of settings. Nil stands for the defaults.
+    fn from_lua(value: Value, _: &Lua) -> Result<Self> {
+        let Value::Table(table) = value else {
+            return Ok(Self {
+                converts_sparse: false,
+                sparse_ratio: 2,
+                sparse_safe: 10,
+                precision: LUA_PRECISION,
+                encode_depth: MAX_DEPTH,
+                decode_depth: MAX_DEPTH,
+                encodes_invalid: InvalidNumbers::Refuse,
+                decodes_invalid: true,
+            });
+        };
+        Ok(Self {
+            converts_sparse: table.get("converts_sparse")?,
+            sparse_ratio: table.get("sparse_ratio")?,
+            sparse_safe: table.get("sparse_safe")?,
+            precision: table.get("precision")?,
+            encode_depth: MAX_DEPTH.min(table.get("encode_depth")?),
+            decode_depth: MAX_DEPTH.min(table.get("decode_depth")?),
+            encodes_invalid: match table.get("encodes_invalid")? {
+                Value::Boolean(false) => InvalidNumbers::Refuse,
+                Value::Boolean(true) => InvalidNumbers::Print,
+                _ => InvalidNumbers::Null,
+            },
+            decodes_invalid: table.get("decodes_invalid")?,
+        })
+    }
+}
+
 /// `cjson.encode`. Calls no metamethods.
-pub(crate) fn encode(lua: &Lua, value: Value, guard: &Guard) -> Result<LuaString> {
-    let text = Vec::with_capacity(256);
-    let mut encoder = Encoder { lua, guard, text };
+pub(crate) fn encode(
+    lua: &Lua,
+    (value, settings): (Value, Settings),
+    guard: &Guard,
+) -> Result<LuaString> {
+    let mut encoder = Encoder {
+        lua,
+        guard,
+        settings,
+        text: Vec::with_capacity(256),
+    };
     encoder.value(value, 0)?;
     lua.create_string(encoder.text)
 }
@@ -24,6 +93,7 @@ pub(crate) fn encode(lua: &Lua, value: Value, guard: &Guard) -> Result<LuaString
 struct Encoder<'a> {
     lua: &'a Lua,
     guard: &'a Guard,
+    settings: Settings,
     text: Vec<u8>,
 }
 
@@ -31,10 +101,10 @@ impl Encoder<'_> {
     fn value(&mut self, value: Value, depth: usize) -> Result<()> {
         self.guard.check_output(&self.text)?;
         match value {
-            Value::Table(_) if depth == MAX_DEPTH => {
+            Value::Table(_) if depth == self.settings.encode_depth => {
                 Err(Error::runtime("Cannot serialise, excessive nesting"))
             }
-            Value::Table(table) => match array_length(&table)? {
+            Value::Table(table) => match array_length(&table, &self.settings)? {
                 0 => self.object(&table, depth + 1),
                 length => self.array(&table, length, depth + 1),
             },
@@ -47,18 +117,34 @@ impl Encoder<'_> {
             Value::Nil | Value::LightUserData(_) => self.text.extend(b"null"),
             Value::Boolean(is_true) => write!(self.text, "{is_true}")?,
             Value::String(text) => self.string(&text.as_bytes())?,
-            Value::Integer(number) if number.unsigned_abs() < 10_u64.pow(14) => {
+            Value::Integer(number)
+                if number.unsigned_abs() < 10_u64.pow(self.settings.precision.into()) =>
+            {
                 write!(self.text, "{number}")?;
             }
-            Value::Number(number) if !number.is_finite() => {
-                return Err(unserialisable(&value, "must not be NaN or Inf"));
-            }
-            // Lua rounds a number to 14 digits, as `cjson` does.
-            other => match self.lua.coerce_string(other.clone())? {
-                Some(digits) => self.text.extend_from_slice(&digits.as_bytes()),
-                None => return Err(unserialisable(&other, "type not supported")),
+            Value::Number(number) if !number.is_finite() => match self.settings.encodes_invalid {
+                InvalidNumbers::Refuse => {
+                    return Err(unserialisable(&value, "must not be NaN or Inf"));
+                }
+                InvalidNumbers::Print => self.number(value)?,
+                InvalidNumbers::Null => self.text.extend(b"null"),
             },
+            Value::Integer(_) | Value::Number(_) => self.number(value)?,
+            other => return Err(unserialisable(&other, "type not supported")),
         }
+        Ok(())
+    }
+
+    fn number(&mut self, number: Value) -> Result<()> {
+        let digits = match self.settings.precision {
+            LUA_PRECISION => LuaString::from_lua(number, self.lua)?,
+            precision => {
+                let strings: Table = self.lua.globals().raw_get("string")?;
+                let format: Function = strings.raw_get("format")?;
+                format.call((format!("%.{precision}g"), number))?
+            }
+        };
+        self.text.extend_from_slice(&digits.as_bytes());
         Ok(())
     }
 
@@ -118,8 +204,8 @@ fn unserialisable(value: &Value, reason: &str) -> Error {
     Error::runtime(format!("Cannot serialise {}: {reason}", value.type_name()))
 }
 
-/// Returns the highest key if all keys are positive integers, and otherwise 0.
-fn array_length(table: &Table) -> Result<i64> {
+/// Returns the highest key if `table` is encoded as an array, and otherwise 0.
+fn array_length(table: &Table, settings: &Settings) -> Result<i64> {
     let (mut length, mut count) = (0, 0);
     for pair in table.pairs::<Value, bool>() {
         let (Value::Integer(index @ 1..), _) = pair? else {
@@ -127,20 +213,26 @@ fn array_length(table: &Table) -> Result<i64> {
         };
         (length, count) = (length.max(index), count + 1);
     }
-    if length > 10 && length > 2 * count {
-        return Err(Error::runtime(
+
+    let is_sparse = settings.sparse_ratio > 0
+        && length > settings.sparse_safe.max(settings.sparse_ratio * count);
+    match (is_sparse, settings.converts_sparse) {
+        (false, _) => Ok(length),
+        (true, true) => Ok(0),
+        (true, false) => Err(Error::runtime(
             "Cannot serialise table: excessively sparse array",
-        ));
+        )),
     }
-    Ok(length)
 }
 
 /// `cjson.decode`. It creates the Lua values directly, so Lua's limit on memory covers them.
-pub(crate) fn decode(lua: &Lua, text: &[u8]) -> Result<Value> {
+pub(crate) fn decode(lua: &Lua, (text, settings): (LuaString, Settings)) -> Result<Value> {
+    let text = text.as_bytes();
     let mut decoder = Decoder {
         lua,
+        settings,
         length: text.len(),
-        rest: text,
+        rest: &text,
     };
     let value = decoder.value(0)?;
     match decoder.rest.trim_ascii_start() {
@@ -151,6 +243,7 @@ pub(crate) fn decode(lua: &Lua, text: &[u8]) -> Result<Value> {
 
 struct Decoder<'a> {
     lua: &'a Lua,
+    settings: Settings,
     /// Length of the whole text, for the position in an error.
     length: usize,
     rest: &'a [u8],
@@ -176,16 +269,29 @@ impl Decoder<'_> {
             b"null" => Value::NULL,
             b"true" => Value::Boolean(true),
             b"false" => Value::Boolean(false),
-            [b'.', ..] => return None,
-            digits => Value::Number(str::from_utf8(digits).ok()?.parse().ok()?),
+            digits => Value::Number(self.number(digits)?),
         };
         self.rest = &self.rest[length..];
         Some(value)
     }
 
+    fn number(&self, text: &[u8]) -> Option<f64> {
+        let text = str::from_utf8(text).ok()?;
+        match text.strip_prefix('-').unwrap_or(text).as_bytes() {
+            [b'.', ..] => None,
+            [b'1'..=b'9', ..] | [b'0'] | [b'0', b'.' | b'e' | b'E', ..] => text.parse().ok(),
+            _ if !self.settings.decodes_invalid => None,
+            [b'0', b'x' | b'X', ..] => {
+                let text = Value::String(self.lua.create_string(text).ok()?);
+                self.lua.coerce_number(text).ok()?
+            }
+            _ => text.parse().ok(),
+        }
+    }
+
     /// Reads the rest of an array or an object, up to the bracket `end`.
     fn table(&mut self, end: u8, depth: usize) -> Result<Table> {
-        if depth > MAX_DEPTH {
+        if depth > self.settings.decode_depth {
             return Err(Error::runtime("Found too many nested data structures"));
         }
         let table = self.lua.create_table()?;

@@ -1,4 +1,5 @@
-//! Lua scripts: the Redis commands EVAL, EVALSHA, EVAL_RO, EVALSHA_RO and SCRIPT.
+//! Lua scripts: the Redis commands EVAL, EVALSHA, EVAL_RO, EVALSHA_RO and SCRIPT, and the stored
+//! functions of FUNCTION, FCALL and FCALL_RO.
 //!
 //! # What it is
 //!
@@ -19,7 +20,7 @@
 //!
 //! # How it works
 //!
-//! - `cache` stores the scripts for EVALSHA.
+//! - `cache` stores the scripts for EVALSHA, and `functions` the libraries for FCALL.
 //! - `sandbox` runs a script. `sandbox.lua` lists all functions that a script can call, and
 //!   `limits` stops it.
 //! - `calls` executes the Redis commands of a script, and `convert` converts between replies and
@@ -32,6 +33,7 @@ mod bit;
 mod cache;
 mod calls;
 mod convert;
+mod functions;
 mod json;
 mod limits;
 mod msgpack;
@@ -53,9 +55,11 @@ use storage::Batch;
 use cache::Source;
 use calls::Calls;
 use limits::Limit;
+use sandbox::{Entry, Sandbox};
+use script::{Flags, Script};
+
+pub use functions::stored_libraries;
 pub use limits::{NOT_BUSY, RunningScripts};
-use sandbox::Sandbox;
-use script::Script;
 
 /// A function that returns the time since a fixed moment. The time never decreases.
 pub type Clock = fn() -> Duration;
@@ -79,6 +83,13 @@ pub struct Interpreter {
     used: Cell<Duration>,
     /// Number of scripts executed so far, for the seed of `math.random`.
     runs: Cell<u64>,
+}
+
+/// The difference between a command such as EVAL and its variant that ends with `_RO`.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Writes {
+    Allowed,
+    Refused,
 }
 
 /// The reason why a command changes nothing.
@@ -115,9 +126,19 @@ impl Scripts for Interpreter {
         batch: &mut Batch,
     ) -> commands::Result<Reply> {
         let name = args[0].to_ascii_uppercase();
+        let writes = if name.ends_with(b"_RO") {
+            Writes::Refused
+        } else {
+            Writes::Allowed
+        };
         let result = match &name[..] {
+            b"FCALL" | b"FCALL_RO" => {
+                self.timed(|deadline| self.fcall(&args[1..], writes, context, batch, deadline))
+            }
+            b"FUNCTION" => self.function(&args[1], &args[2..], context, batch),
             b"SCRIPT" => self.script(&args[1], &args[2..], context, batch),
-            _ => self.timed(|deadline| self.eval(&name, &args[1..], context, batch, deadline)),
+            _ => self
+                .timed(|deadline| self.eval(&name, &args[1..], writes, context, batch, deadline)),
         };
         match result {
             Ok(reply) => Ok(reply),
@@ -158,6 +179,7 @@ impl Interpreter {
         &self,
         name: &[u8],
         args: &[Bytes],
+        writes: Writes,
         context: &Context<'_>,
         batch: &mut Batch,
         deadline: Duration,
@@ -174,32 +196,26 @@ impl Interpreter {
         } else {
             Script::parse(args[0].clone())?
         };
-        let flags = script.flags.unwrap_or_default();
-        let (is_read_only, is_full) = (
-            flags.no_writes || name.ends_with(b"_RO"),
-            context.is_full && !flags.allow_oom,
-        );
-        if is_full && !is_read_only && script.flags.is_some() {
-            return refuse(commands::OUT_OF_MEMORY);
-        }
-        let calls = Calls::new(
-            &Context {
-                is_full,
-                ..*context
-            },
-            is_read_only,
-        );
-        self.runs.update(|runs| runs + 1);
-        let seed = context.now.steady_ms.rotate_left(20) ^ self.runs.get();
+        let calls = admit(script.flags, writes, context)?;
+
         let (reply, changes) = self.in_sandbox(deadline, |sandbox| {
-            sandbox.run(&script, [keys, values], seed, calls)
+            let entry = Entry::Script {
+                script: sandbox.compile(&script)?,
+                sha: &script.sha,
+            };
+            sandbox.run(entry, [keys, values], self.next_seed(context), calls)
         })?;
         if !is_cached {
             cache::add(context.reader, &script, Source::Eval, batch)?;
         }
-        batch.set_frees_space(batch.frees_space() || changes.frees_space());
-        batch.extend(changes);
+        keep(changes, batch);
         Ok(reply)
+    }
+
+    /// Returns a seed for `math.random` that differs from that of the previous script.
+    fn next_seed(&self, context: &Context<'_>) -> u64 {
+        self.runs.update(|runs| runs + 1);
+        context.now.steady_ms.rotate_left(20) ^ self.runs.get()
     }
 
     /// Executes a subcommand of SCRIPT.
@@ -210,7 +226,6 @@ impl Interpreter {
         context: &Context<'_>,
         batch: &mut Batch,
     ) -> Result<Reply> {
-        let is_mode = |arg: &Bytes| matches!(&arg.to_ascii_uppercase()[..], b"SYNC" | b"ASYNC");
         match (&subcommand.to_ascii_uppercase()[..], args) {
             (b"LOAD", [text]) => self.timed(|deadline| {
                 let script = Script::parse(text.clone())?;
@@ -225,7 +240,7 @@ impl Interpreter {
                 });
                 replies.collect::<Result<_>>().map(Reply::Array)
             }
-            (b"FLUSH", [] | [_]) if args.iter().all(is_mode) => {
+            (b"FLUSH", [] | [_]) if args.iter().all(is_flush_mode) => {
                 cache::clear(batch);
                 Ok(Reply::OK)
             }
@@ -275,6 +290,39 @@ impl Interpreter {
             (result, None) => result,
         }
     }
+}
+
+/// Checks that a script or function with `flags` may run now, and returns its access to the data.
+fn admit<'a>(flags: Option<Flags>, writes: Writes, context: &Context<'a>) -> Result<Calls<'a>> {
+    let has_flag = |name| flags.is_some_and(|flags| flags.has(name));
+    let is_read_only = writes == Writes::Refused || has_flag("no-writes");
+    let is_full = context.is_full && !has_flag("allow-oom");
+
+    // A script that declares its flags is refused before it runs.
+    if flags.is_some() && !has_flag("no-writes") {
+        if writes == Writes::Refused {
+            return refuse("ERR Can not execute a script with write flag using *_ro command.");
+        }
+        if is_full {
+            return refuse(commands::OUT_OF_MEMORY);
+        }
+    }
+
+    let context = Context {
+        is_full,
+        ..*context
+    };
+    Ok(Calls::new(&context, is_read_only))
+}
+
+/// Adds the `changes` of a script to `batch`.
+fn keep(changes: Batch, batch: &mut Batch) {
+    batch.set_frees_space(batch.frees_space() || changes.frees_space());
+    batch.extend(changes);
+}
+
+fn is_flush_mode(arg: &Bytes) -> bool {
+    arg.eq_ignore_ascii_case(b"SYNC") || arg.eq_ignore_ascii_case(b"ASYNC")
 }
 
 /// Splits `args` into the first `count` arguments, which are keys, and the others.

@@ -1,6 +1,6 @@
 -- Everything that a script can call. A script never sees the real global variables, only `globals` and `libraries` below.
 
-local host, bit, null = ...
+local host, bit, cjson, reset_cjson = ...
 local floor, format, sort = math.floor, string.format, table.sort
 local pcall, rawset, setfenv, setmetatable, unpack, xpcall = pcall, rawset, setfenv, setmetatable, unpack, xpcall
 
@@ -12,6 +12,11 @@ local function expect(value, wanted, name)
 end
 
 -- Errors -------------------------------------------------------------------------------------------------------------
+
+-- Raises an error that has the text of Redis, without the script's name and line before it.
+local function fail(message)
+  error({ err = "ERR " .. message })
+end
 
 -- `host.catch` fails if the script has exceeded a limit.
 local function after_pcall(is_ok, ...)
@@ -33,6 +38,57 @@ local function safe_xpcall(body, handler)
   return after_xpcall(handler, safe_pcall(body))
 end
 
+-- Coroutines ---------------------------------------------------------------------------------------------------------
+
+-- Lua ends the process if memory runs out while it changes a coroutine that does not run. So `resume` passes only one value, for which the
+-- coroutine's stack has room, and the messages that Lua may then need always exist.
+KEPT_MESSAGES = { "C stack overflow", "error in error handling" }
+
+local create, resume, status, yield = coroutine.create, coroutine.resume, coroutine.status, coroutine.yield
+
+local function spread(values)
+  return unpack(values, 1, values.count)
+end
+
+function coroutine.create(body)
+  expect(body, "function", "create")
+  return create(function(values) return body(spread(values)) end)
+end
+
+function coroutine.yield(...)
+  return spread(yield(...))
+end
+
+function coroutine.resume(thread, ...)
+  local state = status(expect(thread, "thread", "resume"))
+  if state ~= "suspended" then return false, "cannot resume " .. state .. " coroutine" end
+  -- Each coroutine counts its own instructions, so many short ones would never check the time.
+  host.check_time()
+  return after_pcall(resume(thread, { count = select("#", ...), ... }))
+end
+
+local function raise_failure(is_ok, ...)
+  if is_ok then return ... end
+  error((...), 0)
+end
+
+function coroutine.wrap(body)
+  local thread = coroutine.create(body)
+  return function(...) return raise_failure(coroutine.resume(thread, ...)) end
+end
+
+-- Garbage ------------------------------------------------------------------------------------------------------------
+
+-- The results of the options that would change the collector for later scripts. They have no effect.
+local IGNORED_OPTIONS = { stop = 0, restart = 0, setpause = 200, setstepmul = 200 }
+
+local function safe_collectgarbage(option, size)
+  host.check_time()
+  if option == nil or option == "collect" or option == "count" then return collectgarbage(option) end
+  if option == "step" then return collectgarbage(option, math.min(math.max(size or 0, 0), 2 ^ 16)) end
+  return IGNORED_OPTIONS[option] or error("bad argument to 'collectgarbage' (invalid option)", 2)
+end
+
 -- Tables -------------------------------------------------------------------------------------------------------------
 
 -- Lua's unpack overflows when it computes the length of a huge range (CVE-2025-46817).
@@ -52,7 +108,7 @@ end
 
 -- Strings ------------------------------------------------------------------------------------------------------------
 
-string.dump, string.gfind = nil, nil
+string.dump = nil
 
 -- Scripts can call methods such as text:sub(2), but cannot reach the table that contains them.
 getmetatable("").__metatable = false
@@ -85,7 +141,8 @@ end
 -- Binary formats -----------------------------------------------------------------------------------------------------
 
 -- The host returns unpacked values in a table, because it can refer to only a few thousand Lua values at a time.
-local cmsgpack, struct = { pack = host.pack_msgpack }, { pack = host.pack_struct, size = host.struct_size }
+local cmsgpack = { _NAME = "cmsgpack", pack = host.pack_msgpack }
+local struct = { pack = host.pack_struct, size = host.struct_size }
 
 function cmsgpack.unpack(bytes)
   local values, count = host.unpack_msgpack(bytes, 2 ^ 31, 0)
@@ -108,10 +165,23 @@ end
 
 -- Redis --------------------------------------------------------------------------------------------------------------
 
-local redis = { sha1hex = host.sha1hex, LOG_DEBUG = 0, LOG_VERBOSE = 1, LOG_NOTICE = 2, LOG_WARNING = 3 }
-
 local major, minor, patch = string.match(host.redis_version, "(%d+)%.(%d+)%.(%d+)")
-redis.REDIS_VERSION, redis.REDIS_VERSION_NUM = host.redis_version, major * 0x10000 + minor * 0x100 + patch
+
+-- The part of `redis` that a library can use while it is loaded.
+local loading_redis = {
+  LOG_DEBUG = 0, LOG_VERBOSE = 1, LOG_NOTICE = 2, LOG_WARNING = 3,
+  REDIS_VERSION = host.redis_version, REDIS_VERSION_NUM = major * 0x10000 + minor * 0x100 + patch,
+}
+
+-- The message is dropped: clients must not write to the server's log.
+function loading_redis.log(level, ...)
+  if select("#", ...) == 0 then fail("redis.log() requires two arguments or more.") end
+  level = tonumber(level) or fail("First argument must be a number (log level).")
+  if level < 0 or level > 3 then fail("Invalid debug level.") end
+end
+
+local redis = { sha1hex = host.sha1hex, REPL_NONE = 0, REPL_AOF = 1, REPL_SLAVE = 2, REPL_REPLICA = 2, REPL_ALL = 3 }
+for name, value in pairs(loading_redis) do redis[name] = value end
 
 function redis.status_reply(text)
   return { ok = expect(text, "string", "status_reply") }
@@ -122,44 +192,134 @@ function redis.error_reply(text)
   return { err = text:find(" ") and text or "ERR " .. text }
 end
 
--- The message is dropped: clients must not write to the server's log.
-function redis.log() end
+function redis.setresp(...)
+  if select("#", ...) ~= 1 then fail("redis.setresp() requires one argument.") end
+  local version = tonumber((...))
+  if version ~= 2 and version ~= 3 then fail("RESP version must be 2 or 3.") end
+  host.use_resp3(version == 3)
+end
+
+-- All nodes must have the same data, so all changes are stored and replicated anyway.
+function redis.set_repl(...)
+  if select("#", ...) ~= 1 then fail("redis.set_repl() requires one argument.") end
+  local targets = tonumber((...)) or 0
+  if targets < 0 or targets > 3 then fail("Invalid replication flags. Use REPL_AOF, REPL_REPLICA, REPL_ALL or REPL_NONE.") end
+end
+
+-- As in Redis without its debugger, these two do nothing.
+function redis.breakpoint() return false end
+function redis.debug() end
 
 -- Scripts for Redis 3 and 4 ask with this function that their effects are replicated, which is always the case.
 function redis.replicate_commands() return true end
 
--- Running a script ---------------------------------------------------------------------------------------------------
+-- Code in strings ----------------------------------------------------------------------------------------------------
+
+-- The global variables of the running script or library.
+local environment
+
+local function safe_loadstring(text, name)
+  text = expect(text, "string", "loadstring")
+  -- Lua does not verify bytecode, so bytecode could read and write any memory.
+  if text:byte() == 27 then return nil, "attempt to load a binary chunk" end
+  host.check_code(text)
+
+  -- Lua cuts the name at a zero byte, and does not protect this copy from the garbage collector (CVE-2025-49844).
+  name = expect(name or text, "string", "loadstring"):match("^%Z*")
+  local chunk, problem = loadstring(text, name)
+  if chunk then return setfenv(chunk, environment) end
+  return nil, (host.catch(problem))
+end
+
+local function read_all(read)
+  local pieces = {}
+  for piece in read do
+    if piece == "" then break end
+    pieces[#pieces + 1] = expect(piece, "string", "load")
+  end
+  return table.concat(pieces)
+end
+
+local function safe_load(read, name)
+  local is_ok, text = safe_pcall(read_all, expect(read, "function", "load"))
+  if not is_ok then return nil, text end
+  return safe_loadstring(text, name or "=(load)")
+end
+
+-- Global variables ---------------------------------------------------------------------------------------------------
 
 local globals = {
-  _VERSION = _VERSION, assert = assert, error = error, getmetatable = getmetatable, ipairs = ipairs, next = next, pairs = pairs,
+  _VERSION = _VERSION, assert = assert, error = error, gcinfo = gcinfo, getmetatable = getmetatable, ipairs = ipairs, next = next, pairs = pairs,
   rawequal = rawequal, rawget = rawget, rawset = rawset, select = select, setmetatable = setmetatable,
   tonumber = tonumber, tostring = tostring, type = type,
-  pcall = safe_pcall, xpcall = safe_xpcall, unpack = safe_unpack,
+  collectgarbage = safe_collectgarbage, load = safe_load, loadstring = safe_loadstring, pcall = safe_pcall, xpcall = safe_xpcall, unpack = safe_unpack,
 }
 
 -- For each library, the metatable through which scripts read it.
 local libraries = {}
-local cjson = { null = null, decode = host.decode_json, encode = host.encode_json }
 for name, library in pairs({
-  bit = bit, cjson = cjson, cmsgpack = cmsgpack, math = math, redis = redis, server = redis, string = string, struct = struct, table = table,
+  bit = bit, cjson = cjson, cmsgpack = cmsgpack, coroutine = coroutine, math = math, redis = redis, server = redis, string = string, struct = struct,
+  table = table,
 }) do
   libraries[name] = { __index = library, __metatable = false }
 end
 
-local environment_rules = { __metatable = false }
+local function refuse_read(_, name)
+  error("Script attempted to access nonexistent global variable '" .. tostring(name) .. "'", 2)
+end
 
--- A script gets its own empty table in front of each library, so that its changes do not reach other scripts.
-function environment_rules.__index(environment, name)
-  if name == "_G" then return environment end
-  local value = globals[name] or libraries[name] and setmetatable({}, libraries[name])
-  if value == nil then error("Script attempted to access nonexistent global variable '" .. tostring(name) .. "'", 2) end
-  rawset(environment, name, value)
+local function refuse_write()
+  error("Attempt to modify a readonly table", 2)
+end
+
+-- True while the code of a library runs, outside of its functions.
+local is_loading = false
+
+local environment_rules = { __newindex = refuse_write, __metatable = false }
+
+-- A script gets its own empty table in front of each library, so that its changes do not reach other scripts. A library that is being loaded gets
+-- nothing, as in Redis. So it registers the same functions each time.
+function environment_rules.__index(variables, name)
+  local value = name == "_G" and variables or globals[name] or libraries[name] and setmetatable({}, libraries[name])
+  if is_loading or not value then error("Script attempted to access nonexistent global variable '" .. tostring(name) .. "'", 2) end
+  rawset(variables, name, value)
   return value
 end
 
-function environment_rules.__newindex()
-  error("Attempt to modify a readonly table", 2)
+-- Stored functions ---------------------------------------------------------------------------------------------------
+
+local loading_rules = { __index = setmetatable(loading_redis, { __index = refuse_read }), __newindex = refuse_write, __metatable = false }
+
+local function load_library(library, register)
+  local api = setmetatable({ register_function = register }, loading_rules)
+  rawset(environment, "redis", api)
+  rawset(environment, "server", api)
+  is_loading = true
+  library()
+  is_loading = false
+  rawset(environment, "redis", nil)
+  rawset(environment, "server", nil)
 end
+
+-- Returns the only function among the named arguments of `redis.register_function`.
+local function named_callback(arguments)
+  for _, value in next, arguments do
+    if type(value) == "function" then return value end
+  end
+end
+
+-- Returns the function that `library` registers after `position` others.
+local function find_function(library, position)
+  local found
+  load_library(library, function(first, callback)
+    if not is_loading then fail("redis.register_function can only be called on FUNCTION LOAD command") end
+    if position == 0 then found = callback or named_callback(first) end
+    position = position - 1
+  end)
+  return found
+end
+
+-- Running a script ---------------------------------------------------------------------------------------------------
 
 local NO_VARIABLES, line = {}, nil
 
@@ -168,16 +328,29 @@ local function remember_line(problem)
   return problem
 end
 
--- Returns true and the script's result, or false, the error and its line.
-local function run(script, keys, arguments, redis_call, redis_pcall, seed)
-  redis.call, redis.pcall = redis_call, redis_pcall
-  set_seed(seed)
-  setfenv(script, setmetatable({ KEYS = keys, ARGV = arguments }, environment_rules))
-  line = nil
-  local is_ok, result = xpcall(script, remember_line)
-  -- The compiled script is kept. It must not keep its variables in memory.
-  setfenv(script, NO_VARIABLES)
+-- Calls `body` while `code` has the global `variables`. Returns true and the result, or false, the error and its line.
+local function protect(code, variables, body)
+  environment = setmetatable(variables, environment_rules)
+  is_loading, line = false, nil
+  setfenv(code, environment)
+  local is_ok, result = xpcall(body, remember_line)
+  -- The compiled code is kept. It must not keep its variables in memory.
+  setfenv(code, NO_VARIABLES)
+  environment = nil
   return is_ok, result, line
 end
 
-return run
+-- Runs the script `code`. With a `position`, `code` is a library, and this runs one of its functions.
+local function run(code, position, keys, arguments, redis_call, redis_pcall, acl_check_cmd, seed)
+  redis.call, redis.pcall, redis.acl_check_cmd = redis_call, redis_pcall, acl_check_cmd
+  set_seed(seed)
+  reset_cjson()
+  if not position then return protect(code, { KEYS = keys, ARGV = arguments }, code) end
+  return protect(code, {}, function() return find_function(code, position)(keys, arguments) end)
+end
+
+local function register_functions(library, register)
+  return protect(library, {}, function() load_library(library, register) end)
+end
+
+return run, register_functions

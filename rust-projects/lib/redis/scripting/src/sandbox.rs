@@ -9,19 +9,17 @@ use bytes::Bytes;
 use commands::ScriptLimits;
 use mlua::chunk::ChunkMode;
 use mlua::{
-    Error, FromLuaMulti, Function, HookTriggers, IntoLuaMulti, Lua, LuaOptions, LuaString, StdLib,
-    Table, Value, VmState,
+    Error, FromLuaMulti, Function, HookTriggers, IntoLuaMulti, Lua, LuaOptions, LuaString,
+    MultiValue, StdLib, Table, Value, VmState,
 };
-use resp::Reply;
+use resp::{Protocol, Reply};
 use storage::Batch;
 
 use crate::calls::Calls;
 use crate::limits::{Guard, Limit};
-use crate::script::{Script, sha1_hex};
-use crate::{Clock, Failure, Result, bit, convert, json, msgpack, structs};
+use crate::script::{Kind, Script, sha1_hex};
+use crate::{Clock, Failure, Result, bit, convert, json, msgpack, refuse, structs};
 
-/// The name of every script in error messages, as in Redis.
-const SCRIPT_NAME: &str = "@user_script";
 /// Number of Lua instructions between two checks of the time.
 const CHECK_INSTRUCTIONS: u32 = 1000;
 /// If compiled scripts and garbage use more than this many bytes, the Lua state is not reused for
@@ -30,20 +28,45 @@ const MAX_KEPT_BYTES: usize = 8 << 20;
 /// Maximum number of stack frames that are searched to find the script's current line.
 const MAX_SEARCHED_CALLS: usize = 16;
 
-/// An error reply to `redis.call`, wrapped as a Lua error.
+/// An error reply, for example to `redis.call`, wrapped as a Lua error.
 #[derive(Debug, thiserror::Error)]
 #[error("{0}")]
 struct CommandError(String);
+
+/// Returns a Lua error whose `message` begins with an error code.
+pub(crate) fn error_reply(message: impl Into<String>) -> Error {
+    Error::external(CommandError(message.into()))
+}
+
+/// The compiled code that [`Sandbox::run`] calls.
+pub(crate) enum Entry<'a> {
+    Script {
+        script: Function,
+        sha: &'a str,
+    },
+    /// The function that `library` registers after `position` others.
+    Function {
+        library: Function,
+        name: &'a str,
+        position: u32,
+    },
+}
+
+/// The results of `run` and `register_functions` in `sandbox.lua`: true and a value, or false, an
+/// error and its line.
+type Ending = (bool, Value, Option<usize>);
 
 pub(crate) struct Sandbox {
     pub(crate) guard: Arc<Guard>,
     /// The function `run` of `sandbox.lua`.
     run: Function,
-    /// The compiled scripts by their hash.
+    /// The function `register_functions` of `sandbox.lua`.
+    register_functions: Function,
+    /// The compiled scripts and libraries by their hash.
     compiled: Table,
-    /// A reference that keeps the script's name alive. Lua's parser does not protect the name from
+    /// References that keep the names of the code alive. Lua's parser does not protect a name from
     /// the garbage collector (CVE-2025-49844).
-    _name: LuaString,
+    _names: [LuaString; 2],
     lua: Lua,
 }
 
@@ -52,38 +75,21 @@ impl Sandbox {
         let libraries = StdLib::STRING | StdLib::TABLE | StdLib::MATH;
         let lua = Lua::new_with(libraries, LuaOptions::new())?;
         let guard = Arc::new(Guard::new(clock));
-        let host = lua.create_table_from([
-            ("catch", function(&lua, &guard, catch)?),
-            ("encode_json", function(&lua, &guard, json::encode)?),
-            (
-                "decode_json",
-                lua.create_function(|lua, text: LuaString| json::decode(lua, &text.as_bytes()))?,
-            ),
-            ("pack_msgpack", function(&lua, &guard, msgpack::pack)?),
-            ("unpack_msgpack", function(&lua, &guard, msgpack::unpack)?),
-            ("pack_struct", function(&lua, &guard, structs::pack)?),
-            ("unpack_struct", function(&lua, &guard, structs::unpack)?),
-            (
-                "struct_size",
-                function(&lua, &guard, |_, format: LuaString, guard| {
-                    structs::size(&format.as_bytes(), guard)
-                })?,
-            ),
-            (
-                "sha1hex",
-                lua.create_function(|_, text: LuaString| Ok(sha1_hex(&text.as_bytes())))?,
-            ),
-            (
-                "current_line",
-                lua.create_function(|lua, ()| Ok(current_line(lua)))?,
-            ),
-        ])?;
-        host.raw_set("redis_version", commands::REDIS_VERSION)?;
+
+        let host = host_functions(&lua, &guard)?;
         // The pattern matcher calls this function: see `lua_changes.h`.
-        let check_time = function(&lua, &guard, |_, (), guard| guard.check())?;
-        lua.set_named_registry_value("check_time", check_time)?;
+        lua.set_named_registry_value("check_time", host.raw_get::<Function>("check_time")?)?;
+
+        let encode = function(&lua, &guard, json::encode)?;
+        let decode = lua.create_function(json::decode)?;
+        let setup = lua.load(include_str!("cjson.lua")).set_name("=cjson");
+        let (cjson, reset_cjson): (Table, Function) =
+            setup.call((encode, decode, Value::NULL, json::MAX_DEPTH))?;
+
         let setup = lua.load(include_str!("sandbox.lua")).set_name("=library");
-        let run = setup.call((host, bit::library(&lua)?, Value::NULL))?;
+        let (run, register_functions) =
+            setup.call((host, bit::library(&lua)?, cjson, reset_cjson))?;
+
         let triggers = HookTriggers::new().every_nth_instruction(CHECK_INSTRUCTIONS);
         let timer = Arc::clone(&guard);
         lua.set_global_hook(triggers, move |_, _| {
@@ -92,8 +98,12 @@ impl Sandbox {
         Ok(Self {
             guard,
             run,
+            register_functions,
             compiled: lua.create_table()?,
-            _name: lua.create_string(SCRIPT_NAME)?,
+            _names: [
+                lua.create_string(Kind::Script.chunk_name())?,
+                lua.create_string(Kind::Library.chunk_name())?,
+            ],
             lua,
         })
     }
@@ -111,71 +121,177 @@ impl Sandbox {
         self.guard.exceeded().is_none() && self.guard.memory_bytes(&self.lua) <= MAX_KEPT_BYTES
     }
 
+    /// Returns the compiled script or library with the hash `sha`, if this state has it.
+    pub(crate) fn compiled(&self, sha: &str) -> Result<Option<Function>> {
+        Ok(self.compiled.raw_get(sha)?)
+    }
+
     pub(crate) fn compile(&self, script: &Script) -> Result<Function> {
         self.guard.check_text(&script.text)?;
-        if let Some(function) = self.compiled.raw_get(&*script.sha)? {
+        self.compile_stored(script)
+    }
+
+    /// Works like [`Sandbox::compile`], but accepts any length. So a stored function still works if
+    /// the limit is lowered.
+    pub(crate) fn compile_stored(&self, script: &Script) -> Result<Function> {
+        if let Some(function) = self.compiled(&script.sha)? {
             return Ok(function);
         }
-        let chunk = self.lua.load(&script.code[..]).set_name(SCRIPT_NAME);
+
+        let chunk = self
+            .lua
+            .load(&script.code[..])
+            .set_name(script.kind.chunk_name());
         // Lua does not verify bytecode, so bytecode could read and write any memory.
-        let function = chunk.set_mode(ChunkMode::Text).into_function()?;
+        let function = match chunk.set_mode(ChunkMode::Text).into_function() {
+            Err(Error::SyntaxError { message, .. }) => {
+                let subject = match script.kind {
+                    Kind::Script => "script (new function)",
+                    Kind::Library => "function",
+                };
+                let message = convert::line(message.as_bytes());
+                return refuse(format!("ERR Error compiling {subject}: {message}"));
+            }
+            other => other?,
+        };
         self.compiled.raw_set(&*script.sha, &function)?;
         Ok(function)
     }
 
-    /// Runs a script with `args` as KEYS and ARGV, and returns its reply and its changes. As in
-    /// Redis, the changes before an error in the script are kept.
+    /// Runs a library, and passes the arguments of each `redis.register_function` to `register`.
+    pub(crate) fn register_functions(
+        &self,
+        library: Function,
+        register: impl FnMut(&Lua, MultiValue) -> mlua::Result<()>,
+    ) -> Result<()> {
+        let (is_ok, value, _): Ending = self.lua.scope(|scope| {
+            let register = scope.create_function_mut(register)?;
+            self.register_functions.call((library, register))
+        })?;
+        if is_ok {
+            return Ok(());
+        }
+
+        let message = self.error_message(value)?;
+        refuse(format!("ERR Error registering functions: {message}"))
+    }
+
+    /// Runs a script or a function with `args` as its keys and its other arguments. Returns its
+    /// reply and its changes. As in Redis, the changes before an error in the script are kept.
     pub(crate) fn run(
         &self,
-        script: &Script,
+        entry: Entry<'_>,
         args: [&[Bytes]; 2],
         seed: u64,
         calls: Calls<'_>,
     ) -> Result<(Reply, Batch)> {
         let (lua, guard) = (&self.lua, &*self.guard);
-        let function = self.compile(script)?;
+        let (code, position, name, kind) = match entry {
+            Entry::Script { script, sha } => (script, None, sha, Kind::Script),
+            Entry::Function {
+                library,
+                name,
+                position,
+            } => (library, Some(position), name, Kind::Library),
+        };
         let [keys, values] =
             args.map(|args| convert::list(lua, args.iter().cloned().map(Reply::Bulk)));
         let mut hasher = DefaultHasher::new();
         hasher.write_u64(seed);
         let seed = hasher.finish() as u32;
+        lua.set_app_data(Protocol::Resp2);
+
         let calls = RefCell::new(calls);
         let execute = |values| calls.borrow_mut().call(values, guard);
         let result = lua.scope(|scope| {
             let call = scope.create_function(|lua, values| match execute(values)? {
-                Reply::Error(message) => Err(Error::external(CommandError(message.into()))),
-                reply => convert::to_lua(lua, reply),
+                Reply::Error(message) => Err(error_reply(message)),
+                reply => convert::to_lua(lua, reply, protocol(lua)),
             })?;
-            let pcall =
-                scope.create_function(|lua, values| convert::to_lua(lua, execute(values)?))?;
-            self.run.call((function, keys?, values?, call, pcall, seed))
+            let pcall = scope.create_function(|lua, values| {
+                convert::to_lua(lua, execute(values)?, protocol(lua))
+            })?;
+            let may_call =
+                scope.create_function(|_, values| calls.borrow().is_permitted(values, guard))?;
+            self.run
+                .call((code, position, keys?, values?, call, pcall, may_call, seed))
         });
         let changes = calls.into_inner().finish().map_err(Failure::Data)?;
-        let (is_ok, value, line): (bool, Value, Option<usize>) = result?;
+        let (is_ok, value, line): Ending = result?;
         if is_ok {
-            return Ok((convert::to_reply(value, guard)?, changes));
+            return Ok((convert::to_reply(value, protocol(lua), guard)?, changes));
         }
-        let (message, has_code) = catch(lua, value, guard)?;
-        let message = match lua.coerce_string(message)? {
+
+        let message = self.error_message(value)?;
+        let place = line.map(|line| format!(", on {}:{line}.", kind.chunk_name()));
+        let place = place.unwrap_or_default();
+        let reply = Reply::error(format!("{message} script: {name}{place}"));
+        Ok((reply, changes))
+    }
+
+    /// Returns the text of an error that the code has not caught, with an error code.
+    fn error_message(&self, error: Value) -> Result<String> {
+        let (message, has_code) = catch(&self.lua, error, &self.guard)?;
+        let message = match self.lua.coerce_string(message)? {
             Some(text) => convert::line(&text.as_bytes()),
             None => "unknown error".to_owned(),
         };
         let code = if has_code { "" } else { "ERR " };
-        let place = line.map(|line| format!(", on {SCRIPT_NAME}:{line}."));
-        let (sha, place) = (&script.sha, place.unwrap_or_default());
-        let reply = Reply::error(format!("{code}{message} script: {sha}{place}"));
-        Ok((reply, changes))
+        Ok(format!("{code}{message}"))
     }
+}
+
+/// Returns the table `host` of `sandbox.lua`.
+fn host_functions(lua: &Lua, guard: &Arc<Guard>) -> mlua::Result<Table> {
+    let struct_size =
+        |_: &Lua, format: LuaString, guard: &Guard| structs::size(&format.as_bytes(), guard);
+    let check_code = |_: &Lua, code: LuaString, guard: &Guard| {
+        let fits = guard.check_text(&code.as_bytes());
+        fits.map_err(|limit| guard.stop(limit))?;
+        guard.check()
+    };
+    let sha1hex = |_: &Lua, text: LuaString| Ok(sha1_hex(&text.as_bytes()));
+    let use_resp3 = |lua: &Lua, is_on: bool| {
+        lua.set_app_data(if is_on {
+            Protocol::Resp3
+        } else {
+            Protocol::Resp2
+        });
+        Ok(())
+    };
+
+    let host = lua.create_table_from([
+        ("catch", function(lua, guard, catch)?),
+        (
+            "check_time",
+            function(lua, guard, |_, (), guard| guard.check())?,
+        ),
+        ("check_code", function(lua, guard, check_code)?),
+        ("pack_msgpack", function(lua, guard, msgpack::pack)?),
+        ("unpack_msgpack", function(lua, guard, msgpack::unpack)?),
+        ("pack_struct", function(lua, guard, structs::pack)?),
+        ("unpack_struct", function(lua, guard, structs::unpack)?),
+        ("struct_size", function(lua, guard, struct_size)?),
+        ("sha1hex", lua.create_function(sha1hex)?),
+        ("use_resp3", lua.create_function(use_resp3)?),
+        (
+            "current_line",
+            lua.create_function(|lua, ()| Ok(current_line(lua)))?,
+        ),
+    ])?;
+    host.raw_set("redis_version", commands::REDIS_VERSION)?;
+    Ok(host)
+}
+
+/// Returns the protocol that the running script has chosen with `redis.setresp`.
+fn protocol(lua: &Lua) -> Protocol {
+    lua.app_data_ref().map_or(Protocol::Resp2, |chosen| *chosen)
 }
 
 impl From<Error> for Failure {
     fn from(error: Error) -> Self {
         match root_cause(&error) {
             Error::MemoryError(_) => Limit::Memory.into(),
-            Error::SyntaxError { message, .. } => Self::Refused(format!(
-                "ERR Error compiling script (new function): {}",
-                convert::line(message.as_bytes())
-            )),
             other => Self::Refused(format!(
                 "ERR the script failed and changed nothing: {other}"
             )),
@@ -237,7 +353,8 @@ fn root_cause(error: &Error) -> &Error {
 fn current_line(lua: &Lua) -> Option<usize> {
     (0..MAX_SEARCHED_CALLS).find_map(|level| {
         lua.inspect_stack(level, |call| {
-            let is_script = call.source().source.as_deref() == Some(SCRIPT_NAME);
+            let names = [Kind::Script, Kind::Library].map(Kind::chunk_name);
+            let is_script = call.source().source.is_some_and(|it| names.contains(&&*it));
             call.current_line().filter(|_| is_script)
         })?
     })

@@ -10,15 +10,59 @@ pub(crate) struct Script {
     pub(crate) code: Bytes,
     /// SHA-1 hash of the text in lower-case hexadecimal digits.
     pub(crate) sha: String,
-    /// `None` if the script has no `#!` line.
+    /// `None` for a library, and if the script has no `#!` line.
     pub(crate) flags: Option<Flags>,
+    pub(crate) kind: Kind,
 }
 
-/// The flags `no-writes` and `allow-oom`. The other flags of Redis have no effect.
-#[derive(Clone, Copy, Default)]
+#[derive(Clone, Copy)]
+pub(crate) enum Kind {
+    /// A script for EVAL.
+    Script,
+    /// A library of stored functions.
+    Library,
+}
+
+impl Kind {
+    /// Returns the name of the code in error messages, as in Redis.
+    pub(crate) const fn chunk_name(self) -> &'static str {
+        match self {
+            Self::Script => "@user_script",
+            Self::Library => "@user_function",
+        }
+    }
+}
+
+/// The flags of a script or a function. Only the first two of [`Flags::NAMES`] have an effect.
+#[derive(Clone, Copy, Default, PartialEq, Eq)]
 pub(crate) struct Flags {
-    pub(crate) no_writes: bool,
-    pub(crate) allow_oom: bool,
+    /// One bit for each of [`Flags::NAMES`], beginning with the lowest one.
+    pub(crate) bits: u8,
+}
+
+impl Flags {
+    const NAMES: [&str; 5] = [
+        "no-writes",
+        "allow-oom",
+        "allow-stale",
+        "no-cluster",
+        "allow-cross-slot-keys",
+    ];
+
+    /// Returns these flags and the one called `name`; `None` if there is no such flag.
+    pub(crate) fn with(self, name: &str) -> Option<Self> {
+        let position = Self::NAMES.iter().position(|known| *known == name)?;
+        let bits = self.bits | 1 << position;
+        Some(Self { bits })
+    }
+
+    pub(crate) fn has(self, name: &str) -> bool {
+        self.with(name) == Some(self)
+    }
+
+    pub(crate) fn names(self) -> impl Iterator<Item = &'static str> {
+        Self::NAMES.into_iter().filter(move |name| self.has(name))
+    }
 }
 
 impl Script {
@@ -40,7 +84,19 @@ impl Script {
             text,
             code,
             flags,
+            kind: Kind::Script,
         })
+    }
+
+    /// Returns the script of a library, whose first line has `first_line_bytes`.
+    pub(crate) fn library(text: Bytes, first_line_bytes: usize) -> Self {
+        Self {
+            sha: sha1_hex(&text),
+            code: text.slice(first_line_bytes..),
+            text,
+            flags: None,
+            kind: Kind::Library,
+        }
     }
 }
 
@@ -56,11 +112,9 @@ fn parse_flags(line: &str) -> Result<Flags> {
             return refuse(format!("ERR Unknown lua shebang option: {word}"));
         };
         for flag in flags.split_terminator(',') {
-            match flag {
-                "no-writes" => found.no_writes = true,
-                "allow-oom" => found.allow_oom = true,
-                "allow-stale" | "no-cluster" | "allow-cross-slot-keys" => {}
-                _ => return refuse(format!("ERR Unexpected flag in script shebang: {flag}")),
+            match found.with(flag) {
+                Some(more) => found = more,
+                None => return refuse(format!("ERR Unexpected flag in script shebang: {flag}")),
             }
         }
     }

@@ -6,6 +6,9 @@ use storage::{Direction, Engine, KeyRange, Limits, MemoryEngine, Reader};
 
 use super::*;
 
+mod api;
+mod functions;
+
 /// A clock that advances by one millisecond each time it is read.
 fn fast_clock() -> Duration {
     thread_local!(static READS: Cell<u64> = const { Cell::new(0) });
@@ -280,12 +283,12 @@ fn caught_errors_count_towards_the_memory_limit() {
 #[test]
 fn script_cannot_reach_dangerous_functions() {
     let store = Store::new(stopped_clock);
-    let names = "load loadstring loadfile dofile require package io os debug print newproxy collectgarbage getfenv setfenv coroutine";
+    let names = "loadfile dofile require package io os debug print newproxy getfenv setfenv";
     for name in names.split(' ') {
         let reply = store.eval(&format!("return _G.{name}"));
         assert!(reply.contains("nonexistent global variable"), "{name}");
     }
-    let hidden = "return string.dump or ('').dump or ('').gfind or getmetatable('') or getmetatable(_G) or 7";
+    let hidden = "return string.dump or ('').dump or getmetatable('') or getmetatable(_G) or 7";
     assert_eq!(store.eval(hidden), ":7");
 }
 

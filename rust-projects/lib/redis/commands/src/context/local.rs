@@ -1,9 +1,10 @@
 //! The state that a server keeps in memory for the commands of all connections.
 
 use std::sync::atomic::{AtomicBool, AtomicU16, AtomicU64, Ordering};
-use std::sync::{Mutex, MutexGuard, OnceLock, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 
 use bytes::Bytes;
+use resp::Reply;
 use storage::{Direction, Op, Reader};
 
 use crate::clock::StoreTime;
@@ -38,16 +39,25 @@ pub struct LocalState {
     evictor: Mutex<Option<Evictor>>,
     /// True if there is an evictor. Without one, commands need not take its lock.
     has_limit: AtomicBool,
-    receivers: Option<Receivers>,
+    host: OnceLock<Arc<dyn Host>>,
     keyspace_events: AtomicU16,
 }
 
-/// A function that counts the subscribers of a message.
-struct Receivers(Box<dyn Fn(&Message) -> i64 + Send + Sync>);
+/// The server that executes the commands. It knows the clients and the process.
+pub trait Host: Send + Sync {
+    /// Returns the number of subscribers that would get `message`.
+    fn receivers(&self, message: &Message) -> i64;
 
-impl std::fmt::Debug for Receivers {
+    /// Executes COMMAND, INFO, LASTSAVE, LOLWUT or PUBSUB for a script. `args` begin with the name.
+    ///
+    /// # Errors
+    /// Reading the data of `context` failed.
+    fn execute(&self, args: &[Bytes], context: &Context<'_>) -> Result<Reply>;
+}
+
+impl std::fmt::Debug for dyn Host {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.write_str("Receivers")
+        f.write_str("Host")
     }
 }
 
@@ -74,17 +84,14 @@ impl LocalState {
         Ok(state)
     }
 
-    /// Lets PUBLISH reply with the result of `count`, instead of 0.
-    #[must_use]
-    pub fn with_receivers(self, count: impl Fn(&Message) -> i64 + Send + Sync + 'static) -> Self {
-        Self {
-            receivers: Some(Receivers(Box::new(count))),
-            ..self
-        }
+    /// Connects the commands to their server, unless this was done before. Without a host, PUBLISH
+    /// replies 0, and scripts cannot call INFO.
+    pub fn set_host(&self, host: &Arc<impl Host + 'static>) {
+        self.host.get_or_init(|| Arc::clone(host) as Arc<dyn Host>);
     }
 
-    pub(crate) fn receivers(&self, message: &Message) -> i64 {
-        self.receivers.as_ref().map_or(0, |count| count.0(message))
+    pub(crate) fn host(&self) -> Option<&dyn Host> {
+        self.host.get().map(Arc::as_ref)
     }
 
     /// Chooses the keyspace notifications that commands publish from now on.

@@ -36,7 +36,9 @@ fn send(message: &Message, context: &Context<'_>, batch: &mut Batch) -> Outcome 
         return refuse("ERR the name of a channel may have at most 64 KiB");
     }
     message.add_to(batch);
-    Ok(Reply::Integer(context.local.receivers(message)))
+
+    let receivers = context.local.host().map(|host| host.receivers(message));
+    Ok(Reply::Integer(receivers.unwrap_or(0)))
 }
 
 /// Returns the effect of a subcommand of PUBSUB on the data.
@@ -47,10 +49,10 @@ pub(crate) fn kind(args: &[Bytes]) -> CommandKind {
     }
 }
 
-/// Executes a [`crate::messages::send_command`].
-pub(crate) fn run(args: &[Bytes], _: &Context<'_>, batch: &mut Batch) -> Outcome {
+/// Executes a [`crate::messages::send_command`], or PUBSUB for a script.
+pub(crate) fn run(args: &[Bytes], context: &Context<'_>, batch: &mut Batch) -> Outcome {
     if kind(args) != CommandKind::Write {
-        return refuse("ERR PUBSUB needs a connection");
+        return super::scripts::ask_host(args, context, batch);
     }
     batch.put(MESSAGE_KEY, args[2].clone());
     Ok(Reply::OK)

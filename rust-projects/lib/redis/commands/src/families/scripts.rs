@@ -8,11 +8,22 @@ use crate::error::{Outcome, refuse};
 use crate::parse::subcommand;
 
 pub(crate) fn run(args: &[Bytes], context: &Context<'_>, batch: &mut Batch) -> Outcome {
-    if args[0].eq_ignore_ascii_case(b"SCRIPT") && args[1].eq_ignore_ascii_case(b"HELP") {
-        return Ok(subcommand::help("SCRIPT"));
+    for name in ["FUNCTION", "SCRIPT"] {
+        if args[0].eq_ignore_ascii_case(name.as_bytes()) && args[1].eq_ignore_ascii_case(b"HELP") {
+            return Ok(subcommand::help(name));
+        }
     }
+
     match context.scripts {
         Some(scripts) => Ok(scripts.execute(args, context, batch)?),
         None => refuse("ERR scripts are not available; nothing was done"),
+    }
+}
+
+/// Executes a command about the server, such as INFO, for a script.
+pub(crate) fn ask_host(args: &[Bytes], context: &Context<'_>, _: &mut Batch) -> Outcome {
+    match context.local.host() {
+        Some(host) => Ok(host.execute(args, context)?),
+        None => refuse("ERR this command needs a running server"),
     }
 }

@@ -86,6 +86,8 @@ pub fn set(batch: &mut Batch, key: &[u8], payload: &[u8], expires_at_ms: Option<
 
 /// First byte of the engine keys under which the crate `scripting` stores scripts.
 pub const SCRIPT_COLUMN: u8 = b'x';
+/// First byte of the engine keys under which the crate `scripting` stores functions.
+pub const FUNCTION_COLUMN: u8 = b'F';
 /// First byte of the engine keys of [users](crate::acl). The name follows.
 pub const USER_COLUMN: u8 = b'U';
 /// First byte of the engine keys of [stored settings](crate::stored_settings). The name follows.
@@ -113,7 +115,7 @@ pub fn owns(engine_key: &[u8]) -> bool {
         || matches!(
             engine_key,
             [
-                SCRIPT_COLUMN | USER_COLUMN | SETTING_COLUMN | MESSAGE_COLUMN,
+                SCRIPT_COLUMN | FUNCTION_COLUMN | USER_COLUMN | SETTING_COLUMN | MESSAGE_COLUMN,
                 ..
             ]
         )

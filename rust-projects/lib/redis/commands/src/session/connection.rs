@@ -14,7 +14,6 @@ use crate::glob::{Case, Pattern};
 use crate::number::parse_i64;
 use crate::parse::arguments::{self, capitals, one_line, quoted};
 use crate::parse::subcommand;
-use crate::table::unsupported::USE_SCRIPTS;
 use crate::{Command, REDIS_VERSION};
 
 const NO_PASSWORD_CONFIGURED: &str = "ERR AUTH <password> called without any password configured for the default \
@@ -59,7 +58,6 @@ impl Session {
             },
             "COMMAND" => describe::execute(args),
             "CONFIG" => self.config(args, host),
-            "FUNCTION" => function(args),
             "HELLO" => self.hello(args, host),
             "INFO" => info(args, host),
             "LASTSAVE" => Reply::Integer(host.last_backup_s().cast_signed()),
@@ -321,21 +319,6 @@ impl<'a> HelloOptions<'a> {
             };
         }
         Ok(options)
-    }
-}
-
-/// `FUNCTION subcommand`: replies as a server that has no stored functions, and accepts none.
-fn function(args: &[Bytes]) -> Reply {
-    let words = Vec::from_iter(args[1..].iter().take(5).map(|word| capitals(word)));
-    match Vec::from_iter(words.iter().map(String::as_str))[..] {
-        ["FLUSH"] | ["FLUSH", "ASYNC" | "SYNC"] => Reply::OK,
-        ["LIST"]
-        | ["LIST", "WITHCODE"]
-        | ["LIST", "LIBRARYNAME", _]
-        | ["LIST", "LIBRARYNAME", _, "WITHCODE"]
-        | ["LIST", "WITHCODE", "LIBRARYNAME", _] => Reply::Array(Vec::new()),
-        ["LOAD", ..] => Reply::error(format!("ERR {USE_SCRIPTS}")),
-        _ => Reply::error(SYNTAX),
     }
 }
 

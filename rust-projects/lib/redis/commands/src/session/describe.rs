@@ -4,13 +4,13 @@
 use bytes::Bytes;
 use resp::Reply;
 
+use crate::Command;
 use crate::families::replies::map;
 use crate::glob::{Case, Pattern};
 use crate::parse::arguments::capitals;
 use crate::parse::subcommand;
 use crate::parse::syntax::{Argument, Kind, Syntax};
 use crate::table::{COMMANDS, SYNTAX, Spec, acl, find};
-use crate::{Command, CommandKind};
 
 /// Maximum number of names for COMMAND INFO and COMMAND DOCS. A description takes much more memory
 /// than its name.
@@ -129,10 +129,7 @@ fn info(spec: &Spec) -> Reply {
             ("denyoom", spec.may_add_data()),
             ("admin", is_in("admin")),
             ("pubsub", is_in("pubsub")),
-            (
-                "noscript",
-                matches!(spec.kind, CommandKind::Connection | CommandKind::Script),
-            ),
+            ("noscript", !spec.is_allowed_in_scripts()),
             ("blocking", spec.wait.is_some()),
             ("fast", is_in("fast")),
             ("movablekeys", spec.movable_keys.is_some()),

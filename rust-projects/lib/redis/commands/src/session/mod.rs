@@ -112,8 +112,7 @@ impl Session {
     /// Parses a request, and refuses it if the client is not allowed to send it now.
     #[inline]
     fn check<'a>(&self, args: &'a [Bytes], host: &dyn ServerInfo) -> Result<Command<'a>, Reply> {
-        let command = Command::parse(args)?;
-        command.subcommand()?;
+        let command = Command::parse_for_client(args)?;
         let name = command.name();
         self.check_access(&command, host.requires_password())?;
         let is_queued = self.transaction.is_some() && !transaction::is_immediate(name);

@@ -46,6 +46,8 @@ const NO_DATA: u8 = 8;
 /// Flag of a command that only removes or moves elements. It is allowed above the memory limit and
 /// on a full disk, so that a queue can be drained.
 const FREES_SPACE: u8 = 16;
+/// Flag of a command about the connection or the server that scripts may call.
+const IN_SCRIPTS: u8 = 32;
 
 /// A function that returns how long a call may wait; `None` if it never waits or is invalid.
 type FindWait = fn(&[Bytes]) -> Option<Blocking>;
@@ -76,6 +78,10 @@ pub(crate) struct Spec {
 impl Spec {
     pub(crate) fn may_add_data(&self) -> bool {
         self.kind == CommandKind::Write && self.flags & (ALLOW_OOM | FREES_SPACE) == 0
+    }
+
+    pub(crate) fn is_allowed_in_scripts(&self) -> bool {
+        matches!(self.kind, CommandKind::Read | CommandKind::Write) || self.flags & IN_SCRIPTS != 0
     }
 
     const fn with(self, flags: u8) -> Self {
@@ -171,6 +177,14 @@ const fn connection(name: &'static str, arity: i8, keys: (i8, i8, i8)) -> Spec {
     }
 }
 
+/// Returns a command that only describes the server.
+const fn status(name: &'static str, arity: i8) -> Spec {
+    Spec {
+        run: scripts::ask_host,
+        ..connection(name, arity, NO_KEYS).with(IN_SCRIPTS)
+    }
+}
+
 const fn server(name: &'static str, kind_of: fn(&[Bytes]) -> CommandKind, run: Run) -> Spec {
     Spec {
         kind_of: Some(kind_of),
@@ -189,7 +203,7 @@ pub(crate) static COMMANDS: &[Spec] = &[
     connection("BGSAVE", -1, NO_KEYS),
     connection("CLIENT", -2, NO_KEYS).with_subcommands(),
     connection("CLUSTER", -2, NO_KEYS).with_subcommands(),
-    connection("COMMAND", -1, NO_KEYS).with_subcommands(),
+    status("COMMAND", -1).with_subcommands(),
     server("CONFIG", stored_settings::kind, stored_settings::run),
     write("COPY", -3, TWO_KEYS, generic::copy),
     read("DBSIZE", 1, NO_KEYS, generic::dbsize).with(SLOW),
@@ -209,8 +223,11 @@ pub(crate) static COMMANDS: &[Spec] = &[
     write("EXPIRE", -3, ONE_KEY, expiry::expire).with(ALLOW_OOM),
     write("EXPIREAT", -3, ONE_KEY, expiry::expireat).with(ALLOW_OOM),
     read("EXPIRETIME", 2, ONE_KEY, expiry::expiretime),
+    script("FCALL", -3).with_keys(counted_keys::<2>),
+    script("FCALL_RO", -3).with_keys(counted_keys::<2>),
     write("FLUSHALL", -1, NO_KEYS, generic::flushall).with(SLOW | ALLOW_OOM),
     write("FLUSHDB", -1, NO_KEYS, generic::flushdb).with(SLOW | ALLOW_OOM),
+    script("FUNCTION", -2).with_subcommands(),
     read("GET", 2, ONE_KEY, strings::get),
     read("GETBIT", 3, ONE_KEY, bitmaps::getbit),
     write("GETDEL", 2, ONE_KEY, strings::getdel).with(ALLOW_OOM),
@@ -221,9 +238,9 @@ pub(crate) static COMMANDS: &[Spec] = &[
     write("INCR", 2, ONE_KEY, counters::incr),
     write("INCRBY", 3, ONE_KEY, counters::incrby),
     write("INCRBYFLOAT", 3, ONE_KEY, counters::incrbyfloat),
-    connection("INFO", -1, NO_KEYS),
+    status("INFO", -1),
     read("KEYS", 2, NO_KEYS, scan::keys).with(SLOW),
-    connection("LASTSAVE", 1, NO_KEYS),
+    status("LASTSAVE", 1),
     read("MEMORY", -2, NO_KEYS, inspect::memory).with_subcommands(),
     read("MGET", -2, ALL_KEYS, strings::mget),
     connection("MONITOR", 1, NO_KEYS),
@@ -250,7 +267,7 @@ pub(crate) static COMMANDS: &[Spec] = &[
     script("SCRIPT", -2).with_subcommands(),
     Spec {
         run: generic::select,
-        ..connection("SELECT", 2, NO_KEYS)
+        ..connection("SELECT", 2, NO_KEYS).with(IN_SCRIPTS)
     },
     connection("SENTINEL", -2, NO_KEYS).with_subcommands(),
     write("SET", -3, ONE_KEY, strings::set),
@@ -271,7 +288,7 @@ pub(crate) static COMMANDS: &[Spec] = &[
     // Publish and subscribe
     connection("PSUBSCRIBE", -2, NO_KEYS),
     write("PUBLISH", 3, NO_KEYS, pubsub::publish).with(ALLOW_OOM),
-    server("PUBSUB", pubsub::kind, pubsub::run),
+    server("PUBSUB", pubsub::kind, pubsub::run).with(IN_SCRIPTS),
     connection("PUNSUBSCRIBE", -1, NO_KEYS),
     write("SPUBLISH", 3, NO_KEYS, pubsub::spublish).with(ALLOW_OOM),
     connection("SSUBSCRIBE", -2, NO_KEYS),
@@ -446,9 +463,8 @@ pub(crate) static COMMANDS: &[Spec] = &[
     read("PFCOUNT", -2, ALL_KEYS, hyperloglog::pfcount),
     write("PFMERGE", -2, ALL_KEYS, hyperloglog::pfmerge),
     // More commands for keys, strings and the server
-    connection("FUNCTION", -2, NO_KEYS).with_subcommands(),
     read("LCS", -3, TWO_KEYS, lcs::lcs).with(SLOW),
-    connection("LOLWUT", -1, NO_KEYS),
+    status("LOLWUT", -1),
     write("MOVE", 3, ONE_KEY, generic::move_key).with(ALLOW_OOM),
     write("SORT", -2, ONE_KEY, sort::sort).with_keys(sort::target_key),
     read("SORT_RO", -2, ONE_KEY, sort::sort_ro),
@@ -526,9 +542,16 @@ impl<'a> Command<'a> {
         Ok(Self { spec, args })
     }
 
-    /// Returns whether a command has this name, ignoring case.
-    pub fn exists(name: &[u8]) -> bool {
-        find(name).is_some()
+    /// Works like [`Command::parse`], and also checks the subcommand. So it refuses the internal
+    /// subcommands that servers send.
+    ///
+    /// # Errors
+    /// The error reply for an unknown command or subcommand, or a wrong number of arguments.
+    #[inline]
+    pub fn parse_for_client(args: &'a [Bytes]) -> std::result::Result<Self, Reply> {
+        let command = Self::parse(args)?;
+        command.subcommand()?;
+        Ok(command)
     }
 
     /// Returns the position of the command in the table of all commands.
@@ -551,10 +574,14 @@ impl<'a> Command<'a> {
             .map_or(self.spec.kind, |kind_of| kind_of(self.args))
     }
 
-    /// Returns true for ACL, CONFIG and PUBSUB. They can use the data, but scripts must not call
-    /// them.
+    /// Returns true for ACL, CONFIG and PUBSUB, some of whose subcommands use the data.
     pub fn is_about_server(&self) -> bool {
         self.spec.kind_of.is_some()
+    }
+
+    /// Returns true if scripts may call the command.
+    pub fn is_allowed_in_scripts(&self) -> bool {
+        self.spec.is_allowed_in_scripts()
     }
 
     /// Returns true for SCRIPT KILL and FUNCTION KILL. They must not wait for the running script.

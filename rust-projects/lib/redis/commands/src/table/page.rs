@@ -13,8 +13,8 @@ const END: &str = "<!-- End of the generated text. -->";
 
 /// Number of commands in `COMMAND LIST` of Redis 7.0, without subcommands.
 const REDIS_COMMANDS: usize = 240;
-/// The commands that Redis 7.0 does not have, and FUNCTION, which cannot store a function.
-const NOT_COUNTED: [&str; 5] = ["ATTEST", "DELEX", "DELIFEQ", "SENTINEL", "FUNCTION"];
+/// The commands that Redis 7.0 does not have.
+const NOT_COUNTED: [&str; 4] = ["ATTEST", "DELEX", "DELIFEQ", "SENTINEL"];
 
 fn entry(command: &Syntax) -> String {
     let subcommands = command.subcommands.iter().map(|it| it.name);

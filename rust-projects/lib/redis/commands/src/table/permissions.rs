@@ -104,12 +104,16 @@ pub(crate) fn list_category(category: Option<&Bytes>) -> Reply {
 }
 
 /// Refuses a new rule that names an unknown command or category, which is probably a typing error.
+/// Accepts all commands of Redis 7.0, because rules for Redis often forbid those that are missing.
 pub(super) fn check_rule(rule: &[u8]) -> Checked {
     let is_known = match &rule.to_ascii_lowercase()[..] {
         [b'+' | b'-', b'@', name @ ..] => {
             name == b"all" || CATEGORIES.iter().any(|known| known.as_bytes() == name)
         }
-        [b'+' | b'-', name @ ..] => all_commands().any(|(known, ..)| known.as_bytes() == name),
+        [b'+' | b'-', name @ ..] => {
+            all_commands().any(|(known, ..)| known.as_bytes() == name)
+                || str::from_utf8(name).is_ok_and(super::unsupported::is_missing)
+        }
         _ => true,
     };
     is_known
@@ -225,7 +229,7 @@ fn needed_access(command: &Command<'_>, position: usize) -> u8 {
         ("BITOP" | "GEORADIUS" | "GEORADIUSBYMEMBER" | "SORT", _) | ("PFMERGE", 1..) => READ,
         (name, 0) if name.ends_with("STORE") => WRITE,
         (name, _) if name.ends_with("STORE") => READ,
-        ("ATTEST" | "EVAL_RO" | "EVALSHA_RO", _) | ("COPY", 0) => READ,
+        ("ATTEST" | "EVAL_RO" | "EVALSHA_RO" | "FCALL_RO", _) | ("COPY", 0) => READ,
         ("SET", _) if !command.args[3..].iter().any(reveals_value) => WRITE,
         ("APPEND" | "MSET" | "MSETNX" | "PSETEX" | "SETEX" | "SETNX" | "SETRANGE", _)
         | ("DEL" | "EXPIRE" | "EXPIREAT" | "PERSIST" | "PEXPIRE" | "PEXPIREAT" | "UNLINK", _)

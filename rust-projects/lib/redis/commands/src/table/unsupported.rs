@@ -2,10 +2,8 @@
 
 use resp::Reply;
 
-pub(crate) const USE_SCRIPTS: &str = "use `EVAL` or `SCRIPT LOAD` instead of stored functions";
-
 /// Names of commands, separated by spaces, and the advice for them.
-pub(crate) const UNSUPPORTED: [(&str, &str); 11] = [
+pub(crate) const UNSUPPORTED: [(&str, &str); 10] = [
     (
         "PSYNC REPLCONF REPLICAOF SLAVEOF SYNC",
         "use `kvs-node` for replication, and `kvs-admin copy` to copy data",
@@ -15,7 +13,6 @@ pub(crate) const UNSUPPORTED: [(&str, &str); 11] = [
         "ASKING MIGRATE RESTORE-ASKING",
         "slots never move; use `DUMP` and `RESTORE`, or `kvs-admin copy`",
     ),
-    ("FCALL FCALL_RO", USE_SCRIPTS),
     ("MODULE", "use `EVAL` for your own operations"),
     (
         "SAVE",
@@ -33,6 +30,39 @@ pub(crate) const UNSUPPORTED: [(&str, &str); 11] = [
         "it serves the tests of Redis; use `INFO`, `OBJECT` or `kvs-admin verify`",
     ),
 ];
+
+/// Commands, and those of their subcommands in Redis 7.0 that this server does not have.
+const MISSING_SUBCOMMANDS: [(&str, &str); 8] = [
+    ("acl", "load log"),
+    (
+        "client",
+        "caching getredir pause tracking trackinginfo unpause",
+    ),
+    (
+        "cluster",
+        "addslots addslotsrange bumpepoch count-failure-reports countkeysinslot delslots \
+         delslotsrange failover flushslots forget getkeysinslot keyslot links meet replicas \
+         replicate reset saveconfig set-config-epoch setslot slaves",
+    ),
+    ("config", "rewrite"),
+    (
+        "latency",
+        "doctor graph help histogram history latest reset",
+    ),
+    ("memory", "doctor malloc-stats purge stats"),
+    ("module", "help list load loadex unload"),
+    ("script", "debug"),
+];
+
+/// Returns true if only Redis has the command `name`, such as `shutdown` or `config|rewrite`.
+pub(crate) fn is_missing(name: &str) -> bool {
+    let Some((command, subcommand)) = name.split_once('|') else {
+        return refusal(name.as_bytes()).is_some();
+    };
+    MISSING_SUBCOMMANDS.iter().any(|(known, subcommands)| {
+        *known == command && subcommands.split(' ').any(|known| known == subcommand)
+    })
+}
 
 /// Returns the error for the command `name` if it is one of these.
 pub(crate) fn refusal(name: &[u8]) -> Option<Reply> {

@@ -182,6 +182,13 @@ fn users_apply_on_all_servers() {
 }
 
 #[test]
+fn scripts_see_their_server() {
+    let cluster = Cluster::any_tikv(Vec::new());
+    let (_server, port) = server(&cluster);
+    test_support::administration::check_scripts_see_server(port);
+}
+
+#[test]
 fn clients_wait_and_receive_on_all_servers() {
     let cluster = Cluster::any_tikv(Vec::new());
     let servers = [server(&cluster), server(&cluster)];
