@@ -1,5 +1,5 @@
-//! `kvs-admin copy`: copies the keys of Redis clients from an RDB file, or between data
-//! directories, running servers and TiKV clusters.
+//! `kvs-admin copy`: copies the keys and stored functions of Redis clients from an RDB file, or
+//! between data directories, running servers and TiKV clusters.
 //!
 //! The command first reads the whole source, so it finds damage before it writes anything. It then
 //! reads the source again and writes the keys, and finally compares the target with the source. A
@@ -12,6 +12,7 @@ use std::fmt;
 use std::path::PathBuf;
 use std::time::Duration;
 
+use bytes::Bytes;
 use commands::{Database, Pair};
 use resp::Reply;
 use secrets::Secret;
@@ -75,6 +76,8 @@ pub(crate) struct Report {
     was_resumed: bool,
     keys: u64,
     bytes: u64,
+    /// Number of libraries of stored functions.
+    libraries: usize,
     ranges: Vec<Range>,
 }
 
@@ -90,6 +93,9 @@ impl fmt::Display for Report {
             "{how} the copy; source and target are equal\nkeys: {}, bytes: {}",
             self.keys, self.bytes
         )?;
+        if self.libraries > 0 {
+            writeln!(f, "libraries of functions: {}", self.libraries)?;
+        }
         if let Some(at) = self.at {
             writeln!(f, "timestamp of the source: {at}")?;
         }
@@ -166,7 +172,8 @@ pub(crate) fn copy(options: &Options) -> Result<Report, Failure> {
     check_clocks(&mut source, target.as_mut())?;
     let (at, was_resumed) = (source.freeze(at)?, earlier.is_some());
     let mut inventory = Inventory::of(&mut source)?;
-    if !was_resumed && inventory.is_empty() {
+    let libraries = source.libraries()?;
+    if !was_resumed && inventory.is_empty() && libraries.is_empty() {
         source.close()?;
         return Err(Failure::Copy(format!(
             "{from} has no keys: check --from and --at"
@@ -176,6 +183,7 @@ pub(crate) fn copy(options: &Options) -> Result<Report, Failure> {
     target.upgrade(to)?;
     let marker = serde_json::to_vec(&Marker { from, at }).expect("numbers and text are valid JSON");
     target.execute(&[vec!["SET".into(), MARKER_KEY.into(), marker.into()]])?;
+    load_missing(&libraries, &mut target)?;
     if was_resumed {
         inventory.look_up_in(&mut target)?;
     }
@@ -197,8 +205,23 @@ pub(crate) fn copy(options: &Options) -> Result<Report, Failure> {
         was_resumed,
         keys: ranges.iter().map(|range| range.keys).sum(),
         bytes: ranges.iter().map(|range| range.bytes).sum(),
+        libraries: libraries.len(),
         ranges,
     })
+}
+
+/// Loads the `libraries` that the target does not have yet. The target refuses one whose name it
+/// uses for other code.
+fn load_missing(libraries: &[Bytes], target: &mut Opened) -> Result<(), Failure> {
+    if libraries.is_empty() {
+        return Ok(());
+    }
+
+    let present = target.libraries()?;
+    for code in libraries.iter().filter(|code| !present.contains(code)) {
+        target.execute(&[vec!["FUNCTION".into(), "LOAD".into(), code.clone()]])?;
+    }
+    Ok(())
 }
 
 /// Writes the keys that the target does not have yet.

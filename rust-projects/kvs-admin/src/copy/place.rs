@@ -6,10 +6,12 @@ use std::path::{Path, PathBuf};
 use std::str::FromStr;
 use std::time::{Duration, Instant, UNIX_EPOCH};
 
+use bytes::Bytes;
 use commands::clock::StoreTime;
 use commands::{Database, LocalState, Pair, keyspace};
 use executor::{Budget, Effects};
 use resp::{Client, Reply};
+use scripting::{Interpreter, stored_libraries};
 use secrets::Secret;
 use storage::file::RealFs;
 use storage::kvs::{self, LogEngine};
@@ -228,6 +230,20 @@ impl Opened {
         }
     }
 
+    /// Returns the code of each library of stored functions.
+    pub(super) fn libraries(&mut self) -> Result<Vec<Bytes>, Failure> {
+        match self {
+            Self::Server(server) => server.libraries(),
+            Self::File(path) => {
+                let libraries = open_file(path)?.into_libraries();
+                libraries.map_err(|error| Failure::Rdb(path.clone(), error))
+            }
+            Self::Directory(engine, _) => Ok(stored_libraries(engine)?),
+            Self::Cluster(engine, _, None) => Ok(stored_libraries(engine)?),
+            Self::Cluster(_, _, Some(view)) => Ok(stored_libraries(view)?),
+        }
+    }
+
     /// Executes `requests` as one transaction, beginning in database 0. Fails if one of them gets
     /// an error reply.
     pub(super) fn execute(&mut self, requests: &[Request]) -> Result<Vec<Reply>, Failure> {
@@ -282,7 +298,13 @@ fn execute(
         clock: || Duration::ZERO,
         ..Budget::default()
     };
-    let (view, mut effects) = (executor::View::new(engine, now, local), Effects::default());
+    let scripts = Interpreter::new(scripting::system_clock);
+    let view = executor::View {
+        scripts: Some(&scripts),
+        ..executor::View::new(engine, now, local)
+    };
+
+    let mut effects = Effects::default();
     let request =
         executor::Request::transaction(Database::default(), requests.to_vec(), Vec::new());
     let reply = match request {
@@ -307,10 +329,15 @@ fn read_store(reader: &dyn Reader, now: StoreTime, take: Take<'_>) -> Result<(),
     commands::stored_pairs(reader, now).try_for_each(|pair| take(pair?))
 }
 
+fn open_file(path: &Path) -> Result<rdb::File<std::fs::File>, Failure> {
+    let file = std::fs::File::open(path).map_err(Failure::io("open", path))?;
+    rdb::File::open(file).map_err(|error| Failure::Rdb(path.to_owned(), error))
+}
+
 fn read_file(path: &Path, take: Take<'_>) -> Result<(), Failure> {
     let failure = |error| Failure::Rdb(path.to_owned(), error);
-    let file = std::fs::File::open(path).map_err(Failure::io("open", path))?;
-    let (mut file, now_ms) = (rdb::File::open(file).map_err(failure)?, wall_ms());
+    let mut file = open_file(path)?;
+    let now_ms = wall_ms();
     while let Some(record) = file.read().map_err(failure)? {
         if record.expires_at_ms.is_none_or(|at| at >= now_ms) {
             take(Pair {
@@ -391,6 +418,16 @@ impl Server {
             Ok(reply)
         };
         exchange().map_err(|error: resp::ClientError| self.failure(&error))
+    }
+
+    fn libraries(&mut self) -> Result<Vec<Bytes>, Failure> {
+        match self.pipeline(&[vec!["FUNCTION".into(), "DUMP".into()]])? {
+            Reply::Bulk(payload) => rdb::libraries_from_payload(&payload, usize::MAX)
+                .map_err(|error| self.failure(&error)),
+            // Redis 5 and 6 have no stored functions.
+            Reply::Error(text) if text.starts_with("ERR unknown command") => Ok(Vec::new()),
+            other => Err(self.failure(&transfer::Error::of(&other))),
+        }
     }
 
     fn transaction(&mut self, requests: &[Request]) -> Result<Reply, Failure> {

@@ -194,6 +194,9 @@ for name, len in pairs({small = 3, large = 50}) do
 end
 return 'done'";
 
+const LIBRARY: &str = "#!lua name=greetings
+redis.register_function('greet', function(_, args) return 'hello ' .. args[1] end)";
+
 fn start_redis(dir: &Path) -> (Process, u16) {
     let port = free_ports(1).start;
     let options = format!("--bind 127.0.0.1 --port {port} --logfile {port}.log");
@@ -228,6 +231,7 @@ fn all_types_travel_from_redis_and_back() {
     let [(_first, first), (_last, last)] = [(); 2].map(|()| start_redis(dir.path()));
     let filled = call(&mut test_support::connect(first), &["EVAL", FILL, "0"]);
     assert_eq!(filled, Reply::bulk("done"));
+    ask(first, &["FUNCTION", "LOAD", LIBRARY]);
     // The second server must have started before the file exists.
     ask(last, &["DBSIZE"]);
     ask(first, &["SAVE"]);
@@ -241,6 +245,34 @@ fn all_types_travel_from_redis_and_back() {
         assert_eq!(copied["ranges"], direct["ranges"]);
     }
     assert_eq!(content(last), content(first));
+    assert_eq!(
+        ask(last, &["FCALL", "greet", "0", "you"]),
+        Reply::bulk("hello you")
+    );
+    runtime.shutdown_background();
+}
+
+#[test]
+fn copy_does_not_replace_a_library_of_the_target() {
+    let dir = tempfile::tempdir().unwrap();
+    let path = |name: &str| dir.path().join(name).display().to_string();
+    let (runtime, [addr, _]) = start_node(&path("node"));
+    let node = format!("redis://{addr}");
+    let greet = || ask(addr.port(), &["FCALL", "greet", "0", "you"]);
+
+    ask(addr.port(), &["FUNCTION", "LOAD", LIBRARY]);
+    let saved = report(&copy(&node, &path("saved")).output().unwrap());
+    assert_eq!(saved["libraries"], 1);
+
+    let changed = LIBRARY.replace("hello", "bye");
+    ask(addr.port(), &["FUNCTION", "LOAD", "REPLACE", &changed]);
+    let refused = stderr(&copy(&path("saved"), &node).output().unwrap());
+    assert!(refused.contains("'greetings' already exists"), "{refused}");
+    assert_eq!(greet(), Reply::bulk("bye you"));
+
+    ask(addr.port(), &["FUNCTION", "DELETE", "greetings"]);
+    report(&copy(&path("saved"), &node).output().unwrap());
+    assert_eq!(greet(), Reply::bulk("hello you"));
     runtime.shutdown_background();
 }
 
