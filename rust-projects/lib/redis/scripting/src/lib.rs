@@ -1,4 +1,5 @@
-//! Lua scripts: the Redis commands EVAL, EVALSHA, EVAL_RO, EVALSHA_RO and SCRIPT.
+//! Lua scripts: the Redis commands EVAL, EVALSHA, EVAL_RO, EVALSHA_RO and SCRIPT, and the stored
+//! functions of FUNCTION, FCALL and FCALL_RO.
 //!
 //! # What it is
 //!
@@ -9,7 +10,7 @@
 //! # What it guarantees
 //!
 //! A script can reach only the stored data. It leaves nothing in the interpreter that another
-//! script can see. A script that exceeds a limit on time or memory is stopped, cannot catch this
+//! script can see. A script that is killed or exceeds a limit is stopped, cannot catch this
 //! error, and changes nothing.
 //!
 //! # Limits
@@ -19,7 +20,7 @@
 //!
 //! # How it works
 //!
-//! - `cache` stores the scripts for EVALSHA.
+//! - `cache` stores the scripts for EVALSHA, and `functions` the libraries for FCALL.
 //! - `sandbox` runs a script. `sandbox.lua` lists all functions that a script can call, and
 //!   `limits` stops it.
 //! - `calls` executes the Redis commands of a script, and `convert` converts between replies and
@@ -32,6 +33,7 @@ mod bit;
 mod cache;
 mod calls;
 mod convert;
+mod functions;
 mod json;
 mod limits;
 mod msgpack;
@@ -46,15 +48,18 @@ use std::sync::LazyLock;
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
-use commands::{Context, Scripts};
+use commands::{Context, ScriptLimits, Scripts};
 use resp::Reply;
 use storage::Batch;
 
 use cache::Source;
 use calls::Calls;
-use limits::{Limit, MAX_TIME};
-use sandbox::Sandbox;
-use script::Script;
+use limits::Limit;
+use sandbox::{Entry, Sandbox};
+use script::{Flags, Script};
+
+pub use functions::stored_libraries;
+pub use limits::{NOT_BUSY, RunningScripts};
 
 /// A function that returns the time since a fixed moment. The time never decreases.
 pub type Clock = fn() -> Duration;
@@ -71,16 +76,27 @@ pub struct Interpreter {
     /// Created for the first script, and again after a script has exceeded a limit or has left
     /// much garbage.
     sandbox: Cell<Option<Sandbox>>,
+    running: RunningScripts,
+    /// The limits of the current request.
+    limits: Cell<ScriptLimits>,
     /// Time that the scripts of the current request have taken.
     used: Cell<Duration>,
     /// Number of scripts executed so far, for the seed of `math.random`.
     runs: Cell<u64>,
 }
 
+/// The difference between a command such as EVAL and its variant that ends with `_RO`.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Writes {
+    Allowed,
+    Refused,
+}
+
 /// The reason why a command changes nothing.
 enum Failure {
     /// The text of an error reply.
     Refused(String),
+    Stopped(Limit),
     Data(commands::Error),
 }
 
@@ -98,9 +114,7 @@ impl From<storage::Error> for Failure {
 
 impl From<Limit> for Failure {
     fn from(limit: Limit) -> Self {
-        Self::Data(commands::Error::OverBudget(format!(
-            "the script was stopped and changed nothing: {limit}"
-        )))
+        Self::Stopped(limit)
     }
 }
 
@@ -112,20 +126,32 @@ impl Scripts for Interpreter {
         batch: &mut Batch,
     ) -> commands::Result<Reply> {
         let name = args[0].to_ascii_uppercase();
+        let writes = if name.ends_with(b"_RO") {
+            Writes::Refused
+        } else {
+            Writes::Allowed
+        };
         let result = match &name[..] {
+            b"FCALL" | b"FCALL_RO" => {
+                self.timed(|deadline| self.fcall(&args[1..], writes, context, batch, deadline))
+            }
+            b"FUNCTION" => self.function(&args[1], &args[2..], context, batch),
             b"SCRIPT" => self.script(&args[1], &args[2..], context, batch),
-            _ => self.timed(|deadline| self.eval(&name, &args[1..], context, batch, deadline)),
+            _ => self
+                .timed(|deadline| self.eval(&name, &args[1..], writes, context, batch, deadline)),
         };
         match result {
             Ok(reply) => Ok(reply),
             Err(Failure::Refused(message)) => Ok(Reply::error(message)),
+            Err(Failure::Stopped(limit)) => Err(limit.to_error(self.limits.get())),
             Err(Failure::Data(error)) => Err(error),
         }
     }
 
     #[inline]
-    fn end_request(&self) -> Duration {
-        self.used.take()
+    fn begin_request(&self, limits: ScriptLimits) {
+        self.limits.set(limits);
+        self.used.set(Duration::ZERO);
     }
 }
 
@@ -135,9 +161,17 @@ impl Interpreter {
         Self {
             clock,
             sandbox: Cell::new(None),
+            running: RunningScripts::default(),
+            limits: Cell::default(),
             used: Cell::default(),
             runs: Cell::default(),
         }
+    }
+
+    /// Lists the scripts of this interpreter in `running`, so that they can be killed.
+    #[must_use]
+    pub fn listed_in(self, running: RunningScripts) -> Self {
+        Self { running, ..self }
     }
 
     /// Executes EVAL or one of its variants. `name` is in capitals, and `args` follow it.
@@ -145,6 +179,7 @@ impl Interpreter {
         &self,
         name: &[u8],
         args: &[Bytes],
+        writes: Writes,
         context: &Context<'_>,
         batch: &mut Batch,
         deadline: Duration,
@@ -161,32 +196,26 @@ impl Interpreter {
         } else {
             Script::parse(args[0].clone())?
         };
-        let flags = script.flags.unwrap_or_default();
-        let (is_read_only, is_full) = (
-            flags.no_writes || name.ends_with(b"_RO"),
-            context.is_full && !flags.allow_oom,
-        );
-        if is_full && !is_read_only && script.flags.is_some() {
-            return refuse(commands::OUT_OF_MEMORY);
-        }
-        let calls = Calls::new(
-            &Context {
-                is_full,
-                ..*context
-            },
-            is_read_only,
-        );
-        self.runs.update(|runs| runs + 1);
-        let seed = context.now.steady_ms.rotate_left(20) ^ self.runs.get();
+        let calls = admit(script.flags, writes, context)?;
+
         let (reply, changes) = self.in_sandbox(deadline, |sandbox| {
-            sandbox.run(&script, [keys, values], seed, calls)
+            let entry = Entry::Script {
+                script: sandbox.compile(&script)?,
+                sha: &script.sha,
+            };
+            sandbox.run(entry, [keys, values], self.next_seed(context), calls)
         })?;
         if !is_cached {
             cache::add(context.reader, &script, Source::Eval, batch)?;
         }
-        batch.set_frees_space(batch.frees_space() || changes.frees_space());
-        batch.extend(changes);
+        keep(changes, batch);
         Ok(reply)
+    }
+
+    /// Returns a seed for `math.random` that differs from that of the previous script.
+    fn next_seed(&self, context: &Context<'_>) -> u64 {
+        self.runs.update(|runs| runs + 1);
+        context.now.steady_ms.rotate_left(20) ^ self.runs.get()
     }
 
     /// Executes a subcommand of SCRIPT.
@@ -197,7 +226,6 @@ impl Interpreter {
         context: &Context<'_>,
         batch: &mut Batch,
     ) -> Result<Reply> {
-        let is_mode = |arg: &Bytes| matches!(&arg.to_ascii_uppercase()[..], b"SYNC" | b"ASYNC");
         match (&subcommand.to_ascii_uppercase()[..], args) {
             (b"LOAD", [text]) => self.timed(|deadline| {
                 let script = Script::parse(text.clone())?;
@@ -212,13 +240,13 @@ impl Interpreter {
                 });
                 replies.collect::<Result<_>>().map(Reply::Array)
             }
-            (b"FLUSH", [] | [_]) if args.iter().all(is_mode) => {
+            (b"FLUSH", [] | [_]) if args.iter().all(is_flush_mode) => {
                 cache::clear(batch);
                 Ok(Reply::OK)
             }
             (b"FLUSH", _) => refuse("ERR SCRIPT FLUSH only support SYNC|ASYNC option"),
-            // The server executes this command only after the running script has ended.
-            (b"KILL", []) => refuse("NOTBUSY No scripts in execution right now."),
+            // Only a transaction gets here. The connection handles this command otherwise.
+            (b"KILL", []) => refuse(NOT_BUSY),
             _ => refuse("ERR syntax error"),
         }
     }
@@ -227,7 +255,8 @@ impl Interpreter {
     /// over. All of `work` counts towards the limit: reading a script and creating a Lua state
     /// can take much longer than running the script.
     fn timed(&self, work: impl FnOnce(Duration) -> Result<Reply>) -> Result<Reply> {
-        let left = MAX_TIME.checked_sub(self.used.get()).ok_or(Limit::Time)?;
+        let max_time = self.limits.get().time;
+        let left = max_time.checked_sub(self.used.get()).ok_or(Limit::Time)?;
         let start = (self.clock)();
         let result = work(start + left);
         let time = (self.clock)().saturating_sub(start);
@@ -245,16 +274,55 @@ impl Interpreter {
             Some(sandbox) => sandbox,
             None => Sandbox::new(self.clock)?,
         };
-        sandbox.guard.set_deadline(deadline);
+        sandbox.limit(self.limits.get(), deadline)?;
+
+        let listed = self.running.add(&sandbox.guard);
         let result = work(&sandbox);
+        drop(listed);
+
         let exceeded = sandbox.guard.exceeded();
         self.sandbox.set(Some(sandbox).filter(Sandbox::is_reusable));
         match (result, exceeded) {
-            (Err(Failure::Data(error)), _) => Err(Failure::Data(error)),
+            (Err(Failure::Data(error)), Some(Limit::Unreadable) | None) => {
+                Err(Failure::Data(error))
+            }
             (_, Some(limit)) => Err(limit.into()),
             (result, None) => result,
         }
     }
+}
+
+/// Checks that a script or function with `flags` may run now, and returns its access to the data.
+fn admit<'a>(flags: Option<Flags>, writes: Writes, context: &Context<'a>) -> Result<Calls<'a>> {
+    let has_flag = |name| flags.is_some_and(|flags| flags.has(name));
+    let is_read_only = writes == Writes::Refused || has_flag("no-writes");
+    let is_full = context.is_full && !has_flag("allow-oom");
+
+    // A script that declares its flags is refused before it runs.
+    if flags.is_some() && !has_flag("no-writes") {
+        if writes == Writes::Refused {
+            return refuse("ERR Can not execute a script with write flag using *_ro command.");
+        }
+        if is_full {
+            return refuse(commands::OUT_OF_MEMORY);
+        }
+    }
+
+    let context = Context {
+        is_full,
+        ..*context
+    };
+    Ok(Calls::new(&context, is_read_only))
+}
+
+/// Adds the `changes` of a script to `batch`.
+fn keep(changes: Batch, batch: &mut Batch) {
+    batch.set_frees_space(batch.frees_space() || changes.frees_space());
+    batch.extend(changes);
+}
+
+fn is_flush_mode(arg: &Bytes) -> bool {
+    arg.eq_ignore_ascii_case(b"SYNC") || arg.eq_ignore_ascii_case(b"ASYNC")
 }
 
 /// Splits `args` into the first `count` arguments, which are keys, and the others.

@@ -3,9 +3,10 @@
 use bytes::Bytes;
 use raft::{Refused, Term};
 use storage::clock::StoreTime;
+use storage::kvs::Purpose;
 use storage::{Overlay, Reader};
 
-use super::alarm::DiskAlarm;
+use super::alarm::{DiskAlarm, purpose};
 use super::pending::PendingState;
 use crate::format::record::{Body, Effects, Record, Source};
 use crate::format::request::{Request, RequestId};
@@ -41,6 +42,10 @@ pub enum Failure {
     /// The client gets this refusal, unless the application has already written effects.
     #[error(transparent)]
     Refused(#[from] Refused),
+    /// The request must begin the next job, for example to run on another thread. The effects that
+    /// the application has written count as maintenance, so they must not include replies.
+    #[error("the request needs another job")]
+    Postponed,
     /// The engine cannot be read. The whole job has no effect, and the server stops.
     #[error(transparent)]
     Engine(#[from] storage::Error),
@@ -117,8 +122,12 @@ pub struct JobResult {
 
 #[derive(Debug)]
 pub(crate) struct Executed {
-    pub(crate) records: Vec<Record>,
-    /// The pending state after `records`.
+    /// The encoded records. Encoding and freeing millions of changes takes seconds, so the job's
+    /// thread does it.
+    pub(crate) entries: Vec<Bytes>,
+    /// The size in bytes and the purpose of the effects in each entry, for the disk alarm.
+    pub(crate) written: Vec<(u64, Purpose)>,
+    /// The pending state after `entries`.
     pub(crate) pending: PendingState,
     /// For each of the job's first tasks: the reason if it was refused.
     pub(crate) refusals: Vec<Option<Refused>>,
@@ -166,7 +175,8 @@ impl Job {
             written: None,
         };
         let mut executed = Executed {
-            records: Vec::new(),
+            entries: Vec::new(),
+            written: Vec::new(),
             pending: self.pending,
             refusals: Vec::new(),
             needs_maintenance: false,
@@ -177,6 +187,10 @@ impl Job {
         for task in self.tasks {
             transaction.alarm.headroom = self.alarm.headroom.min(task.headroom);
             let outcome = executed.request(task, &mut transaction, application);
+            if matches!(outcome, Err(Failure::Postponed)) {
+                executed.push_maintenance(&mut transaction);
+                break;
+            }
             executed.refusals.push(split(outcome)?.err());
             if application.should_yield() {
                 break;
@@ -196,9 +210,7 @@ impl Executed {
     ) -> storage::Result<()> {
         let has_more = split(application.maintain(transaction))?;
         self.needs_maintenance = has_more == Ok(true);
-        if let Some(effects) = transaction.written.take() {
-            self.push(Body::Write(Source::Maintenance, effects), transaction.now);
-        }
+        self.push_maintenance(transaction);
         // If the time goes back, expired keys that are still stored would exist again.
         if let Some(ms) = offset_ms
             && (ms > transaction.now.offset_ms || has_more == Ok(false))
@@ -222,7 +234,10 @@ impl Executed {
         let source = Source::Request(task.origin);
         let body = match task.request {
             Request::Execute(request) => {
-                let outcome = split(application.execute(&request, transaction))?;
+                let outcome = match application.execute(&request, transaction) {
+                    Err(Failure::Postponed) => return Err(Failure::Postponed),
+                    outcome => split(outcome)?,
+                };
                 match (transaction.written.take(), outcome) {
                     (None, Err(why)) => return Err(why.into()),
                     (written, _) => Body::Write(source, written.unwrap_or_default()),
@@ -239,13 +254,23 @@ impl Executed {
         Ok(())
     }
 
+    fn push_maintenance(&mut self, transaction: &mut Transaction<'_>) {
+        if let Some(effects) = transaction.written.take() {
+            self.push(Body::Write(Source::Maintenance, effects), transaction.now);
+        }
+    }
+
     fn push(&mut self, body: Body, now: StoreTime) {
         let record = Record {
             stamp_ms: now.steady_ms,
             body,
         };
         self.pending.state.advance(&record);
-        self.records.push(record);
+
+        if let Body::Write(_, effects) = &record.body {
+            self.written.push((effects.size() as u64, purpose(effects)));
+        }
+        self.entries.push(record.encode());
     }
 }
 
@@ -254,6 +279,7 @@ fn split<T>(result: Result<T, Failure>) -> storage::Result<Result<T, Refused>> {
     match result {
         Ok(value) => Ok(Ok(value)),
         Err(Failure::Refused(why)) => Ok(Err(why)),
+        Err(Failure::Postponed) => Ok(Err(Refused::Busy)),
         Err(Failure::Engine(error)) => Err(error),
     }
 }

@@ -79,7 +79,7 @@ impl Session {
         {
             return Admitted::Reply(transaction.queue(args, max_transaction_bytes));
         }
-        if command.kind() != CommandKind::Connection {
+        if command.kind() != CommandKind::Connection && !command.kills_script() {
             return Admitted::Execute(command);
         }
         match command.name() {
@@ -112,8 +112,7 @@ impl Session {
     /// Parses a request, and refuses it if the client is not allowed to send it now.
     #[inline]
     fn check<'a>(&self, args: &'a [Bytes], host: &dyn ServerInfo) -> Result<Command<'a>, Reply> {
-        let command = Command::parse(args)?;
-        command.subcommand()?;
+        let command = Command::parse_for_client(args)?;
         let name = command.name();
         self.check_access(&command, host.requires_password())?;
         let is_queued = self.transaction.is_some() && !transaction::is_immediate(name);
