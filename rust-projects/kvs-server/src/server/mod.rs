@@ -149,6 +149,10 @@ async fn serve<D: Data>(config: &Config) -> Result<Option<Arc<D>>, ServerError> 
     tracing::info!("kvs-server is starting");
     let server = Server::bind(&config.clients, config.request_limits(), Arc::default(), 0)?;
     let (clients, addr) = (Arc::clone(server.clients()), server.addresses());
+    if config.store.is_some() {
+        clients.forbid_tracking();
+    }
+
     let pages = Arc::new(OnceLock::new());
     if let Some(addr) = config.metrics_addr {
         serve_pages(addr, Arc::clone(&pages)).map_err(|error| ServerError::Metrics(addr, error))?;

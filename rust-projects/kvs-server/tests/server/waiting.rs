@@ -1,7 +1,8 @@
 //! Clients that wait in a blocking command, or for messages.
 
-use test_support::info_number;
-use test_support::waiting::{Players, check_waiting_clients};
+use test_support::tracking::check_tracking;
+use test_support::waiting::{Players, PublishCounts, check_waiting_clients};
+use test_support::{call, connect, info_number};
 
 use crate::harness::Server;
 
@@ -9,7 +10,54 @@ use crate::harness::Server;
 fn clients_wait_and_receive() {
     let dir = tempfile::tempdir().unwrap();
     let server = Server::start(dir.path(), &[]);
-    check_waiting_clients([server.addr.port(); 2]);
+    check_waiting_clients([server.addr.port(); 2], PublishCounts::AllServers);
+}
+
+#[test]
+fn caches_of_clients_are_invalidated() {
+    let (server, _dir) = Server::in_memory(&[]);
+    check_tracking([server.addr.port(); 2]);
+}
+
+#[test]
+fn eviction_invalidates_the_key() {
+    let dir = tempfile::tempdir().unwrap();
+    let server = Server::start(dir.path(), &[]);
+    Players::new([server.addr.port(); 2]).play(
+        "
+        a1 HELLO 3 => ...
+        a1 CLIENT TRACKING ON
+        a1 SET key 1
+        a1 GET key => 1
+        a2 CONFIG SET maxmemory-policy allkeys-lru maxmemory 1
+        a2 DBSIZE => :0
+        a1 => *2 invalidate *1 key
+        ",
+    );
+}
+
+#[test]
+fn keys_that_the_server_stops_tracking_are_invalidated() {
+    const KEYS: usize = 1000;
+    let (server, _dir) = Server::in_memory(&["--max-client-memory-mib=16"]);
+    let port = server.addr.port();
+    let mut client = connect(port);
+    call(&mut client, &["HELLO", "3"]);
+    call(&mut client, &["CLIENT", "TRACKING", "ON"]);
+
+    let keys = Vec::from_iter((0..KEYS).map(|number| format!("{number:04000}")));
+    let request = Vec::from_iter(
+        ["EXISTS"]
+            .into_iter()
+            .chain(keys.iter().map(String::as_str)),
+    );
+    call(&mut client, &request);
+
+    let tracked = info_number(port, "tracking_total_items") as usize;
+    assert!((1..KEYS).contains(&tracked), "{tracked}");
+    for _ in tracked..KEYS {
+        assert!(matches!(client.receive(), Ok(resp::Reply::Push(_))));
+    }
 }
 
 #[test]

@@ -34,6 +34,9 @@ pub(crate) struct ClusterState {
     pub(crate) leadership: Leadership,
     /// The leader that [`Shared::hide_leader`] has removed from `leadership`.
     pub(crate) hidden_leader: Option<NodeId>,
+    /// True while this node has lacked a leader for longer than an election takes, and sends its
+    /// Redis clients away.
+    pub(crate) is_cut_off: bool,
     /// The ids of the initial members that this node expects, including this node.
     pub(crate) founders: BTreeSet<NodeId>,
     pub(crate) splits: Splits,
@@ -149,6 +152,17 @@ impl Shared {
     pub(crate) fn set_leadership(&self, leadership: Leadership) {
         self.0
             .send_modify(|view| (view.leadership, view.hidden_leader) = (leadership, None));
+    }
+
+    pub(crate) fn set_cut_off(&self, is_cut_off: bool) {
+        self.0.send_if_modified(|view| {
+            std::mem::replace(&mut view.is_cut_off, is_cut_off) != is_cut_off
+        });
+    }
+
+    /// Returns true if the cluster has other members.
+    pub(crate) fn has_peers(&self) -> bool {
+        self.look().registry.members().count() > 1
     }
 
     /// Shows no leader to the services, or shows the last one again. [`Shared::set_leadership`]

@@ -182,6 +182,10 @@ pub(crate) struct ResponseSender {
 }
 
 impl ResponseSender {
+    pub(crate) fn has_quota(&self) -> bool {
+        self.permit.is_some()
+    }
+
     pub(crate) fn tell(self, answer: Answer) {
         // Return the quota first, so that the client can use it for its next request.
         drop(self.permit);
@@ -478,6 +482,13 @@ impl NodeHandle {
         let bytes = request.size();
         let write = |asker| NodeRequest::Write(request, ResponseSender { client, ..asker });
         self.admit(Consistency::Write, bytes, write).await
+    }
+
+    /// Works like [`NodeHandle::write`] for a request of the node itself, which needs no quota and
+    /// which the metrics do not count.
+    pub(crate) async fn write_internal(&self, request: Request) -> Answer {
+        self.answer(None, |asker| NodeRequest::Write(request, asker))
+            .await
     }
 
     /// Executes reads on this node. The replies count towards the memory of `client`. Without a

@@ -279,7 +279,9 @@ impl Node {
             };
             match input {
                 NodeRequest::Write(request, answer) => {
-                    let client = self.client(answer, Some(Instant::now()));
+                    // The metrics do not count the node's own writes.
+                    let proposed = answer.has_quota().then(Instant::now);
+                    let client = self.client(answer, proposed);
                     writes.push((client, request));
                 }
                 NodeRequest::AdminCommand(admin_command, answer) => {
@@ -482,12 +484,14 @@ impl Node {
         Ok(())
     }
 
-    /// Wakes the Redis clients that wait for the applied changes, and passes on the messages.
+    /// Tells the Redis clients about the applied changes, and passes on the messages.
     fn report_applied(&self, actions: &mut Actions) {
         let changes = std::mem::take(&mut actions.applied);
         let broadcasts = std::mem::take(&mut actions.broadcasts);
         if let Some(clients) = self.inbox.redis_clients().get() {
-            clients.waiters().wake(changes.ops());
+            let messages = broadcasts.iter().map(|(_, messages)| &messages[..]);
+            clients.report_changes(changes.ops(), messages);
+
             for (id, messages) in broadcasts {
                 if id > self.last_at_start {
                     clients.post(messages.into());
@@ -499,8 +503,7 @@ impl Node {
     /// Tells the Redis clients that a snapshot or a repair has skipped changes and messages.
     fn report_skipped_entries(&self) {
         if let Some(clients) = self.inbox.redis_clients().get() {
-            clients.waiters().wake_all();
-            clients.close_subscribers();
+            clients.report_skipped_changes();
         }
     }
 

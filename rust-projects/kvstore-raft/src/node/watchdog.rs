@@ -34,7 +34,7 @@ pub(super) async fn watch_thread(shared: Shared, inbox: NodeHandle, election_tim
         }
         let previous = std::mem::replace(&mut turn, inbox.turn());
         // The clients of a single node have no other node to go to.
-        let has_peers = shared.look().registry.members().count() > 1;
+        let has_peers = shared.has_peers();
         // Add up the checks instead of reading the clock, so that a pause of the whole process does
         // not count.
         pause = if turn == previous && has_peers && inbox.is_taken_from() {

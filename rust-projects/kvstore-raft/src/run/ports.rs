@@ -62,6 +62,7 @@ impl Services {
             server,
             self.shared.clone(),
             self.inbox.clone(),
+            config.election_timeout,
         ));
         Ok(addresses)
     }

@@ -2,6 +2,8 @@
 
 mod attest;
 mod backend;
+mod census;
+mod contact;
 mod failover;
 mod refusal;
 
@@ -29,13 +31,23 @@ pub(crate) fn limits() -> Limits {
 }
 
 /// Serves Redis clients. Never completes.
-pub(crate) async fn serve(server: Server, shared: Shared, inbox: NodeHandle) {
+pub(crate) async fn serve(
+    server: Server,
+    shared: Shared,
+    inbox: NodeHandle,
+    election_timeout: Duration,
+) {
     let clients = inbox
         .redis_clients()
         .get_or_init(|| Arc::clone(server.clients()));
     clients.settings().replicate();
+    clients.randomize_ids();
+
     let leaders = failover::announce_leaders(shared.clone(), clients);
-    let backend = NodeBackend::factory(Arc::clone(clients), shared, inbox.clone());
+    let contact = contact::watch_contact(&shared, &inbox, clients, election_timeout);
+    let census = census::run(&shared, &inbox, clients);
+
+    let backend = NodeBackend::factory(Arc::clone(clients), shared.clone(), inbox.clone());
     let own = backend.clone();
     let records = executor::follow_records(Arc::clone(clients), move |it| own(it).internal());
     let handler =
@@ -52,7 +64,14 @@ pub(crate) async fn serve(server: Server, shared: Shared, inbox: NodeHandle) {
             clients.close_all();
         }
     };
-    tokio::join!(server.serve(ready, close_on_stalls), records, leaders);
+
+    tokio::join!(
+        server.serve(ready, close_on_stalls),
+        records,
+        leaders,
+        contact,
+        census
+    );
 }
 
 #[cfg(test)]

@@ -108,7 +108,7 @@ fn lagging_node_catches_up_by_snapshot_after_crash() {
 }
 
 #[test]
-fn snapshot_wakes_the_clients_that_wait_on_the_node() {
+fn snapshot_wakes_waiting_clients_and_invalidates_caches() {
     let place = place(3, 3);
     let nodes = [1, 2, 3].map(|id| start(&place, id));
     let away = leader(place.port(1)) % 3 + 1;
@@ -116,7 +116,14 @@ fn snapshot_wakes_the_clients_that_wait_on_the_node() {
     let in_use = || fs::read(place.data_dir(away).join("STATE")).ok();
     place.ask(away, &["SET", "has", "started"]);
     let mut players = Players::new([away, there].map(|id| place.port(id)));
-    players.play("a1 BLPOP q 0 => waits");
+    players.play(
+        "
+        a1 BLPOP q 0 => waits
+        a2 HELLO 3 => ...
+        a2 CLIENT TRACKING ON
+        a2 LLEN q => :0
+        ",
+    );
     let before = in_use();
     nodes[away - 1].signal(Signal::STOP);
     // The sockets may still hold the first entries for the stopped node, but not the one with `q`.
@@ -124,7 +131,7 @@ fn snapshot_wakes_the_clients_that_wait_on_the_node() {
     assert_eq!(place.ask(there, &["RPUSH", "q", "x"]), Reply::Integer(1));
     (3..5).for_each(|round| fill(&place, there, round));
     nodes[away - 1].signal(Signal::CONT);
-    players.play("a1 => *2 q x");
+    players.play("a1 => *2 q x\n a2 => *2 invalidate $-1");
     assert_ne!(in_use(), before, "the node has installed a snapshot");
 }
 

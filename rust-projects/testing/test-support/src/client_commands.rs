@@ -35,6 +35,10 @@ pub fn check_reply_modes(port: u16) {
             "CLIENT REPLY OFF\nMULTI\nINCR n\nEXEC\nRESET\nINCR n",
             "+RESET\r\n:9",
         ),
+        (
+            "CLIENT REPLY SKIP\nSUBSCRIBE c",
+            "*3\r\n$9\r\nsubscribe\r\n$1\r\nc\r\n:1",
+        ),
     ] {
         assert_eq!(
             exchange(port, &format!("{requests}\nQUIT\n")),

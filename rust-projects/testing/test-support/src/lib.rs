@@ -20,6 +20,7 @@ mod process;
 mod rpc_proxy;
 mod scenarios;
 mod server;
+pub mod tracking;
 pub mod waiting;
 
 use std::fs;

@@ -4,7 +4,7 @@
 use std::collections::HashMap;
 use std::net::TcpStream;
 
-use resp::{Client, Protocol, Reply};
+use resp::{Client, ClientError, Protocol, Reply};
 
 use crate::{ask, call, connect, show_reply, until};
 
@@ -24,7 +24,8 @@ impl Players {
         }
     }
 
-    /// Runs lines such as these, and panics if one of them fails. An expected error is a prefix.
+    /// Runs lines such as these, and panics if one of them fails. An expected error is a prefix, and
+    /// so is a reply that ends with `...`.
     ///
     /// ```text
     /// a1 BLPOP q 0 => waits      sends a request, and waits until the client is blocked
@@ -33,6 +34,7 @@ impl Players {
     /// a1 PING; PING => +PONG     sends two requests, and compares the first reply
     /// a1 => leaves               closes the connection, and waits until the server has noticed it
     /// a1 => is closed            checks that the server closes the connection
+    /// a1 => was closed           checks that it has already done so, and has sent nothing more
     /// ```
     ///
     /// In a request, `#a1` stands for the id of that connection.
@@ -56,14 +58,22 @@ impl Players {
             let listed = || text(&ask(port, &["CLIENT", "LIST", "ID", &id]));
             match expected {
                 "waits" => until(line, || listed().contains("flags=b").then_some(())),
+                "was closed" => {
+                    assert_eq!(listed(), "", "{line}");
+                    let next = client.receive();
+                    assert!(matches!(next, Err(ClientError::Closed)), "{line}: {next:?}");
+                    self.clients.remove(name);
+                }
                 "leaves" | "is closed" => {
                     let _open = self.clients.remove(name).filter(|_| expected != "leaves");
                     until(line, || listed().is_empty().then_some(()));
                 }
                 _ => {
                     let reply = text(&client.receive().expect(line));
-                    let is_that_error = expected.starts_with('-') && reply.starts_with(expected);
-                    assert!(reply == expected || is_that_error, "{line}: got {reply}");
+                    let error = Some(expected).filter(|it| it.starts_with('-'));
+                    let prefix = expected.strip_suffix("...").or(error);
+                    let matches = prefix.map_or(reply == expected, |it| reply.starts_with(it));
+                    assert!(matches, "{line}: got {reply}");
                 }
             }
         }
@@ -162,9 +172,12 @@ fn check_blocking_reads(ports: [u16; 2]) {
 }
 
 /// Checks the delivery of messages, and PUBSUB.
-fn check_messages(ports: [u16; 2]) {
-    let (mut players, local) = (Players::new(ports), u8::from(ports[0] == ports[1]));
-    players.play(&format!(
+fn check_messages(ports: [u16; 2], counts: PublishCounts) {
+    let receivers = match counts {
+        PublishCounts::AllServers => 2,
+        PublishCounts::OwnServer => 1,
+    };
+    Players::new(ports).play(&format!(
         "
         b1 PUBLISH news early => :0
         a1 SUBSCRIBE news => *3 subscribe news :1
@@ -197,20 +210,63 @@ fn check_messages(ports: [u16; 2]) {
         a3 PUBLISH news 5 => :0
         a1 PING => +PONG
         ",
-        receivers = 1 + local,
     ));
-    players.play(
+}
+
+/// Checks that a right has ended on both servers when its revocation gets the reply.
+fn check_revocations(ports: [u16; 2]) {
+    let mut players = Players::new(ports);
+    let create = "a1 ACL SETUSER guest reset on >old &news ~* +@all";
+
+    for revocation in [
+        "SETUSER guest resetchannels",
+        "SETUSER guest -subscribe",
+        "SETUSER guest off",
+        "DELUSER guest",
+    ] {
+        players.play(&format!(
+            "
+            {create}
+            a2 AUTH guest old
+            b2 AUTH guest old
+            a2 SUBSCRIBE news => *3 subscribe news :1
+            b2 SUBSCRIBE news => *3 subscribe news :1
+            a1 ACL {revocation}; PUBLISH news secret => ...
+            a1 => :0
+            a2 => was closed
+            b2 => was closed
+            "
+        ));
+    }
+
+    players.play(&format!(
         "
-        a1 ACL SETUSER reader on nopass &news +@all
-        b3 AUTH reader any
-        b3 PUBLISH secret 1 => -NOPERM
-        b3 EVAL return(redis.pcall('publish','secret','1')) 0 => -NOPERM
-        b3 PSUBSCRIBE n* => -NOPERM
-        b3 SUBSCRIBE news => *3 subscribe news :1
-        a1 ACL SETUSER reader resetchannels
-        b3 => is closed
-        ",
-    );
+        {create}
+        b2 AUTH guest old
+        b2 PUBLISH secret 1 => -NOPERM
+        b2 EVAL return(redis.pcall('publish','secret','1')) 0 => -NOPERM
+        b2 PSUBSCRIBE n* => -NOPERM
+        b2 SUBSCRIBE news => *3 subscribe news :1
+        b3 AUTH guest old
+        b3 BLPOP guarded 0 => waits
+        a2 AUTH guest old
+        a2 MONITOR
+
+        a1 MULTI; ACL SETUSER guest <old >new resetkeys -monitor; EXEC
+        a1 => +QUEUED
+        a1 => *1 +OK
+        a2 => is closed
+        a1 RPUSH guarded x => :1
+        b3 => -NOPERM
+        a1 PUBLISH news allowed => ...
+        b2 => *3 message news allowed
+
+        a3 AUTH guest new
+        a3 ACL DELUSER guest => :1
+        a3 => is closed
+        b3 => was closed
+        "
+    ));
 }
 
 /// Checks keyspace notifications.
@@ -273,11 +329,21 @@ fn check_workers(ports: [u16; 2]) {
     assert_eq!(jobs.len(), WORKERS * JOBS_EACH);
 }
 
+/// The subscribers that the reply to PUBLISH counts.
+#[derive(Debug, Clone, Copy)]
+pub enum PublishCounts {
+    /// Those of both servers.
+    AllServers,
+    /// Those of the publisher's server.
+    OwnServer,
+}
+
 /// Runs all checks of this module.
-pub fn check_waiting_clients(ports: [u16; 2]) {
+pub fn check_waiting_clients(ports: [u16; 2], counts: PublishCounts) {
     check_blocking_pops(ports);
     check_blocking_reads(ports);
     check_workers(ports);
-    check_messages(ports);
+    check_messages(ports, counts);
+    check_revocations(ports);
     check_notifications(ports);
 }

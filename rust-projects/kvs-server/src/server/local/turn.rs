@@ -200,7 +200,8 @@ impl<'a> Turn<'a> {
         };
         self.read_bytes += effects.read_bytes;
         // The woken clients need the lock, so they see the changes.
-        self.store.host.clients.waiters().wake(effects.batch.ops());
+        let clients = &self.store.host.clients;
+        clients.report_changes(effects.batch.ops(), [&effects.messages[..]]);
         result
     }
 }

@@ -14,6 +14,7 @@ use resp::Reply;
 use resp_server::{Client, Clients};
 
 use super::attest::Attester;
+use super::contact::can_read;
 use super::failover::Failover;
 use super::refusal::refusal;
 use crate::metrics::Consistency;
@@ -90,6 +91,7 @@ fn consistency(request: &Request) -> Consistency {
 impl Backend for NodeBackend {
     const SUBMITS_PING: bool = true;
     const COMMITS_EMPTY_WRITES: bool = true;
+    const LISTS_REMOTE_CLIENTS: bool = true;
 
     fn server(&self) -> &dyn ServerInfo {
         self
@@ -111,7 +113,17 @@ impl Backend for NodeBackend {
             .take(GROUP_REQUESTS)
             .take_while(belongs)
             .count();
-        match self.ask(kind, &requests[..count]).await {
+
+        let answer = self.ask(kind, &requests[..count]).await;
+        if matches!(answer, Answer::NoLeader | Answer::Unknown)
+            && self.shared.look().is_cut_off
+            && let Some(client) = &self.client
+            && client.needs_leader()
+        {
+            client.close_after_reply();
+        }
+
+        match answer {
             Answer::Replies(results) => *replies = results,
             // The next request may be a deletion.
             full @ Answer::Refused(Refused::DiskFull) => replies.push(refusal(&full)),
@@ -139,10 +151,21 @@ impl Backend for NodeBackend {
                 return Some(Reply::Integer(voters as i64 / 2));
             }
             "INFO" => self.status = inbox.status().await,
-            "CLUSTER" | "ROLE" | "SENTINEL" => self.failover.refresh(inbox).await,
-            // The client must not get earlier messages. Without a leader, it subscribes anyway,
-            // because a client of Sentinel waits for the next leader.
-            "PSUBSCRIBE" | "SSUBSCRIBE" | "SUBSCRIBE" => drop(inbox.catch_up().await),
+            "CLUSTER" | "ROLE" => self.failover.refresh(inbox).await,
+            "SENTINEL" => {
+                self.failover.refresh(inbox).await;
+                // After an error reply, some libraries do not ask the next sentinel.
+                if self.failover.topology.is_err() {
+                    self.client.as_ref()?.close_now().await;
+                }
+            }
+            // A node that is behind would send earlier messages again. It confirms the subscription
+            // before it closes the connection, because libraries renew only confirmed ones.
+            "PSUBSCRIBE" | "SSUBSCRIBE" | "SUBSCRIBE" => {
+                if !can_read(inbox).await {
+                    self.client.as_ref()?.close_after_reply();
+                }
+            }
             _ => {}
         }
         None

@@ -35,6 +35,12 @@ impl Failover {
 
     /// Updates the topology.
     pub(super) async fn refresh(&mut self, inbox: &NodeHandle) {
+        // Let the client ask the next node at once.
+        if is_cut_off(&self.shared.look()) {
+            self.topology = Err(refusal(&Answer::NoLeader));
+            return;
+        }
+
         // A read waits until a majority has confirmed the leader. So a client that asks during an
         // election gets the new leader, not the dead one.
         let topology = match inbox.catch_up().await {
@@ -64,6 +70,11 @@ impl Failover {
             master,
         })
     }
+}
+
+/// Returns true if the node is cut off, and has not heard of a leader since.
+fn is_cut_off(state: &ClusterState) -> bool {
+    state.is_cut_off && state.leadership.leader.is_none()
 }
 
 /// Tells the subscribers of Sentinel's channels about each new leader. Never completes.

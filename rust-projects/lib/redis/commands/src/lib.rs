@@ -64,8 +64,8 @@ pub use families::stored_settings;
 pub use keyspace::Database;
 pub use parse::{Blocking, CommandKind};
 pub use session::{
-    Admitted, Connections, Endpoint, ServerInfo, Session, SessionSummary, SubscriptionKind,
-    Topology,
+    Admitted, Connections, Endpoint, Invalidation, ServerInfo, Session, SessionSummary,
+    SubscriptionKind, Topology, Tracking, TrackingMode,
 };
 pub use storage::{Overlay, clock};
 pub use table::{Command, CommandId, acl, execute};

@@ -17,6 +17,8 @@ pub trait Backend: Send + 'static {
     /// If true, a request that may write costs a commit even if it changes nothing. Blocking
     /// commands then look with a read whether there is something to take.
     const COMMITS_EMPTY_WRITES: bool = false;
+    /// If true, CLIENT LIST also shows the clients of the [other servers](Self::other_servers).
+    const LISTS_REMOTE_CLIENTS: bool = false;
 
     /// Returns the server's connections, settings and statistics.
     fn server(&self) -> &dyn ServerInfo;
@@ -29,8 +31,8 @@ pub trait Backend: Send + 'static {
     /// their effects, and appends one reply for each of them to the empty `replies`. The handler
     /// submits the other requests again, so stop when the replies become large.
     ///
-    /// Each server that has the data must report the changes to its
-    /// [`Waiters`](resp_server::Waiters), and [post](resp_server::Clients::post) the messages.
+    /// Each server that has the data must [report](resp_server::Clients::report_changes) the
+    /// changes, and [post](resp_server::Clients::post) the messages before it replies.
     ///
     /// The future is dropped if the server closes the connection.
     fn submit(
@@ -59,7 +61,7 @@ pub trait Backend: Send + 'static {
         async { None }
     }
 
-    /// Returns the number of other servers that will answer a question about their subscribers.
+    /// Returns the number of other servers that will answer a question about their clients.
     /// The error is the reply for the client.
     fn other_servers(&mut self) -> impl Future<Output = Result<usize, Reply>> + Send {
         async { Ok(0) }

@@ -26,6 +26,7 @@ impl Request {
             self.user.as_ref().map_or(&[][..], |user| user.record()),
             out,
         );
+        out.put_u64(self.noloop_id.unwrap_or(0));
         let put_all =
             |all: &[Bytes], out: &mut _| put_list(all, |one, out| put_bytes(one, out), out);
         match &self.body {
@@ -55,6 +56,7 @@ impl Request {
             .transpose()
             .ok()?
             .map(Arc::new);
+        let noloop_id = Some(input.try_get_u64().ok()?).filter(|&id| id > 0);
         let get_call = |input: &mut Bytes| Call::parse(get_list(input, get_bytes)?).ok();
         let body = match input.try_get_u8().ok()? {
             0 => Body::Command(get_call(input)?),
@@ -72,6 +74,7 @@ impl Request {
         };
         Some(Self {
             user,
+            noloop_id,
             ..Self::new(database, body)
         })
     }

@@ -2,6 +2,7 @@
 
 use commands::clock::StoreTime;
 use commands::keyspace::{self, EXPIRY_STEP_BYTES, Swept};
+use commands::messages::Message;
 use commands::{CommandKind, Context, LocalState, OUT_OF_MEMORY, Overlay, Result, Scripts};
 use resp::Reply;
 use storage::{Batch, Op, Reader};
@@ -147,6 +148,10 @@ pub fn execute(
         let grows = |op: &Op| matches!(op, Op::Put { key, .. } if !keyspace::is_garbage(key));
         let changes = &effects.batch.ops()[before..];
         effects.needs_space |= changes.iter().any(grows) && !takes_element;
+        if let Some(id) = request.noloop_id.filter(|_| !changes.is_empty()) {
+            let message = Message::own_changes(id, changes);
+            effects.messages.extend(message.encode());
+        }
         Ok(reply)
     });
     // The mark is about this request, and the batch can hold several.

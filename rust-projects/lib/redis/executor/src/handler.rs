@@ -92,7 +92,10 @@ impl<B: Backend> ClientHandler<B> {
                 return Next::Close;
             } else if has_taken_all {
                 return Next::Read;
-            } else if replies.len() >= MAX_UNSENT_BYTES || coarse_time() >= deadline {
+            } else if replies.len() >= MAX_UNSENT_BYTES
+                || coarse_time() >= deadline
+                || self.client.has_messages()
+            {
                 return Next::Again;
             }
         }
@@ -101,7 +104,10 @@ impl<B: Backend> ClientHandler<B> {
 
 impl<B: Backend> Handler for ClientHandler<B> {
     async fn handle(&mut self, requests: &mut Requests, replies: &mut Vec<u8>) -> Next {
-        self.client.take_messages(&self.pipeline.session, replies);
+        // An invalidation must not overtake the reply to a read whose keys are already tracked.
+        if !self.pipeline.has_requests() {
+            self.client.take_messages(&self.pipeline.session, replies);
+        }
         self.execute(requests, replies).await
     }
 

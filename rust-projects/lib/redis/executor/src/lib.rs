@@ -38,6 +38,7 @@ mod pipeline;
 mod records;
 mod request;
 mod serial;
+mod servers;
 mod watch;
 
 pub use backend::{Backend, MAX_WAIT, Refusal};

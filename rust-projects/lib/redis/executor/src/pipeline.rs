@@ -16,9 +16,8 @@ use resp_server::{Client, Event, Memory, coarse_time};
 use storage::MemoryEngine;
 
 use crate::blocking::Blocked;
-use crate::records::BackendRecords;
 use crate::request::{Body, Call};
-use crate::{Access, Backend, Budget, Effects, Request, View, Watch, execute, watch};
+use crate::{Backend, Budget, Effects, Request, View, Watch, execute, servers, watch};
 
 /// Maximum number of commands without a reply.
 const MAX_STEPS: usize = 1024;
@@ -85,6 +84,11 @@ impl<B: Backend> Pipeline<B> {
     /// Returns true if all commands have their replies.
     pub fn is_empty(&self) -> bool {
         self.steps.is_empty()
+    }
+
+    /// Returns true if requests wait for the backend.
+    pub(crate) fn has_requests(&self) -> bool {
+        !self.requests.is_empty()
     }
 
     /// Returns true if another command may be added now.
@@ -204,6 +208,9 @@ impl<B: Backend> Pipeline<B> {
             }
             if let Some(protocol) = protocol {
                 send(reply, protocol);
+            } else if matches!(reply, Reply::Push(_) | Reply::Several(_)) {
+                // CLIENT REPLY does not turn off the confirmations of SUBSCRIBE and UNSUBSCRIBE.
+                send(reply, self.session.protocol());
             }
         }
         requests.drain(..done);
@@ -231,6 +238,16 @@ impl<B: Backend> Pipeline<B> {
 
     #[inline(always)]
     fn plan(&mut self, request: Request) -> Step {
+        if let Some(client) = &self.client {
+            if self.session.tracks_reads() {
+                client.track(request.read_keys());
+            }
+            if request.changes_users() {
+                self.has_barrier = true;
+                client.begin_user_change();
+            }
+        }
+
         self.requests.push(request.sent_by(&self.session));
         Step::Submit
     }
@@ -269,8 +286,14 @@ impl<B: Backend> Pipeline<B> {
         self.plan(Request::watch(self.session.database(), keys))
     }
 
-    /// Applies the result of WATCH or EXEC to the connection, and completes the reply.
+    /// Applies the result of WATCH, EXEC or ACL to the connections, and completes the reply.
     async fn finish(&mut self, request: &Request, reply: &mut Reply) {
+        if let Some(client) = &self.client
+            && request.changes_users()
+        {
+            servers::finish_user_change(client, reply, &mut self.backend).await;
+        }
+
         if let Some(watches) = request.watches(reply) {
             self.add_watches(watches);
             *reply = Reply::OK;
@@ -308,20 +331,25 @@ impl<B: Backend> Pipeline<B> {
         if let Some(client) = &self.client {
             client.record_command(&self.session, &call.args);
             client.record_duration(&self.session, &call.args, 0, coarse_time() - began);
+
+            if call.command().changes_messages() {
+                servers::confirm_messages(client, &self.session, &mut self.backend).await;
+            }
         }
         reply
     }
 
     async fn execute(&mut self, call: &Call) -> Reply {
         let command = call.command();
-        if let Some(client) = &self.client
-            && command.name() == "PUBSUB"
-            && !call.args[1].eq_ignore_ascii_case(b"HELP")
-        {
-            return survey(client, &call.args[1..], &mut self.backend).await;
+        if let Some(reply) = self.backend.prepare(&command, &self.session).await {
+            return reply;
         }
-        let reply = self.backend.prepare(&command, &self.session).await;
-        reply.unwrap_or_else(|| self.session.execute(&command, self.backend.server()))
+
+        let reply = self.session.execute(&command, self.backend.server());
+        match &self.client {
+            Some(client) => servers::complete(&command, reply, client, &mut self.backend).await,
+            None => reply,
+        }
     }
 
     fn add_watches(&mut self, watches: Vec<Watch>) {
@@ -382,17 +410,6 @@ impl<B: Backend> Drop for Pipeline<B> {
         self.unwatch();
         let connections = self.backend.server().connections();
         self.session.unsubscribe_all(connections);
-    }
-}
-
-async fn survey(client: &Client, args: &[Bytes], backend: &mut impl Backend) -> Reply {
-    match backend.other_servers().await {
-        Ok(others) => {
-            let reads = Access::Read;
-            let mut records = BackendRecords { backend, reads };
-            client.survey(args, others, &mut records).await
-        }
-        Err(refusal) => refusal,
     }
 }
 

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use bytes::{Buf, Bytes};
 use commands::acl::User;
 use commands::messages::Message;
-use commands::{Command, CommandId, Database, Session, keyspace};
+use commands::{Command, CommandId, CommandKind, Database, Session, keyspace};
 use resp::Reply;
 
 use crate::blocking::Stage;
@@ -20,6 +20,8 @@ pub struct Request {
     /// `None` allows everything.
     pub(crate) user: Option<Arc<User>>,
     pub(crate) access: Access,
+    /// The id of the connection, if it tracks keys and wants no invalidations for its own changes.
+    pub(crate) noloop_id: Option<u64>,
 }
 
 #[derive(Debug, Clone)]
@@ -88,6 +90,7 @@ impl Request {
             body,
             database,
             user: None,
+            noloop_id: None,
             access,
         }
     }
@@ -96,6 +99,7 @@ impl Request {
     #[inline]
     pub(crate) fn sent_by(mut self, session: &Session) -> Self {
         self.user = session.user().cloned();
+        self.noloop_id = session.noloop_id();
         if self.access == Access::Read && session.reads_stale() {
             self.access = Access::StaleRead;
         }
@@ -189,7 +193,7 @@ impl Request {
 
     /// Returns true for a single command, and false for a script or a transaction.
     pub fn is_single_command(&self) -> bool {
-        matches!(&self.body, Body::Command(call) if call.command().kind() != commands::CommandKind::Script)
+        matches!(&self.body, Body::Command(call) if call.command().kind() != CommandKind::Script)
     }
 
     /// Returns true if the request only removes, lists or overwrites keys, so that it can work on
@@ -220,6 +224,22 @@ impl Request {
         let watched = watches.iter().map(|watch| watch.key.clone());
         let listed = listed.iter().filter_map(keyspace::metadata_key_of);
         listed.chain(watched).chain(of_commands)
+    }
+
+    /// Returns the keys whose values the client may cache: those of reads, and those that scripts
+    /// declare.
+    pub(crate) fn read_keys(&self) -> impl Iterator<Item = &Bytes> {
+        let commands = self.calls().iter().map(Call::command);
+        commands
+            .filter(|command| matches!(command.kind(), CommandKind::Read | CommandKind::Script))
+            .flat_map(|command| command.keys())
+    }
+
+    /// Returns true if the request contains ACL SETUSER or ACL DELUSER.
+    #[inline]
+    pub(crate) fn changes_users(&self) -> bool {
+        let changes_users = |command: Command<'_>| command.name() == "ACL" && command.is_write();
+        self.writes() && self.calls().iter().map(Call::command).any(changes_users)
     }
 
     /// Announces the keys of the reads at the start of `requests` with

@@ -7,7 +7,7 @@ use std::sync::atomic::Ordering;
 use std::time::Instant;
 
 use bytes::Bytes;
-use commands::{CommandId, Connections, Session, SubscriptionKind};
+use commands::{CommandId, Connections, Session, SubscriptionKind, Tracking, TrackingMode};
 use resp::Reply;
 
 use crate::{Client, Clients, Memory, coarse_time, integer, lock, parse, tls};
@@ -68,7 +68,19 @@ impl Connections for Clients {
     }
 
     fn unsubscribe(&self, session: &Session, kind: SubscriptionKind, name: &Bytes) {
-        self.remove_subscription(session.id(), kind, name);
+        lock(&self.subscribers.table).unsubscribe(session.id(), kind, name);
+    }
+
+    fn is_connected(&self, id: u64) -> bool {
+        self.find(id).is_some()
+    }
+
+    fn set_tracking(
+        &self,
+        session: &Session,
+        options: Option<&Arc<Tracking>>,
+    ) -> Result<(), Reply> {
+        self.set_tracker(session, options)
     }
 }
 
@@ -107,7 +119,7 @@ fn generate_password(args: &[Bytes]) -> Result<Reply, &'static str> {
 }
 
 /// `CLIENT LIST [TYPE type | ID id ...]`: returns one line for each connection.
-fn list(mut clients: Vec<Arc<Client>>, args: &[Bytes]) -> Result<Reply, &'static str> {
+pub(crate) fn list(mut clients: Vec<Arc<Client>>, args: &[Bytes]) -> Result<Reply, &'static str> {
     match args {
         [] => {}
         [name, value] if name.eq_ignore_ascii_case(b"TYPE") => filter(&mut clients, name, value)?,
@@ -150,7 +162,7 @@ fn kill(
     };
     for client in clients {
         if client.id() == own.id() {
-            own.closes_after_reply.store(true, Ordering::Relaxed);
+            own.close_after_reply();
         } else {
             own.clients.close(client.id());
         }
@@ -205,7 +217,7 @@ impl Client {
     }
 
     fn is_subscribed(&self) -> bool {
-        lock(&self.last_activity).1.subscriptions != [0; 3]
+        lock(&self.last_activity).1.is_subscribed()
     }
 
     fn age_s(&self) -> u64 {
@@ -215,11 +227,17 @@ impl Client {
     /// Returns the line of this connection in CLIENT LIST.
     fn line(&self) -> String {
         let (active_at, session) = lock(&self.last_activity).clone();
+        let tracking = session.tracking.as_deref();
         let flags = [
             (session.is_monitoring, "O"),
             (self.is_subscribed(), "P"),
             (lock(&self.wait_state).is_blocked, "b"),
             (session.queued_commands.is_some(), "x"),
+            (tracking.is_some(), "t"),
+            (
+                tracking.is_some_and(|it| it.mode == TrackingMode::Broadcast),
+                "B",
+            ),
             (session.reads_stale, "r"),
         ];
         let flags = flags
@@ -230,7 +248,7 @@ impl Client {
         let command = session.last_command.map(CommandId::lowercase_name);
         format!(
             "id={id} addr={addr} laddr={laddr} name={name} age={age} idle={idle} flags={flags} db={db} sub={sub} psub={psub} ssub={ssub} multi={multi} watch={watch} \
-             qbuf={qbuf} omem={omem} tot-mem={memory} cmd={cmd} user={user} resp={resp} lib-name={library} lib-ver={version}\n",
+             qbuf={qbuf} omem={omem} tot-mem={memory} cmd={cmd} user={user} redir={redir} resp={resp} lib-name={library} lib-ver={version}\n",
             id = self.id(),
             addr = self.peer,
             laddr = self.local,
@@ -248,6 +266,7 @@ impl Client {
             memory = self.memory_bytes(),
             cmd = command.as_deref().unwrap_or("NULL"),
             user = session.user_name(),
+            redir = tracking.map_or(-1, Tracking::redirect_number),
             resp = session.protocol.number(),
             library = text(&session.library_name),
             version = text(&session.library_version),

@@ -7,6 +7,7 @@
 //! This cannot deadlock, because closing a connection does not wait for its client.
 
 use std::collections::BTreeMap;
+use std::hash::{BuildHasher, RandomState};
 use std::net::SocketAddr;
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex};
@@ -14,15 +15,18 @@ use std::time::{Duration, Instant};
 
 use commands::SessionSummary;
 use secrets::Secret;
+use storage::Op;
 use tokio::sync::{Notify, SetOnce};
 use tokio::task::AbortHandle;
 
 use crate::log_limit::LogLimit;
+use crate::mailbox::Mailbox;
 use crate::monitor::{Monitor, Monitors};
 use crate::settings::Setting;
 use crate::slowlog::SlowLog;
-use crate::subscribers::{Mailbox, Subscribers};
+use crate::subscribers::Subscribers;
 use crate::survey::Surveys;
+use crate::tracking::Trackers;
 use crate::waiters::{WaitState, Waiters};
 use crate::{ClientOptions, Event, Reloading, Settings, Stats, coarse_time, lock};
 
@@ -43,7 +47,7 @@ pub enum Memory {
     Session,
     /// Lines of MONITOR that the connection has not taken yet.
     Monitor,
-    /// Messages for a subscriber that the connection has not taken yet.
+    /// Messages and invalidations that the connection has not taken yet.
     Messages,
 }
 
@@ -63,6 +67,7 @@ pub struct Clients {
     pub(crate) monitors: Monitors,
     pub(crate) subscribers: Subscribers,
     pub(crate) surveys: Surveys,
+    pub(crate) trackers: Trackers,
     waiters: Waiters,
     pub(crate) http_log: Mutex<LogLimit>,
     /// Set when the server stops.
@@ -120,6 +125,7 @@ impl Clients {
             monitors: Monitors::default(),
             subscribers: Subscribers::default(),
             surveys: Surveys::default(),
+            trackers: Trackers::default(),
             waiters: Waiters::default(),
             http_log: Mutex::default(),
             stats,
@@ -178,6 +184,29 @@ impl Clients {
         &self.waiters
     }
 
+    /// Wakes the blocked clients that wait for `changes`, and invalidates the caches of clients.
+    /// Their next reads must see the changes. `messages` are the encoded messages of the same
+    /// requests.
+    #[inline]
+    pub fn report_changes<'a>(&self, changes: &[Op], messages: impl IntoIterator<Item = &'a [u8]>) {
+        self.waiters.wake(changes);
+        self.trackers.report(changes, messages);
+    }
+
+    /// Tells the clients that this server has skipped changes and messages, as with a snapshot.
+    pub fn report_skipped_changes(&self) {
+        self.waiters.wake_all();
+        self.trackers.invalidate_all();
+        self.close_subscribers();
+    }
+
+    /// Lets the ids of connections begin at a random number, so that they differ from those of
+    /// other servers. They stay exact as numbers of JavaScript, which have 53 bits.
+    pub fn randomize_ids(&self) {
+        let first = RandomState::new().hash_one(()) >> 12;
+        self.next_id.fetch_add(first, Ordering::Relaxed);
+    }
+
     /// Returns the counters of the server.
     pub fn stats(&self) -> &Stats {
         &self.stats
@@ -204,6 +233,17 @@ impl Clients {
     /// Closes all connections without sending their remaining replies.
     pub fn close_all(&self) {
         lock(&self.list).entries.values().for_each(Entry::close);
+    }
+
+    /// Closes the connections for which `is_chosen` is true, and returns their number.
+    pub fn close_where(&self, is_chosen: impl Fn(&Client) -> bool) -> usize {
+        let mut clients = self.open();
+        clients.retain(|client| is_chosen(client));
+
+        for client in &clients {
+            self.close(client.id);
+        }
+        clients.len()
     }
 
     /// Closes the connections that were idle for longer than the timeout.
@@ -288,8 +328,10 @@ pub struct Client {
     pub(crate) wait_state: Mutex<WaitState>,
     /// Notified when `mailbox` or `wait_state` has changed.
     pub(crate) news: Notify,
-    /// True if the client has killed its own connection.
+    /// See [`Client::close_after_reply`].
     pub(crate) closes_after_reply: AtomicBool,
+    /// See [`Client::begin_user_change`].
+    pub(crate) is_changing_users: AtomicBool,
     /// True if the task was aborted. It may not have ended yet.
     is_closing: AtomicBool,
     /// The [`coarse_time`] since which the server waits for the client.
@@ -320,6 +362,7 @@ impl Client {
             wait_state: Mutex::default(),
             news: Notify::new(),
             closes_after_reply: AtomicBool::new(false),
+            is_changing_users: AtomicBool::new(false),
             is_closing: AtomicBool::new(false),
             idle_since_ms: AtomicU64::new(NOT_IDLE),
             memory: Default::default(),
@@ -327,9 +370,35 @@ impl Client {
         }
     }
 
-    /// Returns the number of the connection, which is unique and begins at 1.
+    /// Returns the number of the connection, which is unique and above 0.
     pub fn id(&self) -> u64 {
         self.id
+    }
+
+    /// Returns true if the client has a subscription, waits in a blocking command, or tracks keys.
+    pub fn waits_for_changes(&self) -> bool {
+        let is_blocked = lock(&self.wait_state).is_blocked;
+        let session = &lock(&self.last_activity).1;
+        is_blocked || session.is_subscribed() || session.tracking.is_some()
+    }
+
+    /// Returns false if the client accepts outdated data (READONLY), and waits for no change.
+    pub fn needs_leader(&self) -> bool {
+        let reads_stale = lock(&self.last_activity).1.reads_stale;
+        !reads_stale || self.waits_for_changes()
+    }
+
+    /// Closes the connection when the received requests have their replies. The client gets no
+    /// further messages.
+    pub fn close_after_reply(&self) {
+        self.closes_after_reply.store(true, Ordering::Relaxed);
+    }
+
+    /// Closes the connection without a reply. Call it from the connection's own task, which then
+    /// ends here.
+    pub async fn close_now(&self) {
+        self.clients.close(self.id);
+        std::future::pending().await
     }
 
     /// Returns an event that occurs when the client gets a message or is woken, or at `alarm`.

@@ -246,14 +246,24 @@ impl<'a, S: AsyncRead + AsyncWrite + Unpin, H: Handler> Connection<'a, S, H> {
     async fn receive(&mut self, stopped: Pin<&mut impl Future>) -> io::Result<bool> {
         let monitor = &self.client.monitor;
         let message = self.handler.next_message();
-        let is_waiting = message.is_some();
-        let _idle = self.client.begin_idle_time(!monitor.is_on() && !is_waiting);
+        let _idle = self
+            .client
+            .begin_idle_time(!monitor.is_on() && message.is_none());
+
+        // Any client can get invalidations, because another one can redirect them.
+        let client = self.client;
+        let news = async {
+            match message {
+                Some(event) => event.await,
+                None => client.news.notified().await,
+            }
+        };
         let received = tokio::select! {
             biased;
             received = poll_fn(|context| self.poll_receive(context)) => received?,
             _ = stopped => return Ok(false),
             () = monitor.line_added.notified(), if monitor.is_on() => return Ok(true),
-            () = async { if let Some(event) = message { event.await } }, if is_waiting => return Ok(true),
+            () = news => return Ok(true),
         };
         if self.requests.is_restricted {
             self.restricted_bytes += received;

@@ -115,6 +115,7 @@ impl Clients {
         );
         let blocked = self.waiters().blocked.load(Relaxed);
         info.set("Clients", "blocked_clients", blocked);
+        info.set("Clients", "tracking_clients", self.trackers.clients());
         info.set("Clients", "maxclients", settings.max_connections());
         if let Some(usage) = Usage::read() {
             info.set("Memory", "used_memory", usage.resident_bytes);
@@ -149,6 +150,7 @@ impl Clients {
         ] {
             info.set("Stats", name, value.load(Relaxed));
         }
+        info.set("Stats", "tracking_total_items", self.trackers.reads());
         info.set("Stats", "keyspace_hits", lookups::hits());
         info.set("Stats", "keyspace_misses", lookups::misses());
         // For clients, `master` means that the server accepts writes. Every node of a cluster does.

@@ -4,8 +4,8 @@
 //!
 //! The part that `kvs-server` and `kvs-node` share: everything between the listening socket and the
 //! execution of a request. This includes TLS, the options and CONFIG SET, the commands about all
-//! connections (CLIENT LIST, MONITOR, SLOWLOG), the lists of subscribers and of blocked clients,
-//! and the common fields of INFO and `/metrics`.
+//! connections (CLIENT LIST, MONITOR, SLOWLOG), the lists of subscribers, of blocked clients and
+//! of tracked keys, and the common fields of INFO and `/metrics`.
 //!
 //! # What it guarantees
 //!
@@ -28,6 +28,7 @@
 //!                          '-----------------------------------------------'
 //! ```
 
+mod census;
 mod client_commands;
 mod clients;
 mod clock;
@@ -39,6 +40,8 @@ mod listener;
 mod loading;
 mod log;
 mod log_limit;
+mod logins;
+mod mailbox;
 mod monitor;
 mod open_files;
 mod process;
@@ -52,12 +55,14 @@ mod stats;
 mod subscribers;
 mod survey;
 pub mod tls;
+mod tracking;
 mod waiters;
 
 use std::pin::Pin;
 use std::str::FromStr;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
+pub use census::CensusReport;
 pub use clients::{Client, Clients, Memory};
 pub use clock::coarse_time;
 pub use commands::REDIS_VERSION;

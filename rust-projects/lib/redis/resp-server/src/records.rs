@@ -1,6 +1,5 @@
 //! Reads and writes the users and the replicated settings, which are records in the data.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -10,7 +9,7 @@ use commands::{Session, stored_settings};
 use resp::Reply;
 
 use crate::settings::Setting;
-use crate::{Client, Clients, Settings, lock};
+use crate::{Client, Clients, Settings};
 
 const FOLLOW_INTERVAL: Duration = Duration::from_secs(1);
 
@@ -29,12 +28,15 @@ impl Client {
         args: &[Bytes],
         records: &mut impl Records,
     ) {
-        if let Some(command) = session.user_to_load(args).map(acl::load_command) {
-            match user(records.run(command).await) {
+        if let Some(name) = session.user_to_load(args) {
+            match load_user(name, records).await {
                 Ok(user) => session.set_loaded_user(args, user),
                 Err(reply) => session.refuse_next(reply),
             }
+            // The message about an older change of the user must not close this connection later.
+            self.clients.deliver_posted();
         }
+
         let settings = self.clients.settings();
         if let [name, verb, rest @ ..] = args
             && name.eq_ignore_ascii_case(b"CONFIG")
@@ -75,52 +77,8 @@ impl Clients {
             }
             self.check_logins(records).await;
             let next = tokio::time::Instant::now() + FOLLOW_INTERVAL;
-            self.surveys.send_answers(records, next).await;
+            self.send_answers(records, next).await;
         }
-    }
-
-    /// Closes the connections of deleted and disabled users, and those with a subscription that
-    /// their user may no longer have.
-    async fn check_logins(&self, records: &mut impl Records) {
-        let (logins, mut subscriptions) = (self.logins(), BTreeMap::<_, Vec<_>>::new());
-        // Look at the subscriptions first, so that the users are at least as new.
-        if !logins.is_empty() {
-            for (id, kind, name) in lock(&self.subscribers.table).subscriptions() {
-                subscriptions
-                    .entry(id)
-                    .or_default()
-                    .push((kind, name.clone()));
-            }
-        }
-        for ((name, generation), ids) in logins {
-            let Ok(found) = user(records.run(acl::load_command(name.as_bytes())).await) else {
-                continue;
-            };
-            for id in ids {
-                let mut own = subscriptions.get(&id).into_iter().flatten();
-                let is_allowed = found.as_ref().is_some_and(|user| {
-                    user.generation() <= generation
-                        && own.all(|(kind, name)| user.may_use(*kind, name))
-                });
-                if !is_allowed {
-                    self.close(id);
-                }
-            }
-        }
-    }
-
-    /// Returns the ids of the connections by the name and the generation of their user.
-    fn logins(&self) -> BTreeMap<(String, u64), Vec<u64>> {
-        let mut logins = BTreeMap::<_, Vec<_>>::new();
-        for client in self.open() {
-            if let Some(user) = &lock(&client.last_activity).1.user {
-                logins
-                    .entry((user.name().to_owned(), user.generation()))
-                    .or_default()
-                    .push(client.id());
-            }
-        }
-        logins
     }
 }
 
@@ -140,7 +98,12 @@ fn record(reply: Reply) -> Result<Option<Bytes>, Reply> {
     }
 }
 
-fn user(reply: Reply) -> Result<Option<Arc<User>>, Reply> {
+/// Reads the user `name`; `None` if it does not exist. The error is a reply for the client.
+pub(crate) async fn load_user(
+    name: &[u8],
+    records: &mut impl Records,
+) -> Result<Option<Arc<User>>, Reply> {
+    let reply = records.run(acl::load_command(name)).await;
     let user = record(reply)?.map(User::from_record).transpose();
     Ok(user.map_err(|error| error.to_reply())?.map(Arc::new))
 }

@@ -281,6 +281,7 @@ struct Listed(Arc<Client>);
 impl Drop for Listed {
     fn drop(&mut self) {
         self.0.set_monitoring(false);
+        self.0.clients.trackers.remove(self.0.id());
         self.0.clients.remove(&self.0);
     }
 }

@@ -8,23 +8,19 @@
 //! gap: if it would miss one, the server closes its connection.
 
 use std::collections::{BTreeMap, VecDeque};
-use std::sync::atomic::Ordering::Relaxed;
 use std::sync::{Arc, Mutex};
 
 use bytes::Bytes;
+use commands::SubscriptionKind;
 use commands::glob::{Case, Pattern};
 use commands::messages::{Message, MessageKind};
-use commands::{Session, SubscriptionKind};
 use tokio::sync::Notify;
 
-use crate::{Client, Clients, Memory, lock};
+use crate::census::Census;
+use crate::{Client, Clients, lock};
 
-/// Size of a subscriber's unsent messages, in bytes, above which it is too slow.
-const MAX_MAILBOX_BYTES: usize = 32 << 20;
 /// Size of the posted messages, in bytes, above which the server itself is too slow.
 const MAX_POSTED_BYTES: usize = 128 << 20;
-/// Size from which a connection copies no further messages into its output, in bytes.
-const OUTPUT_BYTES: usize = 1 << 20;
 
 /// The subscribers of a server, and the messages that are not in their mailboxes yet.
 #[derive(Debug, Default)]
@@ -33,20 +29,83 @@ pub(crate) struct Subscribers {
     /// Encoded messages, and their total size.
     posted: Mutex<(VecDeque<Bytes>, usize)>,
     has_posted: Notify,
+    pub(crate) has_census_work: Arc<Notify>,
 }
 
-/// The channels or patterns of each [`SubscriptionKind`] that have subscribers.
+/// The subscriptions that a server knows.
 #[derive(Debug, Default)]
-pub(crate) struct Table(pub(crate) [BTreeMap<Bytes, Audience>; 3]);
+pub(crate) struct Table {
+    /// The channels or patterns of each [`SubscriptionKind`] that have subscribers.
+    pub(crate) audiences: [BTreeMap<Bytes, Audience>; 3],
+    /// `None` unless the server is a node of a cluster.
+    pub(crate) census: Option<Census>,
+}
 
 /// The subscribers of one channel or pattern.
 #[derive(Debug)]
 pub(crate) struct Audience {
     pattern: Option<Pattern>,
     pub(crate) clients: BTreeMap<u64, Arc<Client>>,
+    /// The number of subscribers on each other node that has any.
+    pub(crate) remote: BTreeMap<u64, u64>,
+}
+
+impl Audience {
+    pub(crate) fn is_empty(&self) -> bool {
+        self.clients.is_empty() && self.remote.is_empty()
+    }
 }
 
 impl Table {
+    /// Changes the audience of a channel or pattern. Creates or removes it as needed.
+    pub(crate) fn change(
+        &mut self,
+        kind: SubscriptionKind,
+        name: &Bytes,
+        change: impl FnOnce(&mut Audience),
+    ) {
+        let audiences = &mut self.audiences[kind as usize];
+        let audience = audiences.entry(name.clone()).or_insert_with(|| Audience {
+            pattern: (kind == SubscriptionKind::Pattern)
+                .then(|| Pattern::new(name, Case::Sensitive)),
+            clients: BTreeMap::new(),
+            remote: BTreeMap::new(),
+        });
+
+        change(audience);
+        if audience.is_empty() {
+            audiences.remove(name);
+        }
+    }
+
+    fn subscribe(&mut self, client: Arc<Client>, kind: SubscriptionKind, name: &Bytes) {
+        self.change(kind, name, |it| {
+            drop(it.clients.insert(client.id(), client))
+        });
+        if let Some(census) = &mut self.census {
+            census.mark_changed(kind, name);
+        }
+    }
+
+    pub(crate) fn unsubscribe(&mut self, id: u64, kind: SubscriptionKind, name: &Bytes) {
+        self.change(kind, name, |it| drop(it.clients.remove(&id)));
+        if let Some(census) = &mut self.census {
+            census.mark_changed(kind, name);
+        }
+    }
+
+    /// Returns the number of subscriptions that get `message`, on this server and on other nodes.
+    fn receivers(&self, message: &Message) -> u64 {
+        let is_live = |node| self.census.iter().any(|it| it.live_nodes.contains(node));
+
+        let mut count = 0;
+        for (.., audience) in self.matching(message.kind, &message.channel) {
+            let remote = audience.remote.iter().filter(|(node, _)| is_live(*node));
+            count += audience.clients.len() as u64 + remote.map(|(_, it)| it).sum::<u64>();
+        }
+        count
+    }
+
     /// Returns the subscriptions that get a message on `channel`.
     fn matching<'a>(
         &'a self,
@@ -57,8 +116,8 @@ impl Table {
             MessageKind::Shard => (SubscriptionKind::Shard, false),
             _ => (SubscriptionKind::Channel, true),
         };
-        let named = self.0[exact as usize].get_key_value(channel);
-        let patterns = self.0[SubscriptionKind::Pattern as usize]
+        let named = self.audiences[exact as usize].get_key_value(channel);
+        let patterns = self.audiences[SubscriptionKind::Pattern as usize]
             .iter()
             .take_while(move |_| with_patterns)
             .filter(move |(_, audience)| audience.pattern.iter().any(|it| it.matches(channel)))
@@ -71,23 +130,23 @@ impl Table {
         // All subscribers share one copy. The original keeps the other posted messages alive.
         let mut copy = None;
         for (kind, name, audience) in self.matching(message.kind, &message.channel) {
-            let copy = copy.get_or_insert_with(|| {
-                Arc::new(Message {
-                    kind: message.kind,
-                    channel: Bytes::copy_from_slice(&message.channel),
-                    payload: Bytes::copy_from_slice(&message.payload),
-                })
-            });
             for client in audience.clients.values() {
-                client.add_letter(kind, name, Arc::clone(copy));
+                let copy = copy.get_or_insert_with(|| {
+                    Arc::new(Message {
+                        kind: message.kind,
+                        channel: Bytes::copy_from_slice(&message.channel),
+                        payload: Bytes::copy_from_slice(&message.payload),
+                    })
+                });
+                client.add_message(kind, name, Arc::clone(copy));
             }
         }
     }
 
-    /// Returns each subscription with the id of its connection.
+    /// Returns each subscription on this server with the id of its connection.
     pub(crate) fn subscriptions(&self) -> impl Iterator<Item = (u64, SubscriptionKind, &Bytes)> {
         SubscriptionKind::ALL.into_iter().flat_map(|kind| {
-            self.0[kind as usize]
+            self.audiences[kind as usize]
                 .iter()
                 .flat_map(move |(name, it)| it.clients.keys().map(move |&id| (id, kind, name)))
         })
@@ -120,28 +179,34 @@ impl Clients {
                         channel: channel.into(),
                         payload: payload.into(),
                     };
-                    client.add_letter(kind, name, Arc::new(message));
+                    client.add_message(kind, name, Arc::new(message));
                 }
             }
         }
     }
 
-    /// Returns the number of subscriptions on this server that get `message`.
+    /// Returns the number of subscriptions that get `message`, on this server and on the other
+    /// nodes of its cluster.
     pub fn receivers(&self, message: &Message) -> i64 {
-        let table = lock(&self.subscribers.table);
-        let matching = table.matching(message.kind, &message.channel);
-        matching.map(|(.., it)| it.clients.len() as i64).sum()
+        let table = &mut lock(&self.subscribers.table);
+        // The report of a subscription that another node has confirmed may still be in the queue.
+        if table.census.is_some() {
+            self.deliver_to(table);
+        }
+        table.receivers(message).cast_signed()
     }
 
     /// Returns true if a client of this server has a subscription.
     pub fn has_subscribers(&self) -> bool {
         let table = lock(&self.subscribers.table);
-        table.0.iter().any(|names| !names.is_empty())
+        table.subscriptions().next().is_some()
     }
 
     /// Closes the connections of all subscribers. Call it if this server has missed messages.
     pub fn close_subscribers(&self) {
-        let table = lock(&self.subscribers.table);
+        let mut table = lock(&self.subscribers.table);
+        table.restart_census();
+
         let closed = table.subscriptions().map(|(id, ..)| self.close(id));
         if closed.count() > 0 {
             tracing::warn!("closed the connections of subscribers, because they missed messages");
@@ -156,16 +221,25 @@ impl Clients {
         }
     }
 
-    fn deliver_posted(&self) {
-        // Lock the table first, so that two callers cannot change the order of the messages.
-        let table = lock(&self.subscribers.table);
+    pub(crate) fn deliver_posted(&self) {
+        self.deliver_to(&mut lock(&self.subscribers.table));
+    }
+
+    /// Handles the posted messages. The lock of `table` keeps them in order.
+    fn deliver_to(&self, table: &mut Table) {
         let (posted, _) = std::mem::take(&mut *lock(&self.subscribers.posted));
         for mut messages in posted {
             while let Some(message) = Message::decode(&mut messages) {
                 match message.kind {
                     MessageKind::Plain | MessageKind::Shard => table.deliver(&message),
-                    MessageKind::Question => self.surveys.answer(message, &table),
+                    MessageKind::Question => self.answer_question(message, table),
                     MessageKind::Answer => self.surveys.collect(message),
+                    MessageKind::Census | MessageKind::CensusRestart => {
+                        table.receive_census(message);
+                    }
+                    MessageKind::User => self.apply_user_change(message, table),
+                    // `Clients::report_changes` has got it together with the changes.
+                    MessageKind::OwnChanges => {}
                 }
             }
         }
@@ -173,104 +247,18 @@ impl Clients {
 
     pub(crate) fn add_subscription(&self, id: u64, kind: SubscriptionKind, name: &Bytes) {
         let Some(client) = self.find(id) else { return };
+
         // The client must not get the messages from before its subscription.
-        self.deliver_posted();
-        let new = || Audience {
-            pattern: (kind == SubscriptionKind::Pattern)
-                .then(|| Pattern::new(name, Case::Sensitive)),
-            clients: BTreeMap::new(),
-        };
-        let names = &mut lock(&self.subscribers.table).0[kind as usize];
-        let audience = names.entry(name.clone()).or_insert_with(new);
-        audience.clients.insert(id, client);
-    }
-
-    pub(crate) fn remove_subscription(&self, id: u64, kind: SubscriptionKind, name: &Bytes) {
-        let names = &mut lock(&self.subscribers.table).0[kind as usize];
-        if let Some(audience) = names.get_mut(name) {
-            audience.clients.remove(&id);
-            if audience.clients.is_empty() {
-                names.remove(name);
-            }
-        }
-    }
-}
-
-/// The messages that a connection has not sent yet.
-#[derive(Debug, Default)]
-pub(crate) struct Mailbox {
-    letters: VecDeque<Letter>,
-    bytes: usize,
-}
-
-/// A message, with the subscription for which a client gets it.
-#[derive(Debug)]
-struct Letter {
-    kind: SubscriptionKind,
-    name: Bytes,
-    message: Arc<Message>,
-}
-
-impl Letter {
-    fn memory_bytes(&self) -> usize {
-        size_of::<(Self, Message)>() + self.message.channel.len() + self.message.payload.len()
-    }
-}
-
-impl Client {
-    /// Appends the oldest messages for this client to `output`. Drops those of subscriptions that
-    /// have ended.
-    pub fn take_messages(&self, session: &Session, output: &mut Vec<u8>) {
-        if !self.has_mail.load(Relaxed) {
-            return;
-        }
-        let mut mailbox = lock(&self.mailbox);
-        while output.len() < OUTPUT_BYTES
-            && let Some(letter) = mailbox.letters.pop_front()
-        {
-            mailbox.bytes -= letter.memory_bytes();
-            if let Some(reply) = session.notification(letter.kind, &letter.name, &letter.message) {
-                reply.encode(session.protocol(), output);
-            }
-        }
-        if mailbox.letters.is_empty() {
-            *mailbox = Mailbox::default();
-            self.has_mail.store(false, Relaxed);
-        } else {
-            self.news.notify_one();
-        }
-        self.set_memory(Memory::Messages, mailbox.bytes);
-    }
-
-    fn add_letter(&self, kind: SubscriptionKind, name: &Bytes, message: Arc<Message>) {
-        let mut mailbox = lock(&self.mailbox);
-        if mailbox.bytes > MAX_MAILBOX_BYTES && !self.is_closing() {
-            tracing::warn!(peer = %self.peer, "closed a subscriber that reads too slowly");
-            self.clients.stats.evicted.fetch_add(1, Relaxed);
-            self.clients.close(self.id());
-        }
-        if self.is_closing() {
-            // Free the messages now. Until the task ends, they would count towards the budget.
-            *mailbox = Mailbox::default();
-        } else {
-            let name = name.clone();
-            let letter = Letter {
-                kind,
-                name,
-                message,
-            };
-            mailbox.bytes += letter.memory_bytes();
-            mailbox.letters.push_back(letter);
-            self.has_mail.store(true, Relaxed);
-            self.news.notify_one();
-        }
-        self.set_memory(Memory::Messages, mailbox.bytes);
+        let table = &mut lock(&self.subscribers.table);
+        self.deliver_to(table);
+        table.subscribe(client, kind, name);
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::Memory;
     use crate::clients::tests::four_clients;
 
     #[tokio::test]

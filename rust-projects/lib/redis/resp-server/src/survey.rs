@@ -1,8 +1,8 @@
-//! PUBSUB: counts the subscribers of all servers that share the data.
+//! Questions to all servers that share the data, for PUBSUB and CLIENT LIST.
 //!
-//! Each server knows only its own subscribers, so that SUBSCRIBE needs no write. For PUBSUB, a
-//! server publishes a question, and adds the answers of the others to its own counts. Socket.IO
-//! depends on this to count its servers.
+//! Each server knows only its own connections. So it publishes the command as a question, and adds
+//! the answers of the others to its own result. Socket.IO depends on this to count its servers, and
+//! BullMQ to count its workers.
 
 use std::collections::BTreeMap;
 use std::hash::{BuildHasher, RandomState};
@@ -20,9 +20,9 @@ use tokio::sync::{Notify, mpsc};
 use tokio::time::{Instant, timeout_at};
 
 use crate::subscribers::{Audience, Table};
-use crate::{Client, Records, integer, lock};
+use crate::{Client, Clients, Records, client_commands, integer, lock};
 
-/// Time after which a server that has not answered counts as one without subscribers.
+/// Time after which a server that has not answered counts as one without clients.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(3);
 /// Size of the unsent answers, in bytes, above which a server ignores further questions.
 const MAX_UNSENT_BYTES: usize = 1 << 20;
@@ -40,51 +40,76 @@ pub(crate) struct Surveys {
 }
 
 impl Surveys {
-    pub(crate) fn answer(&self, mut question: Message, table: &Table) {
-        let mut unsent = lock(&self.unsent);
-        if lock(&self.open).contains_key(&question.channel) || unsent.len() > MAX_UNSENT_BYTES {
-            return;
-        }
-        let args = Vec::from_iter(std::iter::from_fn(|| take_field(&mut question.payload)));
-        let mut payload = Vec::new();
-        for (name, count) in Query::parse(&args).iter().flat_map(|it| it.count(table)) {
-            put_field(&name, &mut payload);
-            payload.put_u64(count);
-        }
-        let answer = Message {
-            kind: MessageKind::Answer,
-            channel: question.channel,
-            payload: payload.into(),
-        };
-        unsent.extend(answer.encode());
-        self.has_unsent.notify_one();
-    }
-
     pub(crate) fn collect(&self, answer: Message) {
         if let Some(asker) = lock(&self.open).get(&answer.channel) {
             // The asker may have given up.
             drop(asker.send(answer.payload));
         }
     }
+}
+
+impl Clients {
+    /// Prepares the answer to a question of another server.
+    pub(crate) fn answer_question(&self, mut question: Message, table: &Table) {
+        let surveys = &self.surveys;
+        let mut unsent = lock(&surveys.unsent);
+        if lock(&surveys.open).contains_key(&question.channel) || unsent.len() > MAX_UNSENT_BYTES {
+            return;
+        }
+
+        let args = Vec::from_iter(std::iter::from_fn(|| take_field(&mut question.payload)));
+        let mut payload = Vec::new();
+        match &args[..] {
+            [name, rest @ ..] if name.eq_ignore_ascii_case(b"PUBSUB") => {
+                for (name, count) in Query::parse(rest).iter().flat_map(|it| it.count(table)) {
+                    put_field(&name, &mut payload);
+                    payload.put_u64(count);
+                }
+            }
+            [name, _, filter @ ..] if name.eq_ignore_ascii_case(b"CLIENT") => {
+                if let Ok(Reply::Verbatim { text, .. }) = client_commands::list(self.open(), filter)
+                {
+                    payload = text.into();
+                }
+            }
+            _ => {}
+        }
+
+        let answer = Message {
+            kind: MessageKind::Answer,
+            channel: question.channel,
+            payload: payload.into(),
+        };
+        unsent.extend(answer.encode());
+        surveys.has_unsent.notify_one();
+    }
 
     /// Publishes the answers of this server until `end`.
     pub(crate) async fn send_answers(&self, records: &mut impl Records, end: Instant) {
-        while Instant::now() < end && timeout_at(end, self.has_unsent.notified()).await.is_ok() {
-            let unsent = std::mem::take(&mut *lock(&self.unsent));
+        let surveys = &self.surveys;
+        while Instant::now() < end && timeout_at(end, surveys.has_unsent.notified()).await.is_ok() {
+            let unsent = std::mem::take(&mut *lock(&surveys.unsent));
             if !unsent.is_empty() {
+                // After the answer, PUBLISH must not count a subscriber that this server has closed.
+                self.wait_for_census().await;
                 records.run(send_command(unsent)).await;
             }
         }
     }
 
-    /// Publishes a question with `args`, and adds the answers of `others` servers to `counts`.
-    async fn ask(
+    /// Publishes the command `args` as a question, and returns the answers of up to `others`
+    /// servers.
+    pub(crate) async fn ask_others(
         &self,
         args: &[Bytes],
         others: usize,
         records: &mut impl Records,
-        counts: &mut Counts,
-    ) -> Result<(), Reply> {
+    ) -> Result<Vec<Bytes>, Reply> {
+        if others == 0 {
+            return Ok(Vec::new());
+        }
+        self.wait_for_census().await;
+
         let mut payload = Vec::new();
         args.iter().for_each(|arg| put_field(arg, &mut payload));
         let question = Message {
@@ -92,25 +117,25 @@ impl Surveys {
             channel: Bytes::copy_from_slice(&RandomState::new().hash_one(()).to_be_bytes()),
             payload: payload.into(),
         };
-        let (sender, mut answers) = mpsc::unbounded_channel();
+
+        let (sender, mut receiver) = mpsc::unbounded_channel();
         {
-            let mut open = lock(&self.open);
+            let mut open = lock(&self.surveys.open);
             open.retain(|_, asker| !asker.is_closed());
             open.insert(question.channel.clone(), sender);
         }
         if let refusal @ Reply::Error(_) = records.run(send_command(question.encode())).await {
             return Err(refusal);
         }
+
         let end = Instant::now() + ANSWER_TIMEOUT;
-        for _ in 0..others {
-            let Ok(Some(mut answer)) = timeout_at(end, answers.recv()).await else {
-                break;
-            };
-            while let (Some(name), Ok(count)) = (take_field(&mut answer), answer.try_get_u64()) {
-                *counts.entry(name).or_default() += count;
-            }
+        let mut answers = Vec::new();
+        while answers.len() < others
+            && let Ok(Some(answer)) = timeout_at(end, receiver.recv()).await
+        {
+            answers.push(answer);
         }
-        Ok(())
+        Ok(answers)
     }
 }
 
@@ -148,8 +173,9 @@ impl<'a> Query<'a> {
 
     fn count(&self, table: &Table) -> Counts {
         let count = |(name, it): (&Bytes, &Audience)| (name.clone(), it.clients.len() as u64);
-        let of = |kind: SubscriptionKind| &table.0[kind as usize];
-        match self {
+        let of = |kind: SubscriptionKind| &table.audiences[kind as usize];
+
+        let mut counts: Counts = match self {
             Self::Channels(kind, pattern) => {
                 let matching = of(*kind).iter().filter(|(name, _)| pattern.matches(name));
                 matching.map(count).collect()
@@ -159,7 +185,9 @@ impl<'a> Query<'a> {
                 found.map(count).collect()
             }
             Self::Patterns => of(SubscriptionKind::Pattern).iter().map(count).collect(),
-        }
+        };
+        counts.retain(|_, count| *count > 0);
+        counts
     }
 
     fn reply(&self, counts: Counts) -> Reply {
@@ -178,21 +206,37 @@ impl<'a> Query<'a> {
 }
 
 impl Client {
-    /// Executes PUBSUB with the `args` after its name. `others` is the number of other servers that
+    /// Executes the command `args`, which is PUBSUB. `others` is the number of other servers that
     /// can answer.
-    pub async fn survey(&self, args: &[Bytes], others: usize, records: &mut impl Records) -> Reply {
-        let Some(query) = Query::parse(args) else {
+    pub async fn pubsub(&self, args: &[Bytes], others: usize, records: &mut impl Records) -> Reply {
+        let Some(query) = Query::parse(&args[1..]) else {
             return Reply::error(format!(
                 "ERR expected at most one pattern, of at most {MAX_PATTERN_BYTES} bytes"
             ));
         };
+        let answers = match self.clients.ask_others(args, others, records).await {
+            Ok(answers) => answers,
+            Err(refusal) => return refusal,
+        };
+
         let mut counts = query.count(&lock(&self.clients.subscribers.table));
-        let surveys = &self.clients.surveys;
-        if others > 0
-            && let Err(refusal) = surveys.ask(args, others, records, &mut counts).await
-        {
-            return refusal;
+        for mut answer in answers {
+            while let (Some(name), Ok(count)) = (take_field(&mut answer), answer.try_get_u64()) {
+                *counts.entry(name).or_default() += count;
+            }
         }
         query.reply(counts)
+    }
+
+    /// Returns the lines of `others` other servers for the command `args`, which is CLIENT LIST.
+    /// Returns none if they cannot be asked: an operator needs the list then, too.
+    pub async fn list_remote_clients(
+        &self,
+        args: &[Bytes],
+        others: usize,
+        records: &mut impl Records,
+    ) -> Vec<u8> {
+        let answers = self.clients.ask_others(args, others, records).await;
+        answers.unwrap_or_default().concat()
     }
 }

@@ -42,7 +42,7 @@ pub struct Waiters {
 impl Waiters {
     /// Wakes the clients that wait for a key in `changes`. Their attempts must see these changes.
     #[inline]
-    pub fn wake(&self, changes: &[Op]) {
+    pub(crate) fn wake(&self, changes: &[Op]) {
         if changes.is_empty() || !self.exist.load(Relaxed) {
             return;
         }
@@ -78,7 +78,7 @@ impl Waiters {
     }
 
     /// Wakes the clients of all keys, because the backend does not know which keys have changed.
-    pub fn wake_all(&self) {
+    pub(crate) fn wake_all(&self) {
         lock(&self.lines).values().for_each(wake_line);
     }
 }

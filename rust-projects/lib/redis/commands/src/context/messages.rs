@@ -11,7 +11,7 @@
 use bytes::{Buf, BufMut, Bytes};
 use storage::{Batch, Op};
 
-use crate::keyspace::MESSAGE_COLUMN;
+use crate::keyspace::{Database, MESSAGE_COLUMN};
 
 /// The channel on which a node of a cluster announces a new leader, as Redis Sentinel does.
 pub const NEW_MASTER: &str = "+switch-master";
@@ -31,10 +31,33 @@ pub enum MessageKind {
     Plain,
     /// The clients that have used SSUBSCRIBE.
     Shard,
-    /// The other servers, which count their subscribers for PUBSUB.
+    /// The other servers, which describe their clients for PUBSUB or CLIENT LIST.
     Question,
     /// The server that has sent the question with the same channel.
     Answer,
+    /// The other nodes, which learn how many subscribers the sender has.
+    Census,
+    /// The same, but the nodes first forget the sender's numbers, and then report their own.
+    CensusRestart,
+    /// All servers, which check the connections of the user that the channel names. The payload is
+    /// its new record, or empty after a deletion.
+    User,
+    /// The server of the client whose id is the channel: see [`Message::own_changes`].
+    OwnChanges,
+}
+
+impl MessageKind {
+    /// All kinds. The position of each one is its value as a number.
+    const ALL: [Self; 8] = [
+        Self::Plain,
+        Self::Shard,
+        Self::Question,
+        Self::Answer,
+        Self::Census,
+        Self::CensusRestart,
+        Self::User,
+        Self::OwnChanges,
+    ];
 }
 
 /// A message for the subscribers of a channel, or for other servers.
@@ -58,6 +81,20 @@ impl Message {
         }
     }
 
+    /// Returns the message that attributes `changes` to the client `id`, which has asked not to get
+    /// invalidations for them. The payload has one field for each change of a key.
+    pub fn own_changes(id: u64, changes: &[Op]) -> Self {
+        let mut payload = Vec::new();
+        for key in changes.iter().filter_map(Database::changed_key) {
+            put_field(key, &mut payload);
+        }
+        Self {
+            kind: MessageKind::OwnChanges,
+            channel: id.to_string().into(),
+            payload: payload.into(),
+        }
+    }
+
     /// Returns the message in the format of this module.
     pub fn encode(&self) -> Vec<u8> {
         let mut out = Vec::with_capacity(9 + self.channel.len() + self.payload.len());
@@ -69,9 +106,8 @@ impl Message {
 
     /// Takes a message from the start of `input`. Returns `None` at the end, or for invalid bytes.
     pub fn decode(input: &mut Bytes) -> Option<Self> {
-        use MessageKind::{Answer, Plain, Question, Shard};
         Some(Self {
-            kind: *[Plain, Shard, Question, Answer].get(usize::from(input.try_get_u8().ok()?))?,
+            kind: *MessageKind::ALL.get(usize::from(input.try_get_u8().ok()?))?,
             channel: take_field(input)?,
             payload: take_field(input)?,
         })

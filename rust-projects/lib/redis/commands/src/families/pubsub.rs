@@ -10,7 +10,7 @@ use crate::{CommandKind, Context};
 
 const MAX_CHANNEL_BYTES: usize = 64 << 10;
 
-/// `PUBLISH channel message`: sends a message, and returns the number of receivers on this server.
+/// `PUBLISH channel message`: sends a message, and returns the number of receivers.
 pub(crate) fn publish(args: &[Bytes], context: &Context<'_>, batch: &mut Batch) -> Outcome {
     if args[1] == NEW_MASTER || args[1] == NEW_REPLICA {
         return refuse("ERR this channel announces the leader of a cluster: choose another one");

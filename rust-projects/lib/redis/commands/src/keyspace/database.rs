@@ -3,7 +3,7 @@
 use std::fmt;
 
 use bytes::Bytes;
-use storage::KeyRange;
+use storage::{KeyRange, Op};
 
 /// One of the 16 separate sets of keys that SELECT chooses from. The default is database 0.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -61,6 +61,14 @@ impl Database {
     pub fn of_value_key(engine_key: &[u8]) -> Option<(Self, &[u8])> {
         let (database, column, key) = Self::split(engine_key)?;
         (column == Column::Metadata).then_some((database, key))
+    }
+
+    /// Returns the user's key if `op` writes or deletes the metadata of one key, in any database.
+    pub fn changed_key(op: &Op) -> Option<&[u8]> {
+        match op {
+            Op::Put { key, .. } | Op::Delete { key } => Some(Self::of_value_key(key)?.1),
+            Op::DeleteRange { .. } => None,
+        }
     }
 
     /// Returns the range of the metadata of all keys that begin with `prefix`.

@@ -129,6 +129,13 @@ impl Session {
             return Reply::error(WRONG_PASSWORD);
         }
         (self.user, self.is_authenticated) = (user, true);
+
+        // The user's rights select the invalidations. The server has accepted the options before.
+        if self.tracking.is_some() {
+            let _ = host
+                .connections()
+                .set_tracking(self, self.tracking.as_ref());
+        }
         Reply::OK
     }
 

@@ -193,6 +193,10 @@ impl Session {
 
     pub(super) fn reset(&mut self, host: &dyn ServerInfo) -> Admitted<'static> {
         self.unsubscribe_all(host.connections());
+        if self.tracking.is_some() {
+            let _ = host.connections().set_tracking(self, None);
+        }
+
         *self = Self {
             last_command: self.last_command,
             ..Self::new(self.id)
@@ -213,6 +217,13 @@ impl Session {
                 host.connections().execute(self, ("CLIENT", &name), rest)
             }
             ("REPLY", [mode]) => self.set_reply_mode(mode),
+            ("TRACKING", _) => {
+                let (Ok(reply) | Err(reply)) = self.set_tracking(rest, host.connections());
+                reply
+            }
+            ("CACHING", [choice]) => self.set_caching(choice),
+            ("GETREDIR", _) => self.redirect(),
+            ("TRACKINGINFO", _) => self.tracking_info(host.connections()),
             ("NO-EVICT" | "NO-TOUCH", [mode]) => match &capitals(mode)[..] {
                 "ON" | "OFF" => Reply::OK,
                 _ => Reply::error(SYNTAX),

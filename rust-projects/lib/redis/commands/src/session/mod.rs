@@ -30,6 +30,7 @@ mod state;
 mod subscriptions;
 mod summary;
 mod topology;
+mod tracking;
 mod transaction;
 
 use bytes::Bytes;
@@ -43,6 +44,7 @@ pub use state::Session;
 pub use subscriptions::SubscriptionKind;
 pub use summary::SessionSummary;
 pub use topology::{Endpoint, Topology};
+pub use tracking::{Invalidation, Tracking, TrackingMode};
 
 impl Session {
     /// Checks one request, which begins with the command's name. Queues it after MULTI, up to
@@ -54,6 +56,7 @@ impl Session {
         host: &dyn ServerInfo,
         max_transaction_bytes: usize,
     ) -> Admitted<'a> {
+        self.expire_caching();
         self.is_silent = self.reply_mode != ReplyMode::On;
         if self.reply_mode == ReplyMode::SkipNext {
             self.reply_mode = ReplyMode::On;
@@ -77,7 +80,9 @@ impl Session {
         if let Some(transaction) = &mut self.transaction
             && !transaction::is_immediate(command.name())
         {
-            return Admitted::Reply(transaction.queue(args, max_transaction_bytes));
+            let reply = transaction.queue(args, max_transaction_bytes);
+            self.anticipate_caching(&command);
+            return Admitted::Reply(reply);
         }
         if command.kind() != CommandKind::Connection {
             return Admitted::Execute(command);
@@ -129,8 +134,6 @@ impl Session {
 
 /// Returns true for the commands after which requests and replies no longer match one to one.
 fn changes_replies(command: &Command<'_>) -> bool {
-    match command.name() {
-        "CLIENT" => command.args[1].eq_ignore_ascii_case(b"REPLY"),
-        name => name == "MONITOR" || name.ends_with("SUBSCRIBE"),
-    }
+    command.changes_messages()
+        || command.name() == "CLIENT" && command.args[1].eq_ignore_ascii_case(b"REPLY")
 }

@@ -1,11 +1,12 @@
 //! The interface between a session and its server.
 
 use std::net::SocketAddr;
+use std::sync::Arc;
 
 use bytes::Bytes;
 use resp::Reply;
 
-use super::{Session, SubscriptionKind, Topology};
+use super::{Session, SubscriptionKind, Topology, Tracking};
 use crate::Command;
 
 /// The next action of the server for a request, as returned by [`Session::admit`].
@@ -51,6 +52,24 @@ pub trait Connections {
 
     /// Undoes [`Connections::subscribe`].
     fn unsubscribe(&self, _session: &Session, _kind: SubscriptionKind, _name: &Bytes) {}
+
+    /// Returns true if this server has a connection with this id.
+    fn is_connected(&self, _id: u64) -> bool {
+        false
+    }
+
+    /// Begins to send invalidations with these `options`, and with the rights of the session's
+    /// current user. `None` stops them.
+    ///
+    /// # Errors
+    /// The reply for the client if the server cannot track keys. Stopping never fails.
+    fn set_tracking(
+        &self,
+        _session: &Session,
+        _options: Option<&Arc<Tracking>>,
+    ) -> Result<(), Reply> {
+        Ok(())
+    }
 }
 
 /// The properties of the server that a session needs: connections, settings and statistics.

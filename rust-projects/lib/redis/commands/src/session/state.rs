@@ -7,6 +7,7 @@ use resp::{Protocol, Reply};
 
 use super::queue::Transaction;
 use super::subscriptions::Subscriptions;
+use super::tracking::Tracking;
 use crate::context::user::User;
 use crate::{CommandId, Database};
 
@@ -38,6 +39,9 @@ pub struct Session {
     pub(super) is_silent: bool,
     pub(super) is_monitoring: bool,
     pub(super) subscriptions: Subscriptions,
+    pub(super) tracking: Option<Arc<Tracking>>,
+    /// True if CLIENT CACHING applies to the current command or transaction.
+    pub(super) follows_caching: bool,
     pub(super) transaction: Option<Transaction>,
     pub(super) watched_keys: usize,
     pub(super) has_failed_watch: bool,
@@ -63,6 +67,8 @@ impl Session {
             is_silent: false,
             is_monitoring: false,
             subscriptions: Subscriptions::default(),
+            tracking: None,
+            follows_caching: false,
             transaction: None,
             watched_keys: 0,
             has_failed_watch: false,
@@ -103,10 +109,13 @@ impl Session {
         self.reads_stale
     }
 
-    /// Returns the approximate memory for the open transaction and the subscriptions, in bytes.
+    /// Returns the approximate memory for the open transaction, the subscriptions and the tracked
+    /// prefixes, in bytes.
     pub fn memory_bytes(&self) -> usize {
         let transaction = self.transaction.as_ref();
-        transaction.map_or(0, |open| open.queued_bytes) + self.subscriptions.bytes
+        transaction.map_or(0, |open| open.queued_bytes)
+            + self.subscriptions.bytes
+            + self.tracking.as_ref().map_or(0, |it| it.prefix_bytes)
     }
 
     /// Returns the selected database.

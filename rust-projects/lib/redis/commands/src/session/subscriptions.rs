@@ -16,7 +16,7 @@ const MAX_BYTES: usize = 64 << 20;
 const OVERHEAD_BYTES: usize = 384;
 
 /// The command that has made a subscription.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum SubscriptionKind {
     /// SUBSCRIBE.
     Channel,
@@ -36,6 +36,15 @@ impl SubscriptionKind {
             "PSUBSCRIBE" | "PUNSUBSCRIBE" => Self::Pattern,
             "SSUBSCRIBE" | "SUNSUBSCRIBE" => Self::Shard,
             _ => Self::Channel,
+        }
+    }
+
+    /// Returns the name of the command that makes such a subscription.
+    pub fn command(self) -> &'static str {
+        match self {
+            Self::Channel => "SUBSCRIBE",
+            Self::Pattern => "PSUBSCRIBE",
+            Self::Shard => "SSUBSCRIBE",
         }
     }
 

@@ -5,8 +5,8 @@ use std::sync::Arc;
 use bytes::Bytes;
 use resp::Protocol;
 
-use super::Session;
 use super::queue::Transaction;
+use super::{Session, Tracking};
 use crate::context::user::{DEFAULT_USER, User};
 use crate::{CommandId, Database};
 
@@ -29,6 +29,8 @@ pub struct SessionSummary {
     pub watched_keys: usize,
     /// The number of subscriptions of each [`SubscriptionKind`](super::SubscriptionKind).
     pub subscriptions: [usize; 3],
+    /// The options of CLIENT TRACKING; `None` while it is off.
+    pub tracking: Option<Arc<Tracking>>,
     /// True after READONLY.
     pub reads_stale: bool,
     /// True after MONITOR.
@@ -40,6 +42,11 @@ pub struct SessionSummary {
 }
 
 impl SessionSummary {
+    /// Returns true if the client has a subscription.
+    pub fn is_subscribed(&self) -> bool {
+        self.subscriptions != [0; 3]
+    }
+
     /// Returns the name of the user.
     pub fn user_name(&self) -> &str {
         self.user.as_deref().map_or(DEFAULT_USER, User::name)
@@ -58,6 +65,7 @@ impl Session {
             queued_commands: self.transaction.as_ref().map(Transaction::len),
             watched_keys: self.watched_keys,
             subscriptions: self.subscriptions.counts(),
+            tracking: self.tracking.clone(),
             reads_stale: self.reads_stale,
             is_monitoring: self.is_monitoring,
             last_command: self.last_command,

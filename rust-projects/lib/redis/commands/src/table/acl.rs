@@ -13,6 +13,7 @@ use resp::Reply;
 use storage::{Batch, Direction, KeyRange};
 
 use super::permissions;
+use crate::context::messages::{Message, MessageKind};
 use crate::context::user;
 use crate::error::{Outcome, SYNTAX, Stop, refuse};
 use crate::keyspace::USER_COLUMN;
@@ -96,8 +97,21 @@ fn set(name: &[u8], rules: &[Bytes], context: &Context<'_>, batch: &mut Batch) -
     if user.is_enabled != was_enabled {
         user.generation = next_generation(context, batch)?;
     }
-    batch.put(user::engine_key(name), user.encode().or_else(refuse)?);
+
+    let record = Bytes::from(user.encode().or_else(refuse)?);
+    batch.put(user::engine_key(name), record.clone());
+    announce(name, record, batch);
     Ok(Reply::OK)
+}
+
+/// Tells all servers the new `record` of a user, which is empty after a deletion.
+fn announce(name: &[u8], record: Bytes, batch: &mut Batch) {
+    let message = Message {
+        kind: MessageKind::User,
+        channel: Bytes::copy_from_slice(name),
+        payload: record,
+    };
+    message.add_to(batch);
 }
 
 fn next_generation(context: &Context<'_>, batch: &mut Batch) -> Result<u64> {
@@ -118,6 +132,7 @@ fn delete(names: &[Bytes], context: &Context<'_>, batch: &mut Batch) -> Outcome 
         }
         if User::new(name).is_ok() && context.reader.contains(&user::engine_key(name))? {
             batch.delete(user::engine_key(name));
+            announce(name, Bytes::new(), batch);
             deleted += 1;
         }
     }

@@ -489,9 +489,13 @@ impl CommandId {
         self.0
     }
 
+    pub(crate) fn name(self) -> &'static str {
+        COMMANDS[self.0].name
+    }
+
     /// Returns the name of the command as it appears in statistics.
     pub fn lowercase_name(self) -> String {
-        COMMANDS[self.0].name.to_ascii_lowercase()
+        self.name().to_ascii_lowercase()
     }
 }
 
@@ -555,6 +559,15 @@ impl<'a> Command<'a> {
     /// them.
     pub fn is_about_server(&self) -> bool {
         self.spec.kind_of.is_some()
+    }
+
+    /// Returns true for the commands that start or end messages to the client: those about
+    /// subscriptions, MONITOR and CLIENT TRACKING.
+    pub fn changes_messages(&self) -> bool {
+        match self.name() {
+            "CLIENT" => self.args[1].eq_ignore_ascii_case(b"TRACKING"),
+            name => name == "MONITOR" || name.ends_with("SUBSCRIBE"),
+        }
     }
 
     /// Returns false for the commands that every client may send.

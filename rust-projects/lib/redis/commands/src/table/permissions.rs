@@ -130,6 +130,26 @@ impl User {
         })
     }
 
+    /// Returns true if `args` are a command that this user may send.
+    pub fn may_send(&self, args: &[Bytes]) -> bool {
+        Command::parse(args).is_ok_and(|command| self.denied(&command).is_none())
+    }
+
+    /// Returns true if this user may read the value of `key`.
+    pub fn may_read(&self, key: &[u8]) -> bool {
+        let covers = |grant: &Grant| grant.access & READ != 0 && grant.pattern.matches(key);
+        self.keys.iter().any(covers)
+    }
+
+    /// Returns true if both users have the same rules for keys and for commands.
+    pub fn has_same_data_rights(&self, other: &Self) -> bool {
+        fn rule(grant: &Grant) -> (&str, u8) {
+            (&grant.text, grant.access)
+        }
+        self.commands == other.commands
+            && self.keys.iter().map(rule).eq(other.keys.iter().map(rule))
+    }
+
     pub(crate) fn may_read_all_keys(&self) -> bool {
         let covers_all = |grant: &Grant| grant.text == "*" && grant.access & READ != 0;
         self.keys.iter().any(covers_all)
@@ -163,7 +183,7 @@ impl User {
     }
 
     /// Returns true if this user may use the channel or the pattern `name`.
-    pub fn may_use(&self, kind: SubscriptionKind, name: &[u8]) -> bool {
+    fn may_use(&self, kind: SubscriptionKind, name: &[u8]) -> bool {
         self.channels.iter().any(|grant| match kind {
             SubscriptionKind::Pattern => grant.text == "*" || grant.text.as_bytes() == name,
             _ => grant.pattern.matches(name),

@@ -1,5 +1,7 @@
 //! Tests of the server that also run on the cluster in `TEST_STORE`.
 
+use test_support::waiting::{Players, PublishCounts, check_waiting_clients};
+
 use super::*;
 
 #[test]
@@ -183,5 +185,7 @@ fn users_apply_on_all_servers() {
 fn clients_wait_and_receive_on_all_servers() {
     let cluster = Cluster::any_tikv(Vec::new());
     let servers = [server(&cluster), server(&cluster)];
-    test_support::waiting::check_waiting_clients(servers.each_ref().map(|(_, port)| *port));
+    let ports = servers.each_ref().map(|(_, port)| *port);
+    check_waiting_clients(ports, PublishCounts::OwnServer);
+    Players::new(ports).play("a1 CLIENT TRACKING ON => -ERR CLIENT TRACKING does not work with");
 }

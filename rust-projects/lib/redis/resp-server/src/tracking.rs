@@ -1,0 +1,357 @@
+//! CLIENT TRACKING: tells clients when a key in their cache has changed.
+//!
+//! A client registers for its keys, and **then** reads them. So it cannot miss a change. The first
+//! change ends the registration, and puts an [`Invalidation`] into the client's mailbox. The
+//! connection takes it only after the replies to all registered reads.
+//!
+//! Only the client's own server knows the registration. As in Redis, it covers the keys with this
+//! name in all databases.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Bound::{Included, Unbounded};
+use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
+use std::sync::{Arc, Mutex};
+
+use bytes::Bytes;
+use commands::acl::User;
+use commands::messages::{Message, MessageKind, take_field};
+use commands::{Database, Invalidation, Session, Tracking, TrackingMode};
+use resp::Reply;
+use storage::Op;
+
+use crate::{Client, Clients, lock, parse};
+
+/// Approximate memory for a registration without its key, in bytes.
+const REGISTRATION_BYTES: usize = 128;
+/// The registrations may take the memory budget of the clients divided by this number.
+const BUDGET_DIVISOR: usize = 8;
+
+/// The clients of a server that have turned on tracking.
+#[derive(Debug, Default)]
+pub(crate) struct Trackers {
+    table: Mutex<Table>,
+    /// True if there is such a client. Without one, writes take no lock.
+    exist: AtomicBool,
+    is_forbidden: AtomicBool,
+}
+
+#[derive(Debug, Default)]
+struct Table {
+    trackers: BTreeMap<u64, Tracker>,
+    /// The keys that clients have read, each with the id of a client. Those of a closed connection
+    /// stay until the key changes or is evicted.
+    reads: BTreeSet<(Bytes, u64)>,
+    read_bytes: usize,
+    /// The position in `reads` at which the eviction continues.
+    eviction_cursor: (Bytes, u64),
+    /// The ids of the clients in the mode BCAST, by prefix.
+    prefixes: BTreeMap<Bytes, BTreeSet<u64>>,
+}
+
+#[derive(Debug)]
+struct Tracker {
+    client: Arc<Client>,
+    options: Arc<Tracking>,
+    user: Option<Arc<User>>,
+}
+
+impl Tracker {
+    fn send(&self, invalidation: Invalidation) {
+        self.client
+            .add_invalidation(invalidation, self.options.redirect);
+    }
+}
+
+/// The keys that some requests have changed.
+#[derive(Default)]
+struct Changes<'a> {
+    /// The number of changes of each key.
+    counts: BTreeMap<&'a [u8], usize>,
+    /// The part of `counts` that each client with NOLOOP has caused, by its id.
+    own_counts: BTreeMap<u64, BTreeMap<Bytes, usize>>,
+    has_flush: bool,
+}
+
+impl<'a> Changes<'a> {
+    fn new(ops: &'a [Op]) -> Self {
+        let mut changes = Self::default();
+        for op in ops {
+            if let Some(key) = Database::changed_key(op) {
+                *changes.counts.entry(key).or_default() += 1;
+            } else if let Op::DeleteRange { range } = op {
+                changes.has_flush |= Database::all().any(|it| range.contains(&it.value_key(b"")));
+            }
+        }
+        changes
+    }
+
+    fn add_own_changes(&mut self, mut messages: Bytes) {
+        while let Some(mut message) = Message::decode(&mut messages) {
+            if message.kind == MessageKind::OwnChanges
+                && let Some(id) = parse(&message.channel)
+            {
+                let counts = self.own_counts.entry(id).or_default();
+                while let Some(key) = take_field(&mut message.payload) {
+                    *counts.entry(key).or_default() += 1;
+                }
+            }
+        }
+    }
+
+    /// Returns true if no other client than `id` has changed `key`, and `id` uses NOLOOP.
+    fn are_own(&self, id: u64, key: &[u8]) -> bool {
+        let own = self.own_counts.get(&id).and_then(|counts| counts.get(key));
+        own == self.counts.get(key)
+    }
+}
+
+impl Table {
+    fn insert(&mut self, tracker: Tracker) {
+        let id = tracker.client.id();
+        for prefix in &tracker.options.prefixes {
+            self.prefixes.entry(prefix.clone()).or_default().insert(id);
+        }
+        self.trackers.insert(id, tracker);
+    }
+
+    fn remove(&mut self, id: u64) {
+        let Some(tracker) = self.trackers.remove(&id) else {
+            return;
+        };
+        for prefix in &tracker.options.prefixes {
+            if let Some(ids) = self.prefixes.get_mut(prefix) {
+                ids.remove(&id);
+                if ids.is_empty() {
+                    self.prefixes.remove(prefix);
+                }
+            }
+        }
+    }
+
+    /// Ends a registration, and tells its client to drop the key.
+    fn invalidate(&mut self, read: (Bytes, u64)) {
+        self.reads.remove(&read);
+        let (key, id) = read;
+        self.read_bytes -= REGISTRATION_BYTES + key.len();
+
+        // The client may have turned tracking off, or changed its mode.
+        if let Some(tracker) = self.trackers.get(&id)
+            && tracker.options.mode != TrackingMode::Broadcast
+        {
+            tracker.send(Invalidation::Keys(vec![key]));
+        }
+    }
+
+    fn invalidate_all(&mut self) {
+        self.reads.clear();
+        self.read_bytes = 0;
+        for tracker in self.trackers.values() {
+            tracker.send(Invalidation::All);
+        }
+    }
+
+    fn invalidate_reads(&mut self, changes: &Changes<'_>) {
+        for &key in changes.counts.keys() {
+            let key = Bytes::copy_from_slice(key);
+            let readers = self.reads.range((key.clone(), 0)..=(key.clone(), u64::MAX));
+            // A client that is not told keeps the key in its cache, so it stays registered.
+            let others = readers.filter(|(_, id)| !changes.are_own(*id, &key));
+
+            for read in Vec::from_iter(others.cloned()) {
+                self.invalidate(read);
+            }
+        }
+    }
+
+    /// Sends one invalidation for each client and prefix with changed keys.
+    fn broadcast(&self, changes: &Changes<'_>) {
+        let mut batches = BTreeMap::<_, Vec<Bytes>>::new();
+        for &key in changes.counts.keys() {
+            for (prefix, ids) in prefixes_of(key, &self.prefixes) {
+                let key = Bytes::copy_from_slice(key);
+                for &id in ids {
+                    let user = &self.trackers[&id].user;
+                    if user.iter().all(|user| user.may_read(&key)) && !changes.are_own(id, &key) {
+                        batches.entry((id, prefix)).or_default().push(key.clone());
+                    }
+                }
+            }
+        }
+
+        for ((id, _), keys) in batches {
+            self.trackers[&id].send(Invalidation::Keys(keys));
+        }
+    }
+
+    /// Ends registrations until the others fit into `max_bytes`. Each key gets its turn.
+    fn evict(&mut self, max_bytes: usize) {
+        while self.read_bytes > max_bytes
+            && let Some(next) = (self.reads.range(&self.eviction_cursor..).next())
+                .or(self.reads.first())
+                .cloned()
+        {
+            self.eviction_cursor = next.clone();
+            self.invalidate(next);
+        }
+    }
+}
+
+/// Returns the entries of `map` with whose name `key` begins.
+fn prefixes_of<'a, T>(key: &[u8], map: &'a BTreeMap<Bytes, T>) -> Vec<(&'a Bytes, &'a T)> {
+    let mut found = Vec::new();
+    // All prefixes that are not found yet are also prefixes of `rest`, so none is greater.
+    let mut rest = key;
+    while let Some((name, value)) = map
+        .range::<[u8], _>((Unbounded, Included(rest)))
+        .next_back()
+    {
+        let common = rest.iter().zip(name).take_while(|(a, b)| a == b).count();
+        if common < name.len() {
+            rest = &rest[..common];
+            continue;
+        }
+
+        found.push((name, value));
+        match common.checked_sub(1) {
+            Some(shorter) => rest = &rest[..shorter],
+            None => break,
+        }
+    }
+    found
+}
+
+impl Trackers {
+    /// Returns the user whose rights apply to the invalidations of a connection.
+    pub(crate) fn user_of(&self, id: u64) -> Option<Arc<User>> {
+        lock(&self.table).trackers.get(&id)?.user.clone()
+    }
+
+    /// Returns the number of clients with tracking.
+    pub(crate) fn clients(&self) -> usize {
+        lock(&self.table).trackers.len()
+    }
+
+    /// Returns the number of registrations.
+    pub(crate) fn reads(&self) -> usize {
+        lock(&self.table).reads.len()
+    }
+
+    /// Stops the tracking of a connection.
+    pub(crate) fn remove(&self, id: u64) {
+        let mut table = lock(&self.table);
+        table.remove(id);
+        if table.trackers.is_empty() {
+            *table = Table::default();
+            self.exist.store(false, Relaxed);
+        }
+    }
+
+    /// Tells all clients to empty their caches.
+    pub(crate) fn invalidate_all(&self) {
+        lock(&self.table).invalidate_all();
+    }
+
+    /// See [`Clients::report_changes`].
+    #[inline]
+    pub(crate) fn report<'a>(&self, ops: &[Op], messages: impl IntoIterator<Item = &'a [u8]>) {
+        if ops.is_empty() || !self.exist.load(Relaxed) {
+            return;
+        }
+
+        let mut changes = Changes::new(ops);
+        if changes.has_flush {
+            return self.invalidate_all();
+        }
+        for messages in messages {
+            changes.add_own_changes(Bytes::copy_from_slice(messages));
+        }
+
+        let mut table = lock(&self.table);
+        table.invalidate_reads(&changes);
+        table.broadcast(&changes);
+    }
+}
+
+impl Clients {
+    /// Refuses CLIENT TRACKING from now on, because this server does not learn of all changes.
+    pub fn forbid_tracking(&self) {
+        self.trackers.is_forbidden.store(true, Relaxed);
+    }
+
+    /// See [`commands::Connections::set_tracking`].
+    pub(crate) fn set_tracker(
+        &self,
+        session: &Session,
+        options: Option<&Arc<Tracking>>,
+    ) -> Result<(), Reply> {
+        let Some((options, client)) = options.zip(self.find(session.id())) else {
+            self.trackers.remove(session.id());
+            return Ok(());
+        };
+        if self.trackers.is_forbidden.load(Relaxed) {
+            return Err(Reply::error(
+                "ERR CLIENT TRACKING does not work with --store, because a server does not see the writes of the others: turn off the client's cache",
+            ));
+        }
+
+        let mut table = lock(&self.trackers.table);
+        table.remove(session.id());
+        table.insert(Tracker {
+            client,
+            options: Arc::clone(options),
+            user: session.user().cloned(),
+        });
+        self.trackers.exist.store(true, Relaxed);
+        Ok(())
+    }
+}
+
+impl Client {
+    /// Registers the client for the next change of each key. Call it before the keys are read, and
+    /// do not call [`Client::take_messages`] before the replies are in the output.
+    pub fn track<'a>(&self, keys: impl Iterator<Item = &'a Bytes>) {
+        let max_bytes = self.clients.options.client_memory_bytes() / BUDGET_DIVISOR;
+
+        let mut table = lock(&self.clients.trackers.table);
+        for key in keys {
+            // Copy the key, because it may keep a large read buffer alive.
+            if table.reads.insert((Bytes::copy_from_slice(key), self.id())) {
+                table.read_bytes += REGISTRATION_BYTES + key.len();
+                table.evict(max_bytes);
+            }
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn search_finds_exactly_the_prefixes_of_a_key() {
+        let names = ["", "a", "aa", "aab", "ab", "abb", "abc", "b", "ba"];
+        for skipped in 0..names.len() {
+            let map = BTreeMap::from_iter(names[skipped..].iter().map(|&it| (it.into(), ())));
+            for key in names.into_iter().chain(["abcd", "abz", "ac", "c"]) {
+                let found = prefixes_of(key.as_bytes(), &map);
+                let expected = map.iter().rev();
+                let expected = expected.filter(|(name, ())| key.as_bytes().starts_with(name));
+                assert_eq!(found, Vec::from_iter(expected), "{key}");
+            }
+        }
+    }
+
+    #[test]
+    fn noloop_hides_a_key_only_if_no_other_client_changed_it() {
+        let delete = |key: &[u8]| Op::Delete {
+            key: Database::default().value_key(key),
+        };
+        let ops = [delete(b"own"), delete(b"shared"), delete(b"shared")];
+        let mut changes = Changes::new(&ops);
+        changes.add_own_changes(Message::own_changes(7, &ops[..2]).encode().into());
+
+        assert!(changes.are_own(7, b"own"));
+        assert!(!changes.are_own(7, b"shared"));
+        assert!(!changes.are_own(8, b"own"));
+    }
+}
