@@ -3,10 +3,12 @@
 
 const assert = require("node:assert/strict");
 const { after, test } = require("node:test");
+const { setTimeout: sleep } = require("node:timers/promises");
 
 const Redis = require("ioredis");
 const { RedisStore } = require("rate-limit-redis");
 const { RateLimiterRedis } = require("rate-limiter-flexible");
+const { createClient, createSentinel } = require("redis");
 const Redlock = require("redlock");
 
 const HOUR_MS = 3_600_000;
@@ -50,6 +52,27 @@ test("the store of express-rate-limit counts requests", async () => {
   assert.equal((await store.increment("user")).totalHits, 1);
 });
 
+const CACHED = { RESP: 3, clientSideCache: { ttl: 0, maxEntries: 0 } };
+
+// Reads `key` until it has the value. The local cache never expires, so only the server can make it drop the old one.
+async function waitForValue(client, key, value) {
+  while ((await client.get(key).catch(() => {})) !== value) {
+    await sleep(10);
+  }
+}
+
+test("node-redis reads from its local cache until the key changes", { timeout: 120_000 }, async (context) => {
+  const client = await createClient({ socket: address, password, ...CACHED }).connect();
+  context.after(() => client.destroy());
+
+  await db.set("price", "1");
+  assert.deepEqual([await client.get("price"), await client.get("price")], ["1", "1"]);
+  assert.equal(client.clientSideCache.stats().hitCount, 1);
+
+  await db.set("price", "2");
+  await waitForValue(client, "price", "2");
+});
+
 test("Sentinel and Cluster clients find the master", { timeout: 120_000 }, async (context) => {
   db.disconnect();
   // Both clients get one address, and learn the others from the server. They retry until the test's timeout.
@@ -61,6 +84,13 @@ test("Sentinel and Cluster clients find the master", { timeout: 120_000 }, async
   for (const [number, client] of clients.entries()) {
     await client.set(`client:${number}`, "before");
   }
+
+  const login = { password };
+  const options = { name: "keyproof", sentinelRootNodes: [address], nodeClientOptions: login, sentinelClientOptions: login };
+  const cached = await createSentinel({ ...options, ...CACHED }).on("error", () => {}).connect();
+  context.after(() => cached.destroy());
+  assert.equal(await cached.get("client:0"), "before");
+
   if (process.env.KILL_MASTER) {
     const [, id] = (await clients[0].info("server")).match(/process_id:(\d+)/);
     process.kill(Number(id), "SIGKILL");
@@ -69,4 +99,8 @@ test("Sentinel and Cluster clients find the master", { timeout: 120_000 }, async
     assert.equal(await client.get(`client:${number}`), "before");
     assert.equal(await client.set(`client:${number}`, "after"), "OK");
   }
+
+  await waitForValue(cached, "client:0", "after");
+  await clients[0].set("client:0", "later");
+  await waitForValue(cached, "client:0", "later");
 });

@@ -111,7 +111,7 @@ class Failover(unittest.TestCase):
         clients = []
         for protocol in (2, 3):
             options = {"protocol": protocol, **OPTIONS}
-            sentinel = redis.Sentinel(addresses, sentinel_kwargs={"retry": None, **options}, **options)
+            sentinel = redis.Sentinel(addresses, sentinel_kwargs=options, **options)
             clients += [sentinel.master_for("keyproof"), redis.RedisCluster(HOST, PORT, **options)]
         locks = [client.lock(f"lock:{number}", timeout=HOUR) for number, client in enumerate(clients)]
         for lock in locks:
