@@ -21,6 +21,7 @@ mod rpc_proxy;
 mod scenarios;
 pub mod scripts;
 mod server;
+pub mod tracking;
 pub mod waiting;
 
 use std::fs;

@@ -131,6 +131,7 @@ impl Clients {
         );
         let blocked = self.waiters().blocked.load(Relaxed);
         info.set("Clients", "blocked_clients", blocked);
+        info.set("Clients", "tracking_clients", self.trackers.clients());
         info.set("Clients", "maxclients", settings.max_connections());
         info.set_process();
         info.set(
@@ -159,6 +160,7 @@ impl Clients {
         ] {
             info.set("Stats", name, value.load(Relaxed));
         }
+        info.set("Stats", "tracking_total_items", self.trackers.reads());
         info.set("Stats", "keyspace_hits", lookups::hits());
         info.set("Stats", "keyspace_misses", lookups::misses());
         // For clients, `master` means that the server accepts writes. Every node of a cluster does.

@@ -505,9 +505,13 @@ impl CommandId {
         self.0
     }
 
+    pub(crate) fn name(self) -> &'static str {
+        COMMANDS[self.0].name
+    }
+
     /// Returns the name of the command as it appears in statistics.
     pub fn lowercase_name(self) -> String {
-        COMMANDS[self.0].name.to_ascii_lowercase()
+        self.name().to_ascii_lowercase()
     }
 }
 
@@ -590,6 +594,15 @@ impl<'a> Command<'a> {
         self.spec.has_subcommands
             && matches!(self.name(), "FUNCTION" | "SCRIPT")
             && matches!(self.args, [_, verb] if verb.eq_ignore_ascii_case(b"KILL"))
+    }
+
+    /// Returns true for the commands that start or end messages to the client: those about
+    /// subscriptions, MONITOR and CLIENT TRACKING.
+    pub fn changes_messages(&self) -> bool {
+        match self.name() {
+            "CLIENT" => self.args[1].eq_ignore_ascii_case(b"TRACKING"),
+            name => name == "MONITOR" || name.ends_with("SUBSCRIBE"),
+        }
     }
 
     /// Returns false for the commands that every client may send.

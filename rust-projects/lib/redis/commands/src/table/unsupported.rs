@@ -36,7 +36,7 @@ const MISSING_SUBCOMMANDS: [(&str, &str); 8] = [
     ("acl", "load log"),
     (
         "client",
-        "caching getredir pause tracking trackinginfo unpause",
+        "pause unpause",
     ),
     (
         "cluster",
