@@ -12,6 +12,7 @@ use rand::{Rng, SeedableRng};
 use tokio::task::JoinSet;
 use tokio::time::{Instant, MissedTickBehavior, interval, timeout};
 
+use super::collections::{self, Totals};
 use super::locked;
 use super::record::{Outcome, Recorder, Ticket, Verdicts, name, outcome};
 use test_support::Resp;
@@ -34,6 +35,7 @@ pub(crate) struct Shared {
     /// Number of requests that nodes have refused because of a full disk.
     pub(crate) refused_by_full_disk: AtomicU64,
     pub(crate) verdicts: Mutex<Verdicts>,
+    pub(crate) collections: Mutex<Totals>,
     /// Descriptions of the violations that were found.
     violations: Mutex<Vec<String>>,
 }
@@ -46,6 +48,7 @@ impl Shared {
             stop: AtomicBool::new(false),
             refused_by_full_disk: AtomicU64::new(0),
             verdicts: Mutex::default(),
+            collections: Mutex::default(),
             violations: Mutex::default(),
         }
     }
@@ -80,11 +83,12 @@ impl Shared {
     }
 }
 
-/// Runs the clients until the run is stopped. All clients together send up to `per_s` requests per
-/// second.
+/// Runs the clients until the run is stopped, and also those of the [`collections`]. The others
+/// together send up to `per_s` requests per second.
 pub(crate) async fn run(shared: Arc<Shared>, clients: usize, per_s: u32, seed: u64) {
     let pace = Duration::from_secs(1) * u32::try_from(clients).unwrap_or(u32::MAX) / per_s;
     let mut tasks = JoinSet::new();
+    collections::spawn(&mut tasks, &shared, seed);
     for client in 0..clients {
         let rng = SmallRng::seed_from_u64(seed ^ (client as u64 + 1) << 32);
         tasks.spawn(one(Arc::clone(&shared), rng, pace, TIME_LIMITS[client % 2]));

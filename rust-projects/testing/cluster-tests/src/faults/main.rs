@@ -4,9 +4,9 @@
 //!
 //! The program runs `kvs-node` processes on loopback, with a [`proxy`] for each directed link. A
 //! seed determines a [`mod@plan`] of faults. There are two loads. With keys, clients record what
-//! they see, and each key's history must be linearizable (crate `history`). With transactions,
-//! TiKV's published client transfers money, and the transactions must see snapshot isolation
-//! ([`mod@bank`]).
+//! they see, and each key's history must be linearizable (crate `history`). Other clients
+//! change large [`collections`] at the same time. With transactions, TiKV's published client
+//! transfers money, and the transactions must see snapshot isolation ([`mod@bank`]).
 //!
 //! # What it guarantees
 //!
@@ -31,6 +31,7 @@
 //! ```
 
 mod bank;
+mod collections;
 mod director;
 mod load;
 mod members;
@@ -102,7 +103,7 @@ pub(crate) struct Arguments {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum, serde::Serialize)]
 #[serde(rename_all = "snake_case")]
 pub(crate) enum Load {
-    /// Single keys over RESP; their histories must be linearizable
+    /// Single keys and large collections over RESP; all replies must be linearizable
     Keys,
     /// A bank with TiKV's published client; it must see snapshot isolation and a constant total
     Transactions,

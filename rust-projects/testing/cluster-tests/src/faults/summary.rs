@@ -10,6 +10,7 @@ use history::Verdict;
 use serde::Serialize;
 
 use super::bank::Figures;
+use super::collections::Totals;
 use super::director::Director;
 use super::load::Shared;
 use super::plan::Kind;
@@ -40,6 +41,7 @@ pub(crate) struct Summary {
     keys_linearizable: usize,
     keys_inconclusive: usize,
     keys_violated: Vec<String>,
+    collections: Totals,
     /// Results of the program `bank`; `None` if the load was single keys.
     transactions: Option<Figures>,
     violations: Vec<String>,
@@ -77,6 +79,7 @@ impl Summary {
             keys_linearizable: verdicts.count(Verdict::Linearizable),
             keys_inconclusive: verdicts.count(Verdict::Inconclusive),
             keys_violated: violated.map(name).collect(),
+            collections: *locked(&shared.collections),
             transactions,
             violations: shared.violations(),
         }
@@ -89,9 +92,10 @@ impl Summary {
             findings.push("no fault was injected, so the run has tested nothing".into());
         }
         match self.transactions {
-            None if self.keys_linearizable == 0 => {
+            None if self.keys_linearizable == 0 || self.collections.changes == 0 => {
                 findings.push(
-                    "no history was checked successfully, so the run has tested nothing".into(),
+                    "no history or no collection was checked, so the run has tested too little"
+                        .into(),
                 );
             }
             Some(figures) if figures.transfers == 0 || figures.looks == 0 => {
@@ -147,6 +151,13 @@ impl Summary {
             self.keys_inconclusive,
             self.keys_violated.len(),
             self.keys_violated.join(" ")
+        )?;
+        writeln!(
+            f,
+            "large collections: {} changes; {} complete reads with {} elements",
+            self.collections.changes,
+            self.collections.comparisons,
+            self.collections.compared_elements
         )?;
         writeln!(
             f,
