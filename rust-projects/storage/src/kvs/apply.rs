@@ -14,7 +14,7 @@ use super::pending::{Pending, PendingFrame};
 use super::read::{Scan, Step};
 use super::reserve::Purpose;
 use super::shared::{EngineInner, RangeDeletion, Writer};
-use crate::batch::last_range_deletions;
+use crate::overlay::RangeSet;
 use crate::{Batch, Direction, KeyRange, Limits, Op, Result, Seq};
 
 /// Length in bytes up to which a key never makes its writer wait for compaction.
@@ -154,13 +154,13 @@ impl ApplyStep<'_> {
 
     fn batch(&mut self, batch: &Batch) {
         let ops = batch.ops();
-        let ranges = last_range_deletions(ops);
+        let mut skipped = removed_later(ops);
         for (at, op) in ops.iter().enumerate() {
             // Do not write a change that a later range deletion of the same batch removes. So if a
             // put and a range deletion of its key have the same sequence number, the
             // put is always the later change, even after compaction has changed the
             // order of the records.
-            if removed_later(&ranges, at, op) {
+            if skipped.pop_if(|next| *next == at).is_some() {
                 continue;
             }
             self.shared.index.warm(ops, at, op_key);
@@ -262,15 +262,21 @@ fn op_key(op: &Op) -> &[u8] {
     }
 }
 
-/// Returns true if a later range deletion of the batch removes the key that `op` writes, or the
-/// same range. `at` is the index of `op` in the batch. `ranges` is the result of
-/// [`last_range_deletions`].
-fn removed_later(ranges: &[(usize, &KeyRange)], at: usize, op: &Op) -> bool {
-    let (Op::Put { key, .. } | Op::Delete { key }) = op else {
-        return ranges.binary_search_by_key(&at, |&(at, _)| at).is_err();
-    };
-    let later = ranges.partition_point(|(range_at, _)| *range_at <= at);
-    ranges[later..].iter().any(|(_, range)| range.contains(key))
+/// Returns the indexes of the changes whose keys a later range deletion removes, in descending
+/// order.
+fn removed_later(ops: &[Op]) -> Vec<usize> {
+    let mut later_ranges = RangeSet::default();
+    let mut removed = Vec::new();
+    for (at, op) in ops.iter().enumerate().rev() {
+        match op {
+            Op::Put { key, .. } | Op::Delete { key } => {
+                removed.extend(later_ranges.contains(key).then_some(at));
+            }
+            Op::DeleteRange { range } if later_ranges.covers(range) => removed.push(at),
+            Op::DeleteRange { range } => later_ranges.insert(range),
+        }
+    }
+    removed
 }
 
 #[cfg(test)]
@@ -283,8 +289,6 @@ mod tests {
         for prefix in [b"a", b"b", b"a"] {
             batch.delete_range(KeyRange::prefix(prefix));
         }
-        let ranges = last_range_deletions(batch.ops());
-        let skipped = [0, 1, 2].map(|at| removed_later(&ranges, at, &batch.ops()[at]));
-        assert_eq!(skipped, [true, false, false]);
+        assert_eq!(removed_later(batch.ops()), [0]);
     }
 }

@@ -35,7 +35,7 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 use bytes::Bytes;
 
 use crate::{Direction, Entries, KeyRange, Keys, Op, Reader, Result, Usage};
-use range_set::RangeSet;
+pub(crate) use range_set::RangeSet;
 
 /// Number of deleted keys in a row from which a jump is cheaper than passing them.
 const MIN_RUN_KEYS: usize = 8;
@@ -217,17 +217,26 @@ impl<'a> Overlay<'a> {
 
     fn count(&self, column: u8) -> Result<Usage> {
         let range = KeyRange::prefix(&[column]);
-        if self.changes.deleted_ranges.overlaps(&range) {
+        let deleted_ranges = &self.changes.deleted_ranges;
+        if deleted_ranges.covers(&range) {
             return Usage::of(self.scan(&range, Direction::Forward));
+        }
+
+        // Read only the changed keys: a deleted range is usually a small part of its column.
+        let mut usage = self.below.usage(column)?;
+        for part in deleted_ranges.parts_of(&range) {
+            for entry in self.below.scan(&part, Direction::Forward) {
+                let (key, old) = entry?;
+                usage.change(&key, Some(old.len()), None);
+            }
         }
 
         let values = self.changes.values_in(&range, Direction::Forward);
         let written = values.map(|(key, value)| (key, Some(value.len())));
         let deleted = self.changes.deleted_keys.range(range.clone());
-
-        let mut usage = self.below.usage(column)?;
         for (key, new_len) in written.chain(deleted.map(|key| (key, None))) {
             let old = self.below.get(key)?;
+            let old = old.filter(|_| !deleted_ranges.contains(key));
             usage.change(key, old.as_ref().map(Bytes::len), new_len);
         }
         Ok(usage)

@@ -64,7 +64,7 @@ fn key_range(first: &Bytes, end: &End) -> KeyRange {
 /// The union of some ranges. Each operation takes logarithmic time, plus the time for the ranges
 /// that it merges or returns.
 #[derive(Debug, Clone, Default)]
-pub(super) struct RangeSet {
+pub(crate) struct RangeSet {
     /// The end of each range, by its first key. No two ranges overlap or touch.
     ends: BTreeMap<Bytes, End>,
 }
@@ -84,17 +84,26 @@ impl RangeSet {
         self.ends.iter().map(|(first, end)| key_range(first, end))
     }
 
-    pub(super) fn contains(&self, key: &[u8]) -> bool {
+    pub(crate) fn contains(&self, key: &[u8]) -> bool {
         self.last_from(key)
             .is_some_and(|(_, end)| end.is_after(key))
     }
 
-    /// Returns true if a key of `range` is in the set.
-    pub(super) fn overlaps(&self, range: &KeyRange) -> bool {
-        self.overlapping(range).next().is_some()
+    /// Returns true if every key of `range` is in the set.
+    pub(crate) fn covers(&self, range: &KeyRange) -> bool {
+        self.last_from(&first_key(range))
+            .is_some_and(|(_, end)| *end >= End::of(range))
     }
 
-    pub(super) fn insert(&mut self, range: &KeyRange) {
+    /// Returns the parts of `range` that are in the set, in ascending order.
+    pub(super) fn parts_of(&self, range: &KeyRange) -> impl Iterator<Item = KeyRange> {
+        let lowest = first_key(range);
+        let highest = End::of(range);
+        self.overlapping(range)
+            .map(move |(first, end)| key_range(first.max(&lowest), end.min(&highest)))
+    }
+
+    pub(crate) fn insert(&mut self, range: &KeyRange) {
         let mut first = first_key(range);
         let mut end = End::of(range);
         if !end.is_after(&first) {

@@ -71,6 +71,10 @@ impl Reader for Counting {
         let entries = self.0.scan(range, direction);
         Box::new(entries.inspect(|_| _ = self.1.fetch_add(1, Ordering::Relaxed)))
     }
+
+    fn usage(&self, column: u8) -> storage::Result<storage::Usage> {
+        self.0.usage(column)
+    }
 }
 
 /// The limits on a request count only the keys that a scan returns.
@@ -86,6 +90,24 @@ fn scan_does_not_read_the_keys_of_a_deleted_range() {
     let found = keys(&overlay, &KeyRange::all(), Direction::Reverse);
     assert_eq!(found, ["c1", "a1"]);
     assert_eq!(below.1.load(Ordering::Relaxed), 2);
+}
+
+#[test]
+fn usage_after_a_range_deletion_reads_only_that_range() {
+    let below = Counting(MemoryEngine::new(), AtomicUsize::new(0));
+    for number in 0..100 {
+        below.0.put(&[b'a', number], b"old").unwrap();
+    }
+
+    let mut batch = storage::Batch::new();
+    batch.delete_range(KeyRange::half_open(vec![0], vec![b'a', 10]));
+    batch.put(vec![b'a', 5], "").delete(vec![b'a', 6]);
+    let mut overlay = Overlay::new(&below);
+    overlay.apply(batch.ops());
+
+    let usage = overlay.usage(b'a').unwrap();
+    assert_eq!((usage.keys, usage.bytes), (91, 90 * 5 + 2));
+    assert_eq!(below.1.load(Ordering::Relaxed), 10);
 }
 
 #[test]

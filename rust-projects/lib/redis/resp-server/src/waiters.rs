@@ -52,8 +52,9 @@ impl Waiters {
                 Op::Put { key, .. } | Op::Delete { key } => {
                     lines.get(key).into_iter().for_each(wake_line);
                 }
+                Op::DeleteRange { range } if range.is_empty() => {}
                 Op::DeleteRange { range } => {
-                    let covered = lines.iter().filter(|(key, _)| range.contains(key));
+                    let covered = lines.range::<[u8], _>(range.as_slices());
                     covered.for_each(|(_, line)| wake_line(line));
                 }
             }

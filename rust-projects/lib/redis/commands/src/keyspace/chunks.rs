@@ -179,8 +179,6 @@ impl Chunks {
     }
 
     pub(super) fn remove(&self, reader: &dyn Reader, batch: &mut Batch) -> Result<()> {
-        // Delete single keys, because each range deletion slows down all other changes of its
-        // batch.
         for chunk_key in reader.scan_keys(&self.keys(0..self.len), Direction::Forward) {
             batch.delete(chunk_key?);
         }

@@ -2,6 +2,8 @@
 //!
 //! A record in the column `garbage` has the number and size of the records that are left, and the
 //! key of the first one. It is deleted together with the last of them.
+//!
+//! Each step deletes a range of records. This writes only a few bytes, so it works on a full disk.
 
 use std::ops::Bound;
 
@@ -76,24 +78,30 @@ fn scan(reader: &dyn Reader) -> storage::Entries<'_> {
 /// # Errors
 /// Reading failed.
 pub fn reclaim(reader: &dyn Reader, batch: &mut Batch) -> Result<bool> {
-    let (mut deleted, mut bytes) = (0, 0);
+    let mut deleted = 0;
+    let mut bytes = 0;
     for garbage in scan(reader) {
         let (garbage_key, value) = garbage?;
         if let Some((mut large, first)) = decode(&garbage_key, value) {
             let mut rest = large.range();
             rest.start = Bound::Included(large.engine_key(&first));
+
             for key in reader.scan_keys(&rest, Direction::Forward) {
                 let key = key?;
                 if deleted == STEP_RECORDS || bytes >= EXPIRY_STEP_BYTES {
                     large.put_garbage(&key[RECORD_PREFIX_BYTES..], batch);
+                    rest.end = Bound::Excluded(key);
+                    batch.delete_range(rest);
                     return Ok(true);
                 }
+
                 // The values are not read, so each record counts with the average size.
                 large.usage.bytes -= large.usage.bytes / large.usage.keys.max(1);
                 large.usage.keys = large.usage.keys.saturating_sub(1);
-                (deleted, bytes) = (deleted + 1, bytes + key.len());
-                batch.delete(key);
+                deleted += 1;
+                bytes += key.len();
             }
+            batch.delete_range(rest);
         }
         batch.delete(garbage_key);
     }
