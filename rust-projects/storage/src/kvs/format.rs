@@ -165,6 +165,8 @@ pub struct FrameWriter {
     out: Vec<u8>,
     kind: FrameKind,
     count: u32,
+    /// Sequence number of the last record.
+    last_seq: Option<Seq>,
 }
 
 impl FrameWriter {
@@ -174,13 +176,15 @@ impl FrameWriter {
             out: log::begin_frame(buffer),
             kind,
             count: 0,
+            last_seq: None,
         }
     }
 
     /// Appends a record and returns where its value starts, in bytes from the start of the frame.
     pub fn push(&mut self, record: &Record<'_>) -> usize {
         self.count += 1;
-        encode_record(&mut self.out, self.kind, record)
+        let previous_seq = self.last_seq.replace(record.seq);
+        encode_record(&mut self.out, self.kind, record, previous_seq)
     }
 
     /// Returns the length of the frame so far in bytes, including the header.
@@ -260,6 +264,7 @@ pub struct PlacedRecord<'a> {
 #[derive(Debug)]
 pub struct Records<'a> {
     kind: FrameKind,
+    /// Sequence number of the last record, or of the frame.
     seq: Seq,
     left: u32,
     payload: &'a [u8],
@@ -288,6 +293,7 @@ impl<'a> Iterator for Records<'a> {
             return Some(Err("a record cannot be decoded".into()));
         };
         self.position = cursor.position;
+        self.seq = record.seq;
         Some(Ok(PlacedRecord {
             record,
             offset: self.base + start as u64,
@@ -308,18 +314,30 @@ pub fn value_check(key: &[u8], value: &[u8]) -> u32 {
 const PUT: u8 = 1;
 const DELETE: u8 = 2;
 const DELETE_RANGE: u8 = 3;
+/// Added to the tag of a moved record that has the sequence number of the record before it, and
+/// omits it. So the copy of a batch is never longer than its frame in the log.
+const SAME_SEQ: u8 = 0x80;
 
 /// Appends the record and returns the position in `out` at which its value starts, or at which a
 /// record without a value ends.
-fn encode_record(out: &mut Vec<u8>, kind: FrameKind, record: &Record<'_>) -> usize {
+fn encode_record(
+    out: &mut Vec<u8>,
+    kind: FrameKind,
+    record: &Record<'_>,
+    previous_seq: Option<Seq>,
+) -> usize {
     let tag = match record.change {
         Change::Put { .. } => PUT,
         Change::Delete { .. } => DELETE,
         Change::DeleteRange { .. } => DELETE_RANGE,
     };
-    out.push(tag);
-    if kind == FrameKind::Moved {
-        put_varint(out, record.seq);
+    match kind {
+        FrameKind::Moved if previous_seq == Some(record.seq) => out.push(tag + SAME_SEQ),
+        FrameKind::Moved => {
+            out.push(tag);
+            put_varint(out, record.seq);
+        }
+        FrameKind::Batch | FrameKind::Footer => out.push(tag),
     }
     match &record.change {
         Change::Put { key, value } => {
@@ -347,12 +365,13 @@ fn encode_record(out: &mut Vec<u8>, kind: FrameKind, record: &Record<'_>) -> usi
 fn decode_record<'a>(
     cursor: &mut Cursor<'a>,
     kind: FrameKind,
-    frame_seq: Seq,
+    previous_seq: Seq,
 ) -> Option<(Record<'a>, usize)> {
     let tag = cursor.byte()?;
-    let seq = match kind {
-        FrameKind::Moved => cursor.varint()?,
-        FrameKind::Batch | FrameKind::Footer => frame_seq,
+    let (tag, seq) = match kind {
+        FrameKind::Moved if tag >= SAME_SEQ => (tag - SAME_SEQ, previous_seq),
+        FrameKind::Moved => (tag, cursor.varint()?),
+        FrameKind::Batch | FrameKind::Footer => (tag, previous_seq),
     };
     let (change, value_offset) = match tag {
         PUT => {
