@@ -4,7 +4,7 @@ use std::collections::HashSet;
 
 use bytes::Bytes;
 
-use crate::KeyRange;
+use crate::{Direction, KeyRange, Reader, flatten};
 
 /// One change in a batch.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -71,8 +71,8 @@ impl Batch {
         self.ops.append(&mut other.ops);
     }
 
-    /// Declares that the puts of this batch only record what its deletions remove. An engine then
-    /// accepts it on a full disk, like a batch of deletions.
+    /// Declares that this batch helps to free space, although it stores values. On a full disk, an
+    /// engine accepts such batches until they have used up their share of the reserved space.
     pub fn set_frees_space(&mut self, frees_space: bool) {
         self.frees_space = frees_space;
     }
@@ -80,6 +80,36 @@ impl Batch {
     /// Returns the value from [`Batch::set_frees_space`].
     pub fn frees_space(&self) -> bool {
         self.frees_space
+    }
+
+    /// Returns whether the batch removes more bytes of keys and values from `data` than it adds.
+    /// Returns false if reading fails. The number of lookups is limited by the size of the batch,
+    /// not by the size of its ranges.
+    pub fn shrinks(&self, data: &dyn Reader) -> bool {
+        let put_bytes = self.ops.iter().map(|op| match op {
+            Op::Put { key, value } => key.len() + value.len(),
+            Op::Delete { .. } | Op::DeleteRange { .. } => 0,
+        });
+        // Each removed key has at least one byte.
+        let enough_keys = put_bytes.sum::<usize>() + 1;
+        let Ok(changes) = flatten(self, |range| {
+            Box::new(data.scan_keys(range, Direction::Forward).take(enough_keys))
+        }) else {
+            return false;
+        };
+
+        let added: usize = changes
+            .iter()
+            .filter_map(|(key, value)| Some(key.len() + value.as_ref()?.len()))
+            .sum();
+
+        let mut removed = 0;
+        changes.keys().any(|key| {
+            if let Ok(Some(len)) = data.value_len(key) {
+                removed += key.len() + len;
+            }
+            removed > added
+        })
     }
 
     /// Returns the changes in order.
@@ -158,6 +188,26 @@ impl Extend<Op> for Batch {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::{Engine, MemoryEngine};
+
+    #[test]
+    fn batch_shrinks_if_it_removes_more_than_it_adds() {
+        let engine = MemoryEngine::new();
+        engine.put(b"a", b"123").unwrap();
+        engine.put(b"b", b"123").unwrap();
+        let shrinks = |batch: &Batch| batch.shrinks(&engine);
+
+        assert!(shrinks(Batch::new().put("a", "12")));
+        assert!(!shrinks(Batch::new().put("a", "123")));
+        assert!(!shrinks(Batch::new().delete("absent").put("c", "")));
+        assert!(shrinks(Batch::new().put("a", "12345").put("a", "1")));
+
+        // A key counts once, however often it is removed.
+        let mut batch = Batch::new();
+        batch.delete("a").delete_range(KeyRange::all());
+        assert!(shrinks(batch.put("c", "123456")));
+        assert!(!shrinks(batch.put("c", "1234567")));
+    }
 
     #[test]
     fn clear_frees_the_memory_of_a_large_batch() {

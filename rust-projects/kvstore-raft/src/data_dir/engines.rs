@@ -201,6 +201,9 @@ impl StateDirs {
             reserved_for_deletions: reserve
                 .usable_bytes(Purpose::Deletion)
                 .min(max_deleted_bytes),
+            reserved_for_consumers: reserve
+                .usable_bytes(Purpose::Consumption)
+                .min(max_deleted_bytes),
             data_bytes,
             log_bytes: log.bytes,
         }

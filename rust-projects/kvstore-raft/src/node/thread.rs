@@ -19,7 +19,7 @@ use raft::{Index, Liveness, Message, NodeId};
 use raft_log::RaftLog;
 use redis_replica::{Answer, RedisReplica, Work};
 use replica::{
-    Actions, AdminCommand, Client, Event, Now, OpenError, PeerMessage, StateEngine,
+    Actions, AdminCommand, Client, Event, Now, OpenError, PeerMessage, Space, StateEngine,
     StateMachineError, Stop,
 };
 use tokio::sync::oneshot;
@@ -250,11 +250,11 @@ impl Node {
         // Use the time after the measurement, so that slow measurements leave time for requests.
         self.measured = Some((self.started.elapsed(), applied));
         if !self.unwritten.is_empty() {
-            (
-                space.available,
-                space.reserved,
-                space.reserved_for_deletions,
-            ) = (0, 0, 0);
+            space = Space {
+                data_bytes: space.data_bytes,
+                log_bytes: space.log_bytes,
+                ..Space::default()
+            };
         }
         self.step(Event::Space(space))?;
         let headroom = self.replica.headroom();

@@ -8,7 +8,7 @@ use raft::{
     Appended, Configuration, Entry, Envelope, LogId, Message, NodeId, Payload, Refused,
     SnapshotMeta,
 };
-use replica::{ClockMessage, ClockRequest, Member, PeerMessage, RequestId};
+use replica::{ClockMessage, ClockRequest, Headroom, Member, PeerMessage, RequestId};
 
 /// An error: a field of a message is missing or invalid. Contains the name of the field.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
@@ -55,7 +55,10 @@ pub(crate) fn encode(cluster: &str, from: NodeId, to: NodeId, message: PeerMessa
                 node,
             })
         }
-        PeerMessage::Headroom(bytes) => pb::message::Body::Headroom(bytes),
+        PeerMessage::Headroom(room) => pb::message::Body::Headroom(pb::Headroom {
+            for_all: room.for_all,
+            for_consumers: room.for_consumers,
+        }),
         PeerMessage::Clock(message) => encode_clock(message),
         PeerMessage::UsedKeys(keys) => pb::message::Body::UsedKeys(pb::UsedKeys { keys }),
         PeerMessage::Announce(member) => pb::message::Body::Announce(pb::Announce {
@@ -117,7 +120,10 @@ pub(crate) fn decode(message: pb::Message) -> Result<PeerMessage> {
                 }
             },
         },
-        pb::message::Body::Headroom(bytes) => PeerMessage::Headroom(bytes),
+        pb::message::Body::Headroom(room) => PeerMessage::Headroom(Headroom {
+            for_all: room.for_all,
+            for_consumers: room.for_consumers,
+        }),
         pb::message::Body::ClockRequest(request) => {
             PeerMessage::Clock(ClockMessage::Request(decode_clock_request(request)))
         }
@@ -540,7 +546,10 @@ mod tests {
                 format: 4,
                 incarnation: 1 << 100,
             }),
-            PeerMessage::Headroom(7),
+            PeerMessage::Headroom(Headroom {
+                for_all: 7,
+                for_consumers: 8,
+            }),
             PeerMessage::Removed,
         ];
         for sent in others.into_iter().chain(refusals) {

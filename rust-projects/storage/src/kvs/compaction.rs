@@ -39,9 +39,17 @@ const MOST_READ: u64 = 128 << 20;
 /// Minimum share of garbage in a segment, in percent. Segments with less are compacted only to free
 /// scarce disk space or memory.
 const LEAST_GARBAGE: u64 = 10;
+/// Replaces [`LEAST_GARBAGE`] if disk space is scarce.
+const SCARCE_SPACE_GARBAGE: u64 = 1;
 /// Minimum garbage in bytes for which the active segment is ended early, if the disk has enough
 /// space.
 const LEAST_ACTIVE_GARBAGE: u64 = 1 << 20;
+/// Garbage in bytes for which any segment is compacted on a full disk. File systems free whole
+/// blocks, so less may free nothing.
+const FULL_DISK_GARBAGE: u64 = 8 << 10;
+/// Garbage in bytes for which the active segment is always ended on a full disk. Deletions can write
+/// more than this into their share of the reserve.
+const FULL_DISK_ACTIVE_GARBAGE: u64 = 128 << 10;
 /// A segment is small if it has less than the usual size divided by this number.
 const SMALL_DIVISOR: u64 = 64;
 
@@ -81,6 +89,7 @@ impl EngineInner {
             let is_done = replaced.is_some();
             self.remove_replaced(&mut replaced).map(|()| is_done)
         });
+        self.reserve.end_compaction();
         let _ = self.resize_reserve();
         outcome
     }
@@ -130,7 +139,10 @@ impl EngineInner {
             .iter()
             .map(|victim| victim.live.load(Ordering::Relaxed).max(0) as u64);
         let capacity = live.sum();
-        self.reserve.retry(Purpose::Essential, || {
+
+        // Keep the log from taking the space that the reserve releases.
+        let _rotation = lock(&self.rotation);
+        self.reserve.retry(Purpose::Compaction, || {
             let id = self.next_segment.fetch_add(1, Ordering::Relaxed);
             Output::create(
                 &self.options.files,
@@ -143,16 +155,18 @@ impl EngineInner {
         })
     }
 
-    /// If disk space is scarce, returns the share of garbage in percent from which compacting a
-    /// segment frees space.
-    fn least_garbage_if_scarce(&self) -> Option<u64> {
+    /// Returns true if new values are refused, or will be soon. Compaction then takes every segment
+    /// from which it can free space.
+    pub(super) fn is_disk_full(&self) -> bool {
+        let available = || self.options.files.space(&self.dir).available;
+        !self.reserve.is_held() || available() < self.options.segment_bytes
+    }
+
+    /// Returns true if the disk may be full before the usual compaction frees space.
+    fn is_space_scarce(&self) -> bool {
         let available = self.options.files.space(&self.dir).available;
         let garbage = self.segments.sum(Segment::garbage);
-        let is_scarce =
-            !self.reserve.is_held() || available < garbage.max(4 * self.options.segment_bytes);
-        // Compaction adds a batch number of about four bytes to each record.
-        let added = 4 * self.counters.keys.load(Ordering::Relaxed);
-        is_scarce.then(|| 1 + added * 100 / self.segments.sum(Segment::live_bytes).max(1))
+        !self.reserve.is_held() || available < garbage.max(4 * self.options.segment_bytes)
     }
 
     /// If deleted keys take too much memory, or if stale records would do so at the next open,
@@ -175,15 +189,13 @@ impl EngineInner {
     pub(super) fn end_wasteful_segment(&self, is_idle: bool) -> Result<()> {
         let (active, _) = self.active_end();
         let garbage = active.garbage();
-        let is_wasteful = match self.least_garbage_if_scarce() {
-            Some(least) => {
-                active.garbage_percent() >= least
-                    && garbage > self.options.segment_bytes / SMALL_DIVISOR
-            }
-            None => {
-                is_idle
-                    && garbage > LEAST_ACTIVE_GARBAGE.max(self.segments.sum(Segment::live_bytes))
-            }
+        let is_wasteful = if garbage >= FULL_DISK_ACTIVE_GARBAGE && self.is_disk_full() {
+            true
+        } else if self.is_space_scarce() {
+            active.garbage_percent() >= SCARCE_SPACE_GARBAGE
+                && garbage > self.options.segment_bytes / SMALL_DIVISOR
+        } else {
+            is_idle && garbage > LEAST_ACTIVE_GARBAGE.max(self.segments.sum(Segment::live_bytes))
         };
         if is_wasteful {
             self.check_poison()?;
@@ -209,14 +221,17 @@ impl EngineInner {
         let garbage: u64 = sealed.iter().map(|segment| segment.garbage()).sum();
         let overall = garbage * 100 > size * self.options.garbage_percent;
         let share = Segment::garbage_percent;
-        let scarce = self.least_garbage_if_scarce();
+        let scarce = self.is_space_scarce().then_some(SCARCE_SPACE_GARBAGE);
         let least = scarce
             .into_iter()
             .chain(overall.then_some(LEAST_GARBAGE))
             .chain(self.least_garbage_for_memory().filter(|_| scarce.is_none()))
             .min();
+        let is_full = self.is_disk_full();
         let is_wasteful = |segment: &Segment| {
-            segment.live_bytes() == 0 || least.is_some_and(|least| share(segment) >= least)
+            segment.live_bytes() == 0
+                || least.is_some_and(|least| share(segment) >= least)
+                || (is_full && segment.garbage() >= FULL_DISK_GARBAGE)
         };
         // Small segments are compacted together with the others, so that their number does not grow
         // without limit.
@@ -250,7 +265,8 @@ impl EngineInner {
         let space = available.saturating_add(self.reserve.usable_bytes(Purpose::Essential));
         candidates.sort_by_cached_key(|segment| {
             let fits = segment.live_bytes() <= space;
-            std::cmp::Reverse((is_wasteful(segment), fits, share(segment)))
+            let millionths = segment.garbage() * 1_000_000 / segment.size().max(1);
+            std::cmp::Reverse((is_wasteful(segment), fits, millionths))
         });
         // If disk space is scarce, copy the records of only one segment.
         let mut room = scarce.map_or(self.options.segment_bytes as i64, |_| 1);

@@ -189,8 +189,13 @@ impl EngineInner {
         self.write_hints(pace)?;
         // If the disk is too full for a new segment, compaction of the other segments must still
         // run.
-        let ended = self.end_wasteful_segment(is_idle);
-        while self.compact(pace)? {}
+        let mut ended = self.end_wasteful_segment(is_idle);
+        while self.compact(pace)? {
+            // The active segment may have more garbage by now than the remaining ones.
+            if self.is_disk_full() {
+                ended = self.end_wasteful_segment(is_idle);
+            }
+        }
         self.list_segments()?;
         ended
     }
@@ -199,17 +204,14 @@ impl EngineInner {
         let active = lock(&self.writer).active.id();
         let victims = LazyCell::new(|| self.victims());
         for segment in self.segments.all().iter() {
-            // Hint files are optional, so they wait until the disk has enough free space again.
-            if !self.reserve.is_held() {
-                break;
-            }
             let hinted = segment.hinted.load(Ordering::Relaxed);
             if !hinted && segment.is_sealed() && segment.id() != active {
                 // A segment that is compacted next needs no hint file.
                 if segment.is_damaged() || victims.iter().any(|next| next.id() == segment.id()) {
                     continue;
                 }
-                if !pace(0) {
+                // Hint files are optional, so they wait until the disk has free space again.
+                if self.is_disk_full() || !pace(0) {
                     break;
                 }
                 let _housekeeping = lock(&self.housekeeping);

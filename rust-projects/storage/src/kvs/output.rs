@@ -105,7 +105,7 @@ impl Output {
             let end = self.start + (bytes.len() + FRAME_LEN) as u64;
             if end > self.capacity {
                 self.reserve
-                    .retry(Purpose::Essential, || self.file.allocate(end))?;
+                    .retry(Purpose::Compaction, || self.file.allocate(end))?;
             }
             self.file.write_all_at(&bytes, self.start)?;
             self.start += bytes.len() as u64;

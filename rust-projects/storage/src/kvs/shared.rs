@@ -12,13 +12,17 @@ use super::index::{Index, Positions, Version};
 use super::options::{Options, Recovery};
 use super::pending::{Pending, Ring};
 use super::plan::Replaced;
-use super::reserve::Reserve;
+use super::reserve::{Demand, Reserve};
 use super::segment::{Segment, SegmentSet, unreadable_as_damage};
 use super::signal::Signal;
 use super::snapshot::Registry;
 use crate::file::DirLock;
 use crate::mutex::lock;
 use crate::{Error, Result, Seq, Usage};
+
+/// Free space in bytes that a node does not take for the share of consumers in its reserve. Several
+/// nodes may be on one disk, and another one may need this space for deletions.
+const LEFT_FOR_OTHER_NODES: u64 = 1 << 20;
 
 /// The state of an open engine; shared by all handles, snapshots and threads.
 #[derive(Debug)]
@@ -43,7 +47,7 @@ pub(super) struct EngineInner {
     /// two concurrent syncs, the second would succeed and treat lost data as durable (S1 in
     /// `docs/security.md`).
     pub(super) syncing: Mutex<()>,
-    /// Held by the thread that allocates disk space for the log, or creates the next segment.
+    /// Held by the thread that allocates disk space for a segment, or creates the next segment.
     pub(super) rotation: Mutex<()>,
     /// Held during compaction, checkpoints and the writing of hint files, so that compaction does
     /// not remove a file while it is read or linked. Contains the segments that compaction
@@ -133,6 +137,12 @@ impl KeyMemory {
     const ENTRY_BYTES: u64 = 60;
     /// Approximate length of a record in a hint file in addition to its key, in bytes.
     const HINT_BYTES: u64 = 12;
+
+    /// Returns the approximate size of the tombstones that would delete all `keys` live keys.
+    fn tombstone_bytes(&self, keys: u64) -> u64 {
+        let key_bytes = self.live.saturating_sub(keys * Self::ENTRY_BYTES);
+        key_bytes + keys * tombstone_len(0)
+    }
 
     /// Counts superseded puts of `key`.
     pub(super) fn add_stale(&mut self, key: &[u8], puts: u32) {
@@ -245,8 +255,21 @@ impl EngineInner {
             .iter()
             .map(|segment| segment.live_bytes())
             .max();
-        self.reserve
-            .resize(largest.unwrap_or(0), self.options.segment_bytes)
+
+        let writer = lock(&self.writer);
+        let keys = self.counters.keys.load(Ordering::Relaxed);
+        let tombstones = writer.key_memory.tombstone_bytes(keys);
+        drop(writer);
+
+        self.reserve.resize(Demand {
+            largest_segment: largest.unwrap_or(0),
+            new_segment: self.options.segment_bytes,
+            tombstones,
+            left_free: match self.options.shared_reserve {
+                Some(_) => LEFT_FOR_OTHER_NODES,
+                None => 0,
+            },
+        })
     }
 
     /// Returns the active segment, and the size in bytes that it would have with a footer.

@@ -7,6 +7,7 @@ use std::time::{Duration, Instant};
 use super::apply::WriteInput;
 use super::format::{FRAME_LEN, HEADER_LEN};
 use super::pending::{Pending, PendingFrame, Ring};
+use super::read::{Position, View};
 use super::reserve::Purpose;
 use super::segment::Segment;
 use super::shared::{Committer, EngineInner};
@@ -33,13 +34,38 @@ const STALL_STEP: Duration = Duration::from_millis(10);
 
 impl EngineInner {
     /// Applies `work` and returns its position, without waiting for the disk.
-    pub(super) fn submit(&self, work: WriteInput<'_>) -> Result<Seq> {
+    pub(super) fn submit(self: &Arc<Self>, work: WriteInput<'_>) -> Result<Seq> {
         work.check(&self.options.limits)?;
         self.wait_for_compaction(work.long_key_bytes());
-        let most = work.frame_bound();
-        if !self.reserve.is_held() && work.purpose() == Purpose::Growth {
-            self.resize_reserve()?;
+
+        let purpose = match self.options.shared_reserve {
+            Some(_) => Purpose::Essential,
+            None => work.purpose(),
+        };
+        match self.submit_as(purpose, work) {
+            Err(Error::DiskFull { .. }) if purpose < Purpose::Deletion && self.shrinks(work) => {
+                self.submit_as(Purpose::Deletion, work)
+            }
+            result => result,
         }
+    }
+
+    /// Returns whether `work` is a batch that removes more than it adds. Reads only the index.
+    fn shrinks(self: &Arc<Self>, work: WriteInput<'_>) -> bool {
+        let latest = View {
+            shared: Arc::clone(self),
+            position: Position::Applied,
+        };
+        matches!(work, WriteInput::Batch(batch) if batch.shrinks(&latest))
+    }
+
+    /// Applies `work`. On a full disk, uses as much of the reserve as `purpose` allows.
+    fn submit_as(&self, purpose: Purpose, work: WriteInput<'_>) -> Result<Seq> {
+        if !self.reserve.admits(purpose) {
+            self.refill_reserve(purpose)?;
+        }
+
+        let most = work.frame_bound();
         loop {
             self.check_poison()?;
             let mut writer = lock(&self.writer);
@@ -47,7 +73,7 @@ impl EngineInner {
                 > writer.active.allocated.load(Ordering::Relaxed)
             {
                 drop(writer);
-                self.make_room(work, most)?;
+                self.make_room(purpose, most)?;
                 continue;
             }
             let waiting = self.applied() - self.visible();
@@ -227,7 +253,7 @@ impl EngineInner {
     }
 
     /// Applies `work` and waits until its changes are as durable as the [`SyncPolicy`] promises.
-    pub(super) fn write(&self, work: WriteInput<'_>) -> Result<()> {
+    pub(super) fn write(self: &Arc<Self>, work: WriteInput<'_>) -> Result<()> {
         let seq = self.submit(work)?;
         self.wait_for(seq)
     }
@@ -262,19 +288,21 @@ impl EngineInner {
         }
     }
 
+    /// Refills the reserve as far as possible. Fails if it stays too small for this purpose.
+    fn refill_reserve(&self, purpose: Purpose) -> Result<()> {
+        match self.resize_reserve() {
+            Err(error) if !self.reserve.admits(purpose) => Err(error),
+            _ => Ok(()),
+        }
+    }
+
     /// Allocates disk space for a frame of `len` bytes: in the active segment or, if that is full,
     /// in a new one.
-    fn make_room(&self, work: WriteInput<'_>, len: u64) -> Result<()> {
+    fn make_room(&self, purpose: Purpose, len: u64) -> Result<()> {
         let rotation = lock(&self.rotation);
-        let purpose = match self.options.shared_reserve {
-            Some(_) => Purpose::Essential,
-            None => work.purpose(),
-        };
         // Refill the reserve before this write takes free space.
-        let resized = self.resize_reserve();
-        if purpose == Purpose::Growth {
-            resized?;
-        }
+        self.refill_reserve(purpose)?;
+
         let (active, end) = self.active_end();
         if end + len <= active.capacity {
             self.reserve.retry(purpose, || active.allocate(end + len))

@@ -120,10 +120,15 @@ pub fn fit_segment_bytes(files: &dyn FileSystem, dir: &Path, wanted: u64) -> u64
 pub fn allocate_ahead(file: &dyn File, needed: u64, segment_bytes: u64) -> Result<u64> {
     // Each step adds an extent to the file. ext4 keeps four extents in the inode; with more, each
     // sync writes another block. So take only two steps, unless space is scarce.
-    let ahead = match file.free_space() / 16 >= segment_bytes {
+    let free = file.free_space();
+    let small_step = (needed / 2).max(1 << 20);
+    let ahead = match free / 16 >= segment_bytes {
         true if needed <= FIRST_STEP_BYTES => FIRST_STEP_BYTES,
         true => segment_bytes,
-        false => needed + (needed / 2).max(1 << 20),
+        // The free space is unknown, or there is none to take.
+        false if free == 0 => needed + small_step,
+        // Other files need the last free space too.
+        false => needed + small_step.min(free / 8),
     };
     let ahead = ahead.min(segment_bytes).max(needed);
     match file.allocate(ahead) {

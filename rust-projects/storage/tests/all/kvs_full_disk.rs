@@ -198,6 +198,58 @@ fn deleting_a_few_values_makes_room_on_a_small_disk() {
     put(stored).unwrap();
 }
 
+/// Fills a disk of 16 MiB with empty values, many in each batch. Returns their keys.
+fn fill_with_keys(disk: &FaultFs, key_bytes: usize) -> (LogEngine, Vec<Vec<u8>>) {
+    disk.set_capacity(Some(16 << 20));
+    let engine = open_large(disk);
+
+    let mut stored = Vec::new();
+    loop {
+        let numbers = stored.len()..stored.len() + 100;
+        let keys = Vec::from_iter(numbers.map(|n| format!("{n:0key_bytes$}").into_bytes()));
+        let mut batch = Batch::new();
+        for key in &keys {
+            batch.put(key.clone(), "");
+        }
+
+        if engine.write(&batch).is_err() {
+            return (engine, stored);
+        }
+        stored.extend(keys);
+    }
+}
+
+fn deletion_of<'a>(keys: impl Iterator<Item = &'a Vec<u8>>) -> Batch {
+    keys.map(|key| Op::Delete {
+        key: key.clone().into(),
+    })
+    .collect()
+}
+
+#[test]
+fn one_batch_can_delete_all_keys_of_a_full_disk() {
+    let disk = FaultFs::new();
+    let (engine, keys) = fill_with_keys(&disk, 250);
+
+    engine.write(&deletion_of(keys.iter())).unwrap();
+    engine.maintain().unwrap();
+    engine.put(b"new", &vec![b'x'; 4 << 20]).unwrap();
+}
+
+#[test]
+fn few_scattered_deletions_free_space_on_a_full_disk() {
+    let disk = FaultFs::new();
+    let (engine, keys) = fill_with_keys(&disk, 60);
+    leave(&disk, 0);
+    let before = engine.stats().disk_bytes;
+
+    let deletion = deletion_of(keys.iter().step_by(150));
+    engine.write(&deletion).unwrap();
+    engine.maintain().unwrap();
+    let after = engine.stats().disk_bytes;
+    assert!(after < before, "{before} -> {after}");
+}
+
 #[test]
 fn deletions_leave_enough_space_to_delete_all_keys() {
     let disk = FaultFs::new();

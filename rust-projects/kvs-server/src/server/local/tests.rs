@@ -18,6 +18,7 @@ use super::*;
 use crate::server::{Args, runtime};
 
 mod damage;
+mod full_disk;
 mod pipelines;
 mod power_cuts;
 mod wakeups;

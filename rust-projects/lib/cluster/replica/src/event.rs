@@ -253,6 +253,9 @@ pub struct Space {
     pub reserved: u64,
     /// The part of `reserved` that deletions of single keys may use.
     pub reserved_for_deletions: u64,
+    /// The part of `reserved_for_deletions` for writes that free space, but add more than they
+    /// remove.
+    pub reserved_for_consumers: u64,
     /// Size of the current data in the engine.
     pub data_bytes: u64,
     /// Size of the files of the log.

@@ -75,7 +75,7 @@ pub use format::region::Epoch;
 pub use format::request::{MAX_BOOT, Request, RequestId};
 pub use format::stream::{CHUNK_BYTES, Encoder, SnapshotCheck, StreamError};
 pub use format::version::{FORMAT, Version};
-pub use message::{ClockMessage, ClockRequest, PeerMessage};
+pub use message::{ClockMessage, ClockRequest, Headroom, PeerMessage};
 pub use protocol::admin::MAX_PROMOTION_LAG;
 pub use replica::{OpenError, Recovered, Replica};
 pub use settings::Settings;

@@ -5,6 +5,15 @@ use raft::{Envelope, Refused, Term, Time};
 use crate::format::member::Member;
 use crate::format::request::{Request, RequestId};
 
+/// The number of bytes that a server can still accept for its disk.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Headroom {
+    /// The limit for all writes.
+    pub for_all: u64,
+    /// The higher limit for writes that free space, but add more than they remove.
+    pub for_consumers: u64,
+}
+
 /// A message between two replicas.
 #[derive(Clone, Debug, PartialEq)]
 pub enum PeerMessage {
@@ -39,9 +48,8 @@ pub enum PeerMessage {
         /// The reason why the request was not proposed.
         why: Refused,
     },
-    /// The number of bytes that the sender can still accept for its disk. Only servers with little
-    /// space send this message.
-    Headroom(u64),
+    /// The space on the sender's disk. Only servers with little space send this message.
+    Headroom(Headroom),
     /// A message about the time.
     Clock(ClockMessage),
     /// The sender's address and version.

@@ -368,7 +368,7 @@ impl Replica {
 
     fn keep_deadlines(&mut self) -> Result<(), StateMachineError> {
         let server = &mut self.server;
-        server.alarm.headroom = self.disks.cluster_headroom(server);
+        self.disks.update_alarm(server);
         upgrade::raise_version(server)?;
         self.clocks.keep_time(server)?;
         if let Some(offset_ms) = self.clocks.new_offset_ms.take() {

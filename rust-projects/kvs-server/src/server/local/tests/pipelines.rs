@@ -141,7 +141,8 @@ fn on_a_full_disk_only_the_set_commands_of_a_pipeline_fail() {
     let value = "x".repeat(1000);
     let (stored, _) = fill_disk(&server, &mut client, &value);
     let full = "-ERR disk full: no space left on the device of /data";
-    let set = format!("SET new {value}");
+    // The value is larger than a deleted one. Otherwise the engine would accept both together.
+    let set = format!("SET new {value}{value}");
     // The second SET and the PING are executed before the changes of the DEL are submitted to the
     // engine.
     let request =

@@ -69,8 +69,8 @@ impl Transaction<'_> {
     ///
     /// # Errors
     /// The disk alarm refuses the effects. Earlier effects remain.
-    pub fn write(&mut self, effects: Effects) -> Result<(), Refused> {
-        self.alarm.admit(&effects)?;
+    pub fn write(&mut self, mut effects: Effects) -> Result<(), Refused> {
+        self.alarm.admit_over(&self.overlay, &mut effects)?;
         self.overlay.apply(effects.batch.ops());
         match &mut self.written {
             None => self.written = Some(effects),

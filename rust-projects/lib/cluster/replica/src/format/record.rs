@@ -23,7 +23,7 @@ const OVERHEAD_BYTES: usize = 32;
 pub struct Effects {
     /// The changes to the engine's keys.
     pub batch: Batch,
-    /// True if the batch must pass the disk alarm although it stores values, because it frees
+    /// True if the batch may use reserved disk space although it stores values, because it frees
     /// space now or later. A batch of only deletions needs no such mark.
     pub frees_space: bool,
     /// The encoded replies for the client.

@@ -198,8 +198,7 @@ impl Proposals {
         self.pending = Some(executed.pending);
         for record in &executed.records {
             if let Body::Write(_, effects) = &record.body {
-                // The job's copy of the alarm has admitted the effects. This only counts them.
-                let _ = server.alarm.admit(effects);
+                server.alarm.count(effects);
             }
         }
         for (attempt, refusal) in running.attempts.into_iter().zip(executed.refusals) {

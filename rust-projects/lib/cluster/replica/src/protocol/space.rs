@@ -15,7 +15,7 @@ use storage::kvs::Purpose;
 use crate::event::Space;
 use crate::execution::alarm::purpose;
 use crate::format::record::{Body, Record};
-use crate::message::PeerMessage;
+use crate::message::{Headroom, PeerMessage};
 use crate::server::Server;
 use crate::state::error::StateMachineError;
 
@@ -42,8 +42,8 @@ const STALL_CHECKS: u32 = 4;
 /// A server's knowledge about its own disk and the disks of the other members.
 #[derive(Debug, Default)]
 pub(crate) struct Disks {
-    /// The room in bytes that other servers have reported, and the time of the report.
-    pub(crate) reports: BTreeMap<NodeId, (u64, Time)>,
+    /// The room that other servers have reported, and the time of the report.
+    pub(crate) reports: BTreeMap<NodeId, (Headroom, Time)>,
     /// The last time at which the server was not idle, and the size of the log in bytes at that
     /// time.
     busy: (Time, u64),
@@ -68,7 +68,7 @@ impl Disks {
     pub(crate) fn headroom_of(&self, peer: NodeId) -> u64 {
         self.reports
             .get(&peer)
-            .map_or(AMPLE_HEADROOM, |(headroom, _)| *headroom)
+            .map_or(AMPLE_HEADROOM, |(headroom, _)| headroom.for_all)
     }
 
     pub(crate) fn measured(
@@ -85,12 +85,12 @@ impl Disks {
         // If the engine has no space for these entries, deletions must not wait for them.
         let unapplied = unapplied.filter(|_| server.apply_again.is_none());
         server.alarm.spent = unapplied.map(Entry::size).sum::<usize>() as u64;
-        server.alarm.reserve = space.reserved_for_deletions / 2;
+        server.alarm.for_deletions = space.reserved_for_deletions / 2;
         server.space = Some(space);
         self.reports
             .retain(|_, (_, at)| now < *at + REPORT_LIFETIME);
-        let headroom = own_headroom(server);
-        if headroom < AMPLE_HEADROOM {
+        let headroom = own_report(server);
+        if headroom.for_all < AMPLE_HEADROOM {
             let peers = server
                 .core
                 .configuration()
@@ -123,7 +123,7 @@ impl Disks {
         let (term, committed) = (core.hard_state().term, core.committed());
         if !server.is_leader()
             || committed == core.last().index
-            || self.cluster_headroom(server) >= AMPLE_HEADROOM
+            || self.cluster_headroom(server, for_all) >= AMPLE_HEADROOM
         {
             return false;
         }
@@ -158,34 +158,41 @@ impl Disks {
         stall.checks >= STALL_CHECKS
     }
 
-    /// Returns the room in bytes that a majority has. Only the leader knows it.
-    fn headroom_of_majority(&self, server: &Server) -> u64 {
-        let least = self
-            .reports
-            .values()
-            .map(|(headroom, _)| *headroom)
-            .fold(own_headroom(server), u64::min);
+    /// Returns the `limit` in bytes that a majority has. Only the leader knows it.
+    fn headroom_of_majority(&self, server: &Server, limit: fn(&Headroom) -> u64) -> u64 {
+        let own = limit(&own_report(server));
+        let reported = self.reports.values().map(|(headroom, _)| limit(headroom));
+        let least = reported.fold(own, u64::min);
+
         let headroom = |node| match server.core.progress().find(|peer| peer.node == node) {
-            _ if node == server.core.id() => own_headroom(server),
-            Some(peer) if server.now.time < peer.heard + REPORT_LIFETIME => self.headroom_of(node),
+            _ if node == server.core.id() => own,
+            Some(peer) if server.now.time < peer.heard + REPORT_LIFETIME => {
+                let report = self.reports.get(&node);
+                report.map_or(AMPLE_HEADROOM, |(headroom, _)| limit(headroom))
+            }
             // A server that does not answer counts like the server with the least room.
             _ => least,
         };
-        server
-            .core
-            .configuration()
-            .1
-            .quorum(headroom)
-            .unwrap_or(least)
+        let members = server.core.configuration().1;
+        members.quorum(headroom).unwrap_or(least)
     }
 
-    /// Returns the room in bytes that both this server and a majority have.
-    pub(crate) fn cluster_headroom(&self, server: &Server) -> u64 {
+    /// Returns the `limit` in bytes that both this server and a majority have.
+    fn cluster_headroom(&self, server: &Server, limit: fn(&Headroom) -> u64) -> u64 {
+        let own = limit(&own_report(server));
         if self.reports.is_empty() || !server.is_leader() {
-            own_headroom(server)
+            own
         } else {
-            own_headroom(server).min(self.headroom_of_majority(server))
+            own.min(self.headroom_of_majority(server, limit))
         }
+    }
+
+    /// Sets the limits of the disk alarm that depend on the disks of the other members.
+    pub(crate) fn update_alarm(&self, server: &mut Server) {
+        let headroom = self.cluster_headroom(server, for_all);
+        let for_consumers = self.cluster_headroom(server, |room| room.for_consumers);
+        server.alarm.headroom = headroom;
+        server.alarm.for_consumers = for_consumers.saturating_sub(headroom);
     }
 
     /// Returns an up-to-date voter that could accept much more data than this leader.
@@ -193,7 +200,8 @@ impl Disks {
         let wanted = 2 * own_headroom(server) + SMALL_BYTES;
         let to = server.successor_among(|node| self.headroom_of(node) >= wanted)?;
         let peer = server.core.progress().find(|peer| peer.node == to)?;
-        (peer.matched >= server.core.committed() && self.headroom_of_majority(server) >= wanted)
+        (peer.matched >= server.core.committed()
+            && self.headroom_of_majority(server, for_all) >= wanted)
             .then_some(to)
     }
 
@@ -212,7 +220,8 @@ impl Disks {
         // Entries that were applied since the last trim stay until the next trim: this server may
         // become the leader of a follower that lacks them.
         self.next_trim = (now + server.settings.retry, server.machine.applied().index);
-        let is_scarce = self.cluster_headroom(server) < SMALL_BYTES.max(space.log_bytes / 2);
+        let is_scarce =
+            self.cluster_headroom(server, for_all) < SMALL_BYTES.max(space.log_bytes / 2);
         let is_wasteful = now >= self.busy.0 + IDLE_TIME
             && space.data_bytes < server.settings.keep_bytes as u64
             && (space.log_bytes > SMALL_BYTES || server.snapshot.is_some());
@@ -245,6 +254,20 @@ pub(crate) fn own_headroom(server: &Server) -> u64 {
             .space
             .map_or(u64::MAX, |own| own.available / HEADROOM_DIVISOR),
     }
+}
+
+fn own_report(server: &Server) -> Headroom {
+    let for_all = own_headroom(server);
+    // Each write is stored twice.
+    let reserved = server.space.map_or(0, |own| own.reserved_for_consumers / 2);
+    Headroom {
+        for_all,
+        for_consumers: for_all.saturating_add(reserved),
+    }
+}
+
+fn for_all(headroom: &Headroom) -> u64 {
+    headroom.for_all
 }
 
 /// Returns false if this follower has no space for the entries in `message`. The leader sends

@@ -24,6 +24,7 @@ fn measure(cluster: &mut Cluster, nodes: &[NodeId], available: u64) {
         available,
         reserved: 4000,
         reserved_for_deletions: 2000,
+        reserved_for_consumers: 1000,
         data_bytes: 0,
         log_bytes: 2 << 20,
     };
@@ -76,6 +77,66 @@ fn full_disks_let_a_queue_shrink_but_not_grow() {
 }
 
 #[test]
+fn deletions_keep_their_share_when_consumers_have_used_theirs() {
+    let mut cluster = Cluster::of(1, 1..=1, |_| {});
+    let elements = format!(" {:0500}", 0).repeat(100);
+    write(&mut cluster, 1, &format!("RPUSH log{elements}"));
+    let capped_push = |cluster: &mut Cluster, reserved_for_consumers| {
+        let space = Space {
+            reserved: 200_000,
+            reserved_for_deletions: 100_000,
+            reserved_for_consumers,
+            ..Space::default()
+        };
+        cluster.step(1, Event::Space(space));
+        let push = format!("LPUSH log {:0600}", 1);
+        let request = transaction(&[&push, "LTRIM log 0 99"], Vec::new());
+        cluster.ask(|client| Event::Write(vec![(client, request)]))
+    };
+
+    assert_ne!(Some(capped_push(&mut cluster, 50_000)), FULL);
+    assert_eq!(Some(capped_push(&mut cluster, 0)), FULL);
+
+    assert_eq!(
+        write(&mut cluster, 1, "LTRIM log 0 89"),
+        Some(one(Reply::OK))
+    );
+    assert_eq!(
+        write(&mut cluster, 1, "DEL log"),
+        Some(one(Reply::Integer(1)))
+    );
+    cluster.pass(1000);
+    let engine = cluster.servers[&1].machine().engine().latest();
+    let records = engine.scan_keys(&KeyRange::prefix(&[0xd0]), Direction::Forward);
+    assert_eq!(records.count(), 0);
+}
+
+#[test]
+fn consumers_need_their_share_on_a_majority() {
+    let mut cluster = Cluster::new(|_| {});
+    let leader = cluster.leader();
+    write(&mut cluster, leader, "RPUSH waiting a b");
+
+    measure(&mut cluster, &[leader], AMPLE);
+    let without_share = Space {
+        reserved: 4000,
+        reserved_for_deletions: 2000,
+        ..Space::default()
+    };
+    for follower in (1..=3).filter(|&node| node != leader) {
+        cluster.step(follower, Event::Space(without_share));
+    }
+    cluster.pass(100);
+
+    assert_eq!(
+        write(&mut cluster, leader, "RPOPLPUSH waiting active"),
+        FULL
+    );
+    let popped = write(&mut cluster, leader, "LPOP waiting");
+    assert_eq!(popped, Some(one(Reply::bulk("a"))));
+}
+
+#[test]
 fn full_disks_accept_changes_that_are_marked_as_freeing_space() {
     for frees_space in [false, true] {
         let mut cluster = Cluster::new(|_| {});
@@ -112,7 +173,7 @@ fn writes_need_disk_space_on_a_majority() {
     );
     assert_eq!(cluster.read_stale(full, "STRLEN large"), Reply::Integer(0));
     measure(&mut cluster, &[full % 3 + 1], 0);
-    assert_eq!(write(&mut cluster, leader, &set(1)), FULL);
+    assert_eq!(write(&mut cluster, leader, "SET other 1"), FULL);
     measure(&mut cluster, &[full], AMPLE);
     cluster.pass(2000);
     assert_eq!(
@@ -199,7 +260,7 @@ fn entry_that_does_not_fit_waits_for_space_or_a_deletion() {
         let (mut cluster, disk) = with_small_disk(|_| {});
         let client = cluster.write(1, &set(100_000));
         measure(&mut cluster, &[1], AMPLE);
-        assert_eq!(write(&mut cluster, 1, &set(1)), FULL);
+        assert_eq!(write(&mut cluster, 1, "SET other 1"), FULL);
         assert_eq!(cluster.answer(client), None);
         match deletion {
             Some(words) => assert_eq!(write(&mut cluster, 1, words), None),
