@@ -3,10 +3,9 @@
 use bytes::Bytes;
 use raft::{Refused, Term};
 use storage::clock::StoreTime;
-use storage::kvs::Purpose;
 use storage::{Overlay, Reader};
 
-use super::alarm::{DiskAlarm, purpose};
+use super::alarm::DiskAlarm;
 use super::pending::PendingState;
 use crate::format::record::{Body, Effects, Record, Source};
 use crate::format::request::{Request, RequestId};
@@ -74,8 +73,8 @@ impl Transaction<'_> {
     ///
     /// # Errors
     /// The disk alarm refuses the effects. Earlier effects remain.
-    pub fn write(&mut self, effects: Effects) -> Result<(), Refused> {
-        self.alarm.admit(&effects)?;
+    pub fn write(&mut self, mut effects: Effects) -> Result<(), Refused> {
+        self.alarm.admit_over(&self.overlay, &mut effects)?;
         self.overlay.apply(effects.batch.ops());
         match &mut self.written {
             None => self.written = Some(effects),
@@ -125,8 +124,8 @@ pub(crate) struct Executed {
     /// The encoded records. Encoding and freeing millions of changes takes seconds, so the job's
     /// thread does it.
     pub(crate) entries: Vec<Bytes>,
-    /// The size in bytes and the purpose of the effects in each entry, for the disk alarm.
-    pub(crate) written: Vec<(u64, Purpose)>,
+    /// The size in bytes of the effects in each entry, for the disk alarm.
+    pub(crate) written: Vec<u64>,
     /// The pending state after `entries`.
     pub(crate) pending: PendingState,
     /// For each of the job's first tasks: the reason if it was refused.
@@ -268,7 +267,7 @@ impl Executed {
         self.pending.state.advance(&record);
 
         if let Body::Write(_, effects) = &record.body {
-            self.written.push((effects.size() as u64, purpose(effects)));
+            self.written.push(effects.size() as u64);
         }
         self.entries.push(record.encode());
     }

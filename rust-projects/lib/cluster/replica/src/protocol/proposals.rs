@@ -223,9 +223,8 @@ impl Proposals {
             return Ok(());
         }
         self.pending = Some(executed.pending);
-        for (bytes, purpose) in executed.written {
-            // The job's copy of the alarm has admitted the effects. This only counts them.
-            let _ = server.alarm.admit_bytes(bytes, purpose);
+        for bytes in executed.written {
+            server.alarm.count(bytes);
         }
         for (attempt, refusal) in running.attempts.into_iter().zip(executed.refusals) {
             if let Some(why) = refusal {
