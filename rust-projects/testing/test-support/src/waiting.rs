@@ -24,8 +24,8 @@ impl Players {
         }
     }
 
-    /// Runs lines such as these, and panics if one of them fails. An expected error is a prefix, and
-    /// so is a reply that ends with `...`.
+    /// Runs lines such as these, and panics if one of them fails. An expected error is a prefix,
+    /// and so is a reply that ends with `...`.
     ///
     /// ```text
     /// a1 BLPOP q 0 => waits      sends a request, and waits until the client is blocked

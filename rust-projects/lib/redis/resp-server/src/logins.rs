@@ -138,7 +138,7 @@ impl Client {
     pub async fn confirm_messages(self: &Arc<Self>, session: &Session, records: &mut impl Records) {
         self.record_session(session);
 
-        // The user may have changed after the permission was checked, and before the messages began.
+        // The user may have changed between the check of the permission and the start of messages.
         if let Some(user) = session.user()
             && let Ok(current) = load_user(user.name().as_bytes(), records).await
             && current.as_ref() != Some(user)

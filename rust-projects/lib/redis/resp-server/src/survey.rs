@@ -90,7 +90,7 @@ impl Clients {
         while Instant::now() < end && timeout_at(end, surveys.has_unsent.notified()).await.is_ok() {
             let unsent = std::mem::take(&mut *lock(&surveys.unsent));
             if !unsent.is_empty() {
-                // After the answer, PUBLISH must not count a subscriber that this server has closed.
+                // After the answer, PUBLISH must not count a subscriber that was closed here.
                 self.wait_for_census().await;
                 records.run(send_command(unsent)).await;
             }

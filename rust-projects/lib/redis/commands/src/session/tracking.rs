@@ -197,7 +197,7 @@ impl Session {
         self.tracking.as_ref()?.is_noloop.then_some(self.id)
     }
 
-    /// Returns `invalidation` as the client gets it; `None` if the client would take it for a reply.
+    /// Returns `invalidation` as the client gets it; `None` if it would look like a reply.
     pub fn invalidation(&self, invalidation: Invalidation) -> Option<Reply> {
         let is_resp3 = self.protocol == Protocol::Resp3;
         let keys = match invalidation {
@@ -267,8 +267,8 @@ impl Session {
         Reply::OK
     }
 
-    /// Ends the exception of CLIENT CACHING if a command or a transaction has used it. Call it before
-    /// the next request is admitted.
+    /// Ends the exception of CLIENT CACHING if a command or a transaction has used it. Call it
+    /// before the next request is admitted.
     #[inline]
     pub(super) fn expire_caching(&mut self) {
         if self.follows_caching && self.transaction.is_none() {
