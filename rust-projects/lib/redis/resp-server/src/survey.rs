@@ -226,7 +226,6 @@ impl Client {
     /// can answer.
     pub async fn pubsub(&self, args: &[Bytes], others: usize, records: &mut impl Records) -> Reply {
         let Some(query) = Query::parse(&args[1..]) else {
-            return Reply::error(format!(
             return invalid_query();
         };
         let answers = match self.clients.ask_others(args, others, records).await {
