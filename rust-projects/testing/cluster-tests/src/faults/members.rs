@@ -102,6 +102,8 @@ impl Members {
         // Use small log files. A full disk is then noticed soon, and a node that was down for a few
         // seconds needs a snapshot.
         command.args(["--cluster=faults", "--segment-mib=1"]);
+        // One of the expensive requests is an endless script.
+        command.arg("--max-script-time-ms=3000");
         if let Some(clock) = self.clocks.get(&place) {
             clock.attach(&mut command);
         }
