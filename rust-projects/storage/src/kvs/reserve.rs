@@ -26,7 +26,8 @@ pub(super) const FILE_NAME: &str = "RESERVE";
 const MIN_BYTES: u64 = 4 << 20;
 /// Maximum space for tombstones, in bytes. Requests that write more are rare.
 const MAX_TOMBSTONE_BYTES: u64 = 64 << 20;
-/// Maximum space that deletions get for files that are still being written, in bytes.
+/// Maximum space in bytes that deletions, and also consumers, get for the garbage in files that are
+/// still being written.
 const UNFINISHED_FILE_BYTES: u64 = 2 << 20;
 /// Number of steps in which the reserve shrinks and grows on a full disk.
 const STEPS: u64 = 32;
@@ -90,8 +91,10 @@ struct State {
     /// The part of the full size that depends on the segments. Compaction has 4/8 of it, deletions
     /// have 1/8, and consumers have 3/8.
     base_bytes: u64,
-    /// The rest of the full size. It belongs to deletions.
+    /// Additional space for deletions.
     deletion_bytes: u64,
+    /// Additional space for consumers.
+    consumer_bytes: u64,
     /// The space that the running compaction has taken. It does not reduce the other shares.
     lent_bytes: u64,
     /// See [`Demand::left_free`].
@@ -164,8 +167,10 @@ impl Reserve {
         };
         state.base_bytes = (MIN_BYTES + 2 * copied).max(kept).min(self.max_bytes);
 
-        let deletion_bytes = tombstones + copied.min(UNFINISHED_FILE_BYTES);
-        state.deletion_bytes = deletion_bytes.min(self.max_bytes - state.base_bytes);
+        let unfinished = copied.min(UNFINISHED_FILE_BYTES);
+        let allowed = self.max_bytes - state.base_bytes;
+        state.deletion_bytes = allowed.min(tombstones + unfinished);
+        state.consumer_bytes = unfinished.min(allowed - state.deletion_bytes);
         state.left_free = demand.left_free;
         self.fill(&mut state)
     }
@@ -279,7 +284,7 @@ impl Reserve {
 
 impl State {
     fn wanted_bytes(&self) -> u64 {
-        self.base_bytes + self.deletion_bytes
+        self.base_bytes + self.deletion_bytes + self.consumer_bytes
     }
 
     fn step(&self) -> u64 {

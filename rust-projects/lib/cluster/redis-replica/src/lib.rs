@@ -9,12 +9,13 @@
 //! # What it guarantees
 //!
 //! A request takes effect as a whole or not at all, and at most once. Reads are linearizable unless
-//! the client accepts stale data. Scripts and other long requests never run on the thread that runs Raft.
+//! the client accepts stale data. Scripts and other long requests never run on the thread that runs
+//! Raft.
 //!
 //! # Limits
 //!
-//! A request can write at most [`MAX_EFFECT_BYTES`]. A slow script delays all writes. Only the leader knows
-//! the watched keys, so a change of the leader aborts watched transactions.
+//! A request can write at most [`MAX_EFFECT_BYTES`]. A slow script delays all writes. Only the
+//! leader knows the watched keys, so a change of the leader aborts watched transactions.
 //!
 //! # How it works
 //!

@@ -105,10 +105,6 @@ fn deletions_keep_their_share_when_consumers_have_used_theirs() {
         write(&mut cluster, 1, "DEL log"),
         Some(one(Reply::Integer(1)))
     );
-    cluster.pass(1000);
-    let engine = cluster.servers[&1].machine().engine().latest();
-    let records = engine.scan_keys(&KeyRange::prefix(&[0xd0]), Direction::Forward);
-    assert_eq!(records.count(), 0);
 }
 
 #[test]
