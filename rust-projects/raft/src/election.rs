@@ -7,7 +7,7 @@ use crate::core::{Core, RoleState};
 use crate::leader::Leader;
 use crate::progress::Progress;
 use crate::reads::{Question, Reads};
-use crate::{HardState, LogId, Message, NodeId, Payload, ReadState, Term};
+use crate::{HardState, LogId, Message, NodeId, Payload, ReadState, Term, Time};
 
 impl Core {
     /// Returns whether this server may start an election. It must be a voter in the committed
@@ -21,8 +21,18 @@ impl Core {
     }
 
     pub(crate) fn postpone_election(&mut self) {
+        self.postpone_election_from(self.now);
+    }
+
+    /// Starts a random election timeout at `start`, or after the delay that the leader announced.
+    pub(crate) fn postpone_election_from(&mut self, start: Time) {
+        let start = match self.leader {
+            Some(_) => self.silent_since(start),
+            None => start,
+        };
+
         let spread = self.random.below(self.config.election_spread);
-        self.election_deadline = self.now + self.config.election_timeout + spread;
+        self.election_deadline = start + self.config.election_timeout + spread;
     }
 
     /// Starts a pre-vote: asks the other voters whether they would vote for this server.

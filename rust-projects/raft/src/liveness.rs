@@ -50,9 +50,21 @@ impl Core {
     }
 
     /// Announces that the servers may be busy until `until`, for example with a very large entry.
-    /// The [`MAX_BUSY_TIMEOUTS`] then count from this time.
+    /// Meanwhile they may be completely silent for [`MAX_BUSY_TIMEOUTS`]. With keep-alives, this
+    /// limit counts from `until`. Call [`Core::deadline`] again afterwards.
     pub fn expect_delay(&mut self, until: Time) {
         self.delayed_until = self.delayed_until.max(until);
+
+        let earlier_deadline = self.election_deadline;
+        self.postpone_election_from(self.heard_from_leader);
+        self.election_deadline = self.election_deadline.max(earlier_deadline);
+    }
+
+    /// Returns the time from which the silence of a server counts, if its last sign of life came at
+    /// `heard`. That is `heard` itself, unless a delay was announced.
+    pub(crate) fn silent_since(&self, heard: Time) -> Time {
+        let latest = heard + self.config.election_timeout * MAX_BUSY_TIMEOUTS;
+        self.delayed_until.clamp(heard, latest)
     }
 
     /// Returns the latest time that was passed to [`Core::expect_delay`].
@@ -71,8 +83,7 @@ impl Core {
                 progress.kept_alive = at.min(busy_until(progress.heard));
             }
         } else if self.leader == Some(peer) && at <= busy_until(self.heard_from_leader) {
-            let spread = self.random.below(self.config.election_spread);
-            self.election_deadline = at.max(self.heard_from_leader) + timeout + spread;
+            self.postpone_election_from(at.max(self.heard_from_leader));
         }
     }
 }

@@ -233,7 +233,9 @@ impl Core {
     pub(crate) fn quorum_deadline(&self, leader: &Leader) -> Option<Time> {
         let (_, configuration) = self.log.configuration();
         let heard = configuration.quorum(|node| match leader.progress.get(&node) {
-            Some(progress) if node != self.config.id => progress.heard.max(progress.kept_alive),
+            Some(progress) if node != self.config.id => {
+                self.silent_since(progress.heard.max(progress.kept_alive))
+            }
             _ => self.now,
         });
         heard.map(|heard| heard + self.config.election_timeout)

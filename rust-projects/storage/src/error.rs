@@ -135,6 +135,14 @@ pub enum Error {
         /// Newest version of the format that this program can read.
         supported: u32,
     },
+    /// The directory was written by an earlier server, in a format that this version cannot read.
+    #[error(
+        "{dir} was written by an earlier version, and was not changed: serve it with that version, and move the keys with `kvs-admin copy --from redis://HOST:PORT --to NEW_DIRECTORY`"
+    )]
+    OlderFormat {
+        /// The data directory.
+        dir: PathBuf,
+    },
     /// Another process has the directory open. Stop it first.
     #[error("{dir} is in use by another process: stop it first or choose another directory")]
     Locked {

@@ -4,14 +4,18 @@
 //! writes any data. An engine refuses a directory that belongs to another owner, and its error
 //! names that owner.
 
+use std::ops::Range;
 use std::path::Path;
 
 use crate::file::FileSystem;
 use crate::{EngineKind, Error, Owner, Result};
 
 const FILE_NAME: &str = "KEYPROOF";
-/// The format of an engine's directory after [`Identity::upgrade`].
-pub(crate) const UPGRADED_FORMAT: u32 = 2;
+/// The format of an engine's directory after [`Identity::upgrade`]. Its digit differs from that of
+/// format 1 in two bits, so one flipped bit is noticed.
+pub(crate) const UPGRADED_FORMAT: u32 = 4;
+/// The formats of directories in which an earlier server has stored collections differently.
+const OLDER_FORMATS: Range<u32> = 2..UPGRADED_FORMAT;
 
 /// Returns whether `dir` is the data directory of a `kvs-node`, or the directory of its state
 /// machine. No other program may change these, because the node would then serve other values than
@@ -110,8 +114,8 @@ impl Identity {
     /// checks the existing one.
     ///
     /// # Errors
-    /// [`Error::WrongEngine`], [`Error::NoEngine`], [`Error::NotRaftLog`] or [`Error::NewerFormat`]
-    /// when the directory belongs to another owner or a newer version; I/O errors.
+    /// [`Error::WrongEngine`], [`Error::NoEngine`], [`Error::NotRaftLog`], [`Error::NewerFormat`]
+    /// or [`Error::OlderFormat`] when the directory belongs to another owner or version; I/O errors.
     pub fn claim(self, files: &dyn FileSystem, dir: &Path) -> Result<()> {
         let supported = match self.owner {
             Owner::Engine(_) => self.format.max(UPGRADED_FORMAT),
@@ -125,12 +129,15 @@ impl Identity {
                 found: found.format,
                 supported,
             }),
+            Some(found) if OLDER_FORMATS.contains(&found.format) => Err(Error::OlderFormat {
+                dir: dir.to_owned(),
+            }),
             Some(_) => Ok(()),
             None => self.record(files, dir),
         }
     }
 
-    /// Marks the directory of an open engine as format 2, in which a missing list of segments
+    /// Marks the directory of an open engine as format 4, in which a missing list of segments
     /// counts as damage. For the engine `kvs`, call [`crate::kvs::LogEngine::list_segments`] first.
     ///
     /// # Errors

@@ -82,6 +82,14 @@ fn node_without_majority_answers_only_stale_reads() {
         Reply::Array(vec![Reply::bulk("value"), Reply::Integer(0)])
     );
 
+    // A local cache that is filled now would never be invalidated.
+    let mut caching = connect(place.port(survivor));
+    assert_eq!(call(&mut caching, &["READONLY"]), Reply::OK);
+    let _ = caching.call(&[b"CLIENT", b"TRACKING", b"ON"]);
+    until("the node closes the tracking connection", || {
+        caching.call(&[b"GET", b"key"]).err()
+    });
+
     let is_refused =
         |reply: &Reply| matches!(reply, Reply::Error(text) if text.starts_with("CLUSTERDOWN"));
     let written = call(&mut stale, &["SET", "key", "other"]);

@@ -211,11 +211,11 @@ fn check_flip(
 ) -> bool {
     let report = match verify(fs) {
         Ok(report) => report,
-        Err(Error::NewerFormat { .. }) => {
-            // The flipped digit is the format version: a newer version may have written the file.
+        Err(found @ (Error::NewerFormat { .. } | Error::OlderFormat { .. })) => {
+            // The flipped digit is the format version: another version may have written the file.
             let errors = [repair(fs).err(), open(fs).err()];
             for error in errors.map(Option::unwrap) {
-                assert!(matches!(error, Error::NewerFormat { .. }), "{context}");
+                assert_eq!(error.to_string(), found.to_string(), "{context}");
             }
             return false;
         }

@@ -88,6 +88,11 @@ pub fn check_users(ports: [u16; 2]) {
         0 FLUSHALL
     ",
     );
+    check_revoked_login(ports);
+}
+
+/// Checks that the connections of a deleted or disabled user end, even if the user returns at once.
+fn check_revoked_login(ports: [u16; 2]) {
     for revocation in ["ACL DELUSER gone", "ACL SETUSER gone off"] {
         let create = "ACL SETUSER gone on >password ~* +@all";
         exchange(ports[0], &format!("{create}\nQUIT\n"));

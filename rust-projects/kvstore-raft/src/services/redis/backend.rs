@@ -168,10 +168,8 @@ impl Backend for NodeBackend {
             }
             // A node that is behind would send earlier messages again. It confirms the subscription
             // before it closes the connection, because libraries renew only confirmed ones.
-            "PSUBSCRIBE" | "SSUBSCRIBE" | "SUBSCRIBE" => {
-                if !can_read(inbox).await {
-                    self.client.as_ref()?.close_after_reply();
-                }
+            "PSUBSCRIBE" | "SSUBSCRIBE" | "SUBSCRIBE" if !can_read(inbox).await => {
+                self.client.as_ref()?.close_after_reply();
             }
             _ => {}
         }

@@ -39,6 +39,10 @@ pub(super) async fn watch_contact(
         // The clients of a single node have no other node to go to.
         while !can_read(inbox).await {
             shared.set_cut_off(shared.has_peers());
+            if shared.has_peers() {
+                // A client that accepts stale reads can begin to wait for changes at any time.
+                clients.close_where(Client::waits_for_changes);
+            }
             sleep(RETRY_PAUSE).await;
         }
         shared.set_cut_off(false);

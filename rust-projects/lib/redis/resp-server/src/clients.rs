@@ -398,7 +398,7 @@ impl Client {
     /// ends here.
     pub async fn close_now(&self) {
         self.clients.close(self.id);
-        std::future::pending().await
+        std::future::pending::<()>().await;
     }
 
     /// Returns an event that occurs when the client gets a message or is woken, or at `alarm`.

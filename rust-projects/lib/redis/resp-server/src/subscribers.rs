@@ -80,7 +80,7 @@ impl Table {
 
     fn subscribe(&mut self, client: Arc<Client>, kind: SubscriptionKind, name: &Bytes) {
         self.change(kind, name, |it| {
-            drop(it.clients.insert(client.id(), client))
+            it.clients.insert(client.id(), client);
         });
         if let Some(census) = &mut self.census {
             census.mark_changed(kind, name);

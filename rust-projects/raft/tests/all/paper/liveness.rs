@@ -47,6 +47,25 @@ fn expected_delay_extends_the_time_for_keep_alives() {
 }
 
 #[test]
+fn expected_delay_excuses_complete_silence_for_a_limited_time() {
+    let mut cluster = Cluster::with_leader([1, 2, 3]);
+    let until = cluster.now + Duration::from_secs(60);
+    for id in [1, 2] {
+        cluster.server(id).core.expect_delay(until);
+    }
+
+    let mut leaders_after = |ms| {
+        cluster.wait(ms);
+        [1, 2].map(|id| {
+            cluster.input(id, Input::Tick);
+            cluster.core(id).leader()
+        })
+    };
+    assert_eq!(leaders_after(1400), [Some(1); 2]);
+    assert_eq!(leaders_after(500), [None; 2]);
+}
+
+#[test]
 fn keep_alives_of_another_term_are_ignored() {
     let mut cluster = Cluster::with_leader([1, 2, 3]);
     exchange_keep_alives(&mut cluster, 2, 350);

@@ -89,6 +89,11 @@ pub(crate) fn directory_with_a_newer_format_is_refused<S: Subject>() {
     fs::write(&path, format!("keyproof {} {newer}\n", S::KIND)).unwrap();
     let error = S::open(dir.path(), SyncPolicy::Always).err().unwrap();
     assert!(matches!(error, Error::NewerFormat { found, .. } if found == newer));
+
+    fs::write(&path, format!("keyproof {} 2\n", S::KIND)).unwrap();
+    let error = S::open(dir.path(), SyncPolicy::Always).err().unwrap();
+    assert!(matches!(error, Error::OlderFormat { .. }), "{error}");
+
     // The data was not changed: it can be read again with the original identity file.
     fs::write(&path, own).unwrap();
     assert_eq!(get(&open::<S>(dir.path()), b"a").unwrap(), b"1");

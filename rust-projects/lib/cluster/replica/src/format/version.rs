@@ -9,7 +9,7 @@ use super::codec::{Decoder, Malformed};
 /// Number of the basic encoding of log entries and snapshots. Servers with different numbers cannot
 /// be members of the same cluster. Additions to the encoding do not change this number: they depend
 /// on the cluster's [`Version`].
-pub const FORMAT: u8 = 6;
+pub const FORMAT: u8 = 7;
 
 /// The major and minor number of a release. Releases with the same version apply the log in the
 /// same way.

@@ -15,7 +15,6 @@
 //! clients wait.
 
 use std::collections::{BTreeMap, VecDeque};
-use std::time::Duration;
 
 use raft::{Index, Input, NodeId, Refused, Term, Time};
 
@@ -31,6 +30,9 @@ use crate::state::sessions::WINDOW;
 const MAX_JOB_REQUESTS: usize = 1024;
 /// Number of times that the leader announces a long job within one request timeout.
 const NOTICES_PER_TIMEOUT: u32 = 5;
+/// Length of the delay in such a notice, in intervals between notices. The job may end with a very
+/// large entry. While the leader copies it for the network, neither a notice nor a keep-alive leaves.
+const ANNOUNCED_INTERVALS: u32 = 3;
 
 /// One attempt of a server to get a request executed.
 #[derive(Debug)]
@@ -243,9 +245,10 @@ impl Proposals {
     pub(crate) fn keep_deadlines(&mut self, server: &mut Server) -> Result<(), StateMachineError> {
         let now = server.now.time;
         if let Some(job) = self.running.as_mut().filter(|job| job.next_notice <= now) {
-            job.next_notice = now + server.settings.request_timeout / NOTICES_PER_TIMEOUT;
+            let interval = server.settings.request_timeout / NOTICES_PER_TIMEOUT;
+            job.next_notice = now + interval;
             job.is_long = true;
-            server.announce_delay(Duration::ZERO);
+            server.announce_delay(interval * ANNOUNCED_INTERVALS);
         }
 
         let delayed_until = server.core.delayed_until();

@@ -1,6 +1,5 @@
 //! Lists: elements in [pages](super::pages), found by their index or by their content.
 
-use std::collections::HashSet;
 use std::ops::Range;
 
 use bytes::Bytes;
@@ -232,9 +231,7 @@ impl<'a> List<'a> {
         let mut page = pages::read(&self.collection, one)?;
         for &other in others {
             let other = pages::take_out(&mut self.collection, other)?;
-            let known: HashSet<_> = page.elements().collect();
-            let missing = Page::new(other.elements().filter(|it| !known.contains(it)));
-            page = Page::join(&[&page, &missing]);
+            page = merge_versions(&page, &other);
         }
 
         pages::recount(&mut self.collection)?;
@@ -345,4 +342,43 @@ fn lazy_successors<T: Copy>(
         Some(item)
     });
     std::iter::once(Ok(first)).chain(others)
+}
+
+/// Returns the shortest sequence that contains the elements of both pages, each in their order: the
+/// *shortest common supersequence*. If one page has all elements of the other, that is this page.
+fn merge_versions(one: &Page, other: &Page) -> Page {
+    let one = Vec::from_iter(one.elements());
+    let other = Vec::from_iter(other.elements());
+
+    // `common[i][j]` is the length of the longest common subsequence of `one[i..]` and `other[j..]`.
+    let mut common = vec![vec![0_u32; other.len() + 1]; one.len() + 1];
+    for i in (0..one.len()).rev() {
+        for j in (0..other.len()).rev() {
+            common[i][j] = if one[i] == other[j] {
+                common[i + 1][j + 1] + 1
+            } else {
+                common[i + 1][j].max(common[i][j + 1])
+            };
+        }
+    }
+
+    let mut merged = Vec::new();
+    let (mut i, mut j) = (0, 0);
+    while i < one.len() && j < other.len() {
+        if one[i] == other[j] {
+            merged.push(one[i]);
+            i += 1;
+            j += 1;
+        } else if common[i + 1][j] >= common[i][j + 1] {
+            merged.push(one[i]);
+            i += 1;
+        } else {
+            merged.push(other[j]);
+            j += 1;
+        }
+    }
+
+    merged.extend(&one[i..]);
+    merged.extend(&other[j..]);
+    Page::new(merged)
 }

@@ -63,14 +63,14 @@ pub(super) fn remove(set: &mut Collection<'_>, mut keys: &[Bytes]) -> Result<()>
     while let Some(last) = keys.last().filter(|_| levels(set) > 0) {
         let lowest = last_bucket(set, 1, Bound::Included(last))?;
         let before = keys.partition_point(|key| *key < lowest.bound);
-        shrink(set, lowest, (keys.len() - before) as u64)?;
+        shrink(set, &lowest, (keys.len() - before) as u64)?;
         keys = &keys[..before];
     }
     Ok(())
 }
 
 /// Subtracts `count` from `lowest`, a bucket of level 1, and from the buckets above it.
-fn shrink(set: &mut Collection<'_>, lowest: Bucket, count: u64) -> Result<()> {
+fn shrink(set: &mut Collection<'_>, lowest: &Bucket, count: u64) -> Result<()> {
     let mut parent = Bytes::from_static(INDEX);
     let mut small = Vec::new();
 

@@ -187,7 +187,29 @@ fn two_versions_of_a_page_are_merged() {
 
     assert_eq!(repair(&store), [Fault::Size, Fault::Pages]);
     assert_eq!(store.call("LLEN k"), Reply::Integer(601));
-    assert_eq!(store.call("LREM k 0 new"), Reply::Integer(1));
+    assert_eq!(store.call("LINDEX k 581"), Reply::bulk("new"));
+}
+
+#[test]
+fn old_versions_of_pages_change_neither_order_nor_number_of_elements() {
+    for push in ["LPUSH k #", "RPUSH k #", "LPUSH k equal", "RPUSH k equal"] {
+        let mut store = Store::new();
+        let mut expected = Store::new();
+        for number in 0..600 {
+            let command = push.replace('#', &number.to_string());
+            expected.call(&command);
+
+            // Lose the deletions of replaced inner pages.
+            let (_, batch) = store.effects(&store.data, &words(&command));
+            let is_lost = |op: &Op| matches!(op, Op::Delete { key } if is_record(key, b"e1"));
+            let kept = batch.into_iter().filter(|op| number < 550 || !is_lost(op));
+            store.data.write(&kept.collect()).unwrap();
+        }
+
+        assert!(repair(&store).contains(&Fault::Pages), "{push}");
+        let all = "LRANGE k 0 -1";
+        assert_eq!(store.call(all), expected.call(all), "{push}");
+    }
 }
 
 /// Returns the elements of the key `k`, and of a stream also its pending ids.
