@@ -308,7 +308,7 @@ mod tests {
     fn module_imports_from_a_higher_layer_are_reported() {
         let check = |module: &str, import: &str| {
             let source = format!("use crate::{import};\n");
-            upward_imports(LAYERED[0], Path::new(module), &source).len()
+            upward_imports(LAYERED[1], Path::new(module), &source).len()
         };
         assert_eq!(check("node/thread.rs", "metrics::Metrics"), 0);
         assert_eq!(check("node/thread.rs", "node::peers::Peers"), 0);

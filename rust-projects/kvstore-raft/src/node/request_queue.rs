@@ -408,10 +408,12 @@ impl NodeHandle {
         self.waiting.queues().delayed_until = Some(until);
     }
 
-    /// Returns true until the time from [`NodeHandle::expect_delay`].
-    pub(super) fn expects_delay(&self) -> bool {
+    /// Returns the time that is left of the delay from [`NodeHandle::expect_delay`].
+    pub(super) fn remaining_delay(&self) -> Duration {
         let until = self.waiting.queues().delayed_until;
-        until.is_some_and(|until| Instant::now() < until)
+        until.map_or(Duration::ZERO, |until| {
+            until.saturating_duration_since(Instant::now())
+        })
     }
 
     /// Returns whether clients are refused, because the node's thread takes no requests.

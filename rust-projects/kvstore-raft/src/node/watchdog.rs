@@ -24,9 +24,13 @@ pub(super) async fn watch_thread(shared: Shared, inbox: NodeHandle, election_tim
     let mut hang = Duration::ZERO;
     loop {
         tokio::time::sleep(CHECK_INTERVAL).await;
-        if !is_stuck && inbox.expects_delay() {
+
+        // A very large entry may take longer. The short delays that a script announces excuse
+        // nothing, because the script may be waiting for a disk that hangs.
+        if !is_stuck && inbox.remaining_delay() > max_pause {
             continue;
         }
+
         hang = if inbox.disk_speeds().has_old_operation() {
             hang + CHECK_INTERVAL
         } else {

@@ -95,8 +95,9 @@ fn client_stops_waiting_for_a_script_without_a_leader() {
     let script = cluster.write(follower, INCREMENT);
     cluster.pass(10_000);
 
+    // The last notice announces 3 s, and a request may take 5 s.
     cluster.cut_off.insert(follower);
-    cluster.pass(6000);
+    cluster.pass(9000);
     assert_eq!(cluster.answer(script), Some(Answer::Unknown));
 }
 

@@ -273,25 +273,25 @@ fn play_all(cluster: &Cluster, backend: &Backend) {
 
 fn transfer_above_the_budget_changes_nothing(port: u16) {
     let mut client = connect(port);
-    assert_eq!(
-        call(&mut client, &["SET", "big", &"x".repeat(1 << 20)]),
-        Reply::OK
-    );
-    for (work, error) in [
-        (&["COPY big c REPLACE"; 100][..], "nothing was done"),
+    for (setting, limit, work) in [
         (
-            &["EVAL return(string.rep(string.rep('x',2^12),2^13)) 0"],
-            "changed nothing",
+            "max-script-memory",
+            "16mb",
+            "EVAL return(string.rep(string.rep('x',2^12),2^13)) 0",
         ),
+        ("max-script-time-ms", "500", "EVAL while(true)do\nend 0"),
     ] {
-        let commands = [&["MULTI", "DECR from"], work, &["INCR to", "EXEC"]].concat();
+        let lowered = call(&mut client, &["CONFIG", "SET", setting, limit]);
+        assert_eq!(lowered, Reply::OK);
+
+        let commands = ["MULTI", "DECR from", work, "INCR to", "EXEC"];
         let reply = pipeline(&mut client, &commands).unwrap();
         assert!(
-            matches!(&reply, Reply::Error(text) if text.contains(error)),
+            matches!(&reply, Reply::Error(text) if text.contains(setting)),
             "{reply:?}"
         );
         assert_eq!(
-            call(&mut client, &["EXISTS", "from", "to", "c"]),
+            call(&mut client, &["EXISTS", "from", "to"]),
             Reply::Integer(0)
         );
     }
