@@ -22,7 +22,7 @@ const TABLE: &[(&str, &str)] = &[
     ("rdb", ""),
     ("commands", "storage resp rdb"),
     ("transfer", "resp rdb commands"),
-    ("scripting", "storage resp commands"),
+    ("scripting", "storage resp rdb commands"),
     ("resp-server", "storage resp secrets command-line commands"),
     ("executor", "storage resp commands scripting resp-server"),
     ("history", ""),
@@ -65,7 +65,7 @@ const TABLE: &[(&str, &str)] = &[
     ("raft-model", "raft"),
     (
         "kvs-admin",
-        "storage storage-tikv resp secrets command-line rdb commands transfer executor kvstore-raft",
+        "storage storage-tikv resp secrets command-line rdb commands scripting transfer executor kvstore-raft",
     ),
     ("gadgets", ""),
     ("bn254", ""),

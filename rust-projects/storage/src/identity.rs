@@ -115,7 +115,8 @@ impl Identity {
     ///
     /// # Errors
     /// [`Error::WrongEngine`], [`Error::NoEngine`], [`Error::NotRaftLog`], [`Error::NewerFormat`]
-    /// or [`Error::OlderFormat`] when the directory belongs to another owner or version; I/O errors.
+    /// or [`Error::OlderFormat`] when the directory belongs to another owner or version; I/O
+    /// errors.
     pub fn claim(self, files: &dyn FileSystem, dir: &Path) -> Result<()> {
         let supported = match self.owner {
             Owner::Engine(_) => self.format.max(UPGRADED_FORMAT),

@@ -47,8 +47,8 @@ const LEAST_ACTIVE_GARBAGE: u64 = 1 << 20;
 /// Garbage in bytes for which any segment is compacted on a full disk. File systems free whole
 /// blocks, so less may free nothing.
 const FULL_DISK_GARBAGE: u64 = 8 << 10;
-/// Garbage in bytes for which the active segment is always ended on a full disk. Deletions can write
-/// more than this into their share of the reserve.
+/// Garbage in bytes for which the active segment is always ended on a full disk. Deletions can
+/// write more than this into their share of the reserve.
 const FULL_DISK_ACTIVE_GARBAGE: u64 = 128 << 10;
 /// A segment is small if it has less than the usual size divided by this number.
 const SMALL_DIVISOR: u64 = 64;

@@ -55,8 +55,8 @@ pub struct RepairReport {
     pub before: Report,
     /// The actions, in order.
     pub actions: Vec<Action>,
-    /// The dropped changes, as far as their keys are known. Without a hint file, the keys come from
-    /// the damaged bytes, so some can be wrong or missing.
+    /// The dropped changes, as far as their keys are known. Without a hint file, the keys come
+    /// from the damaged bytes, so some can be wrong or missing.
     pub lost_changes: Vec<LostChange>,
 }
 

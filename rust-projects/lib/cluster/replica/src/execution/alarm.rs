@@ -41,8 +41,8 @@ impl DiskAlarm {
         self.admit_as(purpose(effects), effects.size() as u64)
     }
 
-    /// Like [`DiskAlarm::admit`], but treats `effects` as a deletion if they remove more from `data`
-    /// than they add. It marks them, so that the followers accept them too.
+    /// Like [`DiskAlarm::admit`], but treats `effects` as a deletion if they remove more from
+    /// `data` than they add. It marks them, so that the followers accept them too.
     pub(crate) fn admit_over(
         &mut self,
         data: &dyn Reader,

@@ -31,7 +31,8 @@ const MAX_JOB_REQUESTS: usize = 1024;
 /// Number of times that the leader announces a long job within one request timeout.
 const NOTICES_PER_TIMEOUT: u32 = 5;
 /// Length of the delay in such a notice, in intervals between notices. The job may end with a very
-/// large entry. While the leader copies it for the network, neither a notice nor a keep-alive leaves.
+/// large entry. While the leader copies it for the network, neither a notice nor a keep-alive
+/// leaves.
 const ANNOUNCED_INTERVALS: u32 = 3;
 
 /// One attempt of a server to get a request executed.

@@ -53,7 +53,8 @@ pub(crate) struct Recency {
     uses: u64,
     /// The value of `uses` at the last call of [`Recency::take_reads`].
     reported: u64,
-    /// An engine key in the column of the scope. The keys of all earlier entries are in `last_use`.
+    /// An engine key in the column of the scope. The keys of all earlier entries are in
+    /// `last_use`.
     first_unused: Bytes,
     /// Total [`cost`] of the keys in `last_use`.
     bytes: u64,

@@ -350,7 +350,8 @@ fn merge_versions(one: &Page, other: &Page) -> Page {
     let one = Vec::from_iter(one.elements());
     let other = Vec::from_iter(other.elements());
 
-    // `common[i][j]` is the length of the longest common subsequence of `one[i..]` and `other[j..]`.
+    // `common[i][j]` is the length of the longest common subsequence of `one[i..]` and
+    // `other[j..]`.
     let mut common = vec![vec![0_u32; other.len() + 1]; one.len() + 1];
     for i in (0..one.len()).rev() {
         for j in (0..other.len()).rev() {

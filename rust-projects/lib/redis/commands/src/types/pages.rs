@@ -337,7 +337,8 @@ fn last_id(page: &Page) -> Option<u128> {
     Some(id)
 }
 
-/// Stores `page` as the head or the tail, which must not exist. Moves it inwards if it is too large.
+/// Stores `page` as the head or the tail, which must not exist. Moves it inwards if it is too
+/// large.
 fn write_end(collection: &mut Collection<'_>, end: End, page: Page) -> Result<()> {
     if page.bytes() <= END_BYTES {
         write(collection, end.place(), page)

@@ -16,8 +16,8 @@ use crate::parse::options::upper;
 use crate::types::{Group, Id, Pending, Stream};
 use crate::{Blocking, Context, Error};
 
-/// A reply is never shortened below this size, in bytes. A caller that sets a lower limit expects an
-/// error, and then executes the command again in a place for long requests.
+/// A reply is never shortened below this size, in bytes. A caller that sets a lower limit expects
+/// an error, and then executes the command again in a place for long requests.
 const MIN_SHORTENED_BYTES: usize = 8 << 20;
 
 /// The arguments of XREAD or XREADGROUP.
