@@ -424,8 +424,9 @@ impl Server {
         match self.pipeline(&[vec!["FUNCTION".into(), "DUMP".into()]])? {
             Reply::Bulk(payload) => rdb::libraries_from_payload(&payload, usize::MAX)
                 .map_err(|error| self.failure(&error)),
-            // Redis 5 and 6 have no stored functions.
-            Reply::Error(text) if text.starts_with("ERR unknown command") => Ok(Vec::new()),
+            // Redis 5 and 6 do not know the command. Earlier versions of our servers do not know
+            // the subcommand.
+            Reply::Error(text) if text.starts_with("ERR unknown") => Ok(Vec::new()),
             other => Err(self.failure(&transfer::Error::of(&other))),
         }
     }
