@@ -65,7 +65,7 @@ pub struct Removed {
     pub evicted: u64,
 }
 
-/// What a job does with a request that takes long.
+/// The way in which a job handles scripts and other long requests.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum LongRequests {
     /// The job has a thread of its own.

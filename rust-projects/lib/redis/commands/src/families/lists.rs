@@ -14,7 +14,7 @@ use crate::parse::arguments::{
 use crate::parse::options::upper;
 use crate::types::{Collection, End, List};
 
-/// What a push does if its list does not exist.
+/// The action for a missing list: LPUSH creates it, and LPUSHX skips the push.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum IfMissing {
     Create,

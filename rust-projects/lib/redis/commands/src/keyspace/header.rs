@@ -10,15 +10,15 @@ use super::{Kind, put_number, take_number};
 /// The fields of a collection besides its length. Only those of its type are stored.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(crate) struct Header {
-    /// Of a sorted set: the number of levels of its counts for ranks.
+    /// The number of levels in a sorted set's index of ranks.
     pub(crate) rank_levels: u8,
-    /// Of a list or a stream: its outermost pages.
+    /// The outermost pages of a list or a stream.
     pub(crate) pages: OuterPages,
-    /// Of a stream: the id of its first entry, or `0-0` if there is none.
+    /// The id of a stream's first entry, or `0-0` if there is none.
     pub(crate) first_id: Id,
-    /// Of a stream: the id that its next entry must exceed.
+    /// The id that a stream's next entry must exceed.
     pub(crate) last_id: Id,
-    /// Of a stream: the number of entries that were ever added.
+    /// The number of entries that were ever added to a stream.
     pub(crate) entries_added: u64,
 }
 

@@ -104,10 +104,12 @@ impl Cut {
     }
 }
 
-/// Whether other keys lie between some keys of the index.
+/// The arrangement of a selection of keys within the score index.
 #[derive(Clone, Copy)]
 enum Layout {
+    /// No other key lies between them.
     Consecutive,
+    /// Other keys may lie between them.
     Scattered,
 }
 

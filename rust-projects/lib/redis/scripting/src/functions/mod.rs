@@ -90,9 +90,11 @@ impl Interpreter {
     ) -> Result<Reply> {
         match (&subcommand.to_ascii_uppercase()[..], args) {
             (b"LOAD" | b"RESTORE", _) if context.is_full => refuse(commands::OUT_OF_MEMORY),
+
             (b"LOAD", [options @ .., code]) => {
                 let policy = load_policy(options)?;
                 self.store(std::slice::from_ref(code), policy, context, batch)?;
+
                 let (name, _) = library::parse(code.clone())?;
                 Ok(Reply::bulk(name))
             }
@@ -101,15 +103,18 @@ impl Interpreter {
                 let libraries = decode_payload(payload, context)?;
                 self.store(&libraries, policy, context, batch)
             }
+
             (b"DELETE", [name]) => delete(name, context, batch),
             (b"FLUSH", [] | [_]) if args.iter().all(crate::is_flush_mode) => {
                 catalog::clear(batch);
                 Ok(Reply::OK)
             }
             (b"FLUSH", _) => refuse("ERR FUNCTION FLUSH only supports SYNC|ASYNC option"),
+
             (b"LIST", _) => list(args, context),
             (b"DUMP", []) => dump(context),
             (b"STATS", []) => stats(context),
+
             (b"KILL", []) => self.script(subcommand, args, context, batch),
             _ => refuse("ERR syntax error"),
         }
