@@ -36,7 +36,7 @@ def job_id(number):
 class Backlog:
     def __init__(self, jobs_variable="JOBS"):
         self.size = int(os.environ[jobs_variable])
-        self.db = Redis.from_url(os.environ["REDIS_URL"], socket_timeout=None)
+        self.db = Redis.from_url(os.environ["REDIS_URL"])
         self.queue = Queue(connection=self.db)
 
     def step(self, name, operation):

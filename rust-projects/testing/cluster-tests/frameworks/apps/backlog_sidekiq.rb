@@ -10,7 +10,6 @@ FAILURE = {"error_class" => "RuntimeError", "error_message" => "failed", "retry_
 
 $stdout.sync = true
 Sidekiq.logger = Logger.new($stderr)
-Sidekiq.redis = {network_timeout: 3600}
 
 # Runs an operation, and prints its result together with the state that it leaves.
 def step(name)

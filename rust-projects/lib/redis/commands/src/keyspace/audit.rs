@@ -7,8 +7,8 @@ use bytes::{Buf, Bytes};
 use storage::{Batch, Direction, Engine, KeyRange, Reader, Usage};
 
 use super::{
-    Column, Content, Database, Kind, Large, Metadata, NEXT_ID_KEY, RECORD_PREFIX_BYTES, Records,
-    chunks, garbage,
+    Column, Content, Database, InlineRecords, Kind, Large, Metadata, NEXT_ID_KEY,
+    RECORD_PREFIX_BYTES, Records, chunks, garbage,
 };
 use crate::{Error, Result};
 
@@ -415,7 +415,7 @@ impl<'a> Audit<'a> {
                 self.report(database, Some(&key), Fault::Size);
                 large.usage = usage;
                 if usage.keys == 0 {
-                    descriptor.records = Records::Inline(Vec::new());
+                    descriptor.records = Records::Inline(InlineRecords::default());
                     self.fixes.delete(database.large_key(&key));
                 }
                 self.fixes.put(database.value_key(&key), metadata.encode());

@@ -68,9 +68,15 @@ pub(crate) struct Descriptor {
 /// The records of a collection, or their location.
 #[derive(Debug, Clone)]
 pub(crate) enum Records {
-    /// Keys and values, in the order of the keys.
-    Inline(Vec<(Bytes, Bytes)>),
+    Inline(InlineRecords),
     Large(Large),
+}
+
+/// The keys and values of a small collection, in the order of the keys. They stay encoded, because
+/// commands such as DEL and EXPIRE never look at them.
+#[derive(Debug, Clone, Default)]
+pub(crate) struct InlineRecords {
+    encoded: Bytes,
 }
 
 /// The location and size of the records of a large collection. There is at least one record.
@@ -119,11 +125,7 @@ impl Descriptor {
         let header = Header::decode(kind, input)?;
 
         let records = if take_number(input)? == 0 {
-            let mut records = Vec::new();
-            while !input.is_empty() {
-                records.push((take_bytes(input)?, take_bytes(input)?));
-            }
-            Records::Inline(records)
+            Records::Inline(InlineRecords::decode(bytes)?)
         } else {
             Records::Large(Large {
                 database,
@@ -152,10 +154,7 @@ impl Descriptor {
         match &self.records {
             Records::Inline(records) => {
                 out.push(0);
-                for (key, value) in records {
-                    put_bytes(key, &mut out);
-                    put_bytes(value, &mut out);
-                }
+                out.extend_from_slice(&records.encoded);
             }
             Records::Large(large) => {
                 let Usage { keys, bytes } = large.usage;
@@ -172,6 +171,36 @@ impl Descriptor {
             Records::Inline(_) => None,
             Records::Large(large) => Some(large),
         }
+    }
+}
+
+impl InlineRecords {
+    /// Encodes `records`, which must be in the order of their keys.
+    pub(crate) fn new<'a>(records: impl Iterator<Item = (&'a Bytes, &'a Bytes)>) -> Self {
+        let mut encoded = Vec::with_capacity(512);
+        for (key, value) in records {
+            put_bytes(key, &mut encoded);
+            put_bytes(value, &mut encoded);
+        }
+
+        let encoded = encoded.into();
+        Self { encoded }
+    }
+
+    /// Returns the keys and values.
+    pub(crate) fn iter(&self) -> impl Iterator<Item = (Bytes, Bytes)> {
+        let mut rest = self.encoded.clone();
+        std::iter::from_fn(move || Some((take_bytes(&mut rest)?, take_bytes(&mut rest)?)))
+    }
+
+    /// Returns `None` unless `encoded` consists of whole records.
+    fn decode(encoded: Bytes) -> Option<Self> {
+        let mut rest = &encoded[..];
+        while !rest.is_empty() {
+            let after_key = skip_bytes(rest)?;
+            rest = skip_bytes(after_key)?;
+        }
+        Some(Self { encoded })
     }
 }
 
@@ -277,4 +306,10 @@ pub(crate) fn put_bytes(bytes: &[u8], out: &mut Vec<u8>) {
 pub(crate) fn take_bytes(input: &mut Bytes) -> Option<Bytes> {
     let len = usize::try_from(take_number(input)?).ok()?;
     (len <= input.len()).then(|| input.split_to(len))
+}
+
+/// Returns what follows the result of [`put_bytes`] at the start of `input`.
+fn skip_bytes(input: &[u8]) -> Option<&[u8]> {
+    let (len, rest) = split_number(input)?;
+    rest.get(usize::try_from(len).ok()?..)
 }

@@ -54,8 +54,8 @@ pub(crate) use chunks::{CHUNK_BYTES, Chunks, PAGE_BYTES};
 pub(crate) use database::Column;
 pub use database::Database;
 pub(crate) use descriptor::{
-    Descriptor, Kind, Large, RECORD_PREFIX_BYTES, Records, put_bytes, put_number, split_number,
-    take_bytes, take_number,
+    Descriptor, InlineRecords, Kind, Large, RECORD_PREFIX_BYTES, Records, put_bytes, put_number,
+    split_number, take_bytes, take_number,
 };
 pub use garbage::{is_garbage, reclaim};
 pub(crate) use header::{Header, Id, OuterPages, PageId, Place};

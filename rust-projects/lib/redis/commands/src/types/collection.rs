@@ -13,12 +13,17 @@ use crate::context::events::Class;
 use crate::context::key_entry::KeyEntry;
 use crate::context::lookups;
 use crate::error::{Outcome, WRONG_TYPE, refuse};
-use crate::keyspace::{Content, Descriptor, Header, Kind, Large, RECORD_PREFIX_BYTES, Records};
+use crate::keyspace::{
+    Content, Descriptor, Header, InlineRecords, Kind, Large, RECORD_PREFIX_BYTES, Records,
+};
 use crate::{Context, Error, Result};
 
 /// Maximum size of the records that are stored in the metadata, in bytes. Each change writes and
 /// replicates all of them.
 const MAX_INLINE_BYTES: usize = 1 << 10;
+/// The same for a hash. Programs keep many of them, such as one for each job, and create and delete
+/// each as a whole. With a record for each field, that takes about five times as long.
+const MAX_INLINE_HASH_BYTES: usize = 2 << 10;
 /// Number of consecutive records from which one deletion of their range replaces single deletions.
 const MIN_RANGE_RECORDS: usize = 100;
 /// Number of deleted records from which it can be cheaper to copy the others.
@@ -93,7 +98,7 @@ impl<'a> Collection<'a> {
         match &descriptor.records {
             Records::Large(large) => collection.large = Some(*large),
             Records::Inline(records) => {
-                let records = records.iter().cloned();
+                let records = records.iter();
                 collection.changes = records.map(|(key, value)| (key, Some(value))).collect();
             }
         }
@@ -450,10 +455,14 @@ impl<'a> Collection<'a> {
             let records = records.filter_map(|(key, value)| Some((key, value.as_ref()?)));
             let sizes = records.clone().map(|(key, value)| key.len() + value.len());
             let bytes: usize = sizes.sum();
-            if bytes <= MAX_INLINE_BYTES {
-                let records = records.map(|(key, value)| (key.clone(), value.clone()));
-                return Ok(Records::Inline(records.collect()));
+            let max_bytes = match self.kind {
+                Kind::Hash => MAX_INLINE_HASH_BYTES,
+                _ => MAX_INLINE_BYTES,
+            };
+            if bytes <= max_bytes {
+                return Ok(Records::Inline(InlineRecords::new(records)));
             }
+
             let mut large = self.entry.allocate(self.kind)?;
             large.usage.keys = changes.len() as u64;
             large.usage.bytes = (bytes + changes.len() * RECORD_PREFIX_BYTES) as u64;
@@ -477,7 +486,7 @@ impl<'a> Collection<'a> {
         }
         large.revision += 1;
         Ok(match large.usage.keys {
-            0 => Records::Inline(Vec::new()),
+            0 => Records::Inline(InlineRecords::default()),
             _ => Records::Large(large),
         })
     }

@@ -61,6 +61,15 @@ pub(crate) fn records_of_a_replaced_collection_are_removed_in_steps() {
 }
 
 #[test]
+fn job_with_a_payload_of_one_kib_is_one_record() {
+    let store = &mut Store::new();
+    store.call(&format!("HSET job data {}", "x".repeat(1024)));
+    fill(store, "HSET job", true, 20);
+
+    assert_eq!(records(store), 1);
+}
+
+#[test]
 fn new_collection_does_not_share_records_with_an_old_one() {
     let store = &mut Store::new();
     // After each restart, the same key gets the same random numbers at the same time.
