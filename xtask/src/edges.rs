@@ -81,7 +81,7 @@ const TABLE: &[(&str, &str)] = &[
     ("testkit", "storage circuit-audit proof smart-contracts"),
     (
         "application",
-        "storage storage-tikv secrets command-line program proof smart-contracts chain",
+        "storage secrets command-line program proof smart-contracts chain",
     ),
     ("web", "secrets command-line chain"),
     ("relayer", "smart-contracts chain application web"),
@@ -99,7 +99,7 @@ const TABLE: &[(&str, &str)] = &[
     ("browser", "gadgets ptau proof login vote"),
     (
         "zk-prove",
-        "storage storage-tikv secrets command-line merkle-store gadgets circuit-audit circom noir program ptau proof smart-contracts testkit application web relayer mixer token-transfer merkle-proof password-verifier login vote rollup light-client",
+        "storage secrets command-line merkle-store gadgets circuit-audit circom noir program ptau proof smart-contracts testkit application web relayer mixer token-transfer merkle-proof password-verifier login vote rollup light-client",
     ),
     (
         "bench",
@@ -111,7 +111,7 @@ const TABLE: &[(&str, &str)] = &[
     ),
     (
         "cluster-tests",
-        "storage storage-tikv resp commands executor resp-server command-line kvs-server kvstore-raft proto history test-support zk-prove",
+        "storage storage-tikv resp commands executor resp-server command-line kvs-server kvstore-raft proto history test-support",
     ),
     ("systems-common", "secrets ptau proof"),
     ("zk-prove-fold", "gadgets proof merkle-proof systems-common"),

@@ -4,8 +4,7 @@
 //! Guarantees: a proof stays valid when leaves are added, because earlier roots stay known.
 //! [`Group::accept`] accepts one signal from each member in each *scope*, which is the subject of
 //! the signal. It stores the signal's nullifier before it returns, and several verifiers may share
-//! a store. The store does not learn which member prepares a proof. With [`Group::at_root`], a
-//! program that changes the store cannot add members.
+//! a store. With [`Group::at_root`], only the leaves of the contract's root are members.
 //!
 //! Limits: [`Group`] does not verify proofs; the caller must do that before [`Group::accept`].
 //! [`Group`] does not know which member a leaf belongs to. [`Group::accept`] trusts the store, and
@@ -138,12 +137,15 @@ impl<E: Engine> Group<E> {
     ///
     /// [`GroupError::WrongList`], or [`GroupError::Store`] if the store fails.
     pub fn import(&self, leaves: &[Fr], value_leaves: &[Fr]) -> Result<(), GroupError> {
+        // Zeros at the end of a list do not change its root, but would move the next leaves.
+        let last = leaves.iter().rposition(|leaf| *leaf != Fr::ZERO);
+        let leaves = &leaves[..last.map_or(0, |last| last + 1)];
+
         let mut tree = Tree::new(TREE);
         tree.append(leaves).map_err(StoreError::from)?;
         if tree.root() != self.root()? {
             return Err(GroupError::WrongList);
         }
-        let tree = self.without_trailing_zeros(tree)?;
         self.mark_as_values(value_leaves)?;
         Ok(LEAVES.follow(&self.engine, tree.all_leaves(), tree.root())?)
     }
@@ -204,23 +206,10 @@ impl<E: Engine> Group<E> {
             Ok(tree)
         });
         match loaded {
-            Ok(tree) if tree.root() == root => self.without_trailing_zeros(tree),
+            Ok(tree) if tree.root() == root => Ok(tree),
             Err(error @ StoreError::Storage(_)) => Err(error.into()),
             _ => Err(GroupError::LeavesLost),
         }
-    }
-
-    /// Removes leaves of value 0 from the end. They do not change the root, so the store could add
-    /// them to move the next leaves.
-    fn without_trailing_zeros(&self, tree: Tree<3>) -> Result<Tree<3>, GroupError> {
-        if tree.all_leaves().last() != Some(&Fr::ZERO) {
-            return Ok(tree);
-        }
-        let last = tree.all_leaves().iter().rposition(|leaf| *leaf != Fr::ZERO);
-        let mut shorter = LEAVES.load(&self.engine, LEAVES.empty_root())?;
-        let kept = &tree.all_leaves()[..last.map_or(0, |last| last + 1)];
-        shorter.append(kept).map_err(StoreError::from)?;
-        Ok(shorter)
     }
 
     /// Adds members' leaves and returns the new root. Skips 0, which marks an empty place, and
@@ -258,11 +247,10 @@ impl<E: Engine> Group<E> {
             .root(&self.engine)
             .and_then(|stored| LEAVES.load(&self.engine, stored));
         let mut candidates = Vec::new();
-        for tree in stored
+        for mut tree in stored
             .into_iter()
             .chain([LEAVES.load(&self.engine, empty)?])
         {
-            let mut tree = self.without_trailing_zeros(tree)?;
             append_new(&mut tree, leaves)?;
             candidates.push(tree);
         }

@@ -6,8 +6,6 @@
 //! merkle/added/ROOT PARENT PIECE   leaves, 32 bytes each          PIECE is a counter, 8 bytes
 //! ```
 
-use std::collections::BTreeSet;
-
 use ark_bn254::Fr;
 use gadgets::encoding::{number_bytes, read_number};
 use merkle_store::StoreError;
@@ -36,9 +34,7 @@ pub(crate) fn record(
 /// that were added since. The caller must verify them.
 pub(crate) fn read(engine: &impl Engine, mut root: Fr) -> Result<(Fr, Vec<Fr>), StoreError> {
     let mut reversed = Vec::new();
-    // An attacker can store a cycle of parents.
-    let mut seen = BTreeSet::new();
-    while seen.insert(root) {
+    loop {
         let key = parent_key(root);
         let Some(parent) = engine.get(&key)? else {
             break;

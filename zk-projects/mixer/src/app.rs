@@ -1,9 +1,8 @@
 //! The prover's copy of a mixer's state, built from the contract's events.
 //!
 //! Guarantees: the stored tree follows the contract's deposits, also after a reorganisation of the
-//! chain, and is compared with the contract's root. A shared store does not learn which deposit is
-//! withdrawn. A withdrawal is prepared only for a note that is in the tree and belongs to this
-//! contract.
+//! chain, and is compared with the contract's root. A withdrawal is prepared only for a note that
+//! is in the tree and belongs to this contract.
 //!
 //! Limits: notes and withdrawals are not stored. The contract's events show whether a note is
 //! spent.
@@ -47,11 +46,9 @@ pub enum MixerError {
 #[derive(Debug)]
 pub struct Mixer<E> {
     engine: E,
-    /// The contract's root. It is not read from the store: a store that gives each client another
-    /// root could recognise withdrawals.
+    /// The contract's root.
     root: Fr,
     commitments: Vec<Fr>,
-    is_private: bool,
 }
 
 impl<E: Engine> Mixer<E> {
@@ -62,25 +59,11 @@ impl<E: Engine> Mixer<E> {
             engine,
             root: DEPOSITS.empty_root(),
             commitments: Vec::new(),
-            is_private: false,
-        }
-    }
-
-    /// Like [`Self::new`], for a store that only the user can access. A withdrawal then reads only
-    /// its own path, instead of hashing all deposits again.
-    pub fn in_private_store(engine: E) -> Self {
-        Self {
-            is_private: true,
-            ..Self::new(engine)
         }
     }
 
     /// Updates the stored tree. `deposits` are all events `Deposited` of the contract in order,
     /// each as commitment and root.
-    ///
-    /// With a shared store, call this only for a withdrawal. The store records the number of
-    /// deposits at each call, so a call before or after a deposit would show which deposit is
-    /// the caller's.
     ///
     /// # Errors
     ///
@@ -93,8 +76,7 @@ impl<E: Engine> Mixer<E> {
         Ok(())
     }
 
-    /// Returns the inputs of the proof that withdraws `note` with the arguments in `call`. Reads
-    /// all deposits from a shared store.
+    /// Returns the inputs of the proof that withdraws `note` with the arguments in `call`.
     ///
     /// # Errors
     ///
@@ -111,6 +93,7 @@ impl<E: Engine> Mixer<E> {
         }
         let path = match self.stored_path(note.commitment()) {
             Some(path) => Some(path),
+            // An inner node may be out of date, so compute the path from the leaves.
             None => DEPOSITS
                 .load(&self.engine, self.root)?
                 .path_of(note.commitment()),
@@ -126,11 +109,8 @@ impl<E: Engine> Mixer<E> {
         Ok((note.public(self.root, call), note.private(path)))
     }
 
-    /// Reads a path from a private store. Returns `None` unless it leads to the contract's root.
+    /// Reads a path from the store. Returns `None` unless it leads to the contract's root.
     fn stored_path(&self, commitment: Fr) -> Option<Path<3>> {
-        if !self.is_private {
-            return None;
-        }
         let position = self
             .commitments
             .iter()

@@ -10,7 +10,7 @@ use std::path::{Path, PathBuf};
 use alloy_primitives::Address;
 use application::{
     Amount, Application, AttachArgs, DemoReport, DeployArgs, Profile, ProfileArgs, Report, Result,
-    StoreArgs, Unechoed, abbreviate, parse_address, read_secret,
+    Unechoed, abbreviate, parse_address, read_secret,
 };
 use clap::{ArgMatches, Args, CommandFactory, FromArgMatches, Parser};
 use relayer::RouteArgs;
@@ -84,7 +84,7 @@ enum Command {
         #[command(flatten)]
         payment: Payment,
         #[command(flatten)]
-        place: StoreArgs,
+        place: ProfileArgs,
     },
     /// Withdraw a deposit to any address, without showing which deposit it was
     Withdraw {
@@ -98,7 +98,7 @@ enum Command {
         #[command(flatten)]
         payment: Payment,
         #[command(flatten)]
-        place: StoreArgs,
+        place: ProfileArgs,
     },
 }
 

@@ -7,8 +7,7 @@ use alloy_primitives::{Address, B256, U256};
 use alloy_sol_types::SolValue;
 use application::{
     Application, AttachArgs, Blueprint, DemoReport, DeployArgs, Error, Plan, Profile, ProfileArgs,
-    Report, Result, StoreArgs, TimedProof, abbreviate, ask_secret, json, notice, read_secret,
-    read_secret_text,
+    Report, Result, TimedProof, abbreviate, ask_secret, json, read_secret, read_secret_text,
 };
 use ark_std::rand::rngs::OsRng;
 use clap::builder::NonEmptyStringValueParser;
@@ -19,7 +18,6 @@ use smart_contracts::abi::Registry as contract;
 use smart_contracts::contracts::REGISTRY;
 use smart_contracts::words::{number, proof_argument, word};
 use storage::kvs::LogEngine;
-use storage::{Engine, MemoryEngine};
 use zeroize::Zeroizing;
 
 use crate::{
@@ -29,7 +27,7 @@ use crate::{
 
 /// Name of the service, a part of every commitment.
 const SERVICE: &str = "zk-prove";
-/// Name of the application, its deployment and its shared store.
+/// Name of the application and of its deployment.
 const NAME: &str = "password";
 const CONTRACT: &str = "registry";
 /// Seconds for which a login's proof is valid.
@@ -90,7 +88,7 @@ enum Command {
 #[derive(Debug, Args)]
 struct User {
     #[command(flatten)]
-    place: StoreArgs,
+    place: ProfileArgs,
     /// The user's name
     #[arg(long = "user", value_name = "USER", value_parser = NonEmptyStringValueParser::new())]
     name: String,
@@ -147,8 +145,7 @@ impl Application for App {
                 }
                 let mut credentials = Credentials::new(&user.name, &password);
                 user.place.run(|profile| {
-                    let store = profile.shared_store(NAME)?;
-                    Service::open(profile, store)?.register(&mut credentials, key.as_deref())
+                    Service::open(profile)?.register(&mut credentials, key.as_deref())
                 })
             }
             Command::Login { user, key, action } => {
@@ -156,12 +153,7 @@ impl Application for App {
                 let mut credentials = Credentials::new(&user.name, &password);
                 credentials.key = key.as_deref().map(read_secret).transpose()?;
                 user.place.run(|profile| {
-                    let store = profile.shared_store(NAME).unwrap_or_else(|error| {
-                        notice(format_args!("warning: {error}; using the salts in --dir"));
-                        Box::new(MemoryEngine::new())
-                    });
-                    let (timed, gas) =
-                        Service::open(profile, store)?.login(&credentials, &action)?;
+                    let (timed, gas) = Service::open(profile)?.login(&credentials, &action)?;
                     let name = user.name.escape_debug();
                     let text = format!("{name} is logged in for {action:?} ({gas} gas).");
                     let json = json!({ "user": user.name, "action": action, "gas": gas });
@@ -172,8 +164,7 @@ impl Application for App {
     }
 
     fn demo(&self, profile: &mut Profile, directory: &Path) -> Result<DemoReport> {
-        let store = profile.shared_store(NAME)?;
-        let mut service = Service::open(profile, store)?;
+        let mut service = Service::open(profile)?;
         let mut ann = Credentials::new("ann", "correct horse battery staple");
         service.register(&mut ann, Some(&directory.join("ann.key")))?;
         let (timed, gas) = service.login(&ann, "read mail")?;
@@ -217,10 +208,7 @@ fn read_password(file: Option<&Path>, prompt: &str) -> Result<Zeroizing<String>>
 struct Service<'w> {
     profile: &'w mut Profile,
     address: Address,
-    records: Registry<Box<dyn Engine>>,
-    /// A copy of the records in the profile's directory. Other programs can change `records`, and
-    /// an account is lost without its salt.
-    own_records: Registry<LogEngine>,
+    salts: Registry<LogEngine>,
 }
 
 /// The name, the password and the key file of a user.
@@ -255,12 +243,11 @@ impl<'a> Credentials<'a> {
 
 impl<'w> Service<'w> {
     /// Opens the registry. On the built-in chain, the first call deploys it.
-    fn open(profile: &'w mut Profile, store: Box<dyn Engine>) -> Result<Self> {
+    fn open(profile: &'w mut Profile) -> Result<Self> {
         let deployment = profile.deployment_or(NAME, |_| Ok(Parameters {}))?;
         let address = deployment.contract(CONTRACT).address;
         Ok(Self {
-            records: Registry::new(store, SERVICE),
-            own_records: Registry::new(profile.private_store("password-salts")?, SERVICE),
+            salts: Registry::new(profile.store("password-salts")?, SERVICE),
             profile,
             address,
         })
@@ -323,7 +310,7 @@ impl<'w> Service<'w> {
     /// Returns whether the contract has the commitment to these credentials.
     fn is_registered(&self, of: &Credentials<'_>) -> Result<bool> {
         let commitment = number(self.on_chain(of.user)?.commitment);
-        match self.own_records.registration(of.user, commitment)? {
+        match self.salts.registration(of.user, commitment)? {
             Some(registration) => Ok(of.secrets(&registration)?.commitment() == commitment),
             None => Ok(false),
         }
@@ -344,8 +331,7 @@ impl<'w> Service<'w> {
         // Save the salt before the transaction: without the salt, the user could never log in. If
         // the transaction fails, the name is still free, and the next registration saves
         // another salt.
-        self.records.save_for_contract(of.user, &registration)?;
-        self.own_records.save_for_contract(of.user, &registration)?;
+        self.salts.save_for_contract(of.user, &registration)?;
         let call = contract::registerCall {
             user: B256::from(user_word(SERVICE, of.user)),
             commitment: word(registration.commitment),
@@ -364,12 +350,7 @@ impl<'w> Service<'w> {
             return Err(LoginError::Unknown.into());
         }
         let commitment = number(on_chain.commitment);
-        let own = self.own_records.registration(of.user, commitment)?;
-        let has_own_copy = own.is_some();
-        let registration = match own {
-            None => self.records.registration(of.user, commitment)?,
-            own => own,
-        };
+        let registration = self.salts.registration(of.user, commitment)?;
         let registration = registration.ok_or_else(|| {
             Error::new("there is no salt for this user: pass the --dir that the registration used, or restore it from a backup")
         })?;
@@ -397,9 +378,6 @@ impl<'w> Service<'w> {
             session: intent.session,
         };
         let (public, private) = secrets.login(commitment, &intent, &challenge)?;
-        if !has_own_copy {
-            self.own_records.save_for_contract(of.user, &registration)?;
-        }
         let timed = self
             .profile
             .load_prover::<Login>()?
@@ -423,47 +401,4 @@ fn new_key_file(path: &Path) -> Result<KeyFile> {
     let key = KeyFile::random(&mut OsRng);
     application::write_secret(path, &key.to_text())?;
     Ok(key)
-}
-
-#[cfg(test)]
-mod tests {
-    use application::CheckedKeyCache;
-    use testkit::LimitedEngine;
-
-    use super::*;
-
-    #[test]
-    fn no_account_is_lost_if_the_store_refuses_or_loses_its_salt() {
-        let directory = tempfile::tempdir().expect("a temporary directory");
-        let mut profile = Profile::open(directory.path(), CheckedKeyCache::disabled(), None)
-            .expect("the directory is new");
-        let store = Box::new(LimitedEngine::new(0));
-        let mut service = Service::open(&mut profile, store).expect("the registry is created");
-        let mut credentials = Credentials::new("ann", "correct horse");
-        let key = directory.path().join("ann.key");
-        let lost = service.register(&mut credentials, Some(&key));
-        assert!(lost.is_err(), "the store refuses the salt");
-        service.records = Registry::new(Box::new(LimitedEngine::new(1)), SERVICE);
-        let registered = service.register(&mut credentials, Some(&key));
-        registered.expect("the name is still free");
-        service.records = Registry::new(Box::new(LimitedEngine::new(0)), SERVICE);
-        let login = service.login(&credentials, "log in");
-        login.expect("the profile has its own copy of the salt");
-
-        let empty = service.profile.private_store("empty").expect("a new store");
-        let commitment = service.on_chain("ann").expect("registered").commitment;
-        let salt = service.own_records.registration("ann", number(commitment));
-        service.own_records = Registry::new(empty, SERVICE);
-        service.records = Registry::new(Box::new(LimitedEngine::new(1)), SERVICE);
-        let salt = salt.expect("readable").expect("stored");
-        service
-            .records
-            .save_for_contract("ann", &salt)
-            .expect("one write");
-        let login = service.login(&credentials, "log in");
-        login.expect("the store has the salt");
-        service.records = Registry::new(Box::new(LimitedEngine::new(0)), SERVICE);
-        let login = service.login(&credentials, "log in");
-        login.expect("the previous login has restored the profile's copy");
-    }
 }

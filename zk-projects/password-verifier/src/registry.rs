@@ -148,16 +148,9 @@ impl<E: Engine> Registry<E> {
         user: &str,
         commitment: Fr,
     ) -> Result<Option<Registration>, LoginError> {
-        let user = user_word(&self.service, user);
-        // Earlier versions saved the users of a contract under the second key.
-        for key in [contract_key(&user, commitment), user_key(&user)] {
-            let value = self.engine.get(&key).map_err(StoreError::from)?;
-            let found = value.as_deref().and_then(from_bytes);
-            if let Some(found) = found.filter(|found| found.commitment == commitment) {
-                return Ok(Some(found));
-            }
-        }
-        Ok(None)
+        let key = contract_key(&user_word(&self.service, user), commitment);
+        let value = self.engine.get(&key).map_err(StoreError::from)?;
+        Ok(value.as_deref().and_then(from_bytes))
     }
 
     /// Returns the salt and the cost of a user, which the client needs to derive the secrets. A

@@ -5,12 +5,10 @@
 //! rollup/DOMAIN/pending/FROM NONCE   amount (16 bytes), to (2), R.x, R.y, s, parties (identity, R.x, R.y, s); removed when a final block has used the nonce
 //! ```
 //!
-//! All numbers are big-endian. The store may be lost, or belong to an attacker: the accounts are
-//! compared with the contract's root and rebuilt from the chain, and each transfer is verified. An
-//! attacker can hide or delay transfers that no batch contains yet.
+//! All numbers are big-endian. The store may be lost or out of date: the accounts are compared with
+//! the contract's root and rebuilt from the chain, and each transfer is verified.
 
 use std::collections::HashMap;
-use std::time::{Duration, Instant};
 
 use ark_bn254::Fr;
 use gadgets::babyjubjub::eddsa::Signature;
@@ -33,15 +31,6 @@ const MAX_READ: usize = 1 << 16;
 /// Maximum number of pending transfers that a plan verifies. Checking a signature takes much longer
 /// than reading it.
 const MAX_VERIFIED: usize = 1_024;
-/// Length of a valid key at most, in bytes.
-const MAX_KEY_BYTES: usize = 128;
-/// A scan ends after this many bytes of longer keys, which only an attacker writes. A plan deletes
-/// them, so the next scan gets further.
-const MAX_LONG_KEY_BYTES: usize = 16 << 20;
-/// A scan may take this long, and a further [`TIME_PER_ENTRY`] for each entry. The directory is
-/// locked meanwhile, so users cannot leave.
-const SCAN_TIME: Duration = Duration::from_secs(5);
-const TIME_PER_ENTRY: Duration = Duration::from_micros(200);
 
 /// The key of a stored transfer, and the transfer unless it is damaged.
 type Entry = (Vec<u8>, Option<Transfer>);
@@ -51,7 +40,6 @@ type Entry = (Vec<u8>, Option<Transfer>);
 pub struct Store<E> {
     engine: E,
     domain: Fr,
-    clock: fn() -> Instant,
 }
 
 /// An error from [`Store`].
@@ -63,9 +51,6 @@ pub enum OperatorError {
     /// Neither the store nor the chain has the accounts of the contract's root.
     #[error(transparent)]
     MissingData(#[from] MissingData),
-    /// The engine has exceeded the time limit of a scan.
-    #[error("the store answers too slowly")]
-    TooSlow,
     /// A new transfer breaks a rule.
     #[error(transparent)]
     Refused(#[from] Refusal),
@@ -153,14 +138,7 @@ impl<E: Engine> Store<E> {
         Self {
             engine,
             domain: ledger.domain,
-            clock: Instant::now,
         }
-    }
-
-    /// Replaces the clock for time limits.
-    #[must_use]
-    pub fn with_clock(self, clock: fn() -> Instant) -> Self {
-        Self { clock, ..self }
     }
 
     /// Checks a user's transfer, and stores it. A transfer that is already stored or executed is
@@ -333,27 +311,15 @@ impl<E: Engine> Store<E> {
         limit: usize,
         read: fn(&[u8], &[u8]) -> T,
     ) -> Result<Vec<(Vec<u8>, T)>, OperatorError> {
-        let mut deadline = (self.clock)() + SCAN_TIME;
         let prefix = self.prefix(kind);
         let entries = self.engine.scan(
             &KeyRange::prefix(&[&prefix[..], start].concat()),
             Direction::Forward,
         );
-        let (mut found, mut long_key_bytes) = (Vec::new(), 0);
+        let mut found = Vec::new();
         for entry in entries.take(limit) {
             let (key, value) = entry?;
-            deadline += TIME_PER_ENTRY;
-            if (self.clock)() > deadline {
-                return Err(OperatorError::TooSlow);
-            }
-            found.push((
-                key.to_vec(),
-                read(key.get(prefix.len()..).unwrap_or_default(), &value),
-            ));
-            long_key_bytes += key.len().saturating_sub(MAX_KEY_BYTES);
-            if long_key_bytes > MAX_LONG_KEY_BYTES {
-                break;
-            }
+            found.push((key.to_vec(), read(&key[prefix.len()..], &value)));
         }
         Ok(found)
     }

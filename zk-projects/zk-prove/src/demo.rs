@@ -58,8 +58,7 @@ pub(crate) fn run_applications(entries: &[Entry], output: Output) -> Result<Outc
             ),
             _ => {
                 let _spinner = Bar::spinner("running the next demo");
-                let mut profile =
-                    Profile::open(directory.path(), CheckedKeyCache::disabled(), None)?;
+                let mut profile = Profile::open(directory.path(), CheckedKeyCache::disabled())?;
                 let report = application.demo(&mut profile, directory.path())?;
                 (report.to_string(), json!(report))
             }

@@ -303,10 +303,7 @@ fn answer(
     source: Option<&ListSource>,
     accept_new_conditions: bool,
 ) -> Result<Report> {
-    let (store, history) = (
-        profile.private_store("login-history")?,
-        wallet.history(service),
-    );
+    let (store, history) = (profile.store("login-history")?, wallet.history(service));
     let stored = store.get(history.key().as_bytes())?.unwrap_or_default();
     let disclosure = history.disclose(&String::from_utf8_lossy(&stored), request.policy);
     if let (Some(warning), false) = (disclosure.warning, accept_new_conditions) {

@@ -17,7 +17,7 @@ use serde::{Deserialize, Serialize};
 use smart_contracts::abi::Membership as abi;
 use smart_contracts::contracts::MEMBERSHIP;
 use smart_contracts::words::{number, proof_argument, word};
-use storage::Engine;
+use storage::kvs::LogEngine;
 
 use super::list::{HEADER, List};
 use crate::signal::{number_of, scope_of};
@@ -26,8 +26,7 @@ use crate::{Group, GroupError, Identity, Membership, Public, PublicMembership};
 
 /// Name of the deployment and of the store.
 pub(super) const NAME: &str = "merkle";
-/// The folder of the administrator's [`RootHistory`]. It is not in the store, which other programs
-/// may change.
+/// The folder of the administrator's [`RootHistory`].
 const HISTORY: &str = "merkle-list";
 
 /// The public parameters of a group's deployment.
@@ -77,7 +76,7 @@ pub(super) struct Sent {
 pub(super) struct GroupContract<'p> {
     profile: &'p mut Profile,
     contract: Contract,
-    group: Group<Box<dyn Engine>>,
+    group: Group<LogEngine>,
 }
 
 impl<'p> GroupContract<'p> {
@@ -90,7 +89,7 @@ impl<'p> GroupContract<'p> {
         let root = profile
             .latest()?
             .view(contract.address, &abi::rootCall {})?;
-        let group = Group::at_root(profile.shared_store(NAME)?, number(root));
+        let group = Group::at_root(profile.store(NAME)?, number(root));
         if let Some(source) = list {
             let list = List::parse(&source.read()?).ok_or_else(|| source.mismatch())?;
             match group.import(&list.leaves, &Vec::from_iter(list.values)) {

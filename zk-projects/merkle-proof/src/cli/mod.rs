@@ -7,8 +7,8 @@ mod list;
 use std::path::{Path, PathBuf};
 
 use application::{
-    Application, AttachArgs, DemoReport, DeployArgs, Error, ListSource, Profile, Report, Result,
-    StoreArgs, abbreviate, notice, read_secret,
+    Application, AttachArgs, DemoReport, DeployArgs, Error, ListSource, Profile, ProfileArgs,
+    Report, Result, abbreviate, notice, read_secret,
 };
 use ark_bn254::Fr;
 use ark_std::rand::rngs::OsRng;
@@ -45,7 +45,7 @@ enum Command {
         #[command(flatten)]
         options: DeployArgs,
         #[command(flatten)]
-        place: StoreArgs,
+        place: ProfileArgs,
     },
     /// Check the administrator's public folder against the chain, and use its contracts
     #[command(after_help = NODE_EXAMPLES)]
@@ -53,7 +53,7 @@ enum Command {
         #[command(flatten)]
         options: AttachArgs,
         #[command(flatten)]
-        place: StoreArgs,
+        place: ProfileArgs,
     },
     /// Create an identity: save its secret in a new file, and print its leaf for the group
     #[command(alias = "member")]
@@ -67,7 +67,7 @@ enum Command {
     #[command(alias = "build")]
     Add {
         #[command(flatten)]
-        place: StoreArgs,
+        place: ProfileArgs,
         /// File with one number on each line
         #[arg(long, value_name = "FILE")]
         leaves: PathBuf,
@@ -85,13 +85,13 @@ enum Command {
         #[arg(long, value_name = "FILE", default_value = "members.txt")]
         out: PathBuf,
         #[command(flatten)]
-        place: StoreArgs,
+        place: ProfileArgs,
     },
     /// Prove membership, and send a message to the contract as a member of the group
     #[command(alias = "prove")]
     Signal {
         #[command(flatten)]
-        place: StoreArgs,
+        place: ProfileArgs,
         /// File with the member's secret
         #[arg(long, value_name = "FILE", required_unless_present = "value")]
         secret: Option<PathBuf>,
@@ -118,7 +118,7 @@ enum Command {
         #[arg(long, alias = "topic")]
         scope: String,
         #[command(flatten)]
-        place: StoreArgs,
+        place: ProfileArgs,
     },
 }
 

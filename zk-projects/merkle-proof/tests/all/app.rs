@@ -67,29 +67,12 @@ fn two_verifiers_with_one_store_accept_a_message_once() {
     assert!(matches!(outcome, Err(GroupError::NullifierUsed)));
 }
 
-/// The operator of a cluster sees all requests (bug Z21 in docs/security.md).
 #[test]
-fn store_gets_the_same_requests_for_every_member() {
-    let engine = LimitedEngine::new(usize::MAX);
-    let mut group = Group::new(engine.clone());
-    group
-        .add(&[1, 2, 3, 4, 5].map(|seed| member(seed).leaf()))
-        .unwrap();
-    drop(engine.take_reads());
-    let [first, last] = [1, 5].map(|seed| {
-        let scope = Fr::from(1);
-        group.prepare_signal(&member(seed), scope, scope).unwrap();
-        engine.take_reads()
-    });
-    assert_eq!(first, last);
-}
-
-#[test]
-fn leaf_that_an_intruder_stores_never_enters_the_root() {
-    let [ann, ben, intruder] = [1, 2, 3].map(|seed| member(seed).leaf());
+fn leaf_of_an_unpublished_root_never_enters_the_next_root() {
+    let [ann, ben, dropped] = [1, 2, 3].map(|seed| member(seed).leaf());
     let engine = LimitedEngine::new(usize::MAX);
     let published = Group::new(engine.clone()).add(&[ann]).unwrap();
-    Group::new(engine.clone()).add(&[intruder]).unwrap();
+    Group::new(engine.clone()).add(&[dropped]).unwrap();
     let root = Group::at_root(engine, published).add(&[ben]).unwrap();
     assert_eq!(
         root,
@@ -157,15 +140,15 @@ fn group_with_members_and_values_is_restored_file_by_file() {
 }
 
 #[test]
-fn zeros_that_the_store_appends_do_not_change_the_next_root() {
+fn zeros_at_the_end_of_a_list_do_not_change_the_next_root() {
     let [ann, ben] = [1, 2].map(|seed| member(seed).leaf());
     let mut honest = Group::new(MemoryEngine::new());
-    let (root, engine) = (honest.add(&[ann]).unwrap(), MemoryEngine::new());
-    let stored = merkle_store::TreeStore::new("merkle/leaves", merkle_proof::statement::TREE);
-    stored
-        .follow(&engine, &[ann, Fr::from(0), Fr::from(0)], root)
-        .unwrap();
-    let next = Group::at_root(engine, root).add(&[ben]).unwrap();
+    let root = honest.add(&[ann]).unwrap();
+
+    let mut group = Group::at_root(MemoryEngine::new(), root);
+    group.import(&[ann, Fr::from(0), Fr::from(0)], &[]).unwrap();
+
+    let next = group.add(&[ben]).unwrap();
     assert_eq!(next, honest.add(&[ben]).unwrap());
 }
 

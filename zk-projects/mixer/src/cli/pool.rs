@@ -18,7 +18,7 @@ use smart_contracts::abi::Mixer::{
 };
 use smart_contracts::contracts::MIXER;
 use smart_contracts::words::{number, word};
-use storage::Engine;
+use storage::kvs::LogEngine;
 
 use super::Language;
 use crate::{Mixer, Note, Withdraw};
@@ -131,25 +131,16 @@ impl<'p> Pool<'p> {
         all.find(|event| event.nullifierHash == word(nullifier_hash))
     }
 
-    /// Opens the stored tree, and updates it from the contract's events. A deposit must not call
-    /// this: see [`Mixer::follow`].
-    pub(super) fn tree(&self, events: &[Event]) -> Result<Mixer<Box<dyn Engine>>> {
-        let store = self.profile.shared_store(NAME)?;
-        let mut tree = if self.profile.is_store_private(NAME)? {
-            Mixer::in_private_store(store)
-        } else {
-            Mixer::new(store)
-        };
+    /// Opens the stored tree, and updates it from the contract's events.
+    pub(super) fn tree(&self, events: &[Event]) -> Result<Mixer<LogEngine>> {
+        let mut tree = Mixer::new(self.profile.store(NAME)?);
         tree.follow(&self.deposits(events))?;
         Ok(tree)
     }
 
     /// Reads the existing deposits, so that later commands need only the new ones.
     pub(super) fn catch_up(&self) -> Result<()> {
-        let events = self.events()?;
-        if self.profile.is_store_private(NAME)? {
-            self.tree(&events)?;
-        }
+        self.tree(&self.events()?)?;
         Ok(())
     }
 

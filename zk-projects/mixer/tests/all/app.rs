@@ -63,25 +63,11 @@ a0151cfe4471f079d9c8517b8704c24e723b3935f23f38112e070c97353f146c"
     );
 }
 
-/// The operator of a cluster sees all requests (bug Z21 in docs/security.md).
 #[test]
-fn store_gets_the_same_requests_for_every_note() {
-    let engine = LimitedEngine::new(usize::MAX);
-    let mut mixer = Mixer::new(engine.clone());
-    mixer.follow(&deposits(&[1, 2, 3, 4, 5, 6])).unwrap();
-    drop(engine.take_reads());
-    let [first, last] = [1, 6].map(|seed| {
-        mixer.withdrawal(&note(seed), &call()).unwrap();
-        engine.take_reads()
-    });
-    assert_eq!(first, last);
-}
-
-#[test]
-fn private_store_needs_either_the_path_or_all_leaves() {
+fn withdrawal_needs_either_the_path_or_all_leaves() {
     for (level, position) in [(0, 5), (1, 1_u64)] {
         let engine = LimitedEngine::new(usize::MAX);
-        let mut mixer = Mixer::in_private_store(engine.clone());
+        let mut mixer = Mixer::new(engine.clone());
         mixer.follow(&deposits(&[1, 2, 3, 4, 5, 6])).unwrap();
         let damaged = [
             &b"mixer/deposits/node/"[..],
@@ -125,16 +111,6 @@ fn note_of_another_mixer_or_without_deposit_is_refused() {
     }
     let after_a_fork = mixer.withdrawal(&note(1), &other_chain);
     after_a_fork.expect("the deposit is in the tree");
-}
-
-#[test]
-fn foreign_key_between_the_leaves_does_not_block_withdrawals() {
-    let engine = MemoryEngine::new();
-    let key = [&b"mixer/deposits/node/"[..], &[0; 9], b"x"].concat();
-    storage::Engine::put(&engine, &key, &[0; 32]).unwrap();
-    let mut mixer = Mixer::new(engine);
-    mixer.follow(&deposits(&[1, 2])).unwrap();
-    mixer.withdrawal(&note(2), &call()).unwrap();
 }
 
 #[test]

@@ -6,8 +6,8 @@ use std::path::PathBuf;
 use alloy_primitives::{Address, U256};
 use alloy_sol_types::SolValue;
 use application::{
-    Blueprint, DeployArgs, Error, Plan, Profile, ProfileReader, Report, Result, StoreArgs, notice,
-    parse_duration,
+    Blueprint, DeployArgs, Error, Plan, Profile, ProfileArgs, ProfileReader, Report, Result,
+    notice, parse_duration,
 };
 use chain::{Contract, Snapshot};
 use clap::Args;
@@ -42,7 +42,7 @@ pub(super) struct Deploy {
     #[command(flatten)]
     options: DeployArgs,
     #[command(flatten)]
-    place: StoreArgs,
+    place: ProfileArgs,
 }
 
 impl Deploy {
@@ -58,7 +58,7 @@ impl Deploy {
                 exit_delay: self.exit_delay,
                 aggregation: None,
             };
-            // Open the store now, so that the profile remembers --store.
+            // `show` recognises the operator's directory by its store.
             profile.store_handle(NAME).with(|_| Ok(()))?;
             if let Some(batches) = self.aggregate {
                 profile.check_folder::<Parameters>(NAME, &self.options)?;

@@ -4,7 +4,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
 use application::{Profile, Result, StoreHandle};
-use storage::Engine;
+use storage::kvs::LogEngine;
 
 use super::NAME;
 use super::deployment::Deployed;
@@ -48,7 +48,7 @@ impl Inbox {
     pub(super) fn with_store<T>(
         &self,
         max_age: Duration,
-        work: impl FnOnce(&Store<Box<dyn Engine>>, &Ledger) -> T,
+        work: impl FnOnce(&Store<LogEngine>, &Ledger) -> T,
     ) -> Result<T> {
         self.store.with(|engine| {
             let ledger = self.ledger(max_age)?;

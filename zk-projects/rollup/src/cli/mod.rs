@@ -17,8 +17,7 @@ mod user;
 use std::path::{Path, PathBuf};
 
 use application::{
-    Amount, Application, AttachArgs, DemoReport, Profile, ProfileArgs, Report, Result, StoreArgs,
-    read_secret,
+    Amount, Application, AttachArgs, DemoReport, Profile, ProfileArgs, Report, Result, read_secret,
 };
 use clap::{ArgMatches, Args, CommandFactory, FromArgMatches, Parser};
 
@@ -87,7 +86,7 @@ enum Command {
         #[command(flatten)]
         payment: send::Payment,
         #[command(flatten)]
-        place: StoreArgs,
+        place: ProfileArgs,
     },
     /// Show your ether, from the chain's latest block
     #[command(after_help = "Example:\n  zk-prove rollup balance --wallet ann.wallet --wait")]
@@ -115,7 +114,7 @@ enum Command {
     Exit(OwnerArgs),
     /// Show all accounts and batches. The operator also sees the waiting transfers
     #[command(after_help = "Example:\n  zk-prove rollup show")]
-    Show(StoreArgs),
+    Show(ProfileArgs),
 }
 
 #[derive(Debug, Args)]

@@ -8,7 +8,7 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use application::{
-    Error, Profile, Report, Result, Sender, StoreArgs, StoreHandle, json, notice, now,
+    Error, Profile, ProfileArgs, Report, Result, Sender, StoreHandle, json, notice, now,
     parse_duration,
 };
 use ark_bn254::Fr;
@@ -38,7 +38,7 @@ pub(super) struct Run {
     #[command(flatten)]
     site: ListenArgs,
     #[command(flatten)]
-    place: StoreArgs,
+    place: ProfileArgs,
 }
 
 impl Run {

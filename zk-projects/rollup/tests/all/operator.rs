@@ -1,7 +1,4 @@
-//! Tests of the operator's store, which may be lost or changed.
-
-use std::sync::atomic::{AtomicU64, Ordering};
-use std::time::{Duration, Instant};
+//! Tests of the operator's store, which may be lost or damaged.
 
 use rollup::ledger::Ledger;
 use rollup::operation::{Order, Transfer};
@@ -59,35 +56,6 @@ fn sender_of_the_last_batch_waits_for_the_others() {
         planned(&store.plan(&scene.ledger()).unwrap()),
         [(2, 1), (1, 1)]
     );
-}
-
-#[test]
-fn plan_gives_up_on_a_slow_store() {
-    fn four_seconds_later() -> Instant {
-        static SECONDS: AtomicU64 = AtomicU64::new(0);
-        Instant::now() + Duration::from_secs(SECONDS.fetch_add(4, Ordering::Relaxed))
-    }
-    let ledger = Scene::funded().ledger();
-    let store = Store::new(MemoryEngine::new(), &ledger);
-    store.plan(&ledger).unwrap();
-    let outcome = store.with_clock(four_seconds_later).plan(&ledger);
-    assert!(matches!(outcome, Err(OperatorError::TooSlow)));
-}
-
-#[test]
-fn long_keys_are_read_and_deleted_in_limited_portions() {
-    let (scene, engine) = (Scene::funded(), MemoryEngine::new());
-    let ledger = scene.ledger();
-    // These keys have 24 MB, and come before those of all transfers.
-    let prefix = format!("rollup/{}/pending/\0\0", ledger.domain);
-    for number in 0..600 {
-        let key = format!("{prefix}{number:40000}");
-        engine.put(key.as_bytes(), b"").unwrap();
-    }
-    let store = Store::new(engine, &ledger);
-    store.add(&sign(&scene, 1, 2, 0)).unwrap();
-    assert_eq!(planned(&store.plan(&ledger).unwrap()), []);
-    assert_eq!(planned(&store.plan(&ledger).unwrap()), [(1, 2)]);
 }
 
 #[test]
@@ -284,7 +252,7 @@ fn forced_exit_cancels_signed_transfers_for_good() {
 }
 
 #[test]
-fn changed_store_causes_no_wrong_state_and_no_transfer() {
+fn damaged_store_causes_no_wrong_state_and_no_transfer() {
     let (scene, directory) = (Scene::funded(), tempfile::tempdir().unwrap());
     let (ledger, open) = (scene.ledger(), || {
         LogEngine::open(directory.path(), Options::default()).unwrap()

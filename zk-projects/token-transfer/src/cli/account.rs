@@ -38,7 +38,7 @@ impl<'p> Account<'p> {
         let (chain_id, contract) = (first.saturating_to(), pool.address.into_array());
         let seed = Seed::read(seed_file, create)?;
         let keys = Keys::from_seed(&seed.0, Pool { chain_id, contract });
-        let store = profile.private_store(&seed.directory());
+        let store = profile.store(&seed.directory());
         let wallet = store.and_then(|store| Ok(Wallet::open(store, keys)?));
         let wallet = wallet.map_err(|error| seed.advise(&error))?;
         Ok(Self {

@@ -23,7 +23,7 @@ fn every_changed_private_input_is_refused() {
 #[test]
 fn contract_accepts_the_proof_and_refuses_the_attacks() {
     let directory = tempfile::tempdir().unwrap();
-    let mut profile = Profile::open(directory.path(), CheckedKeyCache::disabled(), None).unwrap();
+    let mut profile = Profile::open(directory.path(), CheckedKeyCache::disabled()).unwrap();
     let mut contract = Contract::open(&mut profile).unwrap();
     let secret = directory.path().join("secret");
     let [ann, thief] = [0xb0, 0xee].map(Address::repeat_byte);
@@ -40,7 +40,7 @@ fn contract_accepts_the_proof_and_refuses_the_attacks() {
 #[test]
 fn demo_runs() {
     let directory = tempfile::tempdir().unwrap();
-    let mut profile = Profile::open(directory.path(), CheckedKeyCache::disabled(), None).unwrap();
+    let mut profile = Profile::open(directory.path(), CheckedKeyCache::disabled()).unwrap();
     let application = APPLICATIONS[0].0;
     application.demo(&mut profile, directory.path()).unwrap();
 }

@@ -152,7 +152,7 @@ fn attach_refuses_contracts_with_other_code() {
     let (at, folder) = (place.path(), place.path().join("password-deployment"));
     let forgery = Forgery(read_json(&at.join(RECORD))["parameters"].take());
     fs::remove_dir_all(&folder).unwrap();
-    let mut profile = Profile::open(&at.join("eve"), CheckedKeyCache::disabled(), None).unwrap();
+    let mut profile = Profile::open(&at.join("eve"), CheckedKeyCache::disabled()).unwrap();
     let arguments = DeployArgs {
         out: Some(folder),
         ..DeployArgs::default()

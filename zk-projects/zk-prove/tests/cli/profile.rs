@@ -42,14 +42,26 @@ fn mixer_sends_a_proof_that_prove_has_created() {
 }
 
 #[test]
-fn login_succeeds_although_the_shared_store_is_gone() {
+fn profile_with_a_moved_store_is_refused_until_it_is_back() {
     let place = TempDir::new().unwrap();
     let at = place.path();
-    write_private(&at.join("password"), "correct horse");
-    let user = "--user ann --key key --user-password-file password";
-    done(at, &format!("password register {user} --store shared"));
-    fs::remove_dir_all(at.join("shared")).unwrap();
-    assert!(done(at, &format!("password login {user}")).contains("is logged in"));
+    fs::write(at.join("leaves"), "7").unwrap();
+    done(at, "merkle add --leaves leaves");
+    let chain = fs::read(at.join(CHAIN)).unwrap();
+
+    let store = at.join("zk-profile/merkle");
+    let list = at.join("zk-profile/stores.json");
+    fs::rename(&store, at.join("elsewhere")).unwrap();
+    fs::write(&list, r#"{"merkle": "elsewhere"}"#).unwrap();
+
+    let said = ends_with(1, at, "merkle add --leaves leaves");
+    assert!(said.contains("`merkle` is in elsewhere"), "{said}");
+    assert_eq!(fs::read(at.join(CHAIN)).unwrap(), chain);
+    assert!(list.exists() && !store.exists());
+
+    fs::rename(at.join("elsewhere"), &store).unwrap();
+    fs::write(&list, "{}").unwrap();
+    done(at, "merkle export");
 }
 
 #[test]
@@ -71,23 +83,19 @@ fn applications_follow_a_reorganisation_of_the_chain() {
 }
 
 #[test]
-fn program_that_writes_to_the_store_cannot_add_a_member() {
+fn member_whose_root_the_chain_dropped_cannot_signal() {
     let place = TempDir::new().unwrap();
     let at = place.path();
-    for name in ["ann", "intruder"] {
+    for name in ["ann", "ben"] {
         let leaf = done(at, &format!("merkle new-identity --secret {name}"));
         fs::write(at.join(format!("{name}.leaf")), leaf).unwrap();
     }
     done(at, "merkle add --leaves ann.leaf");
-    // The intruder's leaf stays in the store, but its root was never sent to this chain.
+    // Ben's leaf stays in the store, but its root was never sent to this chain.
     let before = fs::read(at.join(CHAIN)).unwrap();
-    done(at, "merkle add --leaves intruder.leaf");
+    done(at, "merkle add --leaves ben.leaf");
     fs::write(at.join(CHAIN), before).unwrap();
-    ends_with(
-        1,
-        at,
-        "merkle signal --secret intruder --scope a --message b",
-    );
+    ends_with(1, at, "merkle signal --secret ben --scope a --message b");
     assert!(
         done(at, "merkle signal --secret ann --scope a --message b").contains("One of 1 members")
     );
@@ -180,7 +188,7 @@ fn login_works_after_changes_of_registration_clock_and_working_directory() {
     let at = place.path();
     write_private(&at.join("password"), "correct horse");
     let register = |user| {
-        let options = "--no-key --user-password-file password --store data";
+        let options = "--no-key --user-password-file password";
         done(at, &format!("password register --user {user} {options}"));
         fs::read_to_string(at.join(CHAIN)).unwrap()
     };
@@ -226,7 +234,7 @@ fn links_are_not_followed_and_wallets_are_private() {
 }
 
 #[test]
-fn shared_cache_is_not_used_and_deposit_leaves_no_store() {
+fn shared_cache_is_not_used() {
     let place = TempDir::new().unwrap();
     let at = place.path();
     let cache = at.join("shared/zk-prove/checked-keys");
@@ -238,7 +246,6 @@ fn shared_cache_is_not_used_and_deposit_leaves_no_store() {
     let output = deposit.env("XDG_CACHE_HOME", at.join("shared")).output();
     assert!(output.unwrap().status.success());
     assert_eq!(fs::read_dir(cache).unwrap().count(), 0);
-    assert!(!at.join("zk-profile/mixer").exists());
 }
 
 #[test]

@@ -5,9 +5,8 @@ use std::fmt;
 use std::path::PathBuf;
 use std::str::FromStr;
 
-use bytes::Bytes;
 use storage::kvs::{LogEngine, Options};
-use storage::{Direction, Engine, KeyRange, Result};
+use storage::{Engine, Result};
 
 use crate::{Address, AddressError};
 
@@ -47,18 +46,6 @@ pub enum LocationError {
 }
 
 impl Location {
-    /// Returns the location `name` within this location: a subdirectory of the directory, or a
-    /// namespace within the cluster's namespace.
-    ///
-    /// # Errors
-    /// [`AddressError::Namespace`] for a name that cannot be part of a namespace.
-    pub fn join(&self, name: &str) -> std::result::Result<Self, AddressError> {
-        Ok(match self {
-            Self::Directory(directory) => Self::Directory(directory.join(name)),
-            Self::Cluster(address) => Self::Cluster(address.join(name)?),
-        })
-    }
-
     /// Opens the engine at this location, and creates it if necessary.
     ///
     /// # Errors
@@ -75,41 +62,6 @@ impl Location {
                 return Err(storage::Error::WithoutTikv { address });
             }
         })
-    }
-
-    /// Opens the engine and marks it as belonging to this program: sets `key` to `mark` if there is
-    /// no data at all. Returns the value of `key`, or `None` if there is other data and no
-    /// mark. For programs that must not mix their data with another program's.
-    ///
-    /// # Errors
-    /// As [`Location::open`] and [`Engine::write`].
-    pub fn open_marked(&self, key: &[u8], mark: &[u8]) -> Result<(Box<dyn Engine>, Option<Bytes>)> {
-        let engine = self.open()?;
-        let mut found = engine.get(key)?;
-        if found.is_none() {
-            let mut keys = engine.scan_keys(&KeyRange::all(), Direction::Forward);
-            let is_empty = keys.next().transpose()?.is_none();
-            drop(keys);
-            if is_empty {
-                found = Some(self.put_if_absent(&*engine, key, mark)?);
-            }
-        }
-        Ok((engine, found))
-    }
-
-    /// Sets `key` to `value` unless it has a value, and returns the value that it has afterwards.
-    fn put_if_absent(&self, engine: &dyn Engine, key: &[u8], value: &[u8]) -> Result<Bytes> {
-        let found = match self {
-            // A directory is locked while it is open, so no other process can set the key.
-            Self::Directory(_) => engine.put(key, value).map(|()| None)?,
-            #[cfg(feature = "client")]
-            Self::Cluster(address) => {
-                crate::TikvEngine::connect(address)?.put_if_absent(key, value)?
-            }
-            #[cfg(not(feature = "client"))]
-            Self::Cluster(_) => None,
-        };
-        Ok(found.unwrap_or_else(|| Bytes::copy_from_slice(value)))
     }
 }
 
@@ -141,8 +93,6 @@ impl fmt::Display for Location {
 
 #[cfg(test)]
 mod tests {
-    use storage::{EngineKind, Reader};
-
     use super::*;
 
     #[test]
@@ -160,20 +110,6 @@ mod tests {
         assert_eq!("".parse::<Location>(), Err(LocationError::Empty));
         let error = "tikv://".parse::<Location>().unwrap_err();
         assert!(matches!(error, LocationError::Address(_)), "{error}");
-    }
-
-    #[test]
-    fn subdirectories_of_a_store_location_have_separate_data() {
-        let dir = tempfile::tempdir().unwrap();
-        let whole = Location::Directory(dir.path().to_owned());
-        let (left, right) = (whole.join("left").unwrap(), whole.join("right").unwrap());
-        let engine = left.open().unwrap();
-        assert_eq!(engine.kind(), EngineKind::Kvs);
-        engine.put(b"k", b"v").unwrap();
-        let right = right.open().unwrap();
-        assert!(!Reader::contains(&right, b"k").unwrap());
-        drop(engine);
-        assert_eq!(&left.open().unwrap().get(b"k").unwrap().unwrap()[..], b"v");
     }
 
     #[test]

@@ -11,7 +11,6 @@ mod frameworks;
 mod lost;
 mod metrics;
 mod protocol;
-mod prove;
 mod service;
 mod shared_store;
 mod support;

@@ -102,9 +102,7 @@ pub fn read_secret_text(path: &Path) -> Result<Zeroizing<String>> {
 /// user could replace it.
 pub fn write_secret(path: &Path, text: &str) -> Result<()> {
     let is_reserved = |name: &OsStr| {
-        name == "chain.json.new"
-            || name == "profile-id"
-            || Path::new(name).extension() == Some("unfinished".as_ref())
+        name == "chain.json.new" || Path::new(name).extension() == Some("unfinished".as_ref())
     };
     if path.iter().any(is_reserved) {
         return Err(Error::file(path)(
@@ -388,7 +386,7 @@ mod tests {
         let (digits, address) = ("a1".repeat(36), format!("keyproof-{}", "a1".repeat(36)));
         for name in [
             "chain.json.new",
-            "stores.json.unfinished",
+            "node.json.unfinished",
             "-",
             &digits,
             &address,

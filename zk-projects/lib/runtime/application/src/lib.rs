@@ -4,7 +4,7 @@
 //! # What it is
 //!
 //! An [`Application`] adds a command to `zk-prove`, and describes its contracts in a [`Blueprint`].
-//! The command opens the user's [`Profile`] with [`ProfileArgs::run`] or [`StoreArgs::run`]. The
+//! The command opens the user's [`Profile`] with [`ProfileArgs::run`]. The
 //! same code then works on the built-in chain and on an Ethereum node.
 //!
 //! # What it guarantees
@@ -51,8 +51,7 @@ mod stores;
 pub use amount::Amount;
 pub use application::{Application, Report};
 pub use args::{
-    AccountArgs, NodeArgs, ProfileArgs, StoreArgs, Unechoed, checked_keys, parse_address,
-    parse_duration,
+    AccountArgs, NodeArgs, ProfileArgs, Unechoed, checked_keys, parse_address, parse_duration,
 };
 pub use chain::{self, Block, Contract, Event, Network, Prepared, Receipt, Snapshot};
 pub use command_line::print_to_stderr as notice;

@@ -6,12 +6,11 @@
 //! DIR/journal, events   the transactions that are not final, and a cache of events
 //! DIR/deployments/...   the record of each deployment
 //! DIR/keys/mixer/...    the key of each statement
-//! DIR/mixer/...         an application's store, unless it was moved: see `stores`
-//! DIR/wallet-.../...    a wallet's notes, which are secret and never moved
+//! DIR/mixer/...         an application's store
+//! DIR/wallet-.../...    a wallet's notes, which are secret
 //! ```
 
 use std::fs::{self, File, TryLockError};
-use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
@@ -19,14 +18,12 @@ use alloy_primitives::Address;
 use chain::{NodeOptions, Snapshot};
 use program::CheckedKeyCache;
 use smart_contracts::contracts::Artifact;
-use storage::Engine;
-use storage::kvs::{LogEngine, Options};
-use storage_tikv::Location;
+use storage::kvs::LogEngine;
 
 use crate::application::OnDrop;
 use crate::connection::Connection;
 use crate::sending::Unreported;
-use crate::stores::{StoreHandle, Stores};
+use crate::stores::{self, StoreHandle};
 use crate::{
     AccountArgs, Error, ErrorKind, ProfileArgs, ProfileReader, Report, Result, files, notice,
 };
@@ -47,7 +44,6 @@ pub struct Profile {
     pub(crate) has_sent: bool,
     /// Present after a transaction that must not happen twice has succeeded.
     pub(crate) effect: Option<Unreported>,
-    stores: Stores,
     /// The files to remove if the first command in the directory fails. The user may have
     /// forgotten `--rpc-url`, so the directory must stay free for any chain.
     tentative: Vec<PathBuf>,
@@ -57,25 +53,19 @@ pub struct Profile {
 
 impl Profile {
     /// Opens a profile without the user's options and variables, for demos and tests. A new one has
-    /// the built-in chain. `store` is the location for the applications' stores, or `None` to leave
-    /// them where they are.
+    /// the built-in chain.
     ///
     /// # Errors
     ///
     /// If the directory belongs to another user, was created by an earlier version, or has lost its
     /// chain.
-    pub fn open(
-        directory: &Path,
-        checked_keys: CheckedKeyCache,
-        store: Option<Location>,
-    ) -> Result<Self> {
-        Self::with_arguments(&ProfileArgs::in_directory(directory), checked_keys, store)
+    pub fn open(directory: &Path, checked_keys: CheckedKeyCache) -> Result<Self> {
+        Self::with_arguments(&ProfileArgs::in_directory(directory), checked_keys)
     }
 
     pub(crate) fn with_arguments(
         arguments: &ProfileArgs,
         checked_keys: CheckedKeyCache,
-        store: Option<Location>,
     ) -> Result<Self> {
         let directory = &arguments.dir;
         files::create_private_directory(directory)?;
@@ -91,7 +81,6 @@ impl Profile {
             artifacts: Vec::new(),
             has_sent: false,
             effect: None,
-            stores: Stores::new(directory, store),
             tentative,
             lock,
         })
@@ -255,51 +244,20 @@ impl Profile {
         Ok(())
     }
 
-    /// Opens the store of an application's public data: in the profile's directory, or at the
-    /// location that the user chose. Other programs may see all requests to this store, and may
-    /// change it.
-    ///
-    /// # Errors
-    ///
-    /// If the store cannot be opened, or belongs to another profile.
-    pub fn shared_store(&self, name: &str) -> Result<Box<dyn Engine>> {
-        self.stores.open(name)
-    }
-
-    /// Returns a handle of the store that [`Self::shared_store`] would open.
-    #[must_use]
-    pub fn store_handle(&self, name: &'static str) -> StoreHandle {
-        let stores = self.stores.clone();
-        StoreHandle { stores, name }
-    }
-
-    /// Returns whether [`Self::shared_store`] is in the profile's directory, where other users can
-    /// neither watch nor change it.
-    ///
-    /// # Errors
-    ///
-    /// If the list of moved stores is damaged.
-    pub fn is_store_private(&self, name: &str) -> Result<bool> {
-        self.stores.is_private(name)
-    }
-
-    /// Opens a store for secrets, such as a wallet. It is always in the profile's directory, and
-    /// only its owner can read it.
+    /// Opens a store in the profile's directory. Only its owner can read it.
     ///
     /// # Errors
     ///
     /// If the store cannot be opened.
-    pub fn private_store(&self, name: &str) -> Result<LogEngine> {
-        let path = files::entry(self.reader.directory(), name)?;
-        files::create_private_directory(&path)?;
-        if files::replace_exposed_files(&path)? {
-            let _ = writeln!(
-                io::stderr(),
-                "warning: other users may have read the secrets in {}; its files are private from now on",
-                path.display()
-            );
-        }
-        Ok(LogEngine::open(&path, Options::default())?)
+    pub fn store(&self, name: &str) -> Result<LogEngine> {
+        stores::open(self.reader.directory(), name)
+    }
+
+    /// Returns a handle of the store that [`Self::store`] would open.
+    #[must_use]
+    pub fn store_handle(&self, name: &'static str) -> StoreHandle {
+        let directory = self.reader.directory().to_owned();
+        StoreHandle { directory, name }
     }
 }
 

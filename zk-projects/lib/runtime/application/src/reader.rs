@@ -33,6 +33,8 @@ impl ProfileReader {
     /// Connects to the chain, and settles the transactions of earlier commands.
     pub(crate) fn new(arguments: &ProfileArgs) -> Result<Self> {
         let directory = &arguments.dir;
+        crate::stores::refuse_moved(directory)?;
+
         let reader = Self {
             directory: directory.clone(),
             opened: Arc::new(File::open(directory).map_err(Error::file(directory))?),
@@ -204,7 +206,7 @@ mod tests {
         let top = tempfile::tempdir().unwrap();
         let path = top.path().join("profile");
         let create = || {
-            let profile = Profile::open(&path, CheckedKeyCache::disabled(), None).unwrap();
+            let profile = Profile::open(&path, CheckedKeyCache::disabled()).unwrap();
             profile.write_file("folder", "file", b"content").unwrap();
             profile.reader()
         };

@@ -13,15 +13,13 @@
 //! agree. A root stays known, with its number of leaves, until one of these leaves is changed or
 //! removed.
 //!
-//! The store may belong to an attacker. [`TreeStore::load`] reads all leaves, so the store does not
-//! learn which leaf the caller needs, and compares them with a root that the caller trusts.
+//! [`TreeStore::load`] compares the leaves with a root that the caller trusts.
 //! [`TreeStore::follow`] repairs a tree that differs from the caller's list of leaves.
 //!
 //! # Limits
 //!
 //! Each tree has one writer: of two transactions that began in the same state, the second would
 //! overwrite the first. Applications therefore lock the directory and take `&mut self`.
-//! [`TreeStore::path`] shows the store which leaf is read: use it only with a private store.
 //!
 //! # How it works
 //!
@@ -57,7 +55,7 @@ pub enum StoreError {
     Tree(MerkleError<std::convert::Infallible>),
     /// The leaves do not lead to the root that the caller trusts.
     #[error(
-        "the leaves of the tree `{tree}` do not lead to the expected root: the store was changed by another program, or belongs to another contract. Restore it from a backup"
+        "the leaves of the tree `{tree}` do not lead to the expected root: the store is damaged, or belongs to another contract. Restore it from a backup"
     )]
     WrongRoot {
         /// Name of the tree.

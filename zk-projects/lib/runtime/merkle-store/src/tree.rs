@@ -181,8 +181,7 @@ impl<const SIBLINGS: usize> TreeStore<SIBLINGS> {
     }
 
     /// Reads the tree that has the root `root` into memory, and computes its inner nodes again.
-    /// Ignores leaves that were appended later. The requests to the engine depend only on
-    /// `root`, so the engine does not learn which leaf the caller needs.
+    /// Ignores leaves that were appended later.
     ///
     /// # Errors
     ///
@@ -199,16 +198,13 @@ impl<const SIBLINGS: usize> TreeStore<SIBLINGS> {
         }
     }
 
-    /// Returns the first `count` stored leaves, or fewer if some are missing. Ignores other keys
-    /// between them, which [`Self::follow`] could not repair.
+    /// Returns the first `count` stored leaves, or fewer if some are missing.
     fn first_leaves(&self, reader: &impl Reader, count: u64) -> Result<Vec<Fr>, StoreError> {
         let range = KeyRange::half_open(self.node_key(0, 0), self.node_key(0, count));
         let mut leaves = Vec::new();
         for entry in reader.scan(&range, Direction::Forward) {
             let (key, value) = entry?;
-            if key == self.node_key(0, leaves.len() as u64) {
-                leaves.push(read_number(&value).ok_or_else(|| StoreError::damaged(&key))?);
-            }
+            leaves.push(read_number(&value).ok_or_else(|| StoreError::damaged(&key))?);
         }
         Ok(leaves)
     }
@@ -236,8 +232,7 @@ impl<const SIBLINGS: usize> TreeStore<SIBLINGS> {
         Ok(())
     }
 
-    /// Returns the path from the leaf at `position` to the current root. The store sees which leaf
-    /// this is; [`Self::load`] hides it.
+    /// Returns the path from the leaf at `position` to the current root.
     ///
     /// # Errors
     ///

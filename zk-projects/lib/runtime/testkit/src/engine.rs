@@ -1,4 +1,4 @@
-//! An engine for tests of failed writes, of simultaneous writes, and of what a store learns.
+//! An engine for tests of failed writes and of simultaneous writes.
 
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -14,14 +14,10 @@ use storage::{
 pub struct LimitedEngine {
     engine: Arc<MemoryEngine>,
     writes_left: Arc<AtomicUsize>,
-    observer: Arc<Mutex<Observer>>,
+    before_write: Arc<Mutex<Hook>>,
 }
 
-#[derive(Default)]
-struct Observer {
-    reads: Vec<String>,
-    before_write: Option<Box<dyn FnOnce() + Send>>,
-}
+type Hook = Option<Box<dyn FnOnce() + Send>>;
 
 impl LimitedEngine {
     /// Creates an empty engine that accepts `writes` writes.
@@ -30,24 +26,20 @@ impl LimitedEngine {
         Self {
             engine: Arc::default(),
             writes_left: Arc::new(AtomicUsize::new(writes)),
-            observer: Arc::default(),
+            before_write: Arc::default(),
         }
     }
 
-    fn observer(&self) -> MutexGuard<'_, Observer> {
-        self.observer.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
-    /// Returns the keys and ranges that were read since the last call.
-    #[must_use]
-    pub fn take_reads(&self) -> Vec<String> {
-        std::mem::take(&mut self.observer().reads)
+    fn before_write(&self) -> MutexGuard<'_, Hook> {
+        self.before_write
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Runs `other` directly before the next write, like another process that uses the store at the
     /// same time.
     pub fn before_next_write(&self, other: impl FnOnce() + Send + 'static) {
-        self.observer().before_write = Some(Box::new(other));
+        *self.before_write() = Some(Box::new(other));
     }
 
     /// Sets the number of writes that are still accepted.
@@ -64,17 +56,14 @@ impl LimitedEngine {
 
 impl Reader for LimitedEngine {
     fn get(&self, key: &[u8]) -> storage::Result<Option<Bytes>> {
-        self.observer().reads.push(format!("{key:?}"));
         self.engine.get(key)
     }
 
     fn multi_get(&self, keys: &[&[u8]]) -> storage::Result<Vec<Option<Bytes>>> {
-        self.observer().reads.push(format!("{keys:?}"));
         self.engine.multi_get(keys)
     }
 
     fn scan(&self, range: &KeyRange, direction: Direction) -> Entries<'_> {
-        self.observer().reads.push(format!("{range:?}"));
         self.engine.scan(range, direction)
     }
 
@@ -93,7 +82,7 @@ impl Engine for LimitedEngine {
     }
 
     fn write(&self, batch: &Batch) -> storage::Result<()> {
-        let other = self.observer().before_write.take();
+        let other = self.before_write().take();
         if let Some(other) = other {
             other();
         }

@@ -15,7 +15,6 @@ use clap::builder::TypedValueParser;
 use clap::error::ErrorKind;
 use program::CheckedKeyCache;
 use rustix::fs::Mode;
-use storage_tikv::Location;
 
 pub use account::AccountArgs;
 pub(crate) use account::DEFAULT_SENDER;
@@ -72,13 +71,21 @@ impl ProfileArgs {
     }
 
     /// Opens the profile for one step of a program that keeps running. Other commands wait until
-    /// the profile is dropped. The keystore is decrypted only once for all steps.
+    /// the profile is dropped. The keystore is decrypted only once for all steps. From now on, the
+    /// process creates only files that other users cannot access.
     ///
     /// # Errors
     ///
     /// If the profile cannot be opened.
     pub fn open(&self) -> Result<Profile> {
-        self.open_with(None)
+        rustix::process::umask(Mode::RWXG | Mode::RWXO);
+        let profile = Profile::with_arguments(self, checked_keys())?;
+        if profile.is_built_in() && crate::is_ahead(&profile.latest()?, crate::now()) {
+            static WARNING: Once = Once::new();
+            let text = "WARNING: the chain's time is ahead of this machine's clock. It stands still until the clock catches up, so deadlines on the chain do not pass.";
+            WARNING.call_once(|| command_line::print_to_stderr(text));
+        }
+        Ok(profile)
     }
 
     /// Opens the profile, and runs `command` on it. An error after [`Profile::submit`] has the kind
@@ -98,63 +105,6 @@ impl ProfileArgs {
     /// If the directory has no chain, or another user could change it.
     pub fn reader(&self) -> Result<ProfileReader> {
         ProfileReader::open(self)
-    }
-
-    /// Opens the profile. From now on, the process creates only files that other users cannot
-    /// access.
-    fn open_with(&self, store: Option<Location>) -> Result<Profile> {
-        rustix::process::umask(Mode::RWXG | Mode::RWXO);
-        let profile = Profile::with_arguments(self, checked_keys(), store)?;
-        if profile.is_built_in() && crate::is_ahead(&profile.latest()?, crate::now()) {
-            static WARNING: Once = Once::new();
-            let text = "WARNING: the chain's time is ahead of this machine's clock. It stands still until the clock catches up, so deadlines on the chain do not pass.";
-            WARNING.call_once(|| command_line::print_to_stderr(text));
-        }
-        Ok(profile)
-    }
-}
-
-/// The options of [`ProfileArgs`], and the location of the application's store.
-#[derive(Debug, Clone, Args)]
-pub struct StoreArgs {
-    #[command(flatten)]
-    place: ProfileArgs,
-    /// Store for Merkle trees, the salts and commitments of passwords, and a rollup's accounts and
-    /// transfers: a directory that you own, or a cluster such as tikv://127.0.0.1:2379/mine.
-    /// Existing data is copied, and the choice is remembered. Chain, keys and wallets stay in
-    /// --dir. A cluster sees when you run a command, and from which network address. Default:
-    /// inside --dir
-    #[arg(long, value_name = "DIR|tikv://HOST:PORT[/NAMESPACE]")]
-    store: Option<Location>,
-}
-
-impl StoreArgs {
-    /// Returns a reader of the profile, which does not lock the directory.
-    ///
-    /// # Errors
-    ///
-    /// As [`ProfileArgs::reader`].
-    pub fn reader(&self) -> Result<ProfileReader> {
-        self.place.reader()
-    }
-
-    /// Opens the profile, and runs `command` on it. See [`ProfileArgs::run`].
-    ///
-    /// # Errors
-    ///
-    /// If the profile cannot be opened, or `command` fails.
-    pub fn run(&self, command: impl FnOnce(&mut Profile) -> Result<Report>) -> Result<Report> {
-        self.open()?.run(command)
-    }
-
-    /// Opens the profile for one step of a program that keeps running. Other commands wait until
-    /// the profile is dropped.
-    ///
-    /// # Errors
-    ///
-    /// If the profile cannot be opened.
-    pub fn open(&self) -> Result<Profile> {
-        self.place.open_with(self.store.clone())
     }
 }
 
