@@ -7,10 +7,9 @@ use application::{Contract, Error, ListSource, ProfileReader, Report, Result};
 use askama::Template;
 use command_line::print_to_stderr;
 use gadgets::encoding::number_bytes;
-use web::header::CACHE_CONTROL;
 use web::{
-    BINARY, HTML, JAVASCRIPT, ListenArgs, Origin, Request, Response, StatusCode, TEXT, respond,
-    with_header, with_status,
+    BINARY, Download, HTML, JAVASCRIPT, ListenArgs, Origin, Request, Response, StatusCode, TEXT,
+    respond, with_status,
 };
 
 use super::list;
@@ -40,12 +39,7 @@ pub(super) fn serve(
     };
     // Report a missing or wrong --list now, and not at the first login.
     list.load()?;
-    // The name of the key's file contains its digest, so browsers may keep it for ever.
-    let key = with_header(
-        CACHE_CONTROL,
-        "max-age=31536000, immutable",
-        respond(BINARY, key),
-    );
+    let key = Download::from(key);
     let key_path = format!("/{digest}.zkey");
     let page = WalletPage { digest }.to_string();
 
@@ -63,7 +57,7 @@ pub(super) fn serve(
             "/" => respond(HTML, page.clone()),
             "/wallet.js" => respond(JAVASCRIPT, include_str!("wallet.js")),
             "/list" => list.response(),
-            path if path == key_path => key.clone(),
+            path if path == key_path => key.answer(request),
             path => web::shared_file(path),
         }
     };

@@ -13,9 +13,11 @@
 //! One client can occupy all connections. Put a public site behind a reverse proxy.
 
 mod client;
+mod download;
 mod server;
 
 pub use client::{ClientError, Url};
+pub use download::Download;
 pub use hyper::header;
 pub use hyper::{Method, StatusCode};
 pub use server::{ListenArgs, ServerError, Site};

@@ -7,8 +7,8 @@ use std::time::Duration;
 use application::{Amount, ProfileReader, Result, notice};
 use chain::Contract;
 use relayer::{Kind, Offer, Relayer};
-use web::header::{CACHE_CONTROL, CONTENT_SECURITY_POLICY};
-use web::{BINARY, HTML, respond, with_header};
+use web::header::CONTENT_SECURITY_POLICY;
+use web::{HTML, respond, with_header};
 
 use super::Serve;
 use super::state::{Deployed, Shared, Stage};
@@ -109,12 +109,7 @@ impl Driver {
         let mut profile = vote.place.open()?;
         let contract = profile.deployment::<Parameters>(&name)?.contract(CONTRACT);
         let (key, key_digest) = self.reader.zkey::<Ballot>()?;
-        // The name of the key's file contains its digest, so browsers may keep it for ever.
-        let key = with_header(
-            CACHE_CONTROL,
-            "max-age=31536000, immutable",
-            respond(BINARY, key),
-        );
+        let key = web::Download::from(key);
         // The relayer needs no budget, because the contract accepts one ballot for each voter.
         let offer = Offer {
             contract,

@@ -81,11 +81,11 @@ impl VoteSite {
         } else if request.method() == Method::POST {
             self.post(path, request)
         } else {
-            self.get(path)
+            self.get(path, request)
         }
     }
 
-    fn get(&self, path: &str) -> Response {
+    fn get(&self, path: &str, request: &Request) -> Response {
         let result = self.shared.result_page.get();
         match path {
             "/" => result.unwrap_or(&self.voter_page).clone(),
@@ -105,7 +105,7 @@ impl VoteSite {
             "/organiser.js" => respond(JAVASCRIPT, include_str!("organiser.js")),
             _ => match self.shared.deployed.get() {
                 Some(deployed) if path == format!("/{}.zkey", deployed.key_digest) => {
-                    deployed.key.clone()
+                    deployed.key.answer(request)
                 }
                 _ => web::shared_file(path),
             },

@@ -6,7 +6,7 @@ use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 use chain::Contract;
 use relayer::Relayer;
 use serde::Serialize;
-use web::{JSON, Response, respond};
+use web::{Download, JSON, Response, respond};
 
 use super::roll::{Roll, Voter};
 use crate::ballot::{Rules, receipt};
@@ -24,7 +24,7 @@ pub(super) struct Deployed {
     pub(super) contract: Contract,
     pub(super) relayer: Arc<Relayer>,
     /// The proving key of ballots.
-    pub(super) key: Response,
+    pub(super) key: Download,
     pub(super) key_digest: String,
 }
 
