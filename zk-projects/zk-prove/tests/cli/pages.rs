@@ -38,12 +38,17 @@ fn result_page_verifies_its_own_counts() {
 }
 
 #[test]
+fn organiser_replaces_and_withdraws_invitations() {
+    run("invitations");
+}
+
+#[test]
 fn served_vote_waits_for_its_trustee() {
     run("voteWithTrustee");
 }
 
 #[test]
-fn three_browsers_vote_once_each_despite_faults() {
+fn three_invited_people_vote_once_each_despite_faults() {
     let Some(anvil) = Anvil::start(&["--slots-in-an-epoch", "1"]) else {
         return;
     };

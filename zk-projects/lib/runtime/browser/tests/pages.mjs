@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { fileURLToPath, pathToFileURL } from "node:url";
-import { voteOnNode, voteWithTrustee } from "./served-vote.mjs";
+import { invitations, voteOnNode, voteWithTrustee } from "./served-vote.mjs";
 import { checkLook, launch, place, run, serve } from "./support.mjs";
 
 const golden = (name) => fileURLToPath(new URL(`../../../../proof/tests/golden/ranges/${name}`, import.meta.url));
@@ -149,7 +149,7 @@ async function vote() {
 }
 
 try {
-  await { login, prover, vote, voteOnNode, voteWithTrustee }[process.argv[2]](newPage);
+  await { invitations, login, prover, vote, voteOnNode, voteWithTrustee }[process.argv[2]](newPage);
 } finally {
   await browser.close();
 }

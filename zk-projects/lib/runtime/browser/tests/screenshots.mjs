@@ -5,7 +5,7 @@ import { mkdirSync, readFileSync, writeFileSync } from "node:fs";
 import { createServer } from "node:net";
 import { dirname, join } from "node:path";
 import { fileURLToPath, pathToFileURL } from "node:url";
-import { logIn, register } from "./served-vote.mjs";
+import { invite, logIn, register } from "./served-vote.mjs";
 import { launch, place, run, serve } from "./support.mjs";
 
 const root = fileURLToPath(new URL("../../../../..", import.meta.url));
@@ -57,7 +57,7 @@ async function ballot() {
   const variables = { ZK_PROVE_QUESTION: "When do we meet?" };
   const url = await serve("vote serve --vote day --option Monday --option Friday --until 10m", { variables, port: 8006 });
   const phone = async () => {
-    const page = await browser.newPage({ viewport: { width: 392, height: 810 }, deviceScaleFactor: 1.25 });
+    const page = await browser.newPage({ viewport: { width: 392, height: 900 }, deviceScaleFactor: 1.25 });
     page.setDefaultTimeout(120_000);
     await page.goto(url);
     return page;
@@ -65,10 +65,15 @@ async function ballot() {
   const [olga, ...voters] = [await phone(), await phone(), await phone(), await phone()];
   let html = "";
   const take = async (page) => (html += `<img width="392" src="data:image/png;base64,${(await page.screenshot()).toString("base64")}">`);
-  for (const [index, name] of ["Ann", "Ben", "Cy"].entries()) await register(voters[index], name);
   await logIn(olga, url, "vote-day");
-  await olga.getByText("Voters (3)").waitFor();
+  const links = await invite(olga, ["Ann", "Ben", "Cy"]);
+  await register(voters[0], links.Ann);
+  await register(voters[1], links.Ben);
+  await olga.getByText("Registered: 2.").waitFor();
+  await olga.getByText("Cy", { exact: true }).click();
   await take(olga);
+  await register(voters[2], links.Cy);
+  await olga.getByText("Registered: 3.").waitFor();
   await olga.getByRole("button", { name: "Open" }).click();
   for (const [index, choice] of ["Friday", "Monday", "Friday"].entries()) {
     await voters[index].getByLabel(choice).check();
@@ -78,7 +83,7 @@ async function ballot() {
   await voters[0].getByText("part of this result").waitFor();
   await take(voters[0]);
   await page.goto("about:blank");
-  await page.setViewportSize({ width: 3 * 392, height: 810 });
+  await page.setViewportSize({ width: 3 * 392, height: 900 });
   await page.setContent(`<body style="display: flex; margin: 0">${html}`);
   await page.screenshot({ path: join(images, "ballot.png") });
 }

@@ -1,18 +1,41 @@
 // Holds votes with `zk-prove vote serve`. Each person has a browser context, which shares no storage with the others.
 import assert from "node:assert/strict";
-import { readFileSync, writeFileSync } from "node:fs";
+import { readFileSync, statSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { checkLook, kill, place, run, serve } from "./support.mjs";
+import { checkLook, kill, log, place, run, serve } from "./support.mjs";
 
 const SERVE = "vote serve --question Lunch? --option pizza --option soup --option <salad>";
+const PHONE = { viewport: { width: 375, height: 700 } };
 const click = (page, name) => page.getByRole("button", { name }).click();
 const sees = (page, text) => page.getByText(text).waitFor();
 const stored = (page, name) => page.evaluate((name) => JSON.parse(Object.entries(localStorage).find(([key]) => key.endsWith(name))[1]), name);
 
-export async function register(page, name, answer = "You are registered") {
-  await page.getByLabel("Your name").fill(name);
-  await click(page, "Register");
-  await sees(page, answer);
+const card = (organiser, name) => organiser.locator(`[data-name="${name}"]`);
+const linkOf = (organiser, name) => card(organiser, name).locator("code").textContent();
+const secretOf = (link) => link.split("#invitation=")[1];
+
+/** Sends a request that the page itself would not send, and returns the reply's text. */
+const post = (page, path, body) => page.evaluate(async ([path, body]) => (await fetch(path, { method: "POST", body, headers: { authorization: "Bearer guess" } })).text(), [path, body]);
+const postRegistration = (page, link, leaf) => post(page, "/register", JSON.stringify({ invitation: secretOf(link), leaf }));
+
+async function enterNames(organiser, names) {
+  await organiser.getByLabel("Names to invite").fill(names.join("\n"));
+  await click(organiser, "Create invitations");
+}
+
+/** Invites people, and returns their links by name. */
+export async function invite(organiser, names) {
+  await enterNames(organiser, names);
+
+  const links = {};
+  for (const name of names) links[name] = await linkOf(organiser, name);
+  return links;
+}
+
+export async function register(page, link) {
+  await page.goto(link);
+  await click(page, "Accept the invitation");
+  await sees(page, "You are registered");
 }
 
 async function cast(page, option, answer = "Your ballot is counted") {
@@ -35,7 +58,7 @@ async function rpc(method, ...params) {
 }
 
 /** Checks that no request has the voter's secret, and that none has both something of the registration and of the ballot. */
-async function checkRequests(page, requests) {
+async function checkRequests(page, link, requests) {
   const [{ secret, leaf }, { bytes }] = [await stored(page, "/voter"), await stored(page, "/ballot")];
   const forms = (number) => [number.toString(), number.toString(16)];
   const withAny = (texts) => requests.filter((request) => {
@@ -46,12 +69,15 @@ async function checkRequests(page, requests) {
   const paths = (texts) => [...new Set(withAny(texts).map((request) => new URL(request.url()).pathname))];
   assert.deepEqual(paths(forms(BigInt(`0x${secret.slice(-72, -8)}`))), [], "the secret has left the page");
   assert.deepEqual(paths(forms(BigInt(leaf))), ["/register"]);
+  assert.deepEqual(paths([secretOf(link)]), ["/invitation", "/register"]);
+  assert.ok(!requests.some((request) => request.url().includes(secretOf(link))), "an invitation in a URL");
+  assert.ok(!log.join().includes(secretOf(link)), "an invitation in the log");
   const nullifier = Buffer.from(bytes.slice(9 * 32, 10 * 32)).toString("hex");
   assert.deepEqual(paths([...forms(BigInt(`0x${nullifier}`)), nullifier.slice(-16)]), ["/ballot"]);
   assert.deepEqual(await page.context().cookies(), []);
 }
 
-/** Three voters on an anvil that mines at once, with a second ballot, two kills of the server and a reorganisation. */
+/** Three invited voters with phones on an anvil that mines at once, with a second ballot, two kills of the server and a reorganisation. */
 export async function voteOnNode(newPage) {
   const { HOME, ETH_RPC_URL, ETH_PASSWORD } = process.env;
   const [command, variables] = [`${SERVE} --account olga --broadcast`, { HOME, ETH_RPC_URL, ETH_PASSWORD }];
@@ -59,44 +85,53 @@ export async function voteOnNode(newPage) {
   const restart = () => serve(command, { variables, port: new URL(url).port });
   const requests = [];
   const visit = async (options) => {
-    const page = await newPage({ viewport: { width: 375, height: 700 }, ...options });
+    const page = await newPage({ ...PHONE, ...options });
     page.context().on("request", (request) => requests.push(request));
     await page.goto(url);
     return page;
   };
   const [ann, ben, cy, eve] = [await visit(), await visit(), await visit(), await visit()];
-  await register(ann, "Ann");
-  await register(eve, "ANN", "already registered");
-  await register(eve, "A\u200bnn", "visible characters");
-  await register(eve, "<i>Eve</i>");
+  const olga = await newPage(PHONE);
+  await logIn(olga, url);
+  const links = await invite(olga, ["Ann", "Ben", "Cy", "Dan"]);
+  await register(ann, links.Ann);
+  assert.equal(ann.url(), `${url}/`);
+
   await kill(url);
   await sees(ann, "does not answer");
   await restart();
   await ann.reload();
-  await sees(ann, "You are registered as Ann, number 1.");
-  await register(ben, "Ben");
-  await register(cy, "Cy");
+  await sees(ann, "You are registered as Ann.");
 
-  const post = (path, body) => eve.evaluate(async ([path, body]) => (await fetch(path, { method: "POST", body, headers: { authorization: "Bearer guess" } })).text(), [path, body]);
-  assert.match(await post("/organiser/open", "1"), /password is wrong/);
-  const { voters } = JSON.parse(await post("/register", '{"name":"Impostor","leaf":"7","number":1}'));
-  assert.equal(new Set(voters.map(({ number }) => number)).size, 5);
-  const olga = await newPage();
-  await logIn(olga, url);
-  await click(olga, "Remove Impostor");
-  await sees(olga, "Voters (4)");
-  await click(olga, "Remove <i>Eve</i>");
-  await sees(eve, "You are not on the list");
-  await checkLook(olga, "organiser");
+  // Eve comes without an invitation, with a guessed one, and with Ann's.
+  await sees(eve, "open the personal link");
+  assert.match(await post(eve, "/register", '{"name":"Eve","leaf":"7"}'), /malformed/);
+  for (const [link, refusal] of [[`${url}/#invitation=guess`, /not valid/], [links.Ann, /already used/]]) {
+    await eve.goto(link);
+    await sees(eve, refusal);
+    assert.equal(await eve.getByRole("button").count(), 0);
+    assert.match(await postRegistration(eve, link, "7"), refusal);
+  }
+
+  await register(ben, links.Ben);
+  await register(cy, links.Cy);
+  await sees(olga, "Invited: 4. Registered: 3.");
   await click(olga, "Open the vote");
   await sees(eve, "You cannot vote here");
-  assert.match(await post("/register", '{"name":"Eve","leaf":"5"}'), /has ended/);
+  assert.match(await postRegistration(eve, links.Dan, "7"), /has ended/);
+
+  // Cy comes back through the link. The server must not learn that.
+  const before = requests.length;
+  await cy.goto("about:blank");
+  await cy.goto(links.Cy);
+  await cy.getByLabel("pizza").waitFor();
+  assert.ok(requests.slice(before).every((request) => request.method() === "GET"));
 
   // Ann copies her secret to another browser. There she also sends the ballot that the page refuses to send.
   const copy = await visit({ storageState: await ann.context().storageState() });
   await cast(ann, "pizza");
   await cast(copy, "soup", "You have already voted");
-  assert.match(await post("/ballot", Uint8Array.from((await stored(copy, "/ballot")).bytes)), /AlreadyVoted|already/);
+  assert.match(await post(eve, "/ballot", Uint8Array.from((await stored(copy, "/ballot")).bytes)), /AlreadyVoted|already/);
   await copy.close();
 
   // Ben's ballot outlasts a failed request, a reload and a restart. Meanwhile the chain loses Ann's.
@@ -113,12 +148,65 @@ export async function voteOnNode(newPage) {
 
   await sees(cy, "The vote has ended");
   await rpc("evm_setIntervalMining", 1);
-  for (const page of [ann, ben, cy]) {
+  for (const [name, page] of Object.entries({ Ann: ann, Ben: ben, Cy: cy })) {
     await sees(page, "is part of this result");
-    await checkRequests(page, requests);
+    await checkRequests(page, links[name], requests);
   }
   await click(eve, "Verify");
   await sees(eve, "add up to: pizza 2, soup 0, <salad> 1");
+}
+
+/** The organiser creates, copies, replaces and withdraws invitations. */
+export async function invitations(newPage) {
+  const url = await serve(SERVE);
+  const olga = await newPage({ ...PHONE, permissions: ["clipboard-read", "clipboard-write"] });
+  olga.on("dialog", (dialog) => dialog.accept());
+  const useCard = async (name, button) => {
+    await card(olga, name).locator("summary").click();
+    await click(card(olga, name), button);
+  };
+  await logIn(olga, url);
+
+  const tooMany = Array.from({ length: 501 }, (_, number) => number);
+  for (const [names, refusal] of [[["Ann", "ANN"], "on the list twice"], [["A\u200bnn"], "visible characters"], [tooMany, "at most 500"]]) {
+    await enterNames(olga, names);
+    await sees(olga, refusal);
+  }
+  const links = await invite(olga, ["Ann", "<i>Ben</i>"]);
+  await useCard("<i>Ben</i>", "Copy link");
+  await sees(olga, "Copied");
+  assert.equal(await olga.evaluate(() => navigator.clipboard.readText()), links["<i>Ben</i>"]);
+  await checkLook(olga, "organiser");
+
+  // The invitations outlast a restart before the first registration, in a private file.
+  await kill(url);
+  await serve(SERVE, { port: new URL(url).port });
+  assert.equal(statSync(join(place, "zk-profile/vote-host/vote/roll.json")).mode & 0o077, 0);
+
+  // Eve has stolen Ann's link. A repeated request changes nothing, and no reply contains a link.
+  const eve = await newPage(PHONE);
+  await register(eve, links.Ann);
+  const { leaf } = await stored(eve, "/voter");
+  const reply = await postRegistration(eve, links.Ann, leaf);
+  assert.deepEqual(JSON.parse(reply).voters, [{ name: "Ann", leaf }]);
+  assert.ok(!Object.values(links).some((link) => reply.includes(secretOf(link))));
+  assert.match(await postRegistration(eve, links["<i>Ben</i>"], leaf), /under another name/);
+  for (const path of ["invitations", "invite", "reissue", "withdraw", "open"]) {
+    assert.match(await post(eve, `/organiser/${path}`, "1"), /password is wrong/);
+  }
+
+  await sees(olga, "Registered: 1.");
+  await useCard("Ann", "New link");
+  await sees(olga, "Registered: 0.");
+  await sees(eve, "You are not on the list");
+  assert.match(await postRegistration(eve, links.Ann, leaf), /not valid/);
+
+  const ann = await newPage(PHONE);
+  const newLink = await linkOf(olga, "Ann");
+  await register(ann, newLink);
+  await useCard("Ann", "Withdraw");
+  await sees(olga, "Invited: 1. Registered: 0.");
+  assert.match(await postRegistration(ann, newLink, "7"), /not valid/);
 }
 
 /** A vote on the built-in chain that opens by itself, and whose key the organiser does not have. */
@@ -126,15 +214,17 @@ export async function voteWithTrustee(newPage) {
   writeFileSync(join(place, "trustees"), run("vote new-trustee --trustee tia"));
   const url = await serve(`${SERVE} --voters 1 --trustee-list trustees`);
   const page = await newPage();
-  await page.goto(url);
+  await logIn(page, url);
+  const [link] = Object.values(await invite(page, ["W".repeat(60)]));
+  await page.goto(link);
   await page.getByText("Who can see my choice?").click();
   await sees(page, "0 of 1 have registered");
   await checkLook(page, "registration");
   const deployed = page.waitForResponse(/zkey$/);
-  await register(page, "W".repeat(60));
+  await click(page, "Accept the invitation");
   await page.getByText("Voters (1)").click();
   await checkLook(page, "registered");
-  await deployed;
+  assert.equal((await deployed).headers()["content-encoding"], "gzip");
   run("vote join --trustee tia");
   await page.getByLabel("soup").check();
   await checkLook(page, "ballot");

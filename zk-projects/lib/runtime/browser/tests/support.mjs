@@ -13,6 +13,8 @@ import { chromium } from "playwright-core";
 export const place = mkdtempSync(join(tmpdir(), "pages-"));
 const options = (variables) => ({ cwd: place, env: { PATH: process.env.PATH, XDG_CACHE_HOME: place, XDG_STATE_HOME: place, ...variables } });
 const servers = [];
+/** The lines that the servers have printed. */
+export const log = [];
 process.on("exit", () => {
   servers.forEach((server) => server.kill());
   rmSync(place, { recursive: true });
@@ -31,6 +33,7 @@ export function serve(command, { port = 0, variables } = {}) {
     server.on("close", () => reject(new Error(`${command} has ended`)));
     createInterface(server.stderr).on("line", (line) => {
       console.error(line);
+      log.push(line);
       server.url ??= /http:\S+\.localhost:\d+/.exec(line)?.[0];
       if (server.url) resolve(server.url);
     });
@@ -51,6 +54,7 @@ export function launch() {
 
 /** Checks a page with axe, at the widths of a phone and a desktop, in light and dark. */
 export async function checkLook(page, name) {
+  const viewport = page.viewportSize();
   await page.evaluate(axe.source);
   for (const [width, colorScheme] of [[375, "light"], [375, "dark"], [1280, "dark"], [1280, "light"]]) {
     await page.setViewportSize({ width, height: 700 });
@@ -59,4 +63,5 @@ export async function checkLook(page, name) {
     assert.deepEqual(violations.map(({ id, nodes }) => `${id}: ${nodes[0].html}`), [], `${name}, ${width}, ${colorScheme}`);
     assert.ok(await page.evaluate(() => document.documentElement.scrollWidth <= innerWidth), `${name} is too wide`);
   }
+  await page.setViewportSize(viewport);
 }

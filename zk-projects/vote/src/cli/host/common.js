@@ -1,7 +1,6 @@
 // The parts that the voter's page and the organiser's page share. `State` in state.rs describes the argument `state`.
 
 export const element = (id) => document.getElementById(id);
-export const create = (tag, properties) => Object.assign(document.createElement(tag), properties);
 /** The id of this vote. A later vote can have the same address. */
 export const vote = document.querySelector("main").dataset.vote;
 
@@ -23,7 +22,10 @@ export async function request(path, options) {
 export const handler = (action) => (event) => {
   event.preventDefault();
   show("problem", "");
-  action().catch(({ message }) => show("problem", message));
+  action().catch(({ message }) => {
+    show("problem", message);
+    element("problem").scrollIntoView({ block: "nearest" });
+  });
 };
 
 /** Calls `render` with each new state until the result replaces the page. All visitors get the same state. */
@@ -56,18 +58,4 @@ export function describe({ stage, voters, expected, ballots, secondsLeft }) {
     voting: `${turnout} The vote ends in ${left}, or when all have voted.`,
     counting: `The vote has ended: ${turnout} The result appears here when the ballots are final and their sum is decrypted.`,
   }[stage];
-}
-
-let listed;
-/** Shows the list of voters if it has changed. `extras` returns more elements for a voter's row. */
-export function listVoters({ voters, revision }, extras = () => []) {
-  if (listed === revision) return;
-  listed = revision;
-  show("count", `Voters (${voters.length})`);
-  const rows = voters.map((voter) => {
-    const row = create("li");
-    row.append(create("bdi", { textContent: voter.name }), ...extras(voter));
-    return row;
-  });
-  element("voters").replaceChildren(...rows);
 }

@@ -1,16 +1,17 @@
 //! The command `serve`: one process that holds a whole vote on a web site.
 //!
-//! `site` answers the browsers, and fills the `roll` of voters. When the roll is closed, `driver`
+//! `site` answers the browsers, and adds each person with an `invitation` to the `roll` of voters. When the roll is closed, `driver`
 //! deploys the contract and leads it to the result. All state is on the chain or in these files, so
 //! the process can be killed at any time:
 //!
 //! ```text
-//! DIR/vote-host/NAME/roll.json      the terms and the registered voters
+//! DIR/vote-host/NAME/roll.json      the terms, the invitations and the registered voters
 //! DIR/vote-host/NAME/password       for the organiser's page
 //! DIR/vote-host/NAME/trustee.key    unless there is a list of trustees
 //! ```
 
 mod driver;
+mod invitation;
 mod roll;
 mod site;
 mod state;
@@ -53,8 +54,8 @@ Without --trustee-list, you are the only trustee, and could decrypt every ballot
 pub(super) struct Serve {
     #[command(flatten)]
     terms: TermsArgs,
-    /// Open the vote as soon as N people have registered, at most 500. Default: you check the
-    /// names and open the vote on the organiser's page
+    /// Open the vote as soon as N people have accepted their invitations, at most 500. Default: you
+    /// open the vote on the organiser's page
     #[arg(long, value_name = "N", value_parser = value_parser!(u16).range(1..=i64::from(MAX_VOTERS)))]
     voters: Option<u16>,
     #[command(flatten)]
@@ -152,25 +153,24 @@ fn lock(folder: &Path) -> Result<File> {
 fn announce(server: &web::Site, path: &Path) -> Result<Secret> {
     let password: String = read_or_create(path, &random_text())?;
     let (url, address) = (&server.url, server.address);
-    notice(format_args!("Share this link:  {url}"));
-    notice(format_args!("Your own page:    {url}/organiser"));
+    notice(format_args!("Invite voters at: {url}/organiser"));
     // The password must not get into a log.
     if std::io::stderr().is_terminal() {
-        notice(format_args!("Its password:     {}", password.trim()));
+        notice(format_args!("Your password:    {}", password.trim()));
     } else {
-        notice(format_args!("Its password is in {}", path.display()));
+        notice(format_args!("Your password is in {}", path.display()));
     }
     notice(format_args!(
         "Listening on {address}. Ctrl-C stops the server, and the same command continues the vote."
     ));
     if url.contains(".localhost") {
         notice(
-            "The link works only on this computer. Other devices need --listen, --url, --tls-cert and --tls-key.",
+            "The links work only on this computer. Other devices need --listen, --url, --tls-cert and --tls-key.",
         );
     }
     Ok(Secret::read(path)?)
 }
 
 fn random_text() -> String {
-    hex::encode(OsRng.r#gen::<[u8; 12]>())
+    hex::encode(OsRng.r#gen::<[u8; 16]>())
 }

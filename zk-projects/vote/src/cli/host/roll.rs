@@ -1,4 +1,5 @@
-//! The list of registered voters. Each change is on the disk before a browser learns of it.
+//! The invitations and the registered voters. Each change is on the disk before a browser learns of
+//! it.
 
 use std::path::{Path, PathBuf};
 
@@ -7,6 +8,7 @@ use ark_bn254::Fr;
 use ark_ff::AdditiveGroup;
 use serde::{Deserialize, Serialize};
 
+use super::invitation::Invitation;
 use crate::cli::deploy::name_is_taken;
 use crate::cli::parameters::Terms;
 use crate::cli::texts::is_invisible;
@@ -20,10 +22,15 @@ pub(super) struct Voter {
     name: String,
     #[serde(with = "proof::field_text")]
     leaf: Fr,
-    /// The number by which the organiser can check that a registration belongs to a person. The
-    /// roll chooses it, and never uses it again.
-    #[serde(default)]
-    number: u64,
+}
+
+/// The request with which a browser accepts an invitation.
+#[derive(Deserialize)]
+pub(super) struct Registration {
+    /// The secret from the link.
+    invitation: String,
+    #[serde(with = "proof::field_text")]
+    leaf: Fr,
 }
 
 #[derive(Clone, Serialize, Deserialize)]
@@ -31,6 +38,8 @@ pub(super) struct Roll {
     /// A random text under which browsers store their secrets for this vote.
     pub(super) id: String,
     pub(super) terms: Terms,
+    pub(super) invitations: Vec<Invitation>,
+    /// The people who have accepted their invitations.
     pub(super) voters: Vec<Voter>,
     /// Number of changes so far.
     pub(super) revision: u64,
@@ -47,15 +56,19 @@ pub(super) struct Roll {
 pub(super) enum Refusal {
     #[error("Registration has ended.")]
     Closed,
-    #[error("Enter a name of 1 to {MAX_NAME_CHARACTERS} visible characters.")]
-    InvalidName,
+    #[error("{0:?} is not a name of 1 to {MAX_NAME_CHARACTERS} visible characters.")]
+    InvalidName(String),
+    #[error("{0:?} would be on the list twice. If these are two people, add a surname.")]
+    NameTaken(String),
+    #[error("This invitation is not valid. Ask the organiser for a new link.")]
+    NotInvited,
     #[error(
-        "This name is already registered. Add your surname, or tell the organiser if another person pretends to be you."
+        "This invitation was already used in another browser. Vote there, or ask the organiser for a new link."
     )]
-    NameTaken,
+    Used,
     #[error("This browser is already registered under another name.")]
     LeafTaken,
-    #[error("The list is full: it has {MAX_VOTERS} voters.")]
+    #[error("You can invite at most {MAX_VOTERS} people.")]
     Full,
     #[error("No voter has registered yet.")]
     Empty,
@@ -65,12 +78,12 @@ pub(super) enum Refusal {
     NotSaved,
 }
 
-type Outcome = std::result::Result<(), Refusal>;
+pub(super) type Outcome = std::result::Result<(), Refusal>;
 
 impl Roll {
     /// Continues the roll in `path`, or begins one. The terms can change only while it is empty.
     pub(super) fn open(path: &Path, terms: Terms, expected: Option<u16>) -> Result<Self> {
-        let saved = Self::read(path)?.filter(|roll| !roll.voters.is_empty());
+        let saved = Self::read(path)?.filter(|roll| !roll.invitations.is_empty());
         let path = path.to_owned();
         let mut roll = match saved {
             Some(saved) if saved.terms != terms => return Err(name_is_taken()),
@@ -82,6 +95,7 @@ impl Roll {
             None => Self {
                 id: super::random_text(),
                 terms,
+                invitations: Vec::new(),
                 voters: Vec::new(),
                 revision: 0,
                 is_closed: false,
@@ -99,7 +113,7 @@ impl Roll {
         }
         serde_json::from_str(&application::read(path)?).map_err(|_| {
             Error::file(path)(
-                "the file is damaged: restore it, or name a new vote with --vote NAME",
+                "the file is damaged or from an earlier version: restore it, or name a new vote with --vote NAME",
             )
         })
     }
@@ -108,52 +122,88 @@ impl Roll {
         self.voters.iter().map(|voter| voter.leaf).collect()
     }
 
-    /// Adds a voter. A browser may repeat this after a lost reply.
-    pub(super) fn register(&mut self, new: &Voter) -> Outcome {
-        if self
-            .voters
-            .iter()
-            .any(|voter| voter.name == new.name && voter.leaf == new.leaf)
-        {
-            return Ok(());
-        }
-        let number = self.revision;
-        let voter = Voter {
-            number,
-            ..new.clone()
-        };
-        self.change(|roll| roll.check(new).map(|()| roll.voters.push(voter)))?;
-        notice(format_args!("Voter {number}: {}", new.name));
-        Ok(())
+    /// Creates an invitation for each name, or none if a name is refused.
+    pub(super) fn invite(&mut self, names: &[String]) -> Outcome {
+        self.change(|roll| {
+            for name in names {
+                roll.check_new_name(name)?;
+                roll.invitations.push(Invitation::new(name));
+            }
+            Ok(())
+        })
     }
 
-    fn check(&self, Voter { name, leaf, .. }: &Voter) -> Outcome {
+    fn check_new_name(&self, name: &str) -> Outcome {
         if name.chars().count() > MAX_NAME_CHARACTERS
             || name.chars().any(is_invisible)
             || name.split(' ').any(str::is_empty)
         {
-            Err(Refusal::InvalidName)
-        } else if *leaf == Fr::ZERO || self.leaves().contains(leaf) {
-            // The empty places of the tree have the leaf 0.
-            Err(Refusal::LeafTaken)
-        } else if self
-            .voters
-            .iter()
-            .any(|voter| voter.name.to_lowercase() == name.to_lowercase())
-        {
-            Err(Refusal::NameTaken)
-        } else if self.voters.len() >= MAX_VOTERS.into() {
-            Err(Refusal::Full)
-        } else {
-            Ok(())
+            return Err(Refusal::InvalidName(name.to_owned()));
         }
+
+        let lowercase = name.to_lowercase();
+        let has_name = |other: &Invitation| other.name.to_lowercase() == lowercase;
+        if self.invitations.iter().any(has_name) {
+            return Err(Refusal::NameTaken(name.to_owned()));
+        }
+
+        if self.invitations.len() >= MAX_VOTERS.into() {
+            return Err(Refusal::Full);
+        }
+        Ok(())
     }
 
-    pub(super) fn remove(&mut self, unwanted: &Voter) -> Outcome {
+    /// Removes a person's invitation, and the registration that has used it.
+    pub(super) fn withdraw(&mut self, name: &str) -> Outcome {
         self.change(|roll| {
-            roll.voters.retain(|voter| voter != unwanted);
+            roll.invitations
+                .retain(|invitation| invitation.name != name);
+            roll.voters.retain(|voter| voter.name != name);
             Ok(())
         })
+    }
+
+    /// Replaces a person's invitation, and removes the registration that has used the old one.
+    pub(super) fn reissue(&mut self, name: &str) -> Outcome {
+        self.change(|roll| {
+            let old = roll.invitations.iter_mut().find(|old| old.name == name);
+            *old.ok_or(Refusal::Outdated)? = Invitation::new(name);
+            roll.voters.retain(|voter| voter.name != name);
+            Ok(())
+        })
+    }
+
+    /// Returns the name on the invitation that has this secret.
+    pub(super) fn invited_name(&self, secret: &str) -> Option<&str> {
+        let invitation = self.invitations.iter().find(|it| it.matches(secret))?;
+        Some(&invitation.name)
+    }
+
+    /// Adds an invited voter. A browser may repeat this after a lost reply.
+    pub(super) fn register(&mut self, request: &Registration) -> Outcome {
+        let name = self.invited_name(&request.invitation);
+        let new = Voter {
+            name: name.ok_or(Refusal::NotInvited)?.to_owned(),
+            leaf: request.leaf,
+        };
+        if self.voters.contains(&new) {
+            return Ok(());
+        }
+
+        self.change(|roll| {
+            if roll.voters.iter().any(|voter| voter.name == new.name) {
+                return Err(Refusal::Used);
+            }
+            // The empty places of the tree have the leaf 0.
+            if new.leaf == Fr::ZERO || roll.leaves().contains(&new.leaf) {
+                return Err(Refusal::LeafTaken);
+            }
+            roll.voters.push(new.clone());
+            Ok(())
+        })?;
+
+        notice(format_args!("Registered: {}", new.name));
+        Ok(())
     }
 
     /// Ends the registration, if the list is still the revision that the organiser has `seen`.

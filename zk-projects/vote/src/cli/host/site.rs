@@ -12,7 +12,7 @@ use web::{
     CSS, HTML, JAVASCRIPT, Method, Origin, Request, Response, StatusCode, TEXT, error, respond,
 };
 
-use super::roll::{Refusal, Roll};
+use super::roll::{Outcome, Refusal, Roll};
 use super::state::{Shared, json};
 use crate::cli::parameters::Terms;
 use crate::paper::BallotPaper;
@@ -30,7 +30,6 @@ struct VoterPage<'a> {
 struct OrganiserPage<'a> {
     id: &'a str,
     terms: &'a Terms,
-    url: &'a str,
 }
 
 pub(super) struct VoteSite {
@@ -59,15 +58,7 @@ impl VoteSite {
                 }
                 .to_string(),
             ),
-            organiser_page: respond(
-                HTML,
-                OrganiserPage {
-                    id,
-                    terms,
-                    url: &url,
-                }
-                .to_string(),
-            ),
+            organiser_page: respond(HTML, OrganiserPage { id, terms }.to_string()),
             shared,
             url,
             password,
@@ -114,14 +105,24 @@ impl VoteSite {
 
     fn post(&self, path: &str, request: &Request) -> Response {
         match path {
-            "/register" => self.edit_roll(request, Roll::register),
+            "/invitation" => self.invited_name(request),
+            "/register" => self.edit_roll(request, |roll, new| roll.register(&new)),
             "/ballot" => self.relay(request.body()),
             _ if path.starts_with("/organiser/") && !self.is_organiser(request) => {
                 error(StatusCode::FORBIDDEN, "The password is wrong.")
             }
             "/organiser/login" => self.shared.state(),
-            "/organiser/remove" => self.edit_roll(request, Roll::remove),
-            "/organiser/open" => self.edit_roll(request, |roll, seen| roll.close(*seen)),
+            "/organiser/invitations" => self.cards(),
+            "/organiser/invite" => {
+                self.edit_roll(request, |roll, names: Vec<_>| roll.invite(&names))
+            }
+            "/organiser/reissue" => {
+                self.edit_roll(request, |roll, name: String| roll.reissue(&name))
+            }
+            "/organiser/withdraw" => {
+                self.edit_roll(request, |roll, name: String| roll.withdraw(&name))
+            }
+            "/organiser/open" => self.edit_roll(request, Roll::close),
             _ => web::not_found(),
         }
     }
@@ -132,16 +133,29 @@ impl VoteSite {
         given.is_some_and(|given| self.password.matches(given))
     }
 
+    /// Replies with the name on the invitation whose secret is the request's body, or with `null`.
+    fn invited_name(&self, request: &Request) -> Response {
+        let secret = String::from_utf8_lossy(request.body());
+        json(&self.shared.roll().invited_name(&secret))
+    }
+
+    fn cards(&self) -> Response {
+        // Voters must not wait for the roll while the QR codes are computed.
+        let invitations = self.shared.roll().invitations.clone();
+        let cards = invitations.iter().map(|it| it.card(&self.url));
+        json(&Vec::from_iter(cards))
+    }
+
     /// Calls `edit` with the request's JSON body, and replies with the new state.
     fn edit_roll<T: DeserializeOwned>(
         &self,
         request: &Request,
-        edit: fn(&mut Roll, &T) -> Result<(), Refusal>,
+        edit: fn(&mut Roll, T) -> Outcome,
     ) -> Response {
         let Ok(body) = serde_json::from_slice(request.body()) else {
             return error(StatusCode::BAD_REQUEST, "The request is malformed.");
         };
-        let outcome = edit(&mut self.shared.roll(), &body);
+        let outcome = edit(&mut self.shared.roll(), body);
         match outcome {
             Ok(()) => self.shared.state(),
             Err(refusal @ Refusal::NotSaved) => error(StatusCode::SERVICE_UNAVAILABLE, refusal),

@@ -1,5 +1,5 @@
-// The voter's page. It sends two things: a name with a leaf, and later an encrypted ballot. They have no value in common.
-import { describe, element, follow, handler, listVoters, request, show, vote } from "/common.js";
+// The voter's page. It sends two things: an invitation with a leaf, and later an encrypted ballot. They have no value in common.
+import { describe, element, follow, handler, request, show, vote } from "/common.js";
 import { load, run } from "/prover/index.js";
 
 /** Milliseconds after which a ballot that is not on the chain is sent again. */
@@ -14,7 +14,15 @@ const storeOnce = (name, create) =>
     return stored(name);
   });
 
+/** Returns the secret in the page's address, or null. */
+const invitation = () => new URLSearchParams(location.hash.slice(1)).get("invitation");
+const ownEntry = () => state.voters.find((voter) => voter.leaf === stored("voter")?.leaf);
+
 let state;
+/** The name on the invitation. It is null if the invitation is not valid, and undefined until the server has answered. */
+let invitedName;
+/** The revision of the list of voters that the page shows. */
+let listed;
 /** The text for the step that is running, if there is one. */
 let activity;
 let loading;
@@ -29,15 +37,26 @@ function prover() {
 
 /** Returns what this voter sees: a text, its style, a form, and whether work is going on. */
 function view() {
-  const [leaf, ballot] = [stored("voter")?.leaf, stored("ballot")];
-  const entry = state.voters.find((voter) => voter.leaf === leaf);
+  const ballot = stored("ballot");
+  const entry = ownEntry();
+
   if (activity) return { text: activity, isWorking: true };
-  if (!entry && state.stage === "registration") return { form: "register", text: leaf && "You are not on the list of voters." };
+  if (invitation()) return viewOfInvitation(entry);
+  if (!entry && state.stage === "registration") return { text: "You are not on the list of voters. To register, open the personal link that the organiser gives you." };
   if (!entry) return { text: "You cannot vote here: registration has ended, and this browser is not on the list. If you registered in another browser, vote there. The result will appear on this page." };
   if (ballot) return viewOfBallot(ballot);
   if (state.stage === "voting") return { form: "ballot" };
   if (state.stage === "counting") return { text: "You have not voted in this browser." };
-  return { style: "good", text: `You are registered as ${entry.name}, number ${entry.number}. Your ballot will appear here.`, isWorking: state.stage === "opening" };
+  return { style: "good", text: `You are registered as ${entry.name}. Your ballot will appear here.`, isWorking: state.stage === "opening" };
+}
+
+function viewOfInvitation(entry) {
+  const isUsed = state.voters.some(({ name }) => name === invitedName);
+
+  if (entry) return { style: "bad", text: `This browser is already registered as ${entry.name}. Another person needs another browser.` };
+  if (!invitedName) return { style: "bad", text: "This invitation is not valid. Ask the organiser for a new link." };
+  if (isUsed) return { style: "bad", text: "This invitation was already used in another browser. Vote there, or ask the organiser for a new link." };
+  return { form: "register", text: `This invitation is for ${invitedName}.` };
 }
 
 function viewOfBallot({ receipt, fingerprint }) {
@@ -48,14 +67,31 @@ function viewOfBallot({ receipt, fingerprint }) {
   return { text: "Step 3 of 3: sending your ballot. Keep this page open …", isWorking: true };
 }
 
+function listVoters() {
+  if (listed === state.revision) return;
+  listed = state.revision;
+
+  const rows = state.voters.map(({ name }) => Object.assign(document.createElement("li"), { textContent: name }));
+  element("voters").replaceChildren(...rows);
+  show("count", `Voters (${rows.length})`);
+}
+
+/** Removes an invitation that has no more use from the address. Until then, the voter can move the page to another browser. */
+function dropSpentInvitation() {
+  const isAccepted = invitedName && ownEntry()?.name === invitedName;
+  if (invitation() && (isAccepted || state.stage !== "registration")) history.replaceState(null, "", "/");
+}
+
 function render() {
+  dropSpentInvitation();
+
   const { text = "", style = "", form, isWorking } = view();
   show("own", text);
   element("own").className = style;
   for (const id of ["register", "ballot"]) element(id).hidden = form !== id;
   element("working").hidden = !isWorking;
   show("stage", describe(state));
-  listVoters(state);
+  listVoters();
 }
 
 function setActivity(text) {
@@ -67,7 +103,7 @@ function setActivity(text) {
 async function register() {
   setActivity("Creating your secret …");
   const { leaf } = await storeOnce("voter", () => run("vote-new-voter"));
-  const body = JSON.stringify({ name: element("name").value.normalize().trim().replace(/\s+/g, " "), leaf });
+  const body = JSON.stringify({ invitation: invitation(), leaf });
   state = await (await request("/register", { method: "POST", body })).json();
 }
 
@@ -97,11 +133,17 @@ async function deliver() {
   );
 }
 
+addEventListener("hashchange", () => location.reload());
 element("register").onsubmit = handler(() => register().finally(setActivity));
 element("ballot").onsubmit = handler(() => cast().finally(setActivity).then(deliver));
 
 if (isSecureContext) {
-  follow((latest) => {
+  follow(async (latest) => {
+    // After the registration, this request would tell the server who is about to vote.
+    if (invitation() && invitedName === undefined && latest.stage === "registration") {
+      invitedName = await (await request("/invitation", { method: "POST", body: invitation() })).json();
+    }
+
     // The reply to a registration can overtake an earlier reply.
     if (state && latest.revision < state.revision) return;
     state = latest;
