@@ -17,6 +17,14 @@ async function fetchList() {
   return response.arrayBuffer();
 }
 
+/** Returns an element for a site's address. A line that is too long breaks between the parts of the address. */
+function address(text) {
+  const span = document.createElement("span");
+  span.className = "address";
+  for (const part of text.split(/(?=\.|:\d)/)) span.append(part, document.createElement("wbr"));
+  return span;
+}
+
 function fail(error) {
   element("review").hidden = true;
   show("status", "");
@@ -34,13 +42,14 @@ async function review(wallet, loading) {
   const inputs = () => [request, list, String(Math.floor(Date.now() / 1000))];
   const stored = localStorage.getItem(historyKey);
   const found = await call("login-review", stored ?? "", ...inputs());
-  show("service", found.service);
+  element("service").replaceChildren(address(found.service));
   show("policy", found.policy);
   show("name", found.name);
   show("known", found.isKnown ? "like last time" : "only at this site");
   show("holders", `The issuer's list has ${found.holders.toLocaleString("en")} ${found.holders === 1 ? "entry" : "entries"}. ${found.holders < 10 ? "With so few, the issuer can guess who you are." : "You are hidden among those that meet these conditions."}`);
   show("changed", found.warning ? `The question has changed. ${found.warning}` : "");
   show("status", "");
+  element("choose").hidden = true;
   element("review").hidden = false;
   enableSoon();
   element("agree").onclick = () => {
@@ -48,7 +57,7 @@ async function review(wallet, loading) {
     if (localStorage.getItem(historyKey) !== stored) return review(wallet, loading).catch(fail);
     localStorage.setItem(historyKey, found.entry);
     if (!remembered && element("remember").checked) localStorage.setItem(WALLET, wallet);
-    element("review").hidden = element("choose").hidden = true;
+    element("review").hidden = true;
     show("status", "Creating the proof …");
     call("login-answer", ...inputs())
       .then((answer) => location.replace(`${found.service}/login#answer=${answer}`))
@@ -81,7 +90,7 @@ if (URL.canParse(service) && request) {
   const digest = document.querySelector("main").dataset.key;
   const loading = Promise.all([load(`/${digest}.zkey`, { digest }), fetchList()]);
   loading.catch(fail);
-  show("title", `Log in to ${new URL(service).host}`);
+  element("title").replaceChildren("Log in to ", address(new URL(service).host));
   if (remembered) review(remembered, loading).catch(fail);
   else element("choose").hidden = false;
   element("file").onchange = ({ target }) => target.files[0]?.slice(0, 1024).text().then((wallet) => review(wallet, loading)).catch(fail);

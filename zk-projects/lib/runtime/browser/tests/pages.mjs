@@ -52,6 +52,11 @@ async function login() {
   await startLogin(page, shop, "ann");
   await page.getByText("list has 2 entries").waitFor();
   await checkLook(page, "wallet");
+
+  await page.setViewportSize({ width: 375, height: 600 });
+  const button = await page.getByRole("button", { name: "Agree" }).boundingBox();
+  assert.ok(button.y + button.height <= 600, "the button is below a phone's first screen");
+
   const [name, before] = [await page.locator("#name").textContent(), requests.length];
   assert.equal(await agree(page), `Hello, ${name}`);
   await checkLook(page, "greeting");
