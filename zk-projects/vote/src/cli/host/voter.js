@@ -14,11 +14,11 @@ const storeOnce = (name, create) =>
     return stored(name);
   });
 
-/** Returns the secret in the page's address, or null. */
-const invitation = () => new URLSearchParams(location.hash.slice(1)).get("invitation");
 const ownEntry = () => state.voters.find((voter) => voter.leaf === stored("voter")?.leaf);
 
 let state;
+/** The secret in the page's address, or null. */
+let invitation = new URLSearchParams(location.hash.slice(1)).get("invitation");
 /** The name on the invitation. It is null if the invitation is not valid, and undefined until the server has answered. */
 let invitedName;
 /** The revision of the list of voters that the page shows. */
@@ -41,7 +41,7 @@ function view() {
   const entry = ownEntry();
 
   if (activity) return { text: activity, isWorking: true };
-  if (invitation()) return viewOfInvitation(entry);
+  if (invitation) return viewOfInvitation(entry);
   if (!entry && state.stage === "registration") return { text: "You are not on the list of voters. To register, open the personal link that the organiser gives you." };
   if (!entry) return { text: "You cannot vote here: registration has ended, and this browser is not on the list. If you registered in another browser, vote there. The result will appear on this page." };
   if (ballot) return viewOfBallot(ballot);
@@ -79,7 +79,10 @@ function listVoters() {
 /** Removes an invitation that has no more use from the address. Until then, the voter can move the page to another browser. */
 function dropSpentInvitation() {
   const isAccepted = invitedName && ownEntry()?.name === invitedName;
-  if (invitation() && (isAccepted || state.stage !== "registration")) history.replaceState(null, "", "/");
+  if (invitation && (isAccepted || state.stage !== "registration")) {
+    invitation = null;
+    history.replaceState(null, "", "/");
+  }
 }
 
 function render() {
@@ -103,7 +106,7 @@ function setActivity(text) {
 async function register() {
   setActivity("Creating your secret …");
   const { leaf } = await storeOnce("voter", () => run("vote-new-voter"));
-  const body = JSON.stringify({ invitation: invitation(), leaf });
+  const body = JSON.stringify({ invitation, leaf });
   state = await (await request("/register", { method: "POST", body })).json();
 }
 
@@ -140,8 +143,8 @@ element("ballot").onsubmit = handler(() => cast().finally(setActivity).then(deli
 if (isSecureContext) {
   follow(async (latest) => {
     // After the registration, this request would tell the server who is about to vote.
-    if (invitation() && invitedName === undefined && latest.stage === "registration") {
-      invitedName = await (await request("/invitation", { method: "POST", body: invitation() })).json();
+    if (invitation && invitedName === undefined && latest.stage === "registration") {
+      invitedName = await (await request("/invitation", { method: "POST", body: invitation })).json();
     }
 
     // The reply to a registration can overtake an earlier reply.
