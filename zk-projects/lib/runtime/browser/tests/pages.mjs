@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { fileURLToPath, pathToFileURL } from "node:url";
-import { voteOnNode, voteWithTrustee } from "./served-vote.mjs";
+import { invitations, voteOnNode, voteWithTrustee } from "./served-vote.mjs";
 import { checkLook, launch, place, run, serve } from "./support.mjs";
 
 const golden = (name) => fileURLToPath(new URL(`../../../../proof/tests/golden/ranges/${name}`, import.meta.url));
@@ -52,6 +52,11 @@ async function login() {
   await startLogin(page, shop, "ann");
   await page.getByText("list has 2 entries").waitFor();
   await checkLook(page, "wallet");
+
+  await page.setViewportSize({ width: 375, height: 600 });
+  const button = await page.getByRole("button", { name: "Agree" }).boundingBox();
+  assert.ok(button.y + button.height <= 600, "the button is below a phone's first screen");
+
   const [name, before] = [await page.locator("#name").textContent(), requests.length];
   assert.equal(await agree(page), `Hello, ${name}`);
   await checkLook(page, "greeting");
@@ -149,7 +154,7 @@ async function vote() {
 }
 
 try {
-  await { login, prover, vote, voteOnNode, voteWithTrustee }[process.argv[2]](newPage);
+  await { invitations, login, prover, vote, voteOnNode, voteWithTrustee }[process.argv[2]](newPage);
 } finally {
   await browser.close();
 }
