@@ -5,18 +5,16 @@ pragma solidity 0.8.37;
 /// @dev The address of each contract depends on its creation code and arguments. So anyone can check which constructor has run, which a
 ///      comparison of the deployed code does not show.
 contract Creator {
-    /// The contracts were created in this block. `digest` is the hash of the deployment's parameters, keys and files.
-    event Created(bytes32 digest);
-
     /// Another transaction of the account is pending or came first. Deploy again when it is in a block.
     error UnplannedAddress();
 
     /// @param planned The address of this contract, from which the addresses in the constructors' arguments were computed.
     /// @param salt A random number. With it, two chains with the same id get different addresses, and so different nullifiers.
+    /// @param digest The hash of the deployment's parameters, keys and files.
     /// @param codes The creation code of each contract, followed by its arguments.
     constructor(address planned, bytes32 salt, bytes32 digest, bytes[] memory codes) {
         if (address(this) != planned) revert UnplannedAddress();
-        emit Created(digest);
+
         for (uint256 i = 0; i < codes.length; i++) {
             bytes memory code = codes[i];
             assembly {
@@ -26,6 +24,12 @@ contract Creator {
                     revert(0, returndatasize())
                 }
             }
+        }
+
+        // The code of this contract is STOP and the digest. Unlike an event, code is never pruned, and needs no search.
+        bytes memory runtime = bytes.concat(hex"00", digest);
+        assembly {
+            return(add(runtime, 32), mload(runtime))
         }
     }
 }

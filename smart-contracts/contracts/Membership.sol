@@ -28,6 +28,7 @@ contract Membership is Roots {
         if (isUsed[scope][nullifier]) revert AlreadySignalled();
         isUsed[scope][nullifier] = true;
         emit Signalled(topic, nullifier, message);
+        recordEvent(bytes.concat(topic, abi.encode(nullifier, message)));
         // Refuses a nullifier that is not below r: it would be another key of the same member.
         uint256[] memory inputs = new uint256[](4);
         inputs[0] = provedRoot;

@@ -1,13 +1,14 @@
 // SPDX-License-Identifier: MIT OR Apache-2.0
 pragma solidity 0.8.37;
 
+import {EventChecksum} from "./EventChecksum.sol";
 import {IVerifier, requireVerifier} from "./IVerifier.sol";
 import {MerkleTree} from "./MerkleTree.sol";
 
 /// @title A pool of equal deposits in ether, from which one can withdraw without showing which deposit was one's own
 /// @dev Public inputs of the statement: root, nullifierHash, context. The contract computes the context itself from the chain, its
 ///      own address and the call, so that nobody who sees a proof can change where the money goes or use it elsewhere.
-contract Mixer is MerkleTree {
+contract Mixer is MerkleTree, EventChecksum {
     /// A deposit must be exactly the denomination.
     error WrongValue(uint256 expected);
     /// This commitment was already deposited.
@@ -23,7 +24,7 @@ contract Mixer is MerkleTree {
     /// The transaction needs a higher gas limit, so that the recipient gets all of its gas.
     error TooLittleGas();
 
-    event Deposited(uint256 indexed commitment, uint256 index, uint256 root);
+    event Deposited(uint256 indexed commitment, uint256 index, uint256 root, address sender);
     event Withdrawn(uint256 indexed nullifierHash, address recipient, address relayer, uint256 fee);
 
     /// Gas that the code of a recipient or relayer may use. Without a limit, a recipient could use up all the gas of its relayer.
@@ -50,7 +51,8 @@ contract Mixer is MerkleTree {
         if (isDeposited[commitment]) revert CommitmentTaken();
         isDeposited[commitment] = true;
         (uint256 index, uint256 root) = insert(commitment);
-        emit Deposited(commitment, index, root);
+        emit Deposited(commitment, index, root, msg.sender);
+        recordEvent(abi.encode(commitment, index, root, msg.sender));
     }
 
     function withdraw(
@@ -66,6 +68,7 @@ contract Mixer is MerkleTree {
         if (isSpent[nullifierHash]) revert AlreadySpent();
         isSpent[nullifierHash] = true;
         emit Withdrawn(nullifierHash, recipient, relayer, fee);
+        recordEvent(abi.encode(nullifierHash, recipient, relayer, fee));
         // Refuses a nullifier that is not below r: it would be another key of the same note.
         uint256[] memory inputs = new uint256[](3);
         inputs[0] = root;

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: MIT OR Apache-2.0
 pragma solidity 0.8.37;
 
+import {EventChecksum} from "./EventChecksum.sol";
 import {GROUP_ORDER, IVerifier, requireVerifier} from "./IVerifier.sol";
 import {Payload} from "./Payload.sol";
 import {Poseidon3} from "./generated/Poseidon3.sol";
@@ -12,7 +13,7 @@ import {Poseidon4} from "./generated/Poseidon4.sol";
 ///
 ///      The contract stores only the hash of a request, so a caller passes the request from the event `Queued`. The request that opened
 ///      an account names the account's owner.
-contract Rollup {
+contract Rollup is EventChecksum {
     /// Only the operator can submit a batch.
     error NotOperator();
     /// A batch must have 1 to 64 places, and the operator must have 1 second to 30 days for a request.
@@ -80,12 +81,12 @@ contract Rollup {
     /// Seconds that a request may wait. After this time anyone can freeze the rollup.
     uint256 public immutable exitDelay;
 
-    uint256 public root;
     /// Index of the oldest waiting request.
     uint64 public processed;
     uint64 private queued;
     uint32 private accounts = 1;
     bool public frozen;
+    uint256 public root;
     mapping(uint256 index => bytes32 hash) private requests;
     mapping(uint256 account => bool) private hasWaitingExit;
     /// Wei that have left the account, and wait for `withdraw`.
@@ -166,6 +167,7 @@ contract Rollup {
         }
         root = newRoot;
         emit Batch(newRoot, operations);
+        recordEvent(abi.encode(newRoot, operations));
         Payload.verify(verifier, proof, commitment, words);
     }
 
@@ -184,6 +186,7 @@ contract Rollup {
         if (oldest.index != processed || block.timestamp < oldest.time + exitDelay) revert NotOverdue();
         frozen = true;
         emit Frozen();
+        recordEvent("");
     }
 
     /// Pays the balance of an account of a frozen rollup to its owner, and all that the contract still owes to the account.
@@ -220,8 +223,10 @@ contract Rollup {
 
     function enqueue(uint256 operation, uint256[2] memory key) private notFrozen {
         Request memory request = Request(queued++, uint64(block.timestamp), msg.sender, operation | QUEUED, key);
-        requests[request.index] = keccak256(abi.encode(request));
+        bytes memory encoded = abi.encode(request);
+        requests[request.index] = keccak256(encoded);
         emit Queued(request);
+        recordEvent(encoded);
     }
 
     /// Checks that `operation` carries out the oldest waiting request, and returns the request's key.
@@ -249,6 +254,7 @@ contract Rollup {
     function forget(Request calldata request) private {
         delete requests[request.index];
         emit PaidOut(request.index);
+        recordEvent(abi.encode(request.index));
     }
 
     function pay(uint256 amount) private {

@@ -1,12 +1,13 @@
 // SPDX-License-Identifier: MIT OR Apache-2.0
 pragma solidity 0.8.37;
 
+import {EventChecksum} from "./EventChecksum.sol";
 import {GROUP_ORDER} from "./IVerifier.sol";
 
 /// @title The root of a list from which entries can be removed
 /// @dev A replaced root stays valid for `grace` seconds, so that proofs which are on their way survive a change of the list. The time
 ///      counts from the replacement, not from the creation of the root (Semaphore, issue 1093).
-contract Roots {
+contract Roots is EventChecksum {
     /// Only the administrator can change the list.
     error NotAdministrator();
     /// A root must be a field element other than 0.
@@ -48,5 +49,6 @@ contract Roots {
         if (root_ == 0 || root_ >= GROUP_ORDER) revert InvalidRoot();
         root = root_;
         emit RootChanged(root_);
+        recordEvent(abi.encode(root_));
     }
 }

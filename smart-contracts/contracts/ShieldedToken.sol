@@ -4,6 +4,7 @@ pragma solidity 0.8.37;
 import {IERC20} from "@openzeppelin/contracts/token/ERC20/IERC20.sol";
 import {SafeERC20} from "@openzeppelin/contracts/token/ERC20/utils/SafeERC20.sol";
 import {ReentrancyGuardTransient} from "@openzeppelin/contracts/utils/ReentrancyGuardTransient.sol";
+import {EventChecksum} from "./EventChecksum.sol";
 import {IVerifier, requireVerifier} from "./IVerifier.sol";
 import {MerkleTree} from "./MerkleTree.sol";
 import {Poseidon2} from "./generated/Poseidon2.sol";
@@ -13,7 +14,7 @@ import {Poseidon4} from "./generated/Poseidon4.sol";
 /// @dev Public inputs of the statement: root, pair, spend, context. Two notes are spent and two are made by each call; amountIn tokens
 ///      come in from the caller and amountOut go out. pair = P2(commitments) is the one leaf that is inserted; spend = P4(nullifiers,
 ///      amountIn, amountOut); the context binds chain, contract, token, receivers and ciphertexts.
-contract ShieldedToken is MerkleTree, ReentrancyGuardTransient {
+contract ShieldedToken is MerkleTree, EventChecksum, ReentrancyGuardTransient {
     // The pool uses the `try` functions, so that a token's error cannot be mistaken for one of the errors below.
     using SafeERC20 for IERC20;
 
@@ -54,7 +55,7 @@ contract ShieldedToken is MerkleTree, ReentrancyGuardTransient {
     event Spent(uint256 indexed nullifier);
     /// The commitments under leaf `index`, and for each what its owner needs to find and open it.
     event NotesCreated(uint256 index, uint256 root, uint256[2] commitments, bytes[2] ciphertexts);
-    event TokensMoved(uint256 amountIn, uint256 amountOut, address recipient, address relayer, uint256 fee);
+    event TokensMoved(uint256 amountIn, uint256 amountOut, address recipient, address relayer, uint256 fee, address sender);
 
     /// P3(0, 0, 0): the commitment to a note without value, owner and blinding. A call whose new notes are both this note provably keeps
     /// no tokens in them, and inserts no leaf. Such a call can withdraw from a full pool.
@@ -101,8 +102,10 @@ contract ShieldedToken is MerkleTree, ReentrancyGuardTransient {
         if (t.commitments[0] != EMPTY_NOTE || t.commitments[1] != EMPTY_NOTE) {
             (uint256 index, uint256 root) = insert(pair);
             emit NotesCreated(index, root, t.commitments, t.ciphertexts);
+            recordEvent(abi.encode(index, root, t.commitments, t.ciphertexts));
         }
-        emit TokensMoved(t.amountIn, t.amountOut, t.recipient, t.relayer, t.fee);
+        emit TokensMoved(t.amountIn, t.amountOut, t.recipient, t.relayer, t.fee, msg.sender);
+        recordEvent(abi.encode(t.amountIn, t.amountOut, t.recipient, t.relayer, t.fee, msg.sender));
         receiveTokens(t.amountIn);
         sendTokens(t.recipient, t.amountOut - t.fee);
         sendTokens(t.relayer, t.fee);
@@ -137,6 +140,7 @@ contract ShieldedToken is MerkleTree, ReentrancyGuardTransient {
         if (isSpent[nullifier]) revert AlreadySpent(nullifier);
         isSpent[nullifier] = true;
         emit Spent(nullifier);
+        recordEvent(abi.encode(nullifier));
     }
 
     function spendOf(Transaction calldata t) private pure returns (uint256) {

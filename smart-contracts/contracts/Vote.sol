@@ -2,6 +2,7 @@
 pragma solidity 0.8.37;
 
 import {BabyJubjub} from "./BabyJubjub.sol";
+import {EventChecksum} from "./EventChecksum.sol";
 import {GROUP_ORDER, IVerifier, requireVerifier} from "./IVerifier.sol";
 import {Payload} from "./Payload.sol";
 
@@ -9,7 +10,7 @@ import {Payload} from "./Payload.sol";
 /// @dev The order of calls: each trustee `join`s, each trustee `confirm`s, voters `cast`, `close`, trustees `share`, `tally`.
 ///      A ballot is two ElGamal ciphertexts (A, B), stored as A.x, A.y, B.x, B.y. Option i is digit i / 2 of message i % 2, in the radix
 ///      `voters + 1`. The last option has no digit: it gets the remaining ballots. The crate `vote` describes both statements.
-contract Vote {
+contract Vote is EventChecksum {
     using BabyJubjub for BabyJubjub.Point;
 
     /// A vote needs a root, a duration, 2 to 9 options, 1 to 16 different trustees, a threshold of at most their number, and 1 to 2^20
@@ -134,6 +135,7 @@ contract Vote {
             if (i < threshold) coefficients[i][1] = 1;
         }
         emit Created(setup);
+        recordEvent(abi.encode(setup));
     }
 
     /// Adds a trustee's polynomial. The proof shows that the trustee knows the first coefficient. Without it, the last trustee could
@@ -155,6 +157,7 @@ contract Vote {
             coefficients[i] = sum.coordinates();
         }
         emit Joined(number, own, encryptedShares, signature, proof);
+        recordEvent(abi.encode(number, own, encryptedShares, signature, proof));
         uint256[] memory words = new uint256[](11);
         words[0] = contextOf(number, Step.Joined);
         for (uint256 i = 0; i < 2; ++i) {
@@ -180,6 +183,7 @@ contract Vote {
         totals = [BabyJubjub.GX, BabyJubjub.GY, x, y, BabyJubjub.GX, BabyJubjub.GY, x, y];
         end = uint64(block.timestamp + duration);
         emit Opened(end);
+        recordEvent(abi.encode(end));
     }
 
     /// Adds a ballot to the totals. Any account may send it.
@@ -189,6 +193,7 @@ contract Vote {
         if (++ballots > voters) revert TooManyBallots();
         hasVoted[nullifier] = true;
         emit Cast(nullifier, ciphertexts, proof);
+        recordEvent(abi.encode(nullifier, ciphertexts, proof));
         uint256[] memory words = new uint256[](15);
         words[0] = root;
         words[1] = nullifier;
@@ -213,6 +218,7 @@ contract Vote {
         end = 0;
         closedTotals = keccak256(abi.encode(totals[0], totals[1], totals[4], totals[5]));
         emit Closed();
+        recordEvent("");
     }
 
     /// Publishes a trustee's share of the decryption. `values` are the trustee's public key, the points A of both totals, and the
@@ -240,6 +246,7 @@ contract Vote {
         if (bytes30(keyHash) != confirmedKey) revert WrongKey();
         words[0] = contextOf(number, Step.Shared);
         emit Shared(number, points, proof);
+        recordEvent(abi.encode(number, points, proof));
         verify(trusteeVerifier, proof, commitment, words);
     }
 
@@ -262,6 +269,7 @@ contract Vote {
         }
         counts = claimed;
         emit Result(claimed);
+        recordEvent(abi.encode(claimed));
     }
 
     /// Returns the number of votes for each option, or an empty list before `tally`.

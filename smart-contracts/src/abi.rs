@@ -8,7 +8,11 @@
 
 use alloy_sol_types::sol;
 
-sol! { #[sol(all_derives)] Creator, "artifacts/Creator.json" }
+sol! {
+    interface EventChecksum {
+        function eventChecksum() external view returns (bytes11);
+    }
+}
 sol! { #[sol(all_derives)] Mixer, "artifacts/Mixer.json" }
 sol! { #[sol(all_derives)] ShieldedToken, "artifacts/ShieldedToken.json" }
 sol! { #[sol(all_derives)] Registry, "artifacts/Registry.json" }
@@ -35,6 +39,7 @@ sol! {
 sol! { #[sol(all_derives)] DemoToken, "artifacts/DemoToken.json" }
 sol! { #[sol(all_derives)] HostileToken, "artifacts/HostileToken.json" }
 sol! { #[sol(all_derives)] HostileRecipient, "artifacts/HostileRecipient.json" }
+sol! { #[sol(all_derives)] Mint, "artifacts/Mint.json" }
 sol! { #[sol(all_derives)] Batch, "artifacts/Batch.json" }
 sol! { #[sol(all_derives)] Hashes, "artifacts/Hashes.json" }
 sol! { #[sol(all_derives)] Tree, "artifacts/Tree.json" }

@@ -106,6 +106,7 @@ artifacts! {
     HOSTILE_RECIPIENT = "HostileRecipient": "A receiver of ether whose errors a test can choose.";
     PLAIN_LIGHT_CLIENT = "PlainLightClient": "A light client without a proof, for the comparison of gas.";
     BATCH = "Batch": "A contract that calls another contract several times, for tests.";
+    MINT = "Mint": "A sum that anyone can raise, for tests.";
     HASHES = "Hashes": "The hash libraries as callable functions, for tests.";
     TREE = "Tree": "A contract with only a Merkle tree, for tests.";
 }

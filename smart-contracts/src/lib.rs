@@ -5,6 +5,7 @@
 //! | [`contracts`] | the compiled contracts |
 //! | [`abi`] | their calls, errors and events |
 //! | [`verifier`] | verifier contracts for new keys, created without a compiler |
+//! | [`events`] | the checksum of a contract's events |
 //! | [`evm`] | the local EVM |
 //! | [`words`] | conversion of field elements and proofs to arguments of the contracts |
 //!
@@ -12,6 +13,7 @@
 
 pub mod abi;
 pub mod contracts;
+pub mod events;
 pub mod evm;
 pub mod verifier;
 pub mod words;

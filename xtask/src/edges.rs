@@ -84,7 +84,7 @@ const TABLE: &[(&str, &str)] = &[
         "storage secrets command-line program proof smart-contracts chain",
     ),
     ("web", "secrets command-line chain"),
-    ("relayer", "smart-contracts chain application web"),
+    ("relayer", "proof smart-contracts chain application web"),
     ("mixer", APPLICATION),
     ("token-transfer", APPLICATION),
     ("merkle-proof", APPLICATION),

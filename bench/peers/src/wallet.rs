@@ -118,7 +118,7 @@ impl<'p> Pool<'p> {
         measure("deposit", &format!("--note {user}.note"))?;
         let report = measure(
             "withdraw",
-            &format!("--note {user}.note --to {ACCOUNT} --pay-gas-myself"),
+            &format!("--note {user}.note --to {ACCOUNT} --pay-gas-myself --allow-link"),
         )?;
         if report["deposits"] != self.deposits + run as u64 + 1 {
             return Err(wrong(format!(

@@ -54,17 +54,16 @@ impl LightClient {
     /// Returns the contract's committee. The contract has only its hash, so the members of a new
     /// committee come from the cluster.
     fn current_committee(&self, chain: &Snapshot, cluster: &Cluster) -> Result<Committee> {
-        let mut changes = chain.events_of::<Contract::CommitteeChanged>(self.contract)?;
-        let missing = "the Ethereum node has no events of the light client: try another --rpc-url";
-        let last = changes.pop().ok_or_else(|| Error::new(missing))?;
-        let (epoch, node) = (last.epoch, &cluster.node);
+        let address = self.contract.address;
+        let epoch = chain.view(address, &Contract::epochCall {})?;
         if epoch == self.committee.epoch {
             return Ok(self.committee.clone());
         }
         let handover = cluster.handover(epoch.saturating_sub(1))?;
         let members = handover.unwrap_or_default().members;
         let committee = Committee { epoch, members };
-        if last.committee != committee.hash() {
+        if chain.view(address, &Contract::committeeCall {})? != committee.hash() {
+            let node = &cluster.node;
             return Err(Error::new(format_args!(
                 "{node} does not know the contract's committee {epoch}: try another --node"
             )));

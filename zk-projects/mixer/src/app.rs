@@ -25,7 +25,7 @@ pub enum MixerError {
     Store(#[from] StoreError),
     /// The commitment is not in the tree.
     #[error(
-        "the note's deposit is not among the contract's {known} deposits: it was never sent, or the chain has dropped it"
+        "the note's deposit is not among the contract's {known} deposits: it was never sent, or the chain has dropped it. Repeat `zk-prove mixer deposit` with this note"
     )]
     NotDeposited {
         /// Number of deposits in the stored state.

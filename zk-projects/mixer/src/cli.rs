@@ -3,6 +3,7 @@
 
 mod language;
 mod pool;
+mod relay;
 mod withdrawal;
 
 use std::path::{Path, PathBuf};
@@ -18,6 +19,7 @@ use relayer::RouteArgs;
 pub use language::Language;
 pub use pool::Parameters;
 use pool::{NAME, Pool};
+pub use relay::offer;
 use withdrawal::Withdrawal;
 
 use crate::Withdraw;
@@ -117,6 +119,9 @@ struct Payment {
     /// `withdraw --proof`
     #[arg(long, value_name = "ETHER", value_parser = Amount::parse_or_zero, conflicts_with = "max_fee")]
     fee: Option<Amount>,
+    /// Withdraw to an account that has made a deposit, although everyone can then link the two
+    #[arg(long)]
+    allow_link: bool,
 }
 
 /// The command `zk-prove mixer`.
@@ -154,7 +159,7 @@ impl Application for App {
                 place,
                 note,
                 payment,
-            } => place.run(|profile| {
+            } => payment.route.run(&place, |profile| {
                 let note = read_secret(&note)?;
                 let (public, private) = Withdrawal::open(profile, &payment)?.input(&note)?;
                 let mut report = Report::value("input", "");
@@ -167,7 +172,7 @@ impl Application for App {
                 note,
                 proof,
                 payment,
-            } => place.run(|profile| {
+            } => payment.route.run(&place, |profile| {
                 let note = note.as_deref().map(read_secret).transpose()?;
                 let withdrawal = Withdrawal::open(profile, &payment)?;
                 if let Some(note) = note {

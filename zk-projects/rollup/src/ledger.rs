@@ -127,12 +127,10 @@ impl Ledger {
         for event in chain.events(contract)? {
             ledger.record(event);
         }
-        let has_gap = (0..)
-            .zip(&ledger.requests)
-            .any(|(index, it)| it.index != index);
-        if has_gap || ledger.processed > ledger.requests.len() {
-            let problem = "the node has left out events of the rollup: use another node";
-            return Err(chain::Error::Other(problem.to_owned()));
+
+        // While anvil mines a block, it shows the new state under the hash of the previous one.
+        if ledger.processed > ledger.requests.len() {
+            return Err(chain::Error::Reorganised);
         }
         Ok(ledger)
     }

@@ -41,7 +41,7 @@ impl Published {
         ))
     }
 
-    fn from_events(chain_id: u64, contract: Address, events: &[Event]) -> Option<Self> {
+    pub(crate) fn from_events(chain_id: u64, contract: Address, events: &[Event]) -> Option<Self> {
         let setup = decoded::<Vote::Created>(events).next()?.setup;
         let mut joined: Vec<Vote::Joined> = decoded(events).collect();
         joined.sort_by_key(|event| event.number);

@@ -74,7 +74,7 @@ impl ApplicationCommand {
         if self.arguments.subcommand_name() == Some("demo") {
             return crate::demo::run_applications(std::slice::from_ref(entry), output);
         }
-        output.finish(&entry.0.run(&self.arguments)?)
+        output.finish(entry.0.run(&self.arguments)?)
     }
 }
 

@@ -74,13 +74,18 @@ pub fn main() -> ExitCode {
         Ok(Outcome::Rejected) => ExitCode::FAILURE,
         Err(error) => {
             command_line::print_to_stderr(format_args!("zk-prove: {error}"));
-            if error.is_misuse() {
+            let code = if error.is_misuse() {
                 ExitCode::from(MISUSE)
             } else if error.took_effect() {
                 ExitCode::from(TOOK_EFFECT)
             } else {
                 ExitCode::FAILURE
+            };
+
+            if let error::CliError::Application(printed) = error {
+                printed.acknowledge();
             }
+            code
         }
     }
 }

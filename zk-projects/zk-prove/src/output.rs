@@ -34,11 +34,11 @@ impl Output {
         self.either(plain, &format!("{json:#}"))
     }
 
-    /// Prints the report of a command that may have sent a transaction.
-    pub(crate) fn finish(self, report: &application::Report) -> Result<Outcome, CliError> {
+    /// Prints the report of a command that may have sent a transaction, and acknowledges it.
+    pub(crate) fn finish(self, report: application::Report) -> Result<Outcome, CliError> {
         match self.either(&report.text, &report.json) {
             Err(error) if report.took_effect => Err(application::Error::took_effect(error).into()),
-            outcome => outcome,
+            outcome => outcome.inspect(|_| report.acknowledge()),
         }
     }
 

@@ -26,6 +26,8 @@ pub enum Fault {
     Error(String),
     /// The proxy answers with this result.
     Result(Value),
+    /// The proxy answers with this whole JSON-RPC reply.
+    Reply(Value),
 }
 
 type Rule = Box<dyn FnMut(&Value) -> Option<Fault> + Send>;
@@ -183,6 +185,7 @@ impl Shared {
                 let reply = json!({"jsonrpc": "2.0", "id": request["id"], "result": result});
                 (200, reply.to_string().into_bytes())
             }
+            Some(Fault::Reply(reply)) => (200, reply.to_string().into_bytes()),
             Some(loss) => return self.lose(&request, &loss),
         };
         write_message(client, &format!("HTTP/1.1 {status} Status"), &body)

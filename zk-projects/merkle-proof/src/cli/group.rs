@@ -38,7 +38,7 @@ pub struct Parameters {
 
 impl Parameters {
     /// Name of the group's contract in the deployment.
-    pub const CONTRACT: &str = "membership";
+    pub(super) const CONTRACT: &str = "membership";
 
     pub(super) fn of_sender(profile: &mut Profile) -> Result<Self> {
         Ok(Self {
@@ -84,8 +84,8 @@ impl<'p> GroupContract<'p> {
     pub(super) fn open(profile: &'p mut Profile, list: Option<&ListSource>) -> Result<Self> {
         let deployment = profile.deployment::<Parameters>(NAME)?;
         let contract = deployment.contract(Parameters::CONTRACT);
-        // The contract's root decides who is a member. Other stored leaves come from an intruder,
-        // or from an `add` that did not finish.
+        // The contract's root decides who is a member. Other stored leaves come from an `add`
+        // that did not finish.
         let root = profile
             .latest()?
             .view(contract.address, &abi::rootCall {})?;

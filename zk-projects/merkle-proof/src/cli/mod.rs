@@ -3,6 +3,7 @@
 
 mod group;
 mod list;
+mod relay;
 
 use std::path::{Path, PathBuf};
 
@@ -18,6 +19,7 @@ use relayer::RouteArgs;
 
 pub use self::group::Parameters;
 use self::group::{GroupContract, NAME, Sent};
+pub use self::relay::offer;
 use crate::Identity;
 
 const EXAMPLES: &str = "\
@@ -170,7 +172,7 @@ impl Application for App {
             } => {
                 let (scope, message) = (scope.unwrap_or_default(), message.unwrap_or_default());
                 let member = secret.as_deref().map(read_secret).transpose()?;
-                place.run(|profile| {
+                route.run(&place, |profile| {
                     let mut group = GroupContract::open(profile, list.as_ref())?;
                     match member {
                         Some(member) => group.signal(&member, &scope, &message, &route),

@@ -13,9 +13,7 @@ use application::{
 use ark_bn254::Fr;
 use ark_std::rand::rngs::OsRng;
 use serde::{Deserialize, Serialize};
-use smart_contracts::abi::Mixer::{
-    Deposited, Withdrawn, depositCall, isKnownRootCall, leafCountCall,
-};
+use smart_contracts::abi::Mixer::{Deposited, Withdrawn, depositCall};
 use smart_contracts::contracts::MIXER;
 use smart_contracts::words::{number, word};
 use storage::kvs::LogEngine;
@@ -86,31 +84,8 @@ impl<'p> Pool<'p> {
         })
     }
 
-    /// Returns the contract's events, after comparing the number of deposits and the last root
-    /// with the contract's state. Some nodes leave out old events without an error.
     pub(super) fn events(&self) -> Result<Vec<Event>> {
-        let (latest, address) = (self.profile.latest()?, self.contract.address);
-        // Ask first: the node may forget this block's state during a long search for events.
-        let expected = latest.view(address, &leafCountCall {})?;
-        let events = latest.events(self.contract)?;
-        let deposits = events
-            .iter()
-            .filter_map(|event| event.decode::<Deposited>(address));
-        let roots = Vec::from_iter(deposits.map(|deposit| deposit.root));
-        let is_known = match roots.last() {
-            Some(&root) => self
-                .profile
-                .latest()?
-                .view(address, &isKnownRootCall { root })?,
-            None => true,
-        };
-        if is_known && expected == U256::from(roots.len()) {
-            return Ok(events);
-        }
-        Err(Error::new(format_args!(
-            "the node's events do not match the contract's {expected} deposits: try again. If that fails, remove the cache {}, and use a node that has all events",
-            self.profile.reader().directory().join("events").display()
-        )))
+        Ok(self.profile.latest()?.events(self.contract)?)
     }
 
     /// Returns the commitment and the root of each deposit.
@@ -152,6 +127,10 @@ impl<'p> Pool<'p> {
         if file.is_file() {
             return self.complete_deposit(file);
         }
+
+        // So would a deposit into a mixer whose earlier deposits cannot be read.
+        self.events()?;
+
         let note = Note::random(
             self.chain_id,
             self.contract.address.into_array(),

@@ -2,9 +2,9 @@
 
 use std::path::Path;
 
-use alloy_primitives::U256;
+use alloy_primitives::{Address, U256};
 use application::{
-    Amount, Error, Event, Profile, Report, Result, SMALL_ANONYMITY_SET, TimedProof, json,
+    Amount, Error, Event, Profile, Report, Result, SMALL_ANONYMITY_SET, TimedProof, json, notice,
 };
 use ark_bn254::Fr;
 use proof::files::json;
@@ -24,6 +24,8 @@ pub(super) struct Withdrawal<'p> {
     events: Vec<Event>,
     route: Route,
     call: ExtData,
+    /// True if the recipient, or the account that pays the gas, has made a deposit.
+    is_linked: bool,
 }
 
 impl Payment {
@@ -57,11 +59,21 @@ impl<'p> Withdrawal<'p> {
             relayer: route.relayer.into_array(),
             fee: payment.fee(&route, pool.denomination)?,
         };
+
+        let events = pool.events()?;
+        let is_linked = has_deposited(&events, payment.to);
+        if is_linked && !payment.allow_link {
+            return Err(Error::new(
+                "the recipient has made a deposit, so everyone would link the withdrawal to it. Nothing was sent: choose a new address for --to, or pass --allow-link",
+            ));
+        }
+
         Ok(Self {
-            events: pool.events()?,
             pool,
+            events,
             route,
             call,
+            is_linked,
         })
     }
 
@@ -179,7 +191,18 @@ impl<'p> Withdrawal<'p> {
         public: &Public,
         timed: Option<&TimedProof>,
     ) -> Result<Report> {
-        let count = self.anonymity_set(public.root);
+        let profile = &*self.pool.profile;
+        let pays_gas = self.route.relayer.is_zero() && !profile.is_built_in();
+        if pays_gas && has_deposited(&self.events, profile.sender()?) {
+            notice("WARNING: the account that pays the gas has made a deposit.");
+            self.is_linked = true;
+        }
+
+        let count = if self.is_linked {
+            1
+        } else {
+            self.anonymity_set(public.root)
+        };
         let included = self.send(proof, public)?;
         let pool = &self.pool;
         // An earlier attempt with another relayer and fee may have come first.
@@ -205,6 +228,7 @@ impl<'p> Withdrawal<'p> {
                 "WARNING: your account paid the gas, so everyone can link it to this withdrawal.\n";
         }
         text += &match count {
+            _ if self.is_linked => "WARNING: an account of this withdrawal has made a deposit, so everyone can link the two.".to_owned(),
             ..=1 => "WARNING: the mixer held no other deposit, so everyone can see which deposit was withdrawn.".to_owned(),
             2..SMALL_ANONYMITY_SET => format!("WARNING: among only {count} deposits, an observer can guess which was yours."),
             _ => format!("The withdrawal is hidden among at most {count} deposits."),
@@ -218,4 +242,11 @@ impl<'p> Withdrawal<'p> {
             None => Report::from_parts(text, &json),
         })
     }
+}
+
+fn has_deposited(events: &[Event], account: Address) -> bool {
+    let mut deposits = events
+        .iter()
+        .filter_map(|event| event.decode::<contract::Deposited>(event.log.address));
+    deposits.any(|deposit| deposit.sender == account)
 }

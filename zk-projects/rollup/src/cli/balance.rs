@@ -1,7 +1,7 @@
 //! `rollup balance`: a wallet's ether at one block, without the operator.
 
 use std::fmt;
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
 use application::{Amount, Error, ProfileArgs, Report, Result, notice};
 use serde::Serialize;
@@ -27,7 +27,7 @@ pub(super) fn run(place: &ProfileArgs, wallet: &Wallet, wait: bool) -> Result<Re
                 "the batch has not come within --timeout: wait again, repeat a `send` that failed, or leave with `zk-prove rollup exit`",
             ));
         }
-        std::thread::sleep(Duration::from_millis(500));
+        std::thread::sleep(rollup.reader.network().block_time() / 2);
         balance = Balance::read(&rollup, wallet)?;
     }
     balance.warnings.iter().for_each(notice);

@@ -23,9 +23,8 @@ use crate::ledger::Ledger;
 use crate::operator::{Plan, Store};
 
 const DEFAULT_PORT: u16 = 8007;
-/// Time between two looks for work. It doubles after each error, up to [`MAX_PAUSE`].
-const PAUSE: Duration = Duration::from_millis(500);
-const MAX_PAUSE: Duration = Duration::from_secs(10);
+/// Longest pause after errors, in intervals between polls.
+const MAX_POLLS_AFTER_ERROR: u32 = 8;
 
 #[derive(Debug, Args)]
 pub(super) struct Run {
@@ -129,22 +128,22 @@ impl Operator {
 
     /// Submits batches, and tries again after an error.
     fn work_until_frozen(&mut self) -> Result<Report> {
-        let mut pause = PAUSE;
+        let interval = self.inbox.rollup.reader.network().poll_interval();
+        let mut pause = Duration::ZERO;
+
         loop {
             // A new directory has another rollup, for which the loaded key does not fit.
             self.inbox.rollup.reader.check_directory()?;
             pause = match self.work() {
                 Ok(1..) => Duration::ZERO,
-                Ok(0) if self.inbox.rollup.reader.network().is_local() => PAUSE,
-                // Providers limit the number of requests, and a block takes longer anyway.
-                Ok(0) => MAX_PAUSE,
+                Ok(0) => interval,
                 Err(error) => {
                     // A reorganisation can undo a freeze.
                     if self.inbox.ledger(Duration::MAX)?.is_frozen_for_good() {
                         return Err(error);
                     }
                     notice(format_args!("The operator will try again: {error}"));
-                    (2 * pause).clamp(PAUSE, MAX_PAUSE)
+                    (pause + interval).min(interval * MAX_POLLS_AFTER_ERROR)
                 }
             };
             thread::sleep(pause);
@@ -167,7 +166,7 @@ impl Operator {
 
     /// Proves and submits the next batches, and returns their number.
     fn work(&mut self) -> Result<usize> {
-        self.sender.chain().settle()?;
+        self.sender.finish_earlier()?;
         let ledger = self.inbox.ledger(Duration::ZERO)?;
         refuse_frozen(&ledger)?;
         let is_quiet = self.stored_root == Some(ledger.root) && ledger.waiting().is_empty();

@@ -21,7 +21,7 @@ use crate::operation::Transfer;
 use crate::operator::OperatorError;
 use crate::pending::Refusal;
 
-/// Time for which the service reuses a ledger, so that strangers cannot flood the operator's node.
+/// Time for which the service reuses a ledger for new transfers with a valid signature.
 const MAX_AGE: Duration = Duration::from_millis(500);
 const MAX_REPLY_BYTES: usize = 16 << 10;
 
@@ -50,7 +50,9 @@ pub(super) fn answer(inbox: &Inbox, request: &Request) -> Response {
 fn list(inbox: &Inbox, sender: u16) -> Result<Response> {
     let pending = Pending {
         contract: inbox.rollup.contract.address,
-        transfers: inbox.with_store(MAX_AGE, |store, ledger| store.pending(ledger, sender))??,
+        transfers: inbox.with_store(idle_age(inbox), |store, ledger| {
+            store.pending(ledger, sender)
+        })??,
     };
     Ok(web::respond(JSON, serde_json::to_vec(&pending)?))
 }
@@ -60,15 +62,31 @@ fn accept(inbox: &Inbox, body: &[u8]) -> Result<Response> {
         Ok(transfer) => transfer,
         Err(error) => return Ok(web::error(StatusCode::BAD_REQUEST, error)),
     };
-    // Do not open the store for a forgery.
-    if !inbox.ledger(MAX_AGE)?.is_signed(&transfer) {
+
+    // Neither the node nor the store is asked about a forgery.
+    let known = inbox.ledger(idle_age(inbox))?;
+    if !known.is_signed(&transfer) {
         return Ok(web::error(StatusCode::CONFLICT, Refusal::Signature));
     }
-    match inbox.with_store(MAX_AGE, |store, ledger| store.accept(ledger, &transfer))? {
+
+    // Anyone can copy a transfer that waits or is executed.
+    let sender = transfer.operation.from;
+    let waiting =
+        inbox.with_store(Duration::MAX, |store, ledger| store.pending(ledger, sender))??;
+    let is_copy = waiting.contains(&transfer) || known.outcome(&transfer).is_some();
+    let max_age = if is_copy { idle_age(inbox) } else { MAX_AGE };
+
+    match inbox.with_store(max_age, |store, ledger| store.accept(ledger, &transfer))? {
         Ok(()) => Ok(web::respond(JSON, "{}")),
         Err(OperatorError::Refused(refusal)) => Ok(web::error(StatusCode::CONFLICT, refusal)),
         Err(error) => Err(error.into()),
     }
+}
+
+/// Returns the age of the ledger that is enough for requests which anyone can send. The operator
+/// reads the chain more often anyway, so they cause no requests to its node.
+fn idle_age(inbox: &Inbox) -> Duration {
+    2 * inbox.rollup.reader.network().poll_interval()
 }
 
 /// A user's way to the operator.
@@ -129,7 +147,7 @@ fn retry(
     url: &Url,
     request: impl Fn(&Url) -> std::result::Result<Vec<u8>, ClientError>,
 ) -> Result<Vec<u8>> {
-    for factor in [1, 2, 4] {
+    for factor in [1, 1, 1, 1, 1, 2, 2, 2] {
         if let Ok(reply) = request(url) {
             return Ok(reply);
         }

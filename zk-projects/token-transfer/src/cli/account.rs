@@ -52,7 +52,7 @@ impl<'p> Account<'p> {
 
     /// Updates the wallet to the latest block, and returns the pool's transfers.
     pub(super) fn follow(&mut self) -> Result<Transfers> {
-        let transfers = Transfers::latest(self.profile, self.pool)?;
+        let transfers = Transfers::read(&self.profile.latest()?, self.pool)?;
         reopen_undone(self.profile, &transfers)?;
         let style =
             ProgressStyle::with_template("searching for your notes {wide_bar} {percent} %")?;

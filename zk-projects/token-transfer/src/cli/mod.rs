@@ -6,6 +6,7 @@ mod attempts;
 mod erc20;
 mod payment;
 mod pool;
+mod relay;
 
 use std::path::{Path, PathBuf};
 
@@ -21,7 +22,8 @@ use account::Account;
 pub use amount::Tokens;
 use erc20::Token;
 use payment::{Payment, Source, To};
-pub use pool::{POOL, Parameters, units};
+pub use pool::Parameters;
+pub use relay::offer;
 
 const EXAMPLES: &str = "\
 Examples:
@@ -148,7 +150,8 @@ impl SendArgs {
             To::Private(_) => "Sent to a wallet; the chain does not show how much",
             To::Public(_) => "Paid out to the account",
         };
-        self.file.run(false, |account| {
+        self.route.run(&self.file.place, |profile| {
+            let account = &mut Account::open(profile, &self.file.wallet, false)?;
             let units = account.token.decimals.units(&self.amount)?;
             let max_fee = account.token.decimals.units(&self.max_fee)?;
             let payment = Payment::transfer(account, &self.to, units, &self.route, max_fee)?;

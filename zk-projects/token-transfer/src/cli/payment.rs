@@ -1,7 +1,9 @@
 //! Deposits, transfers and withdrawals. A repeated command continues the earlier payment.
 
 use alloy_primitives::{Address, U256};
-use application::{Error, ErrorKind, Profile, Report, Result, TimedProof, json, notice};
+use application::{
+    Error, ErrorKind, Profile, Report, Result, SMALL_ANONYMITY_SET, TimedProof, json, notice,
+};
 use ark_std::rand::rngs::OsRng;
 use relayer::{Included, RouteArgs};
 use smart_contracts::abi::ShieldedToken::{depositCall, transactCall};
@@ -91,6 +93,10 @@ impl Payment {
         };
         let what = format!("the transfer {}", account.seed.name(&purpose));
         Self::once(account, &purpose, |payment, account| {
+            if let To::Public(recipient) = to {
+                warn_of_links(&payment.transfers, *recipient, units);
+            }
+
             let route = route.route(account.profile, account.pool)?;
             let show = |fee| format!("{} tokens", account.token.decimals.show(fee));
             (request.relayer, request.fee) =
@@ -230,6 +236,23 @@ fn empty_request(account: &Account<'_>) -> TransferRequest {
         contract: account.pool.address.into_array(),
         token: account.token.address.into_array(),
         ..TransferRequest::default()
+    }
+}
+
+/// Warns if the public parts of a withdrawal point to a deposit. That is no reason to refuse it:
+/// the recipient may be another user.
+fn warn_of_links(transfers: &Transfers, recipient: Address, units: u128) {
+    if transfers.depositors.contains(&recipient) {
+        notice(
+            "WARNING: the recipient has made a deposit, so observers will link this withdrawal to it.",
+        );
+    }
+
+    let equal_deposits = transfers.events.iter().filter(|it| it.amount_in == units);
+    if (1..SMALL_ANONYMITY_SET).contains(&(equal_deposits.count() as u64)) {
+        notice(
+            "WARNING: a deposit had exactly this amount, so observers will link this withdrawal to it.",
+        );
     }
 }
 

@@ -4,15 +4,14 @@ use std::fmt;
 
 use alloy_primitives::{Address, B256, B512};
 use alloy_sol_types::SolValue;
-use application::{Blueprint, Contract, Error, Plan, Profile, Result, Snapshot};
+use application::{Blueprint, Contract, Plan, Profile, Result, Snapshot};
 use ark_bn254::Fr;
 use gadgets::merkle::Tree;
 use serde::{Deserialize, Serialize};
-use smart_contracts::abi::ShieldedToken::{NotesCreated, Spent, TokensMoved, leafCountCall};
+use smart_contracts::abi::ShieldedToken::{NotesCreated, Spent, TokensMoved};
 use smart_contracts::contracts::{DEMO_TOKEN, SHIELDED_TOKEN};
 use smart_contracts::words::number;
 
-use super::Tokens;
 use super::erc20::Token;
 use crate::statement::TREE;
 use crate::{Event, JoinSplit, Note};
@@ -20,7 +19,7 @@ use crate::{Event, JoinSplit, Note};
 /// Name of the application and of its deployment.
 pub(super) const NAME: &str = "token";
 /// Name of the pool's contract in the deployment.
-pub const POOL: &str = "shielded-token";
+const POOL: &str = "shielded-token";
 const DEMO: &str = "demo-token";
 
 /// The public parameters of a pool.
@@ -54,16 +53,6 @@ impl fmt::Display for Parameters {
     }
 }
 
-/// Converts an amount of the profile's token to its smallest unit.
-///
-/// # Errors
-///
-/// If the profile has no pool, or the amount is too large or has too many decimals.
-pub fn units(profile: &mut Profile, amount: &Tokens) -> Result<u128> {
-    let (_, token) = open(profile)?;
-    token.decimals.units(amount)
-}
-
 /// Returns the profile's pool and its token. On the built-in chain, the first call deploys them.
 pub(super) fn open(profile: &mut Profile) -> Result<(Contract, Token)> {
     let deployment = profile.deployment_or(NAME, |_| Ok(Parameters { token: None }))?;
@@ -88,6 +77,8 @@ pub(super) struct Transfers {
     pub(super) places: Vec<Place>,
     /// The root of the tree with 0, 1, 2, ... leaves.
     pub(super) roots: Vec<Fr>,
+    /// The accounts that have made deposits.
+    pub(super) depositors: Vec<Address>,
 }
 
 impl Transfers {
@@ -98,6 +89,8 @@ impl Transfers {
         let no_notes = ([Note::EMPTY.commitment(); 2], [Vec::new(), Vec::new()]);
         let (mut nullifiers, mut notes) = ([Fr::default(); 2], None);
         let mut places = Vec::new();
+        let mut depositors = Vec::new();
+
         for event in chain.events(pool)? {
             if let Some(spent) = event.decode::<Spent>(pool.address) {
                 nullifiers = [nullifiers[1], number(spent.nullifier)];
@@ -109,6 +102,7 @@ impl Transfers {
                 ));
             } else if let Some(moved) = event.decode::<TokensMoved>(pool.address) {
                 let (commitments, ciphertexts) = notes.take().unwrap_or_else(|| no_notes.clone());
+                depositors.extend((!moved.amountIn.is_zero()).then_some(moved.sender));
                 places.push(place(event.block_hash, event.transaction));
                 events.push(Event {
                     index: events.len() as u64,
@@ -124,22 +118,8 @@ impl Transfers {
             events,
             places,
             roots,
+            depositors,
         })
-    }
-
-    /// Reads the transfers up to the latest block, and checks that no leaf is missing.
-    pub(super) fn latest(profile: &Profile, pool: Contract) -> Result<Self> {
-        let chain = profile.latest()?;
-        // Ask first: the node may drop this block's state while the events are read.
-        let expected: usize = chain.view(pool.address, &leafCountCall {})?.saturating_to();
-        let transfers = Self::read(&chain, pool)?;
-        let found = transfers.roots.len() - 1;
-        if found != expected {
-            return Err(Error::new(format_args!(
-                "the pool has {expected} pairs of notes, but the node has sent events for {found}: delete the folder `events` in --dir, and try another --rpc-url"
-            )));
-        }
-        Ok(transfers)
     }
 
     pub(super) fn root(&self) -> Fr {

@@ -17,19 +17,21 @@ use crate::record::Record;
 /// machine can see arguments.
 const CHOICE: &str = "ZK_PROVE_CHOICE";
 
-pub(super) fn run(vote: &VoteArgs, voter: &Identity, route: &RouteArgs) -> Result<Report> {
-    let mut profile = vote.place.open()?;
+pub(super) fn run(vote: &VoteArgs, voter: &Identity, sending: &RouteArgs) -> Result<Report> {
+    let mut profile = vote.place.anonymous().open()?;
     let reader = profile.reader();
     let mut election = Election::find(&mut profile, &vote.deployment())?;
-    let route = election.route(route)?;
+    let route = election.route(sending)?;
     check_turn(&election, voter)?;
     let record = election.published.record.clone();
     // Release the directory, because the voter may take a while.
     drop(profile);
     let choice = choose(&record)?;
-    vote.run(|election| {
+    sending.run(&vote.place, |profile| {
         // A new directory may have a vote with the same name and other options.
         reader.check_directory()?;
+        let mut election = Election::find(profile, &vote.deployment())?;
+
         let ballot = election.ballot(voter, choice)?;
         let (call, _) = election.prove(&ballot)?;
         let (included, ballot) = (election.cast(&route, &call)?, receipt(ballot.nullifier()));

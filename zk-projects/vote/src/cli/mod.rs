@@ -9,6 +9,7 @@ mod host;
 mod lists;
 mod page;
 mod parameters;
+mod relay;
 mod status;
 mod texts;
 
@@ -26,7 +27,8 @@ use relayer::RouteArgs;
 use self::deploy::Deploy;
 use self::election::Election;
 use self::host::Serve;
-pub use self::parameters::{CONTRACT, Parameters};
+pub use self::parameters::Parameters;
+pub use self::relay::offer;
 use self::status::Status;
 
 const EXAMPLES: &str = r"Examples:

@@ -18,7 +18,7 @@ use crate::ballot::{TREE, max_voters};
 use crate::{Ballot, Decryption};
 
 /// The name of `Vote.sol` in a deployment.
-pub const CONTRACT: &str = "Vote";
+pub(super) const CONTRACT: &str = "Vote";
 
 /// The organiser's choices, except for the voters.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]

@@ -198,7 +198,7 @@ fn any_three_of_five_trustees_decrypt_the_counts() {
                 .unwrap(),
         );
     }
-    assert_gas(most_gas, 242_900);
+    assert_gas(most_gas, 246_750);
 }
 
 #[test]
@@ -260,7 +260,7 @@ fn ballot_counts_once_and_only_as_it_was_proved() {
         ..second.clone()
     };
     assert!(is_rejected(scene.send(ALICE, &copy)));
-    assert_gas(scene.send(ALICE, first).unwrap(), 326_100);
+    assert_gas(scene.send(ALICE, first).unwrap(), 327_100);
     assert_reverts(scene.send(ALICE, first), &Vote::AlreadyVoted);
 }
 
@@ -343,7 +343,7 @@ fn share_is_accepted_only_as_it_was_proved() {
         }
     }
     assert_reverts(scene.send(STORY.trustees[1], honest), &Vote::WrongKey);
-    assert_gas(scene.send(first, honest).unwrap(), 249_900);
+    assert_gas(scene.send(first, honest).unwrap(), 255_600);
 }
 
 #[test]

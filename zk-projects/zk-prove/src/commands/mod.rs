@@ -44,7 +44,7 @@ pub(crate) fn run(arguments: Arguments) -> Result<Outcome, CliError> {
         Command::Setup(arguments) => statement::setup(&arguments, output),
         Command::Prove(arguments) => statement::prove(&arguments, output),
         Command::Verify(arguments) => statement::verify(&arguments, output),
-        Command::Deploy(arguments) => output.finish(&contract::deploy(&arguments)?),
+        Command::Deploy(arguments) => output.finish(contract::deploy(&arguments)?),
         Command::Export(what) => export::run(what, output),
         Command::Audit(arguments) => audit::run(&arguments, output),
         Command::Inspect { circuit } => inspect::run(circuit.as_deref(), output),

@@ -2,11 +2,10 @@
 
 use std::path::{Path, PathBuf};
 
-use application::{
-    Amount, AttachArgs, Blueprint, Contract, Error, Profile, ProfileArgs, Report, Result, json,
-    notice,
-};
-use relayer::{Kind, Offer, Relayer};
+use application::{Amount, AttachArgs, Error, Profile, ProfileArgs, Report, Result, json, notice};
+use merkle_proof::cli as merkle;
+use relayer::{Offer, Relayer};
+use token_transfer::cli as token;
 use web::{ListenArgs, Origin, Request};
 
 use super::Outcome;
@@ -34,7 +33,7 @@ pub(crate) struct Relay {
     fee: Option<Amount>,
     /// Fee for a transfer of the token
     #[arg(long, value_name = "TOKENS", default_value = "0")]
-    token_fee: token_transfer::cli::Tokens,
+    token_fee: token::Tokens,
     /// Accept development keys, whose creator can forge proofs. Not needed on chain 31337
     #[arg(long)]
     allow_insecure_keys: bool,
@@ -42,17 +41,6 @@ pub(crate) struct Relay {
     listen: ListenArgs,
     #[command(flatten)]
     place: ProfileArgs,
-}
-
-/// Attaches to a folder, and returns its contract with this name.
-fn attach<B: Blueprint>(
-    profile: &mut Profile,
-    folder: &AttachArgs,
-    contract: &str,
-) -> Result<Contract> {
-    notice(&*profile.attach::<B>(folder)?.text);
-    let (_, name) = folder.names()?;
-    Ok(profile.deployment::<B>(&name)?.contract(contract))
 }
 
 impl Relay {
@@ -71,7 +59,7 @@ impl Relay {
             started = Some((relayer, site));
             report
         })?;
-        output.either(&report.text, &report.json)?;
+        output.finish(report)?;
         let (relayer, site) = started.expect("the relayer has started");
         let url = site.url.clone();
         let handle = move |request: &Request| {
@@ -89,47 +77,29 @@ impl Relay {
             folder: path.to_owned(),
             allow_insecure_keys: self.allow_insecure_keys,
         };
-        let (kind, contract, fee) = match folder.names()?.0.as_str() {
+        let (application, name) = folder.names()?;
+
+        match application.as_str() {
             "mixer" => {
-                let contract = attach::<mixer::cli::Parameters>(profile, folder, "mixer")?;
-                (Kind::Mixer, contract, self.fee.map(|fee| fee.0))
+                notice(&*profile.attach::<mixer::cli::Parameters>(folder)?.text);
+                mixer::cli::offer(profile, self.fee)
             }
             "token" => {
-                use token_transfer::cli::{POOL, Parameters, units};
-                let contract = attach::<Parameters>(profile, folder, POOL)?;
-                (
-                    Kind::Token,
-                    contract,
-                    Some(units(profile, &self.token_fee)?),
-                )
+                notice(&*profile.attach::<token::Parameters>(folder)?.text);
+                token::offer(profile, &self.token_fee)
             }
             "merkle" => {
-                use merkle_proof::cli::Parameters;
-                (
-                    Kind::Membership,
-                    attach::<Parameters>(profile, folder, Parameters::CONTRACT)?,
-                    None,
-                )
+                notice(&*profile.attach::<merkle::Parameters>(folder)?.text);
+                merkle::offer(profile)
             }
             "vote" => {
-                use vote::cli::{CONTRACT, Parameters};
-                (
-                    Kind::Vote,
-                    attach::<Parameters>(profile, folder, CONTRACT)?,
-                    None,
-                )
+                notice(&*profile.attach::<vote::cli::Parameters>(folder)?.text);
+                vote::cli::offer(profile, &name)
             }
-            _ => {
-                return Err(Error::file(path)(
-                    "a relayer serves only deployments of mixer, token, merkle and vote",
-                ));
-            }
-        };
-        Ok(Offer {
-            contract,
-            kind,
-            fee,
-        })
+            _ => Err(Error::file(path)(
+                "a relayer serves only deployments of mixer, token, merkle and vote",
+            )),
+        }
     }
 
     fn report(profile: &Profile, relayer: &Relayer, url: &str) -> Result<Report> {

@@ -314,10 +314,14 @@ fn deployment_is_planned_again_if_its_nonce_is_taken() {
     let (olga, proxy) = (anvil.account("olga"), RpcProxy::start(&anvil.url()));
     for method in ["eth_estimateGas", "eth_sendRawTransaction"] {
         let (place, before) = (TempDir::new().unwrap(), anvil.nonce(&olga));
-        let mut once = Some((anvil.clone(), json!([olga, format!("{:#x}", before + 1)])));
+        let mut once = Some((anvil.clone(), olga.clone()));
         proxy.inject(move |request| {
-            let (anvil, arguments) = once.take_if(|_| request["method"] == method)?;
-            anvil.rpc("anvil_setNonce", arguments);
+            let (anvil, olga) = once.take_if(|_| request["method"] == method)?;
+            anvil.rpc("anvil_impersonateAccount", json!([olga]));
+            anvil.rpc(
+                "eth_sendTransactionSync",
+                json!([{"from": olga, "to": olga}]),
+            );
             None
         });
         says(

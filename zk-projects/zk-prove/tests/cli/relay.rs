@@ -182,7 +182,7 @@ fn user_survives_a_lying_relayer_and_stays_anonymous() {
     until("the call is too late", || {
         world
             .post(&honest, &withheld)
-            .contains("AlreadySpent")
+            .contains("already used the nullifier")
             .then_some(())
     });
 
@@ -256,7 +256,7 @@ fn relayer_pays_once_for_valid_calls_within_its_budget() {
         recipient: Address::repeat_byte(7),
         ..a.clone()
     };
-    assert_says(&world.post(&url, &stolen), "rejected");
+    assert_says(&world.post(&url, &stolen), "proof is not valid");
     assert_says(&world.post(&url, &cheap), "fee is too low");
     assert_says(&world.post(&url, &depositCall::default()), "sends only");
     assert_says(
@@ -306,15 +306,44 @@ fn relayer_pays_for_only_one_failed_withdrawal_of_a_note() {
 }
 
 #[test]
-fn deposit_that_is_missing_in_the_events_is_noticed() {
+fn relayer_refuses_junk_without_asking_its_provider() {
     let Some(world) = World::with_notes(&["a"]) else {
         return;
     };
-    let leaf_count = json!([world.mixer, "0x0", format!("{:#066x}", 2)]);
-    world.anvil.rpc("anvil_setStorageAt", leaf_count);
-    world.expect(
-        1,
-        "attach mixer-deployment",
-        &["do not match the contract's 2 deposits"],
-    );
+    let unpaid = world.intercept("a", 0);
+    let group_order = smart_contracts::words::word(-ark_bn254::Fr::from(1)) + U256::ONE;
+    let alias = withdrawCall {
+        nullifierHash: unpaid.nullifierHash + group_order,
+        ..unpaid.clone()
+    };
+    let (_running, url) = world.relayer(&format!("--rpc-url {}", world.proxy.url()));
+
+    world.proxy.inject(|_| None);
+    assert_says(&world.post(&url, &withdrawCall::default()), "not valid");
+    assert_says(&world.post(&url, &alias), "not valid");
+    assert_says(&world.post(&url, &unpaid), "fee is too low");
+    assert_eq!(json!(world.proxy.requests()), json!([]));
+}
+
+#[test]
+fn restarted_relayer_finishes_a_stuck_call_that_pays_for_itself() {
+    let Some(world) = World::with_notes(&["a"]) else {
+        return;
+    };
+    let call = world.intercept("a", ETHER / 10);
+    let options = "--budget 1wei --timeout 1";
+
+    world.anvil.rpc("evm_setAutomine", json!([false]));
+    let (running, url) = world.relayer(options);
+    assert_says(&world.post(&url, &call), "\"transaction\"");
+    drop(running);
+
+    let _running = world.relayer(options);
+    until("the call is in a block with a high base fee", || {
+        let base_fee = json!([U256::from(50_000_000_000_u64)]);
+        world.anvil.rpc("anvil_setNextBlockBaseFeePerGas", base_fee);
+        world.anvil.mine(1);
+        (world.anvil.nonce(&world.rex) == 1).then_some(())
+    });
+    assert_eq!(world.anvil.balance(RECIPIENT), ETHER / 10 * 9);
 }

@@ -204,8 +204,18 @@ pub(crate) fn run_page(page: &str, more: &str) {
 
 /// Follows the section [`ON_A_NODE`] of a page, and then runs the script `more`. Starts anvil,
 /// unless `KEYPROOF_NODE_URL` names another local node.
+///
+/// A third of the page's requests are answered from up to three blocks behind.
 pub(crate) fn run_on_node(page: &str, more: &str) {
-    let follow = |url: String| Shell::on_node(url).follow(&split_page(page, ON_A_NODE).0, more);
+    let follow = |url: String| {
+        let lagging = RpcProxy::lagging(&url, test_support::seeds(1).start);
+        let mut shell = Shell::on_node(&url);
+        shell.node_url = Some(lagging.url());
+
+        let more = format!("export ETH_RPC_URL={url}\n{more}");
+        shell.follow(&split_page(page, ON_A_NODE).0, &more);
+    };
+
     if let Ok(url) = env::var("KEYPROOF_NODE_URL") {
         follow(url);
     } else if let Some(anvil) = Anvil::start(&["--block-time", "1", "--slots-in-an-epoch", "1"]) {

@@ -22,27 +22,14 @@ use templates::{Request, Templates};
 const JUNK: [&str; 4] = ["junk", "", "-1", "nan"];
 const SCRIPT: &str = "return redis.pcall(unpack(ARGV))";
 
-/// Returns the seeds of the rounds to play: one round, or `full_rounds` with
-/// `KEYPROOF_SEEDS=all`, which takes too long for CI. The variable can also be a range, such as
-/// `7..8`.
-/// Reports the test as skipped if `redis-server` is not installed.
-///
-/// # Panics
-/// Panics if `KEYPROOF_SEEDS` is not a range.
+/// Returns the [seeds](crate::seeds) of the rounds to play. Reports the test as skipped if
+/// `redis-server` is not installed.
 pub fn seeds(full_rounds: u64) -> Range<u64> {
     if !is_installed("redis-server") {
         skip("redis-server is not installed");
         return 0..0;
     }
-    let parse = |text: &str| {
-        let (start, end) = text.split_once("..")?;
-        Some(start.parse().ok()?..end.parse().ok()?)
-    };
-    match std::env::var("KEYPROOF_SEEDS") {
-        Ok(text) if text == "all" => 0..full_rounds,
-        Ok(text) => parse(&text).expect("KEYPROOF_SEEDS is a range, such as 7..8"),
-        Err(_) => 0..1,
-    }
+    crate::seeds(full_rounds)
 }
 
 /// Plays a round of `commands` against the server on `port`, which must have no keys.

@@ -7,7 +7,7 @@ use serde::Serialize;
 use serde_json::{Value, json};
 use zeroize::Zeroizing;
 
-use crate::sending::Unreported;
+use crate::acknowledgement::Acknowledgement;
 use crate::{DemoReport, Profile, Result, TimedProof, files, milliseconds};
 
 /// The commands of an application.
@@ -50,19 +50,7 @@ pub struct Report {
     pub json: Zeroizing<String>,
     /// True if the command sent a transaction that must not be repeated.
     pub took_effect: bool,
-    pub(crate) _unreported: Option<Unreported>,
-    pub(crate) _after_printing: OnDrop,
-}
-
-/// A step that runs when this value is dropped.
-pub(crate) struct OnDrop(pub(crate) Option<Box<dyn FnOnce() + Send + Sync>>);
-
-impl Drop for OnDrop {
-    fn drop(&mut self) {
-        if let Some(step) = self.0.take() {
-            step();
-        }
-    }
+    pub(crate) acknowledgement: Acknowledgement,
 }
 
 impl Report {
@@ -72,8 +60,7 @@ impl Report {
             text: Zeroizing::new(text.into()),
             json: format!("{json:#}").into(),
             took_effect: false,
-            _unreported: None,
-            _after_printing: OnDrop(None),
+            acknowledgement: Acknowledgement::default(),
         }
     }
 
@@ -101,9 +88,14 @@ impl Report {
             text: result.to_string().into(),
             json: serde_json::to_string_pretty(result)?.into(),
             took_effect: false,
-            _unreported: None,
-            _after_printing: OnDrop(None),
+            acknowledgement: Acknowledgement::default(),
         })
+    }
+
+    /// Records that the user has seen this report, so that an equal command is a new payment. Call
+    /// it after printing.
+    pub fn acknowledge(self) {
+        self.acknowledgement.record();
     }
 
     /// Checks that this report, which only the user may see, can be printed.

@@ -72,7 +72,10 @@ impl Connection {
     }
 
     fn connect(arguments: &ProfileArgs, url: Url) -> Result<Self> {
-        let options = arguments.transaction.options(arguments.node.network()?)?;
+        let options = NodeOptions {
+            is_anonymous: arguments.is_anonymous,
+            ..arguments.transaction.options(arguments.node.network()?)?
+        };
         let node = Arc::new(Node::connect(&url, Some(&arguments.dir), options.clone())?);
         let known = KnownNode {
             url,

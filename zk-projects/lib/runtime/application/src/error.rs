@@ -4,7 +4,7 @@ use std::any::Any;
 use std::fmt;
 use std::path::Path;
 
-use crate::sending::Unreported;
+use crate::acknowledgement::Acknowledgement;
 
 /// The result of an application's command.
 pub type Result<T> = std::result::Result<T, Error>;
@@ -14,7 +14,7 @@ pub type Result<T> = std::result::Result<T, Error>;
 pub struct Error {
     kind: ErrorKind,
     message: String,
-    _unreported: Option<Unreported>,
+    pub(crate) acknowledgement: Acknowledgement,
 }
 
 /// The kind of an [`Error`], which decides the exit code.
@@ -24,6 +24,8 @@ pub enum ErrorKind {
     Failed,
     /// A contract reverted the transaction.
     Rejected,
+    /// Another transaction of the account has used the nonce for good. The command can be repeated.
+    Replaced,
     /// The command's transaction is on the chain, or may be, and a later step failed. Repeating the
     /// command could pay twice.
     TookEffect,
@@ -41,7 +43,7 @@ impl Error {
         Self {
             kind,
             message,
-            _unreported: None,
+            acknowledgement: Acknowledgement::default(),
         }
     }
 
@@ -70,11 +72,9 @@ impl Error {
         Self::of_kind(ErrorKind::TookEffect, message)
     }
 
-    pub(crate) fn reporting(self, outcomes: Unreported) -> Self {
-        Self {
-            _unreported: Some(outcomes),
-            ..self
-        }
+    /// Like [`Report::acknowledge`](crate::Report::acknowledge).
+    pub fn acknowledge(self) {
+        self.acknowledgement.record();
     }
 
     /// Returns a function that adds a path to an error, for `map_err`.
@@ -93,6 +93,7 @@ impl<E: std::error::Error + 'static> From<E> for Error {
     fn from(error: E) -> Self {
         let kind = match (&error as &dyn Any).downcast_ref() {
             Some(chain::Error::Reverted { .. }) => ErrorKind::Rejected,
+            Some(chain::Error::NonceTaken(_)) => ErrorKind::Replaced,
             Some(chain::Error::Unknown { .. } | chain::Error::AlreadyDone { .. }) => {
                 ErrorKind::TookEffect
             }

@@ -17,7 +17,7 @@
 //!
 //! # Limits
 //!
-//! The node is trusted. A directory has one key for each statement. One command at a time can
+//! The node is trusted not to lie. A directory has one key for each statement. One command at a time can
 //! change it; a server uses a [`ProfileReader`] and a [`Sender`].
 //!
 //! # How it works
@@ -30,6 +30,7 @@
 //! 3. trees and wallets, from the chain's events; repeated by the next command
 //! ```
 
+mod acknowledgement;
 mod amount;
 mod application;
 mod args;

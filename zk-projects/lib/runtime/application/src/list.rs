@@ -148,7 +148,7 @@ impl RootHistory {
         let published = published_roots(&profile.latest()?, contract)?;
         if published.is_empty() {
             return Err(Error::new(
-                "the node has not returned the events of the list: try another --rpc-url",
+                "a reorganisation has removed the list's contract: try again",
             ));
         }
         let path = profile.reader().directory().join(folder).join(HISTORY);

@@ -20,9 +20,7 @@ use program::CheckedKeyCache;
 use smart_contracts::contracts::Artifact;
 use storage::kvs::LogEngine;
 
-use crate::application::OnDrop;
 use crate::connection::Connection;
-use crate::sending::Unreported;
 use crate::stores::{self, StoreHandle};
 use crate::{
     AccountArgs, Error, ErrorKind, ProfileArgs, ProfileReader, Report, Result, files, notice,
@@ -42,8 +40,8 @@ pub struct Profile {
     /// The application's own contracts, for the names of their errors.
     pub(crate) artifacts: Vec<Artifact>,
     pub(crate) has_sent: bool,
-    /// Present after a transaction that must not happen twice has succeeded.
-    pub(crate) effect: Option<Unreported>,
+    /// True after a transaction that must not happen twice has succeeded.
+    pub(crate) took_effect: bool,
     /// The files to remove if the first command in the directory fails. The user may have
     /// forgotten `--rpc-url`, so the directory must stay free for any chain.
     tentative: Vec<PathBuf>,
@@ -80,7 +78,7 @@ impl Profile {
             actor: None,
             artifacts: Vec::new(),
             has_sent: false,
-            effect: None,
+            took_effect: false,
             tentative,
             lock,
         })
@@ -92,31 +90,33 @@ impl Profile {
         command: impl FnOnce(&mut Self) -> Result<Report>,
     ) -> Result<Report> {
         let outcome = command(&mut self);
-        let (took_effect, effect) = (self.effect.is_some(), self.effect.take());
-        let unreported = || effect.unwrap_or_else(|| Unreported(self.reader.connection.chain()));
-        match outcome {
-            Ok(report) => Ok(Report {
-                took_effect,
-                _unreported: Some(unreported()),
-                ..report
-            }),
-            Err(error) if error.kind() == ErrorKind::TookEffect => {
-                Err(error.reporting(unreported()))
+        let chain = self.reader.connection.chain();
+        let mark_reported = move || chain.mark_reported();
+
+        let mut error = match outcome {
+            Ok(mut report) => {
+                report.took_effect = self.took_effect;
+                report.acknowledgement.push(mark_reported);
+                return Ok(report);
             }
-            Err(error) if took_effect => Err(Error::took_effect(error).reporting(unreported())),
-            Err(error) if self.has_sent => Err(error.reporting(unreported())),
+            Err(error) if error.kind() == ErrorKind::TookEffect => error,
+            Err(error) if self.took_effect => Error::took_effect(error),
+            Err(error) if self.has_sent => error,
             Err(error) => {
                 // The command's error matters more than one of this step.
                 let _ = self
                     .tentative
                     .iter()
                     .try_for_each(|path| files::remove(path));
-                Err(error)
+                return Err(error);
             }
-        }
+        };
+
+        error.acknowledgement.push(mark_reported);
+        Err(error)
     }
 
-    /// Adds a step to `report` that runs after the report was printed and dropped. The directory
+    /// Adds a step to [`Report::acknowledge`]. The directory
     /// stays locked until then.
     ///
     /// # Errors
@@ -124,18 +124,15 @@ impl Profile {
     /// If the process has too many open files.
     pub fn after_printing(
         &self,
-        report: Report,
+        mut report: Report,
         step: impl FnOnce() + Send + Sync + 'static,
     ) -> Result<Report> {
         let lock = self.lock.try_clone()?;
-        let locked_step = move || {
+        report.acknowledgement.push(move || {
             step();
             drop(lock);
-        };
-        Ok(Report {
-            _after_printing: OnDrop(Some(Box::new(locked_step))),
-            ..report
-        })
+        });
+        Ok(report)
     }
 
     /// Lets other commands use the directory during `work`, which must not write to it.
@@ -289,4 +286,30 @@ pub fn is_ahead(chain: &Snapshot, now: u64) -> bool {
 pub fn now() -> u64 {
     let since = SystemTime::now().duration_since(UNIX_EPOCH);
     since.map_or(0, |since| since.as_secs())
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::mpsc;
+
+    use super::*;
+
+    #[test]
+    fn dropped_report_is_not_acknowledged() {
+        let top = tempfile::tempdir().unwrap();
+        let profile = Profile::open(&top.path().join("ann"), CheckedKeyCache::disabled()).unwrap();
+
+        let (sender, recorded) = mpsc::channel();
+        let report = |name| {
+            let sender = sender.clone();
+            let record = move || sender.send(name).unwrap();
+            profile
+                .after_printing(Report::value("paid", 1), record)
+                .unwrap()
+        };
+
+        drop(report("dropped"));
+        report("printed").acknowledge();
+        assert_eq!(Vec::from_iter(recorded.try_iter()), ["printed"]);
+    }
 }

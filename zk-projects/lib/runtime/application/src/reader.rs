@@ -40,7 +40,9 @@ impl ProfileReader {
             opened: Arc::new(File::open(directory).map_err(Error::file(directory))?),
             connection: Connection::open(arguments)?,
         };
-        reader.connection.chain().settle()?;
+        if !arguments.is_anonymous {
+            reader.connection.chain().settle()?;
+        }
         Ok(reader)
     }
 

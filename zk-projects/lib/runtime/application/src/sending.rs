@@ -2,6 +2,7 @@
 
 use std::fmt::Display;
 use std::sync::Arc;
+use std::time::Duration;
 
 use alloy_primitives::{Address, U256};
 use alloy_sol_types::SolCall;
@@ -9,7 +10,7 @@ use chain::{Chain, Estimate, Pending, Prepared, Receipt, Signer, Transaction};
 use smart_contracts::contracts::describe_revert;
 
 use crate::args::DEFAULT_SENDER;
-use crate::{Error, ErrorKind, Profile, Result};
+use crate::{Error, ErrorKind, Profile, Result, notice};
 
 impl Profile {
     /// Returns the address of the user's account. The first call decrypts its keystore.
@@ -43,6 +44,26 @@ impl Profile {
         Ok(Sender { chain, signer })
     }
 
+    /// Settles the earlier transactions of the user's account, if one is given. This is for an
+    /// [anonymous](crate::ProfileArgs::anonymous) command that shows the account anyway.
+    ///
+    /// # Errors
+    ///
+    /// If the account cannot sign, or the journal cannot be read.
+    pub fn settle_own_account(&self) -> Result<()> {
+        if self.is_built_in() || self.account.address()?.is_none() {
+            return Ok(());
+        }
+
+        match self.sender_handle()?.finish_earlier() {
+            Err(error) if error.kind() == ErrorKind::TookEffect => {
+                notice(format_args!("warning: {error}"));
+                Ok(())
+            }
+            outcome => outcome,
+        }
+    }
+
     /// Sends a transaction that may be repeated without harm, such as an approval, and waits for
     /// its block.
     ///
@@ -50,6 +71,8 @@ impl Profile {
     ///
     /// As [`Self::submit`].
     pub fn call(&mut self, to: Address, call: &impl SolCall) -> Result<Receipt> {
+        self.sender_handle()?.finish_earlier()?;
+
         let prepared = self.prepare_transaction(repeatable(to, call))?;
         self.wait(self.reader.connection.chain().send(prepared)?)
     }
@@ -170,8 +193,7 @@ impl Profile {
 
     /// Records that a step which must not happen twice has succeeded. A later error then says so.
     pub fn note_effect(&mut self) {
-        let chain = self.reader.connection.chain();
-        self.effect.get_or_insert_with(|| Unreported(chain));
+        self.took_effect = true;
     }
 
     /// Converts an error. Unlike `?`, also knows the errors of the application's own contracts.
@@ -201,7 +223,7 @@ impl Sender {
         self.signer.address()
     }
 
-    /// Returns the chain. A server must call [`Chain::settle`] regularly.
+    /// Returns the chain. A server must call [`Chain::settle_account`] regularly.
     #[must_use]
     pub fn chain(&self) -> &Arc<dyn Chain> {
         &self.chain
@@ -213,6 +235,16 @@ impl Sender {
         &self.signer
     }
 
+    /// Waits for the account's interrupted transactions, and raises their fees if they are stuck.
+    /// A repetition would only wait behind them, and then fail at the sender's cost.
+    ///
+    /// # Errors
+    ///
+    /// [`ErrorKind::TookEffect`] if one of them is not in a block after the timeout.
+    pub fn finish_earlier(&self) -> Result<()> {
+        Ok(self.chain.settle_account(&self.signer, Duration::MAX)?)
+    }
+
     /// Simulates a call, and returns its cost.
     ///
     /// # Errors
@@ -222,7 +254,7 @@ impl Sender {
         Ok(self.chain.estimate(self.address(), &repeatable(to, call))?)
     }
 
-    /// Like [`Profile::call`].
+    /// Like [`Profile::call`], but leaves [`Self::finish_earlier`] to the caller.
     ///
     /// # Errors
     ///
@@ -236,17 +268,4 @@ impl Sender {
 fn repeatable<C: SolCall>(to: Address, call: &C) -> Transaction {
     let function = C::SIGNATURE.split('(').next().unwrap_or_default();
     Transaction::call(&format!("the call of `{function}`"), to, U256::ZERO, call).repeatable()
-}
-
-/// A guard that calls [`Chain::mark_reported`] when it is dropped. A report or an error holds it
-/// until it was printed, so a command that is killed earlier counts as interrupted.
-#[derive(Debug)]
-pub(crate) struct Unreported(pub(crate) Arc<dyn Chain>);
-
-impl Drop for Unreported {
-    fn drop(&mut self) {
-        if !std::thread::panicking() {
-            self.0.mark_reported();
-        }
-    }
 }

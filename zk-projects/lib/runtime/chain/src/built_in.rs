@@ -5,6 +5,8 @@ use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, PoisonError};
 
 use alloy_primitives::{Address, Bytes, U256};
+use smart_contracts::abi::EventChecksum::eventChecksumCall;
+use smart_contracts::events::event_checksum;
 use smart_contracts::evm::{ChainFileError, Evm, GAS_LIMIT};
 
 use crate::files::Locked;
@@ -208,9 +210,19 @@ impl State for Evm {
 
     fn events(&self, contract: Contract) -> Result<Arc<Vec<Event>>> {
         let is_own = |event: &&Event| event.log.address == contract.address;
-        Ok(Arc::new(
-            self.events().iter().filter(is_own).cloned().collect(),
-        ))
+        let events = Vec::from_iter(self.events().iter().filter(is_own).cloned());
+
+        // Nothing can be missing here, but the same contract would be unreadable on a node.
+        if !events.is_empty()
+            && self.view(Address::ZERO, contract.address, &eventChecksumCall {})?
+                != event_checksum(&events)
+        {
+            return Err(Error::Other(format!(
+                "the contract at {} has an event without a matching call of `recordEvent`",
+                contract.address
+            )));
+        }
+        Ok(Arc::new(events))
     }
 
     fn gas_of(&self, event: &Event) -> Result<Option<u64>> {

@@ -66,6 +66,9 @@ pub enum Error {
         /// The node's message.
         message: String,
     },
+    /// None of the provider's nodes had the answer. This says nothing about the chain.
+    #[error("the node is behind or lacks data ({0}): try again later, or pass another --rpc-url")]
+    NotKnown(String),
     /// The block of a snapshot is no longer part of the chain. A new snapshot will work.
     #[error("the chain was reorganised while it was being read: try again")]
     Reorganised,
@@ -99,6 +102,17 @@ impl Error {
     /// Returns a function that adds a path to an error, for `map_err`.
     pub(crate) fn file<E: Display>(path: &Path) -> impl FnOnce(E) -> Self {
         move |error| Self::Other(format!("{}: {error}", path.display()))
+    }
+
+    /// Returns whether a node has refused a request with one of these lowercase `words`. Nodes have
+    /// no common error codes.
+    pub(crate) fn says(&self, words: &[&str]) -> bool {
+        let Self::Refused { message, .. } = self else {
+            return false;
+        };
+
+        let message = message.to_lowercase();
+        words.iter().any(|word| message.contains(word))
     }
 
     /// Creates the error for an open transaction that is in the journal.

@@ -1,7 +1,7 @@
 //! Private files and their locks.
 
-use std::fs::{DirBuilder, File, TryLockError};
-use std::io::ErrorKind;
+use std::fs::{self, DirBuilder, File, TryLockError};
+use std::io::{ErrorKind, Write};
 use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt};
 use std::path::Path;
 
@@ -15,6 +15,19 @@ pub(crate) fn create_directory(path: &Path) -> Result<()> {
             .and_then(|()| secrets::sync_name(path))
             .map_err(Error::file(path)),
     }
+}
+
+/// Replaces a file whose loss does no harm, and creates its directory. The file is not synced.
+pub(crate) fn replace_cache(path: &Path, bytes: &[u8]) -> Result<()> {
+    create_directory(path.parent().unwrap_or(path))?;
+    let _lock = Locked::wait(&path.with_file_name("LOCK"))?;
+
+    let unfinished = path.with_extension("unfinished");
+    let mut file = open(&unfinished)?;
+    file.set_len(0)
+        .and_then(|()| file.write_all(bytes))
+        .and_then(|()| fs::rename(&unfinished, path))
+        .map_err(Error::file(path))
 }
 
 /// A file that is locked against other threads and processes, until it is dropped or the process
@@ -49,7 +62,7 @@ impl Drop for Locked {
 }
 
 /// Opens a file for appending, or creates it so that only its owner can read it.
-pub(crate) fn open(path: &Path) -> Result<File> {
+fn open(path: &Path) -> Result<File> {
     let file = File::options()
         .append(true)
         .create(true)

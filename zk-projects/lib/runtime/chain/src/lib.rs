@@ -8,6 +8,9 @@
 //! | [`Snapshot`] | reads the chain at one block |
 //! | [`Signer`] | an account that sends transactions |
 //!
+//! A node may lag or lack old data. No method turns that into "absent": it asks again, and in the
+//! end fails with [`Error::NotKnown`].
+//!
 //! A command that pays takes these steps. It may be killed between any two of them.
 //!
 //! ```no_run
@@ -32,6 +35,8 @@ mod signer;
 mod snapshot;
 mod transaction;
 
+use std::time::Duration;
+
 use alloy_primitives::Address;
 
 pub use built_in::BuiltIn;
@@ -41,16 +46,21 @@ pub use node::{Node, NodeOptions};
 pub use signer::Signer;
 pub use smart_contracts::evm::{Block, Event};
 pub use snapshot::{Contract, Finality, Snapshot};
-pub use transaction::{Estimate, Pending, Prepared, Receipt, Transaction};
+pub use transaction::{Estimate, Pending, Prepared, Receipt, Stage, Transaction};
 
 /// A chain that runs contracts.
 pub trait Chain: std::fmt::Debug + Send + Sync {
-    /// Returns the chain at its latest or its last final block.
+    /// Returns the chain at its latest or its last final block. It is never older than an earlier
+    /// snapshot or receipt.
     ///
     /// # Errors
     ///
     /// If the chain cannot be read.
     fn snapshot(&self, finality: Finality) -> Result<Snapshot>;
+
+    /// Looks for the newest block among a provider's nodes, as the first snapshot does. A server
+    /// calls this if a client seems to know a newer block.
+    fn catch_up(&self) {}
 
     /// Waits until the block with this number is final, and shows the progress. A reorganisation
     /// may replace the block meanwhile, so read its content afterwards.
@@ -74,7 +84,8 @@ pub trait Chain: std::fmt::Debug + Send + Sync {
     /// [`Error::NoContract`] or [`Error::Reverted`], or if the chain cannot be read.
     fn estimate(&self, sender: Address, transaction: &Transaction) -> Result<Estimate>;
 
-    /// Checks everything that can be checked before a transaction is sent.
+    /// Checks everything that can be checked before a transaction is sent. A transaction with ether
+    /// waits until its contract is in a final block.
     ///
     /// # Errors
     ///
@@ -90,13 +101,33 @@ pub trait Chain: std::fmt::Debug + Send + Sync {
 
     /// Follows up on the transactions of earlier commands: sends those again that the chain has
     /// lost, and prints each outcome that the user does not know yet to standard error. A command
-    /// calls this first, and a server calls it regularly.
+    /// calls this first.
     ///
     /// # Errors
     ///
     /// If the chain or the journal cannot be read.
     fn settle(&self) -> Result<()> {
         Ok(())
+    }
+
+    /// Works like [`Self::settle`] for one account, and raises the fees of its stuck transactions.
+    /// Waits for them for `patience`, but not beyond the timeout. A server calls this regularly.
+    ///
+    /// # Errors
+    ///
+    /// [`Error::Unknown`] if one of them still waits for a block.
+    fn settle_account(&self, _signer: &Signer, _patience: Duration) -> Result<()> {
+        Ok(())
+    }
+
+    /// Returns what the journal says about the last transaction with this call, without asking the
+    /// node. Returns `None` if it was never sent, or its outcome is final and was reported.
+    ///
+    /// # Errors
+    ///
+    /// If the journal cannot be read.
+    fn stage_of(&self, _transaction: &Transaction) -> Result<Option<Stage>> {
+        Ok(None)
     }
 
     /// Fails if [`Self::settle`] has found an interrupted transaction with this

@@ -2,6 +2,7 @@
 
 use std::fmt;
 use std::str::FromStr;
+use std::time::Duration;
 
 /// Foundry's names of the chains whose ether has no value.
 const FOR_TESTS: &[(&str, u64)] = &[
@@ -19,6 +20,9 @@ const OTHERS: &[(&str, u64)] = &[
     ("base", 8453),
     ("optimism", 10),
 ];
+
+/// The ids of those chains that make a block at least every two seconds.
+const LAYER_2: &[u64] = &[421_614, 84_532, 11_155_420, 42_161, 8453, 10];
 
 /// A chain id. It is parsed from a number, or from a name such as `sepolia`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -38,6 +42,28 @@ impl Network {
     #[must_use]
     pub fn is_for_tests(self) -> bool {
         FOR_TESTS.iter().any(|(_, id)| *id == self.0)
+    }
+
+    /// Returns the usual time between two blocks, which sets the pace of all waiting.
+    #[must_use]
+    pub fn block_time(self) -> Duration {
+        Duration::from_secs(match self {
+            _ if self.is_local() => 1,
+            Self(id) if LAYER_2.contains(&id) => 2,
+            _ => 12,
+        })
+    }
+
+    /// Returns the time between two looks of an idle service at the chain. With three requests for
+    /// each, a service makes 17,280 requests a day to a provider.
+    #[must_use]
+    pub fn poll_interval(self) -> Duration {
+        Duration::from_millis(if self.is_local() { 500 } else { 15_000 })
+    }
+
+    /// Returns the time that a lagging node gets to catch up.
+    pub(crate) fn max_lag(self) -> Duration {
+        4 * self.block_time()
     }
 }
 

@@ -52,7 +52,7 @@ pub(crate) trait State: std::fmt::Debug + Send + Sync {
 /// A chain at one block, so that several reads fit together.
 ///
 /// Do not keep it for long: nodes delete the state of old blocks, and keep only their events. Each
-/// read fails if the node does not answer, and may fail with [`Error::Reorganised`].
+/// read may fail with [`Error::NotKnown`] or [`Error::Reorganised`].
 #[derive(Debug, Clone)]
 pub struct Snapshot(pub(crate) Arc<dyn State>);
 
@@ -104,7 +104,8 @@ impl Snapshot {
         self.0.code(account)
     }
 
-    /// Returns all events of a contract up to this block, in order.
+    /// Returns all events of a contract up to this block, in order. They are compared with the
+    /// contract's state, so the contract must inherit `EventChecksum.sol`.
     pub fn events(&self, contract: Contract) -> Result<Vec<Event>> {
         self.0.events(contract).map(Arc::unwrap_or_clone)
     }

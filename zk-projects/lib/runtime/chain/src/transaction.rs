@@ -26,7 +26,7 @@ pub struct Transaction {
 }
 
 impl Transaction {
-    /// Describes a call with `value` wei that must not happen twice.
+    /// Describes a call with `value` wei that must not happen twice. It must emit an event.
     pub fn call(what: &str, to: Address, value: U256, call: &impl SolCall) -> Self {
         Self {
             what: what.to_owned(),
@@ -119,6 +119,25 @@ impl Pending {
     pub fn wait(self) -> Result<Receipt> {
         (self.wait)()
     }
+}
+
+/// The stage of a transaction, as the journal has last recorded it.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Stage {
+    /// The outcome is not known yet.
+    Open,
+    /// The transaction is in a block, and took effect.
+    Succeeded {
+        /// The wei paid for gas.
+        cost: u128,
+    },
+    /// The transaction is in a block, but had no effect.
+    Failed {
+        /// The wei paid for gas.
+        cost: u128,
+    },
+    /// Another transaction has the nonce for good.
+    Replaced,
 }
 
 /// The result of a successful transaction.

@@ -2,7 +2,7 @@
 
 use alloy_primitives::{Address, U256};
 use alloy_sol_types::SolCall;
-use chain::Event;
+use chain::{Event, Transaction};
 use serde::{Deserialize, Serialize};
 use smart_contracts::abi::{Membership, Mixer, ShieldedToken, Vote};
 
@@ -112,6 +112,26 @@ impl Call {
             Function::Withdraw(call) if call.relayer == relayer => call.fee.saturating_to(),
             Function::Transact(call) if call.t.relayer == relayer => call.t.fee.saturating_to(),
             _ => 0,
+        }
+    }
+
+    /// Returns the account to which the call pays ether.
+    pub(crate) fn ether_recipient(&self) -> Option<Address> {
+        match &self.function {
+            Function::Withdraw(call) => Some(call.recipient),
+            _ => None,
+        }
+    }
+
+    /// Returns the transaction in which a relayer sends the call.
+    pub(crate) fn transaction(&self) -> Transaction {
+        Transaction {
+            what: "a relayed call".to_owned(),
+            is_repeatable: true,
+            to: Some(self.to()),
+            value: U256::ZERO,
+            data: self.encoded.data.clone(),
+            nonce: None,
         }
     }
 

@@ -63,14 +63,17 @@ pub(crate) fn write(profile: &Profile, entries: &[Entry]) -> Result<()> {
 ///
 /// If the chain or the profile cannot be read.
 pub fn settle(profile: &mut Profile, contract: Contract) -> Result<()> {
+    // Ask even without earlier calls, so that the node does not learn whether there are any.
+    let last_final = profile.finalized()?.block().number;
+    let events = profile.latest()?.events(contract)?;
+
     let entries = read(profile)?.into_iter();
     let (own, mut kept): (Vec<_>, Vec<_>) =
         entries.partition(|entry| entry.call.to() == contract.address);
     if own.is_empty() {
         return Ok(());
     }
-    let last_final = profile.finalized()?.block().number;
-    let events = profile.latest()?.events(contract)?;
+
     let mut messages = BTreeSet::new();
     for mut entry in own {
         let outcome = entry.call.outcome(&events);

@@ -5,32 +5,27 @@ use std::fs::File;
 use std::path::{Path, PathBuf};
 
 use alloy_primitives::{Address, B256};
-use application::{Error, Result, now};
+use application::{Error, Result};
 use serde::{Deserialize, Serialize};
 
 use crate::call::Call;
 use crate::read_or_default;
 
-/// Seconds after which a call whose outcome the relayer has not seen may be sent again.
-const PENDING_SECONDS: u64 = 600;
-
-#[derive(Serialize, Deserialize)]
+#[derive(Clone, Serialize, Deserialize)]
 pub(crate) struct PendingCall {
     pub(crate) call: Call,
     /// The first transaction. One with a higher gas price may replace it.
     pub(crate) transaction: B256,
-    /// Seconds since 1970.
-    pub(crate) sent_at: u64,
+    /// The highest possible cost of that transaction, in wei.
+    pub(crate) reserved: u128,
 }
 
 #[derive(Default, Serialize, Deserialize)]
 pub(crate) struct Content {
-    /// For each contract, the wei for gas that fees have not paid back. A transaction counts with
-    /// its highest possible cost until the relayer sees its receipt.
+    /// For each contract, the wei for gas that fees have not paid back.
     pub(crate) spent: BTreeMap<Address, u128>,
     pub(crate) pending: Vec<PendingCall>,
-    /// Withdrawals that failed in a block. The code of a recipient can pass each simulation and
-    /// fail on the chain, so a note gets no second attempt at the relayer's cost.
+    /// Withdrawals that failed in a block.
     pub(crate) failed: Vec<Call>,
 }
 
@@ -46,10 +41,7 @@ impl Ledger {
         let lock = File::open(folder).map_err(Error::file(folder))?;
         lock.lock().map_err(Error::file(folder))?;
         let path = folder.join("ledger.json");
-        let mut content: Content = read_or_default(&path)?;
-        content
-            .pending
-            .retain(|pending| now().abs_diff(pending.sent_at) < PENDING_SECONDS);
+        let content = read_or_default(&path)?;
         Ok(Self {
             content,
             path,
@@ -57,14 +49,33 @@ impl Ledger {
         })
     }
 
-    pub(crate) fn save(&self) -> Result<()> {
-        application::write_private(&self.path, &serde_json::to_vec(&self.content)?)
+    pub(crate) fn pending_for(&self, contract: Address) -> impl Iterator<Item = &PendingCall> {
+        let all = self.content.pending.iter();
+        all.filter(move |pending| pending.call.to() == contract)
     }
 
-    /// Replaces an expense of `old` wei for `contract` by one of `new` wei, and saves the ledger.
-    pub(crate) fn book(&mut self, contract: Address, old: u128, new: u128) -> Result<()> {
-        let spent = self.content.spent.entry(contract).or_default();
-        *spent = spent.saturating_sub(old).saturating_add(new);
+    /// Adds or replaces a pending call, and saves the ledger.
+    pub(crate) fn reserve(&mut self, pending: PendingCall) -> Result<()> {
+        self.forget(&pending.call);
+        self.content.pending.push(pending);
         self.save()
+    }
+
+    /// Replaces a pending call by a loss of this many wei, and saves the ledger.
+    pub(crate) fn book(&mut self, call: &Call, loss: u128) -> Result<()> {
+        self.forget(call);
+
+        let spent = self.content.spent.entry(call.to()).or_default();
+        *spent = spent.saturating_add(loss);
+        self.save()
+    }
+
+    fn forget(&mut self, call: &Call) {
+        let pending = &mut self.content.pending;
+        pending.retain(|other| !other.call.conflicts_with(call));
+    }
+
+    fn save(&self) -> Result<()> {
+        application::write_private(&self.path, &serde_json::to_vec(&self.content)?)
     }
 }

@@ -5,9 +5,9 @@
 //!
 //! # What it guarantees
 //!
-//! The relayer sends only the four calls of [`Kind`], only to its own contracts, and only after a
-//! successful simulation. It has at most one pending transaction for each nullifier. Its budget
-//! survives a restart.
+//! The relayer sends only the four calls of [`Kind`], only to its own contracts, and only after it has
+//! verified the proof and simulated the call. It has at most one pending transaction for each
+//! nullifier. Its budget and its pending calls survive a restart.
 //!
 //! The client does not trust the relayer. It limits the fee, records the call before posting it,
 //! and looks for the result among all events of the contract. It never asks the user's node about
@@ -25,11 +25,14 @@
 //! POST /relay {"to": "0x…", "data": "0x…"}      {"transaction": "0x…"}, as soon as it is broadcast
 //! ```
 //!
-//! A request may be repeated. An error is a status other than 200 with one line of text.
+//! A request may be repeated. An error is a status other than 200 with one line of text. After status
+//! 425, the relayer needs time to see a recent block.
 
 mod call;
 mod journal;
 mod ledger;
+mod offer;
+mod recent;
 mod route;
 mod service;
 
@@ -43,8 +46,9 @@ use serde::{Deserialize, Serialize};
 
 pub use call::Kind;
 pub use journal::settle;
+pub use offer::{Doubt, Offer, Screen, require_proof, require_root};
 pub use route::{Included, Route, RouteArgs};
-pub use service::{Offer, Relayer};
+pub use service::Relayer;
 
 /// The folder of a profile that has the files of this crate.
 const FOLDER: &str = "relayer";

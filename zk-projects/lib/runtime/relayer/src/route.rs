@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 
 use alloy_primitives::{Address, B256, U256};
 use alloy_sol_types::SolCall;
-use application::{Error, ErrorKind, Profile, Result, Unechoed, notice};
+use application::{Error, ErrorKind, Profile, ProfileArgs, Report, Result, Unechoed, notice};
 use chain::{Contract, Event, Receipt};
 use web::{ClientError, StatusCode, Url};
 
@@ -15,6 +15,8 @@ use crate::journal::{self, ADVICE, Entry, first_line};
 use crate::{EncodedCall, Quote};
 
 const MAX_REPLY_BYTES: usize = 64 << 10;
+/// Number of times that a call is posted again, twice for each block.
+const MAX_REPETITIONS: u32 = 8;
 /// Shortest and longest time between two searches for a call.
 const MIN_PAUSE: Duration = Duration::from_millis(100);
 const MAX_PAUSE: Duration = Duration::from_secs(3);
@@ -32,6 +34,25 @@ pub struct RouteArgs {
 }
 
 impl RouteArgs {
+    /// Opens the profile for an anonymous call, and runs `command`. The requests to the node show
+    /// nothing about earlier commands, except for the transactions of an account that pays the gas.
+    ///
+    /// # Errors
+    ///
+    /// As [`ProfileArgs::run`].
+    pub fn run(
+        &self,
+        place: &ProfileArgs,
+        command: impl FnOnce(&mut Profile) -> Result<Report>,
+    ) -> Result<Report> {
+        place.anonymous().run(|profile| {
+            if self.pay_gas_myself {
+                profile.settle_own_account()?;
+            }
+            command(profile)
+        })
+    }
+
     /// Settles the earlier calls of `contract`, and asks the relayer for its fee. Call it before
     /// proving.
     ///
@@ -198,9 +219,7 @@ impl Relayed<'_> {
         });
         journal::write(profile, &entries)?;
 
-        let reply = url
-            .join("relay")
-            .post(serde_json::to_vec(&self.call)?, MAX_REPLY_BYTES);
+        let reply = self.post(&serde_json::to_vec(&self.call)?, profile);
         let timeout = profile.node_options().timeout;
         let (timeout, cause) = match reply {
             Ok(_) => (
@@ -234,6 +253,30 @@ impl Relayed<'_> {
             )
         })?;
         self.finish(profile, entries, &events)
+    }
+
+    /// Gives the call to the relayer. Repeats that while the relayer's node is behind the user's.
+    fn post(&self, body: &[u8], profile: &Profile) -> std::result::Result<Vec<u8>, ClientError> {
+        let send = || self.url.join("relay").post(body, MAX_REPLY_BYTES);
+        let mut reply = send();
+
+        for _ in 0..MAX_REPETITIONS {
+            let Err(ClientError::Refused {
+                status: StatusCode::TOO_EARLY,
+                ..
+            }) = reply
+            else {
+                break;
+            };
+
+            std::thread::sleep(profile.reader().network().block_time() / 2);
+            reply = match send() {
+                // The relayer already has the call, so this must not count as "nothing was sent".
+                Err(ClientError::Unreachable(_)) => break,
+                next => next,
+            };
+        }
+        reply
     }
 
     /// Waits until a nullifier of the call is used, and returns the contract's events. After

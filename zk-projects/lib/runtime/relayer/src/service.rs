@@ -1,18 +1,20 @@
-//! The relayer's side: checks a stranger's call, and sends it.
+//! The relayer's side: checks a stranger's call, sends it, and follows it into a block.
 
 use std::fmt::Display;
 use std::path::PathBuf;
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
 use std::thread;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
-use alloy_primitives::{Address, B256, U128, U256};
-use application::{Amount, Error, ErrorKind, Profile, Sender, json, notice, now};
-use chain::{Contract, Finality, Pending, Prepared, Snapshot, Transaction};
+use alloy_primitives::{Address, B256, U128};
+use application::{Amount, Error, ErrorKind, Profile, Sender, json, notice};
+use chain::{Estimate, Event, Finality, Network, Prepared, Snapshot, Stage};
 use web::{JSON, Method, Request, Response, StatusCode};
 
 use crate::call::{Call, Kind, Outcome};
 use crate::ledger::{Ledger, PendingCall};
+use crate::offer::{Doubt, Offer, require_field_elements};
+use crate::recent::Recent;
 use crate::{EncodedCall, FOLDER, Quote};
 
 /// The gas that the default fee of a withdrawal pays for. A withdrawal needs about 300,000; the
@@ -21,48 +23,54 @@ const QUOTED_GAS: u128 = 450_000;
 /// The user chooses the length of messages and ciphertexts, and each byte costs gas.
 const MAX_CALL_BYTES: usize = 4096;
 const MAX_PENDING_CALLS: usize = 64;
-/// Time between two searches for transactions that the chain has lost.
-const SETTLE_INTERVAL: Duration = Duration::from_secs(5);
-
-/// A contract that a relayer serves.
-#[derive(Debug, Clone, Copy)]
-pub struct Offer {
-    /// A contract of one of the profile's deployments.
-    pub contract: Contract,
-    /// The contract's type, which determines the only function that is called.
-    pub kind: Kind,
-    /// The fee in wei, or in the smallest unit of the token. Without it, a withdrawal from a mixer
-    /// pays for its gas, and all other calls are free.
-    pub fee: Option<u128>,
-}
-
-impl Offer {
-    /// Returns the fee for a call whose gas costs `cost` wei.
-    fn fee(&self, cost: u128) -> u128 {
-        self.fee
-            .unwrap_or(if self.kind == Kind::Mixer { cost } else { 0 })
-    }
-}
+/// Number of pending calls up to which a fully paid call is sent although the budget could not
+/// cover its failure.
+const MAX_UNCOVERED_CALLS: usize = 8;
 
 /// A service that pays the gas of other users' calls. It does not hold the profile's lock.
-#[derive(Debug)]
 pub struct Relayer {
     sender: Sender,
-    offers: Vec<Offer>,
+    network: Network,
+    contracts: Vec<Served>,
+    gas_price: Recent<u128>,
     budget: Amount,
     folder: PathBuf,
 }
 
+/// An offer, and the events of its contract.
+struct Served {
+    offer: Offer,
+    events: Recent<Arc<[Event]>>,
+}
+
 /// An error for the client.
-struct Refusal(StatusCode, String);
+struct Refusal {
+    status: StatusCode,
+    text: String,
+}
 
 impl Refusal {
+    fn new(status: StatusCode, reason: impl Display) -> Self {
+        let text = reason.to_string();
+        Self { status, text }
+    }
+
     fn invalid(reason: impl Display) -> Self {
-        Self(StatusCode::BAD_REQUEST, reason.to_string())
+        Self::new(StatusCode::BAD_REQUEST, reason)
     }
 
     fn unavailable(reason: &str) -> Self {
-        Self(StatusCode::SERVICE_UNAVAILABLE, reason.to_owned())
+        Self::new(StatusCode::SERVICE_UNAVAILABLE, reason)
+    }
+
+    fn doubted(doubt: Doubt) -> Self {
+        match doubt {
+            Doubt::Invalid => Self::invalid("the proof is not valid for this call"),
+            Doubt::UnknownState => Self::new(
+                StatusCode::TOO_EARLY,
+                "the relayer has not seen the root or key of this proof on the chain",
+            ),
+        }
     }
 }
 
@@ -74,19 +82,9 @@ impl<E: Into<Error>> From<E> for Refusal {
         if error.kind() == ErrorKind::Rejected {
             return Self::invalid(error);
         }
+
         warn(error);
         Self::unavailable("the relayer cannot send calls at the moment: try again later")
-    }
-}
-
-fn warn(problem: impl Display) {
-    notice(format_args!("warning: {problem}"));
-}
-
-fn respond(result: Result<serde_json::Value, Refusal>) -> Response {
-    match result {
-        Ok(json) => web::respond(JSON, json.to_string()),
-        Err(Refusal(status, text)) => web::error(status, text),
     }
 }
 
@@ -96,7 +94,8 @@ impl Relayer {
     ///
     /// # Errors
     ///
-    /// If the account cannot sign, or the record of earlier expenses is damaged.
+    /// If the account cannot sign, the chain cannot be read, or the record of earlier expenses is
+    /// damaged.
     pub fn start(
         profile: &mut Profile,
         offers: Vec<Offer>,
@@ -105,20 +104,24 @@ impl Relayer {
         let folder = profile.reader().directory().join(FOLDER);
         application::create_private_directory(&folder)?;
         Ledger::open(&folder)?;
-        let sender = profile.sender_handle()?;
+
+        let mut contracts = Vec::new();
+        for offer in offers {
+            let events = Recent::new(profile.latest()?.events(offer.contract)?.into());
+            contracts.push(Served { offer, events });
+        }
+
         let relayer = Arc::new(Self {
-            sender,
-            offers,
+            sender: profile.sender_handle()?,
+            network: profile.reader().network(),
+            contracts,
+            gas_price: Recent::new(profile.latest()?.gas_price()?),
             budget,
             folder,
         });
+
         let weak = Arc::downgrade(&relayer);
-        thread::Builder::new().spawn(move || {
-            while let Some(relayer) = weak.upgrade() {
-                thread::sleep(SETTLE_INTERVAL);
-                relayer.sender.chain().settle().unwrap_or_else(warn);
-            }
-        })?;
+        thread::Builder::new().spawn(move || Self::follow_while_alive(&weak))?;
         Ok(relayer)
     }
 
@@ -128,24 +131,12 @@ impl Relayer {
     ///
     /// If the record of expenses cannot be read.
     pub fn remaining_budget(&self) -> Result<Amount, Error> {
-        Ok(Amount(self.remaining(&Ledger::open(&self.folder)?)))
-    }
-
-    fn remaining(&self, ledger: &Ledger) -> u128 {
-        let spent = ledger.content.spent.iter();
-        let own = spent.filter(|(contract, _)| self.offer(**contract).is_some());
-        own.fold(self.budget.0, |rest, (_, wei)| rest.saturating_sub(*wei))
-    }
-
-    fn offer(&self, contract: Address) -> Option<&Offer> {
-        self.offers
-            .iter()
-            .find(|offer| offer.contract.address == contract)
+        Ok(Amount(self.unreserved(&Ledger::open(&self.folder)?)))
     }
 
     /// Answers `GET /quote` and `POST /relay`. Returns `None` for other requests.
     #[must_use]
-    pub fn answer(self: &Arc<Self>, request: &Request) -> Option<Response> {
+    pub fn answer(&self, request: &Request) -> Option<Response> {
         Some(match (request.method(), request.uri().path()) {
             (&Method::GET, "/quote") => respond(self.quote()),
             (&Method::POST, "/relay") => match serde_json::from_slice(request.body()) {
@@ -162,184 +153,329 @@ impl Relayer {
     /// Sends the ABI-encoded call `data` to the contract `to`, unless it was already sent. Returns
     /// the reply to `POST /relay`, without waiting for a block.
     #[must_use]
-    pub fn relay(self: &Arc<Self>, to: Address, data: &[u8]) -> Response {
+    pub fn relay(&self, to: Address, data: &[u8]) -> Response {
         let sent = self
-            .admit(to, data)
-            .and_then(|(offer, call)| self.send_once(offer, call));
+            .decode(to, data)
+            .and_then(|(served, call)| self.send_once(served, &call));
         respond(sent.map(|hash| json!({ "transaction": hash })))
+    }
+
+    fn served(&self, contract: Address) -> Option<&Served> {
+        let mut all = self.contracts.iter();
+        all.find(|served| served.offer.contract.address == contract)
     }
 
     fn latest(&self) -> chain::Result<Snapshot> {
         self.sender.chain().snapshot(Finality::Latest)
     }
 
-    fn quote(&self) -> Result<serde_json::Value, Refusal> {
-        let latest = self.latest()?;
-        let cost = two_digits(latest.gas_price()?.saturating_mul(QUOTED_GAS));
-        let fee = |offer: &Offer| (offer.contract.address, U128::from(offer.fee(cost)));
-        Ok(json!(Quote {
-            chain_id: latest.chain_id(),
-            relayer: self.sender.address(),
-            fees: self.offers.iter().map(fee).collect(),
-        }))
+    fn read_events(&self, served: &Served) -> chain::Result<Arc<[Event]>> {
+        Ok(self.latest()?.events(served.offer.contract)?.into())
     }
 
-    /// Runs the checks that need no request to the node.
-    fn admit(&self, to: Address, data: &[u8]) -> Result<(&Offer, Call), Refusal> {
+    fn quote(&self) -> Result<serde_json::Value, Refusal> {
+        let read_price = || self.latest()?.gas_price();
+        self.gas_price
+            .refresh(self.network.block_time(), read_price)?;
+        let cost = two_digits(self.gas_price.get().saturating_mul(QUOTED_GAS));
+
+        let offers = self.contracts.iter().map(|served| &served.offer);
+        let fees = offers.map(|offer| (offer.contract.address, U128::from(offer.fee(cost))));
+        Ok(json!(Quote {
+            chain_id: self.network.0,
+            relayer: self.sender.address(),
+            fees: fees.collect(),
+        }))
+    }
+}
+
+/// Accepting a call.
+impl Relayer {
+    fn decode(&self, to: Address, data: &[u8]) -> Result<(&Served, Call), Refusal> {
         if data.len() > MAX_CALL_BYTES {
             return Err(Refusal::invalid(format_args!(
                 "the call is longer than {MAX_CALL_BYTES} bytes"
             )));
         }
+
         let data = data.to_vec().into();
         let call = Call::try_from(EncodedCall { to, data }).map_err(Refusal::invalid)?;
-        match self.offer(to) {
-            Some(offer) if offer.kind == call.kind() => Ok((offer, call)),
+        require_field_elements(call.nullifiers()).map_err(Refusal::doubted)?;
+
+        match self.served(to) {
+            Some(served) if served.offer.kind == call.kind() => Ok((served, call)),
             _ => Err(Refusal::invalid(format_args!(
                 "this relayer does not serve this function of {to}"
             ))),
         }
     }
 
-    fn send_once(self: &Arc<Self>, offer: &Offer, call: Call) -> Result<B256, Refusal> {
-        let (chain, transaction) = (self.sender.chain(), transaction(&call));
-        // The first simulation runs without the lock, so that invalid calls do not delay others.
-        // The second one, in `prepare`, sees a conflicting call that was mined in between.
-        let simulated = chain.estimate(self.sender.address(), &transaction);
-        let ledger = Ledger::open(&self.folder)?;
-        match ledger
-            .content
-            .pending
-            .iter()
-            .find(|other| other.call.conflicts_with(&call))
-        {
-            Some(same) if same.call.encoded.data == call.encoded.data => {
-                return Ok(same.transaction);
-            }
-            Some(_) => {
-                let text = "another call with the same nullifier was already sent";
-                return Err(Refusal(StatusCode::CONFLICT, text.to_owned()));
-            }
-            None => {}
-        }
-        match simulated.and_then(|_| chain.prepare(self.sender.signer(), transaction)) {
-            Ok(prepared) => {
-                self.check_cost(&ledger, offer, &call, &prepared)?;
-                self.broadcast(ledger, call, prepared)
-            }
-            Err(error) => {
-                drop(ledger);
-                match call.outcome(&self.latest()?.events(offer.contract)?) {
-                    Outcome::Included(event) => Ok(event.transaction),
-                    Outcome::Open | Outcome::Superseded(_) => Err(error.into()),
-                }
-            }
-        }
-    }
+    /// Returns the hash of the call's transaction, and sends one if there is none.
+    fn send_once(&self, served: &Served, call: &Call) -> Result<B256, Refusal> {
+        self.screen(served, call)?;
 
-    fn check_cost(
-        &self,
-        ledger: &Ledger,
-        offer: &Offer,
-        call: &Call,
-        prepared: &Prepared,
-    ) -> Result<(), Refusal> {
-        if call.fee_for(self.sender.address()) < offer.fee(prepared.estimate.cost()) {
-            Err(Refusal::invalid(
-                "the fee is too low, or is not paid to this relayer",
-            ))
-        } else if ledger
-            .content
-            .failed
-            .iter()
-            .any(|failed| failed.conflicts_with(call))
-        {
-            Err(Refusal::invalid(
-                "a withdrawal of this note has already failed at this relayer's cost: use another relayer",
-            ))
-        } else if prepared.estimate.max_cost() > self.remaining(ledger) {
-            warn("refused a call because the budget is used up: restart with a higher --budget");
-            Err(Refusal::unavailable("the relayer's budget is used up"))
-        } else if ledger.content.pending.len() >= MAX_PENDING_CALLS {
-            Err(Refusal::unavailable(
-                "too many calls wait for a block: try again in a minute",
-            ))
-        } else {
-            Ok(())
-        }
-    }
-
-    /// Books the highest possible cost before sending, so that a crash cannot hide an expense.
-    fn broadcast(
-        self: &Arc<Self>,
-        mut ledger: Ledger,
-        call: Call,
-        prepared: Prepared,
-    ) -> Result<B256, Refusal> {
-        let reserved = prepared.estimate.max_cost();
-        ledger.book(call.to(), 0, reserved)?;
-        let pending = match self.sender.chain().send(prepared) {
-            Ok(pending) => pending,
-            Err(error @ chain::Error::Unknown { .. }) => return Err(error.into()),
-            Err(error) => {
-                ledger.book(call.to(), reserved, 0)?;
-                return Err(error.into());
-            }
-        };
-        let (transaction, relayer) = (pending.hash, self.clone());
-        ledger.content.pending.push(PendingCall {
-            call: call.clone(),
-            transaction,
-            sent_at: now(),
-        });
-        ledger.save()?;
-        thread::Builder::new().spawn(move || {
-            relayer
-                .follow(&call, pending, reserved)
-                .unwrap_or_else(warn);
-        })?;
-        Ok(transaction)
-    }
-
-    /// Waits for the outcome of a call, frees its nullifiers, and books its actual cost.
-    fn follow(&self, call: &Call, pending: Pending, reserved: u128) -> Result<(), Error> {
-        let income = if call.kind() == Kind::Mixer {
-            call.fee_for(self.sender.address())
-        } else {
-            0
-        };
-        let outcome = pending.wait();
+        // From here on, calls wait for each other, so that only one of two conflicting ones is sent.
         let mut ledger = Ledger::open(&self.folder)?;
-        let cost = match outcome {
-            Ok(receipt) => receipt
-                .gas_price
-                .saturating_mul(receipt.gas.into())
-                .saturating_sub(income),
-            Err(error @ chain::Error::Unknown { .. }) => return Err(error.into()),
-            Err(error) => {
-                if call.kind() == Kind::Mixer && !matches!(error, chain::Error::NonceTaken(_)) {
-                    ledger.content.failed.push(call.clone());
-                }
-                warn(error);
-                reserved
+        if let Some(hash) = earlier_transaction(served, &ledger, call)? {
+            return Ok(hash);
+        }
+
+        // Even the cheapest gas costs 1 wei, except on the built-in chain.
+        self.check_fee(served, call, self.gas_price.get().min(1))?;
+        self.check_failures(&ledger, call)?;
+
+        let chain = self.sender.chain();
+        let prepared = match chain.prepare(self.sender.signer(), call.transaction()) {
+            // Another account may have sent the call meanwhile.
+            Err(error @ chain::Error::Reverted { .. }) => {
+                served.events.set(self.read_events(served)?);
+                return earlier_transaction(served, &ledger, call)?.ok_or_else(|| error.into());
             }
+            prepared => prepared?,
         };
-        ledger
-            .content
-            .pending
-            .retain(|other| !other.call.conflicts_with(call));
-        ledger.book(call.to(), reserved, cost)
+
+        self.check_fee(served, call, prepared.estimate.cost())?;
+        self.check_budget(&ledger, call, &prepared.estimate)?;
+        Ok(self.broadcast(&mut ledger, call, prepared)?)
+    }
+
+    /// Refuses junk. An invalid proof never reaches the provider. All calls with an unknown root or
+    /// a used nullifier share one look at the chain for each block.
+    fn screen(&self, served: &Served, call: &Call) -> Result<(), Refusal> {
+        let check = || (served.offer.screen)(&call.encoded.data, &served.events.get());
+        let is_unused = || matches!(call.outcome(&served.events.get()), Outcome::Open);
+
+        match check() {
+            Err(Doubt::Invalid) => Err(Refusal::doubted(Doubt::Invalid)),
+            Ok(()) if is_unused() => Ok(()),
+            Ok(()) | Err(Doubt::UnknownState) => {
+                served.events.refresh(self.network.block_time(), || {
+                    self.sender.chain().catch_up();
+                    self.read_events(served)
+                })?;
+                check().map_err(Refusal::doubted)
+            }
+        }
+    }
+
+    fn check_fee(&self, served: &Served, call: &Call, cost: u128) -> Result<(), Refusal> {
+        if call.fee_for(self.sender.address()) < served.offer.fee(cost) {
+            return Err(Refusal::invalid(
+                "the fee is too low, or is not paid to this relayer",
+            ));
+        }
+        Ok(())
+    }
+
+    /// Refuses a note whose withdrawal has failed in a block: a recipient's code can pass each
+    /// simulation, and fail on the chain. One failure is forgiven if the recipient has no code,
+    /// because a reorganisation can cause it.
+    fn check_failures(&self, ledger: &Ledger, call: &Call) -> Result<(), Refusal> {
+        let failed = ledger.content.failed.iter();
+        let failures = failed.filter(|other| other.conflicts_with(call)).count();
+
+        match (failures, call.ether_recipient()) {
+            (0, _) => Ok(()),
+            (1, Some(recipient)) if self.latest()?.code(recipient)?.is_empty() => Ok(()),
+            _ => Err(Refusal::invalid(
+                "a withdrawal of this note has already failed at this relayer's cost: use another relayer",
+            )),
+        }
+    }
+
+    fn check_budget(&self, ledger: &Ledger, call: &Call, cost: &Estimate) -> Result<(), Refusal> {
+        let is_covered = cost.max_cost() <= self.unreserved(ledger);
+        let is_paid = self.income(call) >= cost.cost();
+
+        let max_pending = if is_covered {
+            MAX_PENDING_CALLS
+        } else if is_paid && self.unspent(ledger) > 0 {
+            MAX_UNCOVERED_CALLS
+        } else {
+            warn("refused a call because the budget is used up: restart with a higher --budget");
+            return Err(Refusal::unavailable("the relayer's budget is used up"));
+        };
+
+        if self.pending(ledger).count() >= max_pending {
+            return Err(Refusal::unavailable(
+                "too many calls wait for a block: try again in a minute",
+            ));
+        }
+        Ok(())
+    }
+
+    /// Records a call before sending it, so that a crash cannot hide an expense.
+    fn broadcast(
+        &self,
+        ledger: &mut Ledger,
+        call: &Call,
+        prepared: Prepared,
+    ) -> Result<B256, Error> {
+        let mut pending = PendingCall {
+            call: call.clone(),
+            transaction: B256::ZERO,
+            reserved: prepared.estimate.max_cost(),
+        };
+        ledger.reserve(pending.clone())?;
+
+        // If this fails, `follow` finds no transaction, and sends the call again.
+        let hash = self.sender.chain().send(prepared)?.hash;
+
+        pending.transaction = hash;
+        ledger.reserve(pending)?;
+        Ok(hash)
     }
 }
 
-fn transaction(call: &Call) -> Transaction {
-    Transaction {
-        what: "a relayed call".to_owned(),
-        is_repeatable: true,
-        to: Some(call.to()),
-        value: U256::ZERO,
-        data: call.encoded.data.clone(),
-        nonce: None,
+/// The budget.
+impl Relayer {
+    /// Returns the wei that a call pays to this relayer.
+    fn income(&self, call: &Call) -> u128 {
+        match call.kind() {
+            Kind::Mixer => call.fee_for(self.sender.address()),
+            _ => 0,
+        }
+    }
+
+    /// Returns the pending calls of this relayer. Others may use the same directory.
+    fn pending<'l>(&self, ledger: &'l Ledger) -> impl Iterator<Item = &'l PendingCall> {
+        let all = ledger.content.pending.iter();
+        all.filter(|pending| self.served(pending.call.to()).is_some())
+    }
+
+    fn unspent(&self, ledger: &Ledger) -> u128 {
+        let spent = ledger.content.spent.iter();
+        let own = spent.filter(|(contract, _)| self.served(**contract).is_some());
+        own.fold(self.budget.0, |rest, (_, wei)| rest.saturating_sub(*wei))
+    }
+
+    fn unreserved(&self, ledger: &Ledger) -> u128 {
+        let reserved = self.pending(ledger).map(|pending| pending.reserved);
+        reserved.fold(self.unspent(ledger), u128::saturating_sub)
+    }
+}
+
+/// Following the calls that were sent. All state is in the ledger and in the chain's journal, so
+/// this continues after a restart, and never gives up.
+impl Relayer {
+    fn follow_while_alive(relayer: &Weak<Self>) {
+        let mut followed_at = Instant::now();
+
+        while let Some(relayer) = relayer.upgrade() {
+            thread::sleep(relayer.network.block_time());
+
+            // Without pending calls, only a reorganisation can bring new work.
+            let is_idle = Ledger::open(&relayer.folder)
+                .is_ok_and(|ledger| relayer.pending(&ledger).next().is_none());
+            if !is_idle || followed_at.elapsed() >= relayer.network.poll_interval() {
+                relayer.follow().unwrap_or_else(warn);
+                followed_at = Instant::now();
+            }
+        }
+    }
+
+    /// Sends lost transactions again, raises the fees of stuck ones, and books the finished ones.
+    fn follow(&self) -> Result<(), Error> {
+        let chain = self.sender.chain();
+        match chain.settle_account(self.sender.signer(), Duration::ZERO) {
+            Err(chain::Error::Unknown { what, cause }) => {
+                notice(format_args!("Waiting for {what}: {cause}"));
+            }
+            settled => settled?,
+        }
+
+        let mut ledger = Ledger::open(&self.folder)?;
+        for served in &self.contracts {
+            let mut ended = Vec::new();
+            for pending in ledger.pending_for(served.offer.contract.address) {
+                let stage = chain.stage_of(&pending.call.transaction())?;
+                if stage != Some(Stage::Open) {
+                    ended.push((pending.clone(), stage));
+                }
+            }
+
+            // The events must show a call before the ledger forgets it, or a copy would pass.
+            if !ended.is_empty() {
+                served.events.set(self.read_events(served)?);
+            }
+            for (pending, stage) in ended {
+                let concluded = self.conclude(served, &mut ledger, &pending, stage);
+                concluded.unwrap_or_else(warn);
+            }
+        }
+        Ok(())
+    }
+
+    /// Books the cost of a call whose transaction has ended, or sends the call again.
+    fn conclude(
+        &self,
+        served: &Served,
+        ledger: &mut Ledger,
+        PendingCall { call, reserved, .. }: &PendingCall,
+        stage: Option<Stage>,
+    ) -> Result<(), Error> {
+        let loss = match (stage, call.outcome(&served.events.get())) {
+            (Some(Stage::Succeeded { cost }), _) => cost.saturating_sub(self.income(call)),
+            (Some(Stage::Failed { cost }), _) => {
+                if call.kind() == Kind::Mixer {
+                    ledger.content.failed.push(call.clone());
+                }
+                cost
+            }
+            (_, Outcome::Open) => return self.send_again(ledger, call),
+            (Some(_), _) => 0,
+            // The relayer was stopped, and other commands have emptied the journal meanwhile.
+            (None, _) => *reserved,
+        };
+        ledger.book(call, loss)
+    }
+
+    fn send_again(&self, ledger: &mut Ledger, call: &Call) -> Result<(), Error> {
+        match self
+            .sender
+            .chain()
+            .prepare(self.sender.signer(), call.transaction())
+        {
+            Err(error @ chain::Error::Reverted { .. }) => {
+                warn(format_args!("a relayed call is dropped: {error}"));
+                ledger.book(call, 0)
+            }
+            prepared => self.broadcast(ledger, call, prepared?).map(drop),
+        }
+    }
+}
+
+/// Returns the transaction that already carries a call. Fails if another call has its nullifier.
+fn earlier_transaction(
+    served: &Served,
+    ledger: &Ledger,
+    call: &Call,
+) -> Result<Option<B256>, Refusal> {
+    let conflict = |text| Err(Refusal::new(StatusCode::CONFLICT, text));
+    let mut pending = ledger.content.pending.iter();
+    let rival = pending.find(|other| other.call.conflicts_with(call));
+
+    match (call.outcome(&served.events.get()), rival) {
+        (Outcome::Included(event), _) => Ok(Some(event.transaction)),
+        (Outcome::Superseded(_), _) => conflict("another call has already used the nullifier"),
+        (Outcome::Open, Some(same)) if same.call.encoded.data == call.encoded.data => {
+            Ok(Some(same.transaction))
+        }
+        (Outcome::Open, Some(_)) => {
+            conflict("another call with the same nullifier was already sent")
+        }
+        (Outcome::Open, None) => Ok(None),
+    }
+}
+
+fn warn(problem: impl Display) {
+    notice(format_args!("warning: {problem}"));
+}
+
+fn respond(result: Result<serde_json::Value, Refusal>) -> Response {
+    match result {
+        Ok(json) => web::respond(JSON, json.to_string()),
+        Err(Refusal { status, text }) => web::error(status, text),
     }
 }
 

@@ -4,30 +4,41 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use alloy_primitives::Address;
 use application::{Amount, ProfileReader, Result, notice};
 use chain::Contract;
-use relayer::{Kind, Offer, Relayer};
+use relayer::Relayer;
 use web::header::CONTENT_SECURITY_POLICY;
 use web::{HTML, respond, with_header};
 
-use super::Serve;
 use super::state::{Deployed, Shared, Stage};
+use super::{Serve, funds};
 use crate::cli::decryption_log::remember_totals;
 use crate::cli::election::{self, Election};
-use crate::cli::page;
-use crate::cli::parameters::{CONTRACT, Parameters};
+use crate::cli::parameters::Parameters;
 use crate::cli::status::Status;
+use crate::cli::{page, relay};
 use crate::contract::Published;
 use crate::trustee::TrusteeKey;
 use crate::{Ballot, Decryption};
 
-/// Time between two steps, and after a step that failed.
-const PAUSE: Duration = Duration::from_secs(1);
-const PAUSE_AFTER_ERROR: Duration = Duration::from_secs(5);
+/// Time between two steps, unless the driver waits for the chain.
+const PAUSE: Duration = Duration::from_millis(500);
+/// Longest pause after errors, in intervals between polls. A step can take dozens of requests.
+const MAX_POLLS_AFTER_ERROR: u32 = 8;
+
+/// The time of the driver's next step.
+enum Next {
+    Soon,
+    /// Other people or new blocks must act first. This can take days, so the driver asks rarely.
+    AfterPoll,
+}
 
 pub(super) struct Driver {
     arguments: Serve,
     reader: ProfileReader,
+    /// The organiser's account, which pays for everything.
+    account: Address,
     shared: Arc<Shared>,
     /// The organiser's key, if the organiser is the only trustee.
     own_key: Option<TrusteeKey>,
@@ -38,12 +49,14 @@ impl Driver {
     pub(super) fn new(
         arguments: Serve,
         reader: ProfileReader,
+        account: Address,
         shared: Arc<Shared>,
         own_key: Option<TrusteeKey>,
     ) -> Self {
         Self {
             arguments,
             reader,
+            account,
             shared,
             own_key,
             last_message: String::new(),
@@ -52,24 +65,32 @@ impl Driver {
 
     /// Takes steps until the result page exists.
     pub(super) fn run(mut self) {
+        let interval = self.reader.network().poll_interval();
+        let mut errors = 0;
+
         while self.shared.result_page.get().is_none() {
             let outcome = self.step();
             self.shared.progress().is_delayed = outcome.is_err();
-            if let Err(error) = outcome {
-                self.say(&format!(
-                    "The vote is delayed, and the server keeps trying: {error}"
-                ));
-                std::thread::sleep(PAUSE_AFTER_ERROR);
-            } else {
-                std::thread::sleep(PAUSE);
-            }
+            errors = if outcome.is_err() { errors + 1 } else { 0 };
+
+            std::thread::sleep(match outcome {
+                Ok(Next::Soon) => PAUSE,
+                Ok(Next::AfterPoll) => interval,
+                Err(error) => {
+                    self.say(&format!(
+                        "The vote is delayed, and the server keeps trying: {error}"
+                    ));
+                    interval * errors.min(MAX_POLLS_AFTER_ERROR)
+                }
+            });
         }
     }
 
-    fn step(&mut self) -> Result<()> {
+    fn step(&mut self) -> Result<Next> {
         if !self.shared.roll().is_closed {
-            return Ok(());
+            return Ok(Next::Soon);
         }
+
         let contract = match self.shared.deployed.get() {
             Some(deployed) => deployed.contract,
             None => self.deploy()?,
@@ -87,7 +108,7 @@ impl Driver {
             Stage::Opening => self.open(),
             Stage::Voting => {
                 self.say("The vote is open.");
-                Ok(())
+                Ok(Next::AfterPoll)
             }
             _ => self.count(&vote),
         }
@@ -99,23 +120,25 @@ impl Driver {
             vote, deployment, ..
         } = &self.arguments;
         let (roll, name) = (self.shared.roll().clone(), vote.deployment());
+        if !self.reader.has_deployment(&name) {
+            let gas = funds::DEPLOYMENT_GAS + funds::voting_gas(roll.voters.len());
+            funds::require(&self.reader.latest()?, self.account, gas)?;
+        }
+
         let report = vote.place.run(|profile| {
             let parameters = Parameters::store(profile, roll.terms.clone(), &roll.leaves())?;
             profile.deploy(&name, &parameters, deployment)
         })?;
         notice(&*report.text);
-        // Until the report is dropped, the deployment counts as interrupted.
-        drop(report);
+        report.acknowledge();
+
         let mut profile = vote.place.open()?;
-        let contract = profile.deployment::<Parameters>(&name)?.contract(CONTRACT);
+        let offer = relay::offer(&profile, &name)?;
+        let contract = offer.contract;
         let (key, key_digest) = self.reader.zkey::<Ballot>()?;
         let key = web::Download::from(key);
+
         // The relayer needs no budget, because the contract accepts one ballot for each voter.
-        let offer = Offer {
-            contract,
-            kind: Kind::Vote,
-            fee: None,
-        };
         let relayer = Relayer::start(&mut profile, vec![offer], Amount(u128::MAX))?;
         self.shared.deployed.get_or_init(|| Deployed {
             contract,
@@ -126,11 +149,15 @@ impl Driver {
         Ok(contract)
     }
 
-    fn open(&mut self) -> Result<()> {
+    fn open(&mut self) -> Result<Next> {
         let Some(key) = &self.own_key else {
             self.say("Waiting for the trustees to run `zk-prove vote join`, and again when all have joined.");
-            return Ok(());
+            return Ok(Next::AfterPoll);
         };
+
+        let gas = funds::voting_gas(self.shared.roll().voters.len());
+        funds::require(&self.reader.latest()?, self.account, gas)?;
+
         self.with_election(|election| {
             election.join(key)?;
             election.confirm(key)
@@ -138,7 +165,7 @@ impl Driver {
     }
 
     /// Takes the next step from the end of the vote to its result.
-    fn count(&mut self, vote: &Published) -> Result<()> {
+    fn count(&mut self, vote: &Published) -> Result<Next> {
         let Some(block) = vote.closed_in else {
             return self.with_election(|election| election.close().map(drop));
         };
@@ -153,11 +180,11 @@ impl Driver {
             ));
         } else if self.own_key.is_some() || vote.record.shares.len() >= vote.record.threshold.into()
         {
-            self.with_election(|election| self.publish(election))?;
+            return self.with_election(|election| self.publish(election));
         } else {
             self.say("The vote is closed. Waiting for the trustees to run `zk-prove vote tally`.");
         }
-        Ok(())
+        Ok(Next::AfterPoll)
     }
 
     /// Decrypts the result, audits it, and creates its page.
@@ -183,13 +210,13 @@ impl Driver {
     }
 
     /// Locks the profile for one step, so that other commands can use it in between.
-    fn with_election(&self, work: impl FnOnce(&mut Election<'_>) -> Result<()>) -> Result<()> {
+    fn with_election(&self, work: impl FnOnce(&mut Election<'_>) -> Result<()>) -> Result<Next> {
         let vote = &self.arguments.vote;
         self.reader.check_directory()?;
-        work(&mut Election::find(
-            &mut vote.place.open()?,
-            &vote.deployment(),
-        )?)
+
+        let mut profile = vote.place.open()?;
+        work(&mut Election::find(&mut profile, &vote.deployment())?)?;
+        Ok(Next::Soon)
     }
 
     /// Prints a message, unless it is the same as the last one.

@@ -11,6 +11,7 @@
 //! ```
 
 mod driver;
+mod funds;
 mod invitation;
 mod roll;
 mod site;
@@ -22,9 +23,7 @@ use std::path::Path;
 use std::sync::Arc;
 
 use alloy_primitives::hex;
-use application::{
-    Amount, DeployArgs, Error, Profile, Report, Result, create_private_directory, notice,
-};
+use application::{DeployArgs, Error, Profile, Report, Result, create_private_directory, notice};
 use ark_bn254::Fr;
 use ark_std::rand::Rng;
 use ark_std::rand::rngs::OsRng;
@@ -90,7 +89,13 @@ impl Serve {
                 return Ok(cost);
             }
         }
-        check_account(&profile, &roll)?;
+
+        let account = profile.sender()?;
+        if !roll.is_closed {
+            let voters = roll.expected.unwrap_or(1).into();
+            let gas = funds::DEPLOYMENT_GAS + funds::voting_gas(voters);
+            funds::require(&profile.latest()?, account, gas)?;
+        }
         drop(profile);
 
         let server = self.listen.bind("vote", 8006)?;
@@ -107,7 +112,7 @@ impl Serve {
             password,
             own_key.is_some(),
         );
-        let driver = Driver::new(self, reader, shared, own_key);
+        let driver = Driver::new(self, reader, account, shared, own_key);
         std::thread::spawn(|| driver.run());
         match server.serve(move |request| site.answer(request))? {}
     }
@@ -122,23 +127,6 @@ impl Serve {
         };
         profile.deploy(&self.vote.deployment(), &parameters, &arguments)
     }
-}
-
-/// Unlocks the organiser's account. Checks that it can pay for a vote that has not begun.
-fn check_account(profile: &Profile, roll: &Roll) -> Result<()> {
-    /// Rounded gas of the deployment with one trustee's calls, and of a ballot.
-    const VOTE_GAS: u128 = 7_000_000;
-    const BALLOT_GAS: u128 = 330_000;
-    let (sender, chain) = (profile.sender()?, profile.latest()?);
-    let gas = VOTE_GAS + BALLOT_GAS * u128::from(roll.expected.unwrap_or(1));
-    let needed = chain.gas_price()?.saturating_mul(gas);
-    if roll.is_closed || chain.balance(sender)?.saturating_to::<u128>() >= needed {
-        return Ok(());
-    }
-    Err(Error::new(format_args!(
-        "{sender} has too little ether: send it at least {} ether, because it pays for the contract and all ballots",
-        Amount(needed)
-    )))
 }
 
 /// Creates the folder of a vote, and keeps other servers away from it.

@@ -171,6 +171,10 @@ impl VoteSite {
 
     /// Passes the ABI-encoded arguments of `Vote.cast` to the relayer.
     fn relay(&self, arguments: &[u8]) -> Response {
+        if self.shared.progress().rules.is_none() {
+            return not_open();
+        }
+
         let call = [&Vote::castCall::SELECTOR, arguments].concat();
         self.shared
             .deployed

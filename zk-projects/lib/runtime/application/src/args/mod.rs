@@ -38,6 +38,8 @@ pub struct ProfileArgs {
     pub(crate) transaction: TransactionArgs,
     #[command(flatten)]
     pub(crate) account: AccountArgs,
+    #[arg(skip)]
+    pub(crate) is_anonymous: bool,
 }
 
 impl ProfileArgs {
@@ -61,12 +63,23 @@ impl ProfileArgs {
         Ok(arguments)
     }
 
+    /// Returns the same options for a command that the node must not link to earlier ones. It does
+    /// not ask about the directory's transactions, or show how far it has read the events.
+    #[must_use]
+    pub fn anonymous(&self) -> Self {
+        Self {
+            is_anonymous: true,
+            ..self.clone()
+        }
+    }
+
     pub(crate) fn in_directory(directory: &Path) -> Self {
         Self {
             dir: directory.to_owned(),
             node: NodeArgs::default(),
             transaction: TransactionArgs::default(),
             account: AccountArgs::default(),
+            is_anonymous: false,
         }
     }
 

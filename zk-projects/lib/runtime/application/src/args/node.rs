@@ -107,6 +107,7 @@ impl TransactionArgs {
             timeout: seconds.map_or(usual.timeout, Duration::from_secs),
             gas_limit: parse(self.gas_limit.as_ref(), str::parse)?.map(NonZeroU64::get),
             gas_price: parse(self.gas_price.as_ref(), Amount::parse_wei)?.map(|price| price.0),
+            ..usual
         })
     }
 }

@@ -2,10 +2,8 @@
 
 use std::path::PathBuf;
 
-use chain::{Contract, Network};
+use chain::Network;
 use clap::Args;
-use smart_contracts::abi::Creator;
-use smart_contracts::contracts::CREATOR;
 
 use super::folder::{self, ADVICE};
 use super::plan::{Plan, Source};
@@ -96,8 +94,7 @@ impl Profile {
         Ok(())
     }
 
-    /// Checks that the chain has the record's contracts, and its digest in or after its first
-    /// block.
+    /// Checks that the chain has the record's contracts, its digest and its first block.
     fn check_creation(&self, record: &Record) -> Result<()> {
         let (latest, expected, found) = (
             self.latest()?,
@@ -113,18 +110,14 @@ impl Profile {
             return Err(chain::Error::WrongChain { expected, found }.into());
         }
         self.reader.check_contracts(record)?;
-        let creator = Contract {
-            address: record.creator(),
-            first_block: record.first_block,
-        };
-        // A creator with other code could emit the event long after it created the contracts.
-        let code = latest.code(creator.address)?;
-        if !code.is_empty() && CREATOR.creation_code().ends_with(&code) {
-            let events = latest.events_of::<Creator::Created>(creator)?;
-            if matches!(&events[..], [event] if event.digest == record.digest) {
-                return Ok(());
-            }
+
+        // With a first block in the future, a deposit would succeed, but its event would be hidden.
+        let has_begun = record.first_block <= latest.block().number;
+        let expected_code = [&[0], record.digest.as_slice()].concat();
+        if has_begun && latest.code(record.creator())? == expected_code {
+            return Ok(());
         }
+
         Err(Error::new(format_args!(
             "deployment.json does not match the deployment on the chain: {ADVICE}"
         )))

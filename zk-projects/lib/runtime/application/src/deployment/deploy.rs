@@ -18,7 +18,7 @@ use super::plan::{Plan, Source};
 use super::record::FORMAT;
 use super::{Blueprint, Record, Stage, folder};
 use crate::args::DEFAULT_SENDER;
-use crate::{Amount, Error, Profile, Report, Result, files, keys};
+use crate::{Amount, Error, ErrorKind, Profile, Report, Result, files, keys};
 
 /// Number of plans after which `deploy` gives up if other transactions keep taking its nonce.
 const MAX_ATTEMPTS: u32 = 10;
@@ -125,7 +125,8 @@ impl Profile {
                 }
                 Err(error) => error,
             };
-            if self.has_sent || attempts == MAX_ATTEMPTS {
+            let may_exist = self.has_sent && error.kind() != ErrorKind::Replaced;
+            if may_exist || attempts == MAX_ATTEMPTS {
                 return Err(error);
             }
             let next = self.reader.connection.chain().next_nonce(record.deployer);

@@ -173,9 +173,9 @@ impl Profile {
         if self.is_built_in() && !self.has_deployment(name) {
             let parameters = default(self)?;
             // The command can still be repeated after this step.
-            let before = (self.has_sent, self.effect.take());
+            let before = (self.has_sent, self.took_effect);
             self.deploy(name, &parameters, &DeployArgs::default())?;
-            (self.has_sent, self.effect) = before;
+            (self.has_sent, self.took_effect) = before;
         }
         self.deployment(name)
     }

@@ -1,11 +1,13 @@
 //! The gas limit of a transaction, and the price of gas.
 
-use alloy_primitives::{Address, U128, U256};
+use alloy_primitives::{Address, U64, U128, U256};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use smart_contracts::evm::GAS_LIMIT;
 
-use super::Node;
+use super::types::Header;
+use super::{Node, head};
+use crate::snapshot::clock;
 use crate::{Error, Estimate, Finality, Result, Transaction};
 
 /// The margin on the node's estimate. If other transactions come first, a deposit lands at another
@@ -34,7 +36,7 @@ impl Market {
     pub(super) fn read(node: &Node) -> Result<Self> {
         let wei = |method| {
             node.rpc
-                .read::<U128>(method, json!([]))
+                .read::<U128>(method, &json!([]))
                 .map(|wei| wei.to::<u128>())
         };
         let price = wei("eth_gasPrice")?;
@@ -82,15 +84,17 @@ pub(super) fn estimate(
     sender: Address,
     transaction: &Transaction,
 ) -> Result<Estimate> {
-    node.rpc.require_contract(transaction.to)?;
-    let call = call_object(sender, transaction);
-    let gas = match node.rpc.number("eth_estimateGas", json!([call])) {
-        // Hardhat 2.29 tries three times the used gas, and then fails at the limit of EIP-7825.
-        Err(Error::Refused { message, .. }) if message.contains("greater than the cap") => {
-            search_gas(node, call)?
+    let mut head = node.head(Finality::Latest)?;
+    let gas = match simulate(node, sender, transaction, &head) {
+        // The call may rely on a block that only some of the provider's nodes have.
+        Err(Error::Reverted { .. }) => {
+            head::catch_up(node);
+            head = node.head(Finality::Latest)?;
+            simulate(node, sender, transaction, &head)?
         }
-        other => other?,
+        gas => gas?,
     };
+
     let gas_limit = match node.options.gas_limit {
         Some(limit) if limit < gas => {
             return Err(Error::Other(format!(
@@ -99,8 +103,9 @@ pub(super) fn estimate(
             )));
         }
         Some(limit) => limit,
-        None => with_margin(gas, node.rpc.head(Finality::Latest)?.gas_limit),
+        None => with_margin(gas, head.gas_limit),
     };
+
     let market = Market::read(node)?;
     let fees = market.offer(node.options.gas_price);
     if fees.max < market.price - market.tip {
@@ -118,11 +123,34 @@ pub(super) fn estimate(
     })
 }
 
+/// Returns the gas that a transaction needs after the block `head`.
+fn simulate(node: &Node, sender: Address, transaction: &Transaction, head: &Header) -> Result<u64> {
+    node.rpc.require_contract(transaction.to, head.id())?;
+
+    let call = call_object(sender, transaction);
+    let gas_at = |block: Value| match node.rpc.number("eth_estimateGas", &json!([call, block])) {
+        // Hardhat 2.29 tries three times the used gas, and then fails at the limit of EIP-7825.
+        Err(error) if error.says(&["greater than the cap"]) => {
+            search_gas(node, call.clone(), &block)
+        }
+        gas => gas,
+    };
+
+    // On a chain that mines only on demand, a deadline may have passed since the latest block.
+    let age = clock().saturating_sub(head.timestamp);
+    let may_stand_still = node.network.is_local() || age > node.network.max_lag().as_secs();
+
+    match gas_at(json!(U64::from(head.number))) {
+        Err(Error::Reverted { .. }) if may_stand_still => gas_at(json!("pending")),
+        gas => gas,
+    }
+}
+
 /// Returns the least gas with which a call succeeds, to within 1 %.
-fn search_gas(node: &Node, mut call: Value) -> Result<u64> {
+fn search_gas(node: &Node, mut call: Value, block: &Value) -> Result<u64> {
     let mut simulate = |gas: u64| {
         call["gas"] = json!(format!("{gas:#x}"));
-        node.rpc.read::<Value>("eth_call", json!([call, "latest"]))
+        node.rpc.read::<Value>("eth_call", &json!([call, block]))
     };
     let (mut too_little, mut enough) = (0, GAS_LIMIT);
     simulate(enough)?;
@@ -143,7 +171,8 @@ pub(super) fn affordable_estimate(
     sender: Address,
     transaction: &Transaction,
 ) -> Result<Estimate> {
-    let balance: U256 = node.rpc.read("eth_getBalance", json!([sender, "latest"]))?;
+    let head = node.head(Finality::Latest)?.id();
+    let balance: U256 = node.rpc.state("eth_getBalance", &json!(sender), head)?;
     let require = |needed| {
         let error = Error::TooLittleEther {
             sender,

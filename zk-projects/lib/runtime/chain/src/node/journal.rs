@@ -12,13 +12,13 @@ use std::fs;
 use std::io::Write;
 use std::path::{Path, PathBuf};
 
-use alloy_primitives::{Address, B256, Bytes, hex};
+use alloy_primitives::{Address, B256, Bytes};
 use serde::{Deserialize, Serialize};
 
 use super::fees::Fees;
 use super::types::BlockId;
 use crate::files::{Locked, create_directory};
-use crate::{Error, Network, Result, Transaction};
+use crate::{Error, Result, Stage, Transaction};
 
 const NAME: &str = "journal";
 
@@ -29,16 +29,19 @@ pub(super) struct Record {
     pub sender: Address,
     pub nonce: u64,
     pub gas_limit: u64,
-    /// The attempt with the highest fee.
+    /// A final block up to which no transaction has the nonce. A search for it begins after this.
+    #[serde(default)]
+    pub absent_until: u64,
+    /// The attempt that is broadcast.
     pub attempt: Attempt,
-    /// Hashes of the attempts with lower fees.
+    /// Hashes of the attempts with other fees.
     pub earlier: Vec<Option<B256>>,
-    /// True if the last broadcast was refused. A new transaction may then take the nonce, instead
-    /// of waiting behind this one for ever.
+    /// True if the sender cannot pay, or the contract is gone. A new transaction may then take the
+    /// nonce, instead of waiting behind this one for ever.
     pub is_refused: bool,
     /// The outcome that the user knows.
     pub reported: Option<Verdict>,
-    /// True if a reorganisation has undone a success that the user knew.
+    /// True if a reorganisation has undone an outcome that the user knew.
     pub was_undone: bool,
 }
 
@@ -56,6 +59,18 @@ pub(super) struct Attempt {
 pub(super) struct Verdict {
     pub succeeded: bool,
     pub block: BlockId,
+    /// The wei paid for gas; `None` if another transaction has used the nonce.
+    pub cost: Option<u128>,
+}
+
+impl Verdict {
+    fn stage(self) -> Stage {
+        match self.cost {
+            Some(cost) if self.succeeded => Stage::Succeeded { cost },
+            Some(cost) => Stage::Failed { cost },
+            None => Stage::Replaced,
+        }
+    }
 }
 
 impl Record {
@@ -63,8 +78,13 @@ impl Record {
         self.attempt.hash
     }
 
-    pub(super) fn hashes(&self) -> impl Iterator<Item = Option<B256>> {
-        self.earlier.iter().copied().chain([self.hash()]).rev()
+    pub(super) fn hashes(&self) -> impl Iterator<Item = B256> {
+        self.earlier
+            .iter()
+            .copied()
+            .chain([self.hash()])
+            .flatten()
+            .rev()
     }
 
     /// Returns whether the user was told of a failure. The transaction is then never sent again.
@@ -107,6 +127,16 @@ impl Entry {
             .map_err(Error::file(&self.path))
     }
 
+    /// Records that a reorganisation has changed the outcome that the user knows, if there is one.
+    pub(super) fn reopen(&mut self) -> Result<()> {
+        if self.record.reported.take().is_none() {
+            return Ok(());
+        }
+
+        self.record.was_undone = true;
+        self.save()
+    }
+
     /// Records that the user knows an outcome.
     pub(super) fn report(&mut self, verdict: Verdict) -> Result<()> {
         self.record.reported = Some(verdict);
@@ -127,12 +157,12 @@ impl Journal {
         parent.join(NAME).try_exists().unwrap_or(true)
     }
 
-    pub(super) fn lock(parent: &Path, network: Network, genesis: B256) -> Result<Self> {
+    pub(super) fn lock(parent: &Path, chain_name: &str) -> Result<Self> {
         let directory = parent.join(NAME);
         create_directory(&directory)?;
         Ok(Self {
             _lock: Locked::wait(&directory.join("LOCK"))?,
-            prefix: format!("{}-{}-", network.0, hex::encode(&genesis[..4])),
+            prefix: format!("{chain_name}-"),
             directory,
         })
     }
@@ -187,6 +217,17 @@ impl Journal {
             }
         }
         Ok(first)
+    }
+
+    /// Returns the stage of the last transaction that makes the same call as `wanted`.
+    pub(super) fn stage_of(&self, wanted: &Transaction) -> Result<Option<Stage>> {
+        for path in self.paths()?.iter().rev() {
+            let record = Record::read(path)?;
+            if record.transaction.to == wanted.to && record.transaction.data == wanted.data {
+                return Ok(Some(record.reported.map_or(Stage::Open, Verdict::stage)));
+            }
+        }
+        Ok(None)
     }
 
     /// Returns the paths of this chain's records, in the order of their nonces.

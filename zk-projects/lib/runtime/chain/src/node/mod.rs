@@ -2,16 +2,20 @@
 //!
 //! | module | purpose |
 //! |---|---|
+//! | `answer` | the rule for missing answers; read it first |
 //! | `rpc`, `types` | requests, their repetition, and their replies |
-//! | `reading`, `events` | snapshots, and the cache of events |
+//! | `head` | the latest and the last final block |
+//! | `reading`, `events` | snapshots, and the checked events of a contract |
 //! | `fees` | the gas limit and the price of gas |
 //! | `journal` | the transactions that are not final yet |
 //! | `send` | signing, broadcasting and waiting |
 //! | `status` | the search for a transaction's outcome |
 //! | `settle` | the transactions of earlier commands |
 
+mod answer;
 mod events;
 mod fees;
+mod head;
 mod journal;
 mod progress;
 mod reading;
@@ -25,14 +29,14 @@ use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use alloy_primitives::{Address, B256};
+use alloy_primitives::{Address, B256, hex};
 use serde_json::json;
 
 use self::journal::Journal;
 use self::rpc::Rpc;
 use crate::http::Url;
 use crate::{
-    Chain, Error, Estimate, Finality, Network, Pending, Prepared, Result, Signer, Snapshot,
+    Chain, Error, Estimate, Finality, Network, Pending, Prepared, Result, Signer, Snapshot, Stage,
     Transaction,
 };
 
@@ -49,6 +53,9 @@ pub struct NodeOptions {
     pub gas_limit: Option<u64>,
     /// Highest price of gas in wei. By default, the offer follows the market.
     pub gas_price: Option<u128>,
+    /// True if queries for events must not show when the directory was last used. The caller must
+    /// then not call [`Chain::settle`], which asks about the user's transactions.
+    pub is_anonymous: bool,
 }
 
 impl Default for NodeOptions {
@@ -59,11 +66,12 @@ impl Default for NodeOptions {
             timeout: Duration::from_secs(120),
             gas_limit: None,
             gas_price: None,
+            is_anonymous: false,
         }
     }
 }
 
-/// A connection to a node, which is trusted to tell the truth about the chain.
+/// A connection to a node or a provider. It is trusted not to lie, but it may lag or lack data.
 ///
 /// Any number of threads and processes may use the same directory at once.
 #[derive(Debug, Clone)]
@@ -73,6 +81,8 @@ pub struct Node {
     genesis: B256,
     directory: Option<PathBuf>,
     options: NodeOptions,
+    seen: Arc<head::HighestSeen>,
+    events: Arc<Mutex<events::Memory>>,
     unreported: Arc<Mutex<settle::Unreported>>,
 }
 
@@ -84,11 +94,13 @@ impl Node {
     ///
     /// [`Error::Unreachable`] or [`Error::WrongChain`].
     pub fn connect(url: &Url, directory: Option<&Path>, options: NodeOptions) -> Result<Self> {
-        let rpc = Rpc::new(url, options.timeout);
-        let found = Network(rpc.number("eth_chainId", json!([]))?);
+        let mut rpc = Rpc::new(url, options.timeout);
+        let found = Network(rpc.number("eth_chainId", &json!([]))?);
         if let Some(expected) = options.chain.filter(|expected| *expected != found) {
             return Err(Error::WrongChain { expected, found });
         }
+        rpc.network = found;
+
         let genesis = if found.is_local() {
             rpc.genesis()?
         } else {
@@ -100,6 +112,8 @@ impl Node {
             genesis,
             directory: directory.map(Path::to_owned),
             options,
+            seen: Arc::default(),
+            events: Arc::default(),
             unreported: Arc::default(),
         })
     }
@@ -121,21 +135,34 @@ impl Node {
     fn journal(&self) -> Result<Journal> {
         let missing = || Error::Other("a transaction needs a directory for its journal".into());
         let directory = self.directory.as_ref().ok_or_else(missing)?;
-        Journal::lock(directory, self.network, self.genesis)
+        Journal::lock(directory, &self.chain_name())
     }
 
     fn has_journal(&self) -> bool {
         self.directory.as_deref().is_some_and(Journal::exists)
     }
 
-    /// Returns the usual time between two blocks, which sets the pace of all waiting.
-    fn block_time(&self) -> Duration {
-        Duration::from_secs(if self.network.is_local() { 1 } else { 12 })
+    /// Returns the part of file names that tells this chain from others.
+    fn chain_name(&self) -> String {
+        format!("{}-{}", self.network.0, hex::encode(&self.genesis[..4]))
+    }
+
+    fn cache_path(&self, name: &str) -> Option<PathBuf> {
+        Some(self.directory.as_ref()?.join("events").join(name))
+    }
+
+    /// Returns the next nonce of an account, as far as the provider knows.
+    fn pending_nonce(&self, sender: Address) -> Result<u64> {
+        let mined = self.rpc.nonce(sender, self.head(Finality::Latest)?.id())?;
+
+        // The count of a lagging node can be lower than that.
+        let params = json!([sender, "pending"]);
+        Ok(mined.max(self.rpc.number("eth_getTransactionCount", &params)?))
     }
 
     /// Sleeps before the next question about something that has lasted for `waited` so far.
     fn pause(&self, waited: Duration) {
-        let block_time = self.block_time();
+        let block_time = self.network.block_time();
         std::thread::sleep(waited.clamp(block_time / 50, block_time / 5));
     }
 }
@@ -145,12 +172,16 @@ impl Chain for Node {
         reading::snapshot(self, finality)
     }
 
+    fn catch_up(&self) {
+        head::catch_up(self);
+    }
+
     fn wait_until_final(&self, block: u64) -> Result<()> {
         reading::wait_until_final(self, block)
     }
 
     fn next_nonce(&self, sender: Address) -> Result<u64> {
-        let first = self.rpc.nonce(sender, "pending")?;
+        let first = self.pending_nonce(sender)?;
         if self.has_journal() {
             self.journal()?.free_nonce(sender, first)
         } else {
@@ -166,6 +197,15 @@ impl Chain for Node {
         if !transaction.is_repeatable {
             self.refuse_repetition(signer, &transaction.what)?;
         }
+
+        // A local chain has no competing blocks, and may never make one final.
+        if let Some(contract) = transaction.to
+            && !transaction.value.is_zero()
+            && !self.network.is_local()
+        {
+            reading::wait_for_final_contract(self, contract)?;
+        }
+
         Ok(Prepared {
             estimate: fees::affordable_estimate(self, signer.address(), &transaction)?,
             signer: signer.clone(),
@@ -184,6 +224,14 @@ impl Chain for Node {
 
     fn settle(&self) -> Result<()> {
         settle::settle(self)
+    }
+
+    fn settle_account(&self, signer: &Signer, patience: Duration) -> Result<()> {
+        settle::settle_account(self, signer, patience)
+    }
+
+    fn stage_of(&self, transaction: &Transaction) -> Result<Option<Stage>> {
+        self.journal()?.stage_of(transaction)
     }
 
     fn refuse_repetition(&self, signer: &Signer, what: &str) -> Result<()> {

@@ -4,12 +4,13 @@ use std::collections::HashMap;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
-use alloy_primitives::{Address, B256, Bytes, U64, U128, U256, address};
+use alloy_primitives::{Address, B256, Bytes, U128, U256, address};
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 
+use super::answer::Answer;
 use super::progress::{self, notice};
-use super::types::{Header, MinedReceipt};
+use super::types::Header;
 use super::{Node, events};
 use crate::snapshot::{State, clock};
 use crate::{Block, Contract, Error, Event, Finality, Result, Snapshot};
@@ -21,10 +22,10 @@ const HISTORY: Address = address!("0x0000F90827F1C53a10cb7A02335B175320002935");
 const HISTORY_SLOTS: u64 = 8191;
 
 pub(super) fn snapshot(node: &Node, finality: Finality) -> Result<Snapshot> {
-    let mut header = node.rpc.head(finality)?;
+    let mut header = node.head(finality)?;
     // A call that anvil has just refused may already have seen the next block.
     if finality == Finality::Latest && is_behind_local_node(node, &header)? {
-        header = node.rpc.head(finality)?;
+        header = node.head(finality)?;
     }
     Ok(Snapshot(Arc::new(NodeAtBlock {
         header,
@@ -49,16 +50,18 @@ fn is_behind_local_node(node: &Node, block: &Header) -> Result<bool> {
         node.pause(started.elapsed());
         has_waited = true;
     }
-    Ok(has_waited || node.rpc.number("eth_blockNumber", json!([]))? > block.number)
+    Ok(has_waited || node.rpc.number("eth_blockNumber", &json!([]))? > block.number)
 }
 
 /// Returns whether the state of a block contains its own hash, which only the next block stores.
 fn shows_later_state(node: &Node, block: &Header) -> Result<bool> {
     let slot = B256::from(U256::from(block.number % HISTORY_SLOTS));
     let params = json!([HISTORY, slot, {"blockHash": block.hash}]);
-    match node.rpc.read::<B256>("eth_getStorageAt", params) {
-        Err(Error::Refused { .. }) => Ok(false),
-        stored => Ok(stored? == block.hash),
+    match node.rpc.ask::<B256>("eth_getStorageAt", params) {
+        Ok(Answer::Known(stored)) => Ok(stored == block.hash),
+        // A node that cannot answer is not anvil in the middle of a block.
+        Ok(Answer::NotYet(_)) | Err(Error::Refused { .. }) => Ok(false),
+        Err(error) => Err(error),
     }
 }
 
@@ -70,18 +73,10 @@ struct NodeAtBlock {
 }
 
 impl NodeAtBlock {
-    /// Reads the state at this block. Its hash names the block (EIP-1898), because its number would
-    /// name another one after a reorganisation.
+    /// Reads the state at this block.
     fn read<T: DeserializeOwned>(&self, method: &'static str, subject: &Value) -> Result<T> {
-        let rpc = &self.node.rpc;
-        let read = || rpc.read(method, json!([subject, {"blockHash": self.header.hash}]));
+        let read = || self.node.rpc.state(method, subject, self.header.id());
         match read() {
-            Err(Error::Refused { .. }) => {
-                // One of a provider's nodes may not have the block yet.
-                self.node.pause(Duration::MAX);
-                rpc.require_canonical(self.header.id())?;
-                read()
-            }
             Ok(_) | Err(Error::Reverted { .. })
                 if is_behind_local_node(&self.node, &self.header)? =>
             {
@@ -132,25 +127,17 @@ impl State for NodeAtBlock {
 
     fn gas_of(&self, event: &Event) -> Result<Option<u64>> {
         let rpc = &self.node.rpc;
-        let block = json!([U64::from(event.block)]);
-        let receipt = match rpc.read::<Option<Vec<MinedReceipt>>>("eth_getBlockReceipts", block) {
-            // Hardhat lacks the method.
-            Err(Error::Refused { .. }) => rpc.receipt(event.transaction)?,
-            all => all?
-                .into_iter()
-                .flatten()
-                .find(|one| one.transaction_hash == event.transaction),
-        };
-        Ok(receipt.map(|receipt| receipt.gas_used))
+        let receipt = rpc.insist(|| rpc.receipt_in(event.block, event.transaction))?;
+        Ok(Some(receipt.gas_used))
     }
 
     fn gas_price(&self) -> Result<u128> {
-        Ok(self.node.rpc.read::<U128>("eth_gasPrice", json!([]))?.to())
+        Ok(self.node.rpc.read::<U128>("eth_gasPrice", &json!([]))?.to())
     }
 }
 
 pub(super) fn wait_until_final(node: &Node, block: u64) -> Result<()> {
-    let number = |finality| node.rpc.head(finality).map(|header| header.number);
+    let number = |finality| node.head(finality).map(|header| header.number);
     let first = number(Finality::Finalized)?;
     if first >= block {
         return Ok(());
@@ -188,4 +175,39 @@ pub(super) fn wait_until_final(node: &Node, block: u64) -> Result<()> {
         "block {block} is not final, and the node has had no new block for {} s: {remedy}",
         patience.as_secs()
     )))
+}
+
+/// Waits until a final block has the contract at `address`. Before that, a reorganisation could put
+/// a payment before the deployment, where its ether would be lost.
+pub(super) fn wait_for_final_contract(node: &Node, address: Address) -> Result<()> {
+    let is_final = || {
+        node.rpc
+            .has_code(address, node.head(Finality::Finalized)?.id())
+    };
+
+    while !is_final()? {
+        let latest = node.head(Finality::Latest)?.id();
+        node.rpc.require_contract(Some(address), latest)?;
+
+        notice("Nothing is paid so far, because a reorganisation could still undo the deployment.");
+        wait_until_final(node, first_block_with_code(node, address, latest.number)?)?;
+    }
+    Ok(())
+}
+
+/// Finds the block that has created a contract which is not final, by a binary search.
+fn first_block_with_code(node: &Node, address: Address, latest: u64) -> Result<u64> {
+    let mut without = node.head(Finality::Finalized)?.number;
+    let mut with = latest;
+
+    while without + 1 < with {
+        let probe = without.midpoint(with);
+        let params = json!([address, format!("{probe:#x}")]);
+        if node.rpc.read::<Bytes>("eth_getCode", &params)?.is_empty() {
+            without = probe;
+        } else {
+            with = probe;
+        }
+    }
+    Ok(with)
 }

@@ -1,4 +1,4 @@
-//! JSON-RPC requests.
+//! JSON-RPC requests. A caller either handles an [`Answer`], or waits until it is known.
 
 use std::thread::sleep;
 use std::time::{Duration, Instant};
@@ -10,19 +10,22 @@ use serde::de::DeserializeOwned;
 use serde_json::value::RawValue;
 use serde_json::{Value, json};
 
+use super::answer::{Answer, known};
 use super::progress::notice;
-use super::types::{BlockId, Header, MinedReceipt};
+use super::types::{BlockId, FullBlock, Header, MinedReceipt};
 use crate::http::{self, Client, Url, printable};
-use crate::{Error, Finality, Result};
+use crate::{Error, Network, Result};
 
 /// Limits for the time of one request. Between them, the user's timeout applies.
 const MIN_REQUEST_TIME: Duration = Duration::from_secs(5);
 const MAX_REQUEST_TIME: Duration = Duration::from_secs(30);
 const MAX_REPLY_BYTES: u64 = 32 << 20;
 /// Number of times that a read is repeated after its reply was lost.
-pub(super) const REPETITIONS: u32 = 5;
+const REPETITIONS: u32 = 5;
 const FIRST_PAUSE: Duration = Duration::from_millis(50);
 const MAX_PAUSE: Duration = Duration::from_secs(10);
+/// Words in the errors that are about the request itself, so that every node would give them.
+const BAD_REQUEST: &[&str] = &["method", "gas", "funds", "opcode", "evm error"];
 
 /// The ways in which one HTTP request fails.
 enum Failure {
@@ -40,6 +43,8 @@ pub(super) struct Rpc {
     client: Client,
     /// Time after which a request is no longer repeated.
     timeout: Duration,
+    /// The chain, which sets the pace of repetitions. It counts as local until it is known.
+    pub network: Network,
 }
 
 impl Rpc {
@@ -49,29 +54,71 @@ impl Rpc {
             url: url.clone(),
             client: Client::new(limit, MAX_REPLY_BYTES),
             timeout,
+            network: Network::LOCAL,
         }
     }
 
-    /// Sends a request that changes nothing, and repeats it if the reply is lost.
+    /// Repeats a question until its answer is known. Fails with [`Error::NotKnown`] when a lagging
+    /// node has had time to catch up.
+    pub(super) fn insist<T>(&self, mut ask: impl FnMut() -> Result<Answer<T>>) -> Result<T> {
+        let mut patience = self.timeout.min(self.network.max_lag());
+        let mut pause = FIRST_PAUSE;
+
+        loop {
+            match ask()? {
+                Answer::Known(value) => return Ok(value),
+                Answer::NotYet(reason) if patience.is_zero() => {
+                    return Err(Error::NotKnown(reason));
+                }
+                Answer::NotYet(_) => sleep(pause),
+            }
+
+            patience = patience.saturating_sub(pause);
+            pause = (2 * pause).min(self.network.max_lag() / 16);
+        }
+    }
+
+    /// Sends a request that changes nothing, until a node knows the answer.
     pub(super) fn read<T: DeserializeOwned>(
         &self,
         method: &'static str,
-        params: Value,
+        params: &Value,
     ) -> Result<T> {
-        self.call(method, params, REPETITIONS)
+        self.insist(|| self.ask(method, params.clone()))
     }
 
-    /// Sends a request, and repeats it after up to `repetitions` lost replies.
+    /// Sends a request that changes nothing, and repeats it only if the reply is lost.
+    pub(super) fn ask<T: DeserializeOwned>(
+        &self,
+        method: &'static str,
+        params: Value,
+    ) -> Result<Answer<T>> {
+        match self.call(method, params, REPETITIONS) {
+            Err(error @ Error::Refused { .. }) if !error.says(BAD_REQUEST) => {
+                Ok(Answer::not_yet(error))
+            }
+            answer => answer,
+        }
+    }
+
+    /// Sends a request, and repeats it after up to `repetitions` lost replies. Each error of the
+    /// node is an error of this function.
     pub(super) fn call<T: DeserializeOwned>(
         &self,
         method: &'static str,
         params: Value,
         repetitions: u32,
-    ) -> Result<T> {
+    ) -> Result<Answer<T>> {
         let result = self.request(method, params, repetitions)?;
-        let invalid =
-            |_| Error::Unreachable(format!("{} gave an invalid reply to {method}", self.url));
-        serde_json::from_str(result.get()).map_err(invalid)
+
+        match serde_json::from_str(result.get()) {
+            Ok(Some(value)) => Ok(Answer::Known(value)),
+            Ok(None) => Ok(Answer::NotYet(format!("the reply to {method} is empty"))),
+            Err(_) => Err(Error::Unreachable(format!(
+                "{} gave an invalid reply to {method}",
+                self.url
+            ))),
+        }
     }
 
     fn request(
@@ -150,71 +197,99 @@ impl Rpc {
             }
         }
     }
+}
 
-    pub(super) fn number(&self, method: &'static str, params: Value) -> Result<u64> {
+/// Questions about the chain.
+impl Rpc {
+    pub(super) fn number(&self, method: &'static str, params: &Value) -> Result<u64> {
         Ok(self.read::<U64>(method, params)?.to())
     }
 
-    /// Returns the number of an account's transactions up to a block, given by its number or tag.
-    pub(super) fn nonce(&self, account: Address, block: impl Serialize) -> Result<u64> {
-        self.number("eth_getTransactionCount", json!([account, block]))
+    /// Reads the state at a block. The request names the block by its hash (EIP-1898), so a node
+    /// that lags or is on another branch cannot answer with another state.
+    pub(super) fn state<T: DeserializeOwned>(
+        &self,
+        method: &'static str,
+        subject: &Value,
+        block: BlockId,
+    ) -> Result<T> {
+        self.insist(|| {
+            let answer = self.ask(method, json!([subject, {"blockHash": block.hash}]))?;
+            if let Answer::NotYet(_) = answer {
+                self.fail_if_reorganised(block)?;
+            }
+            Ok(answer)
+        })
     }
 
-    pub(super) fn header(&self, number: u64) -> Result<Option<Header>> {
-        self.read("eth_getBlockByNumber", json!([U64::from(number), false]))
+    /// Returns the number of an account's transactions up to a block.
+    pub(super) fn nonce(&self, account: Address, block: BlockId) -> Result<u64> {
+        let nonce: U64 = self.state("eth_getTransactionCount", &json!(account), block)?;
+        Ok(nonce.to())
+    }
+
+    pub(super) fn has_code(&self, account: Address, block: BlockId) -> Result<bool> {
+        let code: Bytes = self.state("eth_getCode", &json!(account), block)?;
+        Ok(!code.is_empty())
+    }
+
+    /// Fails if `to` is an address without code. A call of it would succeed, and lose its ether.
+    pub(super) fn require_contract(&self, to: Option<Address>, block: BlockId) -> Result<()> {
+        match to {
+            Some(to) if !self.has_code(to, block)? => Err(Error::NoContract(to)),
+            _ => Ok(()),
+        }
+    }
+
+    /// Asks for a block by its number or its tag.
+    pub(super) fn header(&self, block: impl Serialize) -> Result<Answer<Header>> {
+        self.ask("eth_getBlockByNumber", json!([block, false]))
+    }
+
+    pub(super) fn full_block(&self, number: u64) -> Result<FullBlock> {
+        self.read("eth_getBlockByNumber", &json!([U64::from(number), true]))
     }
 
     /// Returns the hash of block 0. Block 1 is asked first, because `anvil --state` shows another
     /// block 0 after a restart.
     pub(super) fn genesis(&self) -> Result<B256> {
-        match self.header(1)? {
-            Some(first) => Ok(first.parent_hash),
-            None => Ok(self.header(0)?.map_or(B256::ZERO, |block| block.hash)),
+        self.insist(|| match self.header(U64::ONE)? {
+            Answer::Known(first) => Ok(Answer::Known(first.parent_hash)),
+            Answer::NotYet(_) => Ok(self.header(U64::ZERO)?.map(|block| block.hash)),
+        })
+    }
+
+    /// Asks whether a block is still part of the chain.
+    pub(super) fn is_canonical(&self, block: BlockId) -> Result<Answer<bool>> {
+        let found = self.header(U64::from(block.number))?;
+        Ok(found.map(|found| found.hash == block.hash))
+    }
+
+    /// Fails if the node has another block in the place of this one.
+    pub(super) fn fail_if_reorganised(&self, block: BlockId) -> Result<()> {
+        match self.is_canonical(block)? {
+            Answer::Known(false) => Err(Error::Reorganised),
+            Answer::Known(true) | Answer::NotYet(_) => Ok(()),
         }
     }
 
-    pub(super) fn head(&self, finality: Finality) -> Result<Header> {
-        let tagged = |tag| self.read::<Option<Header>>("eth_getBlockByNumber", json!([tag, false]));
-        let header = match finality {
-            Finality::Latest => tagged("latest")?,
-            Finality::Finalized => match tagged("finalized") {
-                // A young chain has no final block yet.
-                Ok(None) | Err(Error::Refused { .. }) => self.header(0)?,
-                other => other?,
-            },
+    pub(super) fn receipt(&self, hash: B256) -> Result<Answer<MinedReceipt>> {
+        self.ask("eth_getTransactionReceipt", json!([hash]))
+    }
+
+    /// Asks for all receipts of a block, and returns that of one transaction. This needs no index
+    /// of transactions, and does not show which one is the user's.
+    pub(super) fn receipt_in(&self, block: u64, hash: B256) -> Result<Answer<MinedReceipt>> {
+        let params = json!([U64::from(block)]);
+        let all: Vec<MinedReceipt> = match self.ask("eth_getBlockReceipts", params) {
+            // Hardhat lacks the method.
+            Err(Error::Refused { .. }) => return self.receipt(hash),
+            answer => known!(answer?),
         };
-        header.ok_or(Error::Reorganised)
-    }
 
-    /// Returns whether a block is still part of the chain.
-    pub(super) fn is_canonical(&self, block: BlockId) -> Result<bool> {
-        Ok(self
-            .header(block.number)?
-            .is_some_and(|found| found.hash == block.hash))
-    }
-
-    pub(super) fn require_canonical(&self, block: BlockId) -> Result<()> {
-        self.is_canonical(block)?
-            .then_some(())
-            .ok_or(Error::Reorganised)
-    }
-
-    pub(super) fn receipt(&self, hash: B256) -> Result<Option<MinedReceipt>> {
-        self.read("eth_getTransactionReceipt", json!([hash]))
-    }
-
-    /// Fails if `to` is an address without code. A call of it would succeed, and lose its ether.
-    pub(super) fn require_contract(&self, to: Option<Address>) -> Result<()> {
-        match to {
-            Some(to)
-                if self
-                    .read::<Bytes>("eth_getCode", json!([to, "latest"]))?
-                    .is_empty() =>
-            {
-                Err(Error::NoContract(to))
-            }
-            _ => Ok(()),
-        }
+        let found = all.into_iter().find(|it| it.transaction_hash == hash);
+        let missing = || Answer::NotYet(format!("a receipt of block {block} is missing"));
+        Ok(found.map_or_else(missing, Answer::Known))
     }
 }
 
@@ -232,6 +307,6 @@ fn is_rate_limit(method: &str, error: &ErrorPayload) -> bool {
     // Providers use the code of "limit exceeded" also for a range with too many blocks or logs.
     let is_about_range =
         method == "eth_getLogs" && error.code == -32005 && !error.message.contains("rate");
-    // alloy also counts this message, which stays for a block that was reorganised away.
+    // alloy also counts this message, which means that the node lacks a block.
     error.is_retry_err() && !is_about_range && error.message != "header not found"
 }

@@ -1,8 +1,9 @@
 //! Signing a transaction, broadcasting it, and waiting for its outcome.
 //!
 //! A transaction keeps its nonce, so it can be broadcast any number of times. It gets a new nonce
-//! only if the old signature can never take effect: the node has refused its only broadcast, or
-//! another transaction has the nonce for good.
+//! only if the old signature can never take effect: it is invalid on every node, or another
+//! transaction has the nonce for good. "Nonce too low" proves neither: a provider may have repeated
+//! the request, and passed on only the second reply.
 
 use std::mem;
 use std::time::Instant;
@@ -12,86 +13,73 @@ use alloy_primitives::{B256, U64, U128, keccak256};
 use serde::de::IgnoredAny;
 use serde_json::json;
 
+use super::answer::Answer;
 use super::fees::{Fees, Market, call_object};
 use super::journal::{Attempt, Entry, Record};
 use super::progress::{self, notice};
-use super::status::{Outcome, Status, UNDECIDED, require_no_gap, status};
+use super::status::{Outcome, Status, require_no_gap, status};
 use super::{Node, settle};
 use crate::{Error, Finality, Prepared, Receipt, Result, Signer};
 
-/// Nodes have no common error codes. These words of their messages mean that the node has the
-/// transaction, that another one has its nonce, or that it is invalid. After any other error, such
-/// as a provider's internal timeout, the transaction may be on its way.
+/// Words in the errors of a node that already has the transaction.
 const KNOWN: &[&str] = &[
     "already known",
     "alreadyknown",
     "already imported",
     "known transaction",
 ];
-const NONCE_TAKEN: &[&str] = &["nonce too low", "oldnonce", "replacement"];
+/// Words in the errors that do not depend on a node's state, so that no node takes the transaction.
 const INVALID: &[&str] = &[
-    "funds",
     "gas limit",
     "intrinsic gas",
-    "fee",
-    "underpriced",
     "oversized",
     "no signer",
     "unknown account",
     "method",
 ];
-
-fn says(error: &Error, words: &[&str]) -> bool {
-    matches!(error, Error::Refused { message, .. }
-        if words.iter().any(|word| message.to_lowercase().contains(word)))
-}
+/// Words in the errors for a transaction that offers more than the sender has, or the node allows.
+const TOO_EXPENSIVE: &[&str] = &["funds", "configured cap"];
 
 /// Gives a transaction a nonce, writes it to the journal, and broadcasts it.
 pub(super) fn start(node: &Node, prepared: &Prepared) -> Result<Entry> {
-    let (sender, what) = (prepared.signer.address(), &prepared.transaction.what);
+    let sender = prepared.signer.address();
+    let what = &prepared.transaction.what;
+
+    let finalized = node.head(Finality::Finalized)?.number;
     let journal = node.journal()?;
-    let started = Instant::now();
-    loop {
-        let nonce = journal.free_nonce(sender, node.rpc.nonce(sender, "pending")?)?;
-        if let Some(fixed) = prepared.transaction.nonce.filter(|fixed| *fixed != nonce) {
-            return Err(Error::NonceTaken(fixed));
-        }
-        let mut entry = journal.add(new_record(node, prepared, nonce))?;
-        let refusal = match broadcast(node, &mut entry) {
-            Err(error) if is_refused_for_certain(node, &entry.record, &error) => error,
-            _ => {
-                if let Some(hash) = entry.record.hash() {
-                    notice(format_args!("Sending {what}: transaction {hash}"));
-                }
-                return Ok(entry);
-            }
-        };
-        journal
-            .remove(&entry)
-            .map_err(|error| Error::unknown(what, error))?;
-        if !says(&refusal, NONCE_TAKEN) || started.elapsed() > node.options.timeout {
-            let remedy = match entry.record.attempt.signed {
-                Some(_) => "",
-                None => ": --unlocked needs a node that has the key of --from",
-            };
-            return Err(Error::Other(format!("{refusal}. Nothing was sent{remedy}")));
-        }
-        node.pause(started.elapsed().mul_f64(fastrand::f64()));
+    let nonce = journal.free_nonce(sender, node.pending_nonce(sender)?)?;
+    if let Some(fixed) = prepared.transaction.nonce.filter(|fixed| *fixed != nonce) {
+        return Err(Error::NonceTaken(fixed));
     }
+
+    let mut entry = journal.add(new_record(node, prepared, nonce, finalized))?;
+    if let Err(refusal) = broadcast(node, &mut entry)
+        && refusal.says(INVALID)
+    {
+        let removed = journal.remove(&entry);
+        removed.map_err(|error| Error::unknown(what, error))?;
+
+        let remedy = match entry.record.attempt.signed {
+            Some(_) => "",
+            None => ": --unlocked needs a node that has the key of --from",
+        };
+        return Err(Error::Other(format!("{refusal}. Nothing was sent{remedy}")));
+    }
+
+    // After any other error, the transaction may be on its way.
+    if let Some(hash) = entry.record.hash() {
+        notice(format_args!("Sending {what}: transaction {hash}"));
+    }
+    Ok(entry)
 }
 
-fn is_refused_for_certain(node: &Node, record: &Record, error: &Error) -> bool {
-    // A provider may have repeated the request, and passed on only the second reply.
-    (says(error, NONCE_TAKEN) || says(error, INVALID))
-        && matches!(is_known(node, record), Ok(false))
-}
-
-fn new_record(node: &Node, prepared: &Prepared, nonce: u64) -> Record {
+fn new_record(node: &Node, prepared: &Prepared, nonce: u64, finalized: u64) -> Record {
     let mut record = Record {
         transaction: prepared.transaction.clone(),
         sender: prepared.signer.address(),
         nonce,
         gas_limit: prepared.estimate.gas_limit,
+        absent_until: finalized,
         attempt: Attempt::default(),
         earlier: Vec::new(),
         is_refused: false,
@@ -125,7 +113,7 @@ fn sign(node: &Node, signer: &Signer, record: &Record, fees: Fees) -> Attempt {
     }
 }
 
-/// Sends the last attempt exactly once, so that a refusal cannot refer to a repetition.
+/// Sends the current attempt once.
 fn broadcast(node: &Node, entry: &mut Entry) -> Result<()> {
     let record = &mut entry.record;
     let reply = if let Some(signed) = &record.attempt.signed {
@@ -141,32 +129,32 @@ fn broadcast(node: &Node, entry: &mut Entry) -> Result<()> {
         node.rpc.call("eth_sendTransaction", json!([call]), 0)
     };
     match reply {
-        Ok(hash) if record.hash().is_none() => {
+        Ok(Answer::Known(hash)) if record.hash().is_none() => {
             record.attempt.hash = Some(hash);
             entry.save()
         }
-        Err(error) if !says(&error, KNOWN) => Err(error),
+        Err(error) if !error.says(KNOWN) => Err(error),
         _ => Ok(()),
     }
 }
 
-fn is_known(node: &Node, record: &Record) -> Result<bool> {
-    let Some(hash) = record.hash() else {
-        return Ok(false);
-    };
-    let found: Option<IgnoredAny> = node.rpc.read("eth_getTransactionByHash", json!([hash]))?;
-    Ok(found.is_some())
-}
-
 /// Broadcasts an open transaction again, unless the node has it.
 pub(super) fn resend(node: &Node, entry: &mut Entry) -> Result<()> {
-    if is_known(node, &entry.record)? {
+    if let Some(hash) = entry.record.hash()
+        && let Answer::Known(IgnoredAny) =
+            node.rpc.ask("eth_getTransactionByHash", json!([hash]))?
+    {
         return Ok(());
     }
+
     // A reorganisation may have removed the contract.
-    let checked = node.rpc.require_contract(entry.record.transaction.to);
+    let head = node.head(Finality::Latest)?.id();
+    let checked = node.rpc.require_contract(entry.record.transaction.to, head);
     let sent = checked.and_then(|()| broadcast(node, entry));
-    let is_refused = matches!(sent, Err(Error::Refused { .. } | Error::NoContract(_)));
+
+    let is_refused = sent.as_ref().is_err_and(|error| {
+        matches!(error, Error::NoContract(_)) || error.says(TOO_EXPENSIVE) || error.says(INVALID)
+    });
     if mem::replace(&mut entry.record.is_refused, is_refused) != is_refused {
         entry.save()?;
     }
@@ -174,7 +162,7 @@ pub(super) fn resend(node: &Node, entry: &mut Entry) -> Result<()> {
 }
 
 /// Broadcasts an open transaction again, with a higher fee if the price of gas has risen.
-fn speed_up(node: &Node, signer: &Signer, entry: &mut Entry) -> Result<()> {
+pub(super) fn speed_up(node: &Node, signer: &Signer, entry: &mut Entry) -> Result<()> {
     let raised = Market::read(node)?.raise(entry.record.attempt.fees, node.options.gas_price);
     let Some(fees) = raised.filter(|_| signer.address() == entry.record.sender) else {
         return resend(node, entry);
@@ -188,8 +176,9 @@ fn speed_up(node: &Node, signer: &Signer, entry: &mut Entry) -> Result<()> {
             "Gas has become more expensive: raised the fee of {}.",
             entry.record.transaction.what
         )),
-        // The sender may be unable to pay the new fee, but able to pay the old one later.
-        Err(error) if is_refused_for_certain(node, &entry.record, error) => {
+        // The sender may be unable to pay the new fee, but able to pay the old one later. If a node
+        // has taken the new attempt nevertheless, the search by nonce finds it.
+        Err(error) if error.says(TOO_EXPENSIVE) => {
             entry.record.earlier.pop();
             entry.record.attempt = old;
             entry.save()?;
@@ -227,11 +216,11 @@ pub(super) fn follow(node: &Node, signer: &Signer, entry: &mut Entry) -> Result<
     let (mut progressed, mut pushed) = (Instant::now(), Instant::now());
     let (mut most_confirmations, mut obstacle) = (0, None);
     loop {
-        match status(node, &entry.record) {
+        match status(node, entry) {
             Ok(Status::Decided(outcome)) => {
                 let seen = confirmations(node, &outcome);
                 if seen >= node.options.confirmations {
-                    return Ok(outcome);
+                    return Ok(*outcome);
                 }
                 if seen > most_confirmations {
                     (most_confirmations, progressed) = (seen, Instant::now());
@@ -241,14 +230,14 @@ pub(super) fn follow(node: &Node, signer: &Signer, entry: &mut Entry) -> Result<
                     node.options.confirmations
                 ));
             }
-            Ok(Status::Open { next_nonce }) if pushed.elapsed() > node.block_time() => {
+            Ok(Status::Open { next_nonce }) if pushed.elapsed() > node.network.block_time() => {
                 obstacle = push(node, signer, entry, next_nonce)
                     .err()
                     .map(|error| error.to_string());
                 pushed = Instant::now();
             }
             Ok(Status::Open { .. }) => {}
-            Ok(Status::Undecided) => obstacle = Some(UNDECIDED.into()),
+            Ok(Status::Undecided(reason)) => obstacle = Some(reason),
             Err(error) => obstacle = Some(error.to_string()),
         }
         if progressed.elapsed() > node.options.timeout {
@@ -264,10 +253,10 @@ pub(super) fn follow(node: &Node, signer: &Signer, entry: &mut Entry) -> Result<
 
 /// Returns a lower bound for the number of blocks that confirm an outcome, including its own.
 fn confirmations(node: &Node, outcome: &Outcome) -> u64 {
-    let head = (node.options.confirmations > 1).then(|| node.rpc.head(Finality::Latest).ok());
-    head.flatten()
-        .map_or(0, |head| head.number.saturating_sub(outcome.block.number))
-        + 1
+    let head = (node.options.confirmations > 1).then(|| node.head(Finality::Latest).ok());
+    head.flatten().map_or(0, |head| {
+        head.number.saturating_sub(outcome.verdict.block.number)
+    }) + 1
 }
 
 /// Waits for the outcome of this command's transaction.
@@ -275,7 +264,7 @@ pub(super) fn finish(node: &Node, prepared: &Prepared, mut entry: Entry) -> Resu
     loop {
         let outcome = follow(node, &prepared.signer, &mut entry)?;
         if !outcome.lost_race || prepared.transaction.nonce.is_some() {
-            settle::keep_until_reported(node, entry, outcome.verdict());
+            settle::keep_until_reported(node, entry, outcome.verdict);
             return outcome.result;
         }
         node.journal()?.remove(&entry)?;

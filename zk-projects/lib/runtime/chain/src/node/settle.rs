@@ -5,16 +5,21 @@
 //! the same description is refused.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::fmt::Display;
 use std::mem;
 use std::path::PathBuf;
 use std::sync::{MutexGuard, PoisonError};
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
-use super::Node;
-use super::journal::{Entry, Journal, Verdict};
+use alloy_primitives::B256;
+
+use super::answer::Answer;
+use super::journal::{Entry, Journal, Record, Verdict};
 use super::progress::{self, notice};
-use super::send::{follow, resend};
-use super::status::{Outcome, Status, UNDECIDED, require_no_gap, status};
+use super::send::{follow, resend, speed_up};
+use super::status::{Outcome, Status, require_no_gap, status};
+use super::types::BlockId;
+use super::{Node, reading};
 use crate::{Error, Finality, Receipt, Result, Signer};
 
 /// Number of block times for which a command waits for the open transactions of earlier ones.
@@ -65,15 +70,20 @@ pub(super) fn mark_reported(node: &Node) -> Result<()> {
 }
 
 pub(super) fn refuse_repetition(node: &Node, signer: &Signer, what: &str) -> Result<()> {
-    while let Some(mut entry) = take_interrupted(node, what)? {
-        let outcome = follow(node, signer, &mut entry)?;
+    let mut failed = BTreeSet::new();
+
+    while let Some(mut entry) = take_interrupted(node, what, &failed)? {
+        let outcome = follow_to_certainty(node, signer, &mut entry)?;
         unreported(node).printed.remove(&entry.path);
-        let verdict = outcome.verdict();
+
+        let verdict = outcome.verdict;
         let Ok(receipt) = outcome.result else {
             // Record the failure first, so that both transactions are never sent.
             entry.report(verdict)?;
+            failed.insert(entry.path);
             continue;
         };
+
         keep_until_reported(node, entry, verdict);
         return Err(Error::AlreadyDone {
             what: what.to_owned(),
@@ -83,124 +93,248 @@ pub(super) fn refuse_repetition(node: &Node, signer: &Signer, what: &str) -> Res
     Ok(())
 }
 
-fn take_interrupted(node: &Node, what: &str) -> Result<Option<Entry>> {
-    if node.has_journal() {
-        let journal = node.journal()?;
-        for entry in journal.abandoned()? {
-            let entry = entry?;
-            if entry.record.reported.is_none() && entry.record.transaction.what == what {
-                return Ok(Some(entry));
-            }
+/// Waits for the outcome of an earlier transaction, and for the finality of a failed payment.
+fn follow_to_certainty(node: &Node, signer: &Signer, entry: &mut Entry) -> Result<Outcome> {
+    // Waiting may send a failed transaction again, so it no longer counts as given up.
+    if entry.record.reported.take().is_some() {
+        entry.save()?;
+    }
+
+    loop {
+        // Ask first: a block that is final afterwards may have been replaced meanwhile.
+        let finalized = node.head(Finality::Finalized)?.number;
+        let outcome = follow(node, signer, entry)?;
+        let block = outcome.verdict.block.number;
+        if outcome.result.is_ok() || !needs_final_failure(node, &entry.record) || block <= finalized
+        {
+            return Ok(outcome);
+        }
+
+        notice("An earlier attempt has failed, but could still succeed after a reorganisation.");
+        reading::wait_until_final(node, block)?;
+    }
+}
+
+/// Returns whether a failure must be final before the transaction is signed again. Calls without
+/// ether need not wait, because their contracts accept only one of the attempts.
+fn needs_final_failure(node: &Node, record: &Record) -> bool {
+    !record.transaction.value.is_zero() && !node.network.is_local()
+}
+
+/// Returns an earlier transaction `what` that may take effect without the user's knowledge.
+fn take_interrupted(node: &Node, what: &str, done: &BTreeSet<PathBuf>) -> Result<Option<Entry>> {
+    if !node.has_journal() {
+        return Ok(None);
+    }
+
+    let journal = node.journal()?;
+    for entry in journal.abandoned()? {
+        let entry = entry?;
+        let record = &entry.record;
+        let is_uncertain = record.reported.is_none()
+            || (record.is_given_up() && needs_final_failure(node, record));
+
+        if is_uncertain && record.transaction.what == what && !done.contains(&entry.path) {
+            return Ok(Some(entry));
         }
     }
     Ok(None)
 }
 
 pub(super) fn settle(node: &Node) -> Result<()> {
-    if !node.has_journal() {
-        return Ok(());
+    let patience = node.network.block_time() * PATIENCE;
+    for Unsettled { what, cause, .. } in Settling::new(node, None).run(patience)? {
+        notice(format_args!(
+            "warning: the outcome of {what} is still unknown: {cause}"
+        ));
     }
-    let (started, spinner) = (Instant::now(), progress::spinner());
-    let patience = node.options.timeout.min(node.block_time() * PATIENCE);
-    let mut settling = Settling {
-        node,
-        finalized: last_safe_block(node)?,
-        done: BTreeSet::new(),
-    };
-    loop {
-        let open = settling.examine_all()?;
-        if open.is_empty() || started.elapsed() > patience {
-            open.iter().for_each(notice);
-            return Ok(());
-        }
-        spinner.tick();
-        node.pause(started.elapsed());
+    Ok(())
+}
+
+pub(super) fn settle_account(node: &Node, signer: &Signer, patience: Duration) -> Result<()> {
+    let unsettled = Settling::new(node, Some(signer)).run(patience)?;
+    match unsettled.into_iter().find(|it| it.delays_others) {
+        Some(Unsettled { what, cause, .. }) => Err(Error::Unknown { what, cause }),
+        None => Ok(()),
     }
 }
 
 fn last_safe_block(node: &Node) -> Result<u64> {
-    let finalized = node.rpc.head(Finality::Finalized)?.number;
+    let finalized = node.head(Finality::Finalized)?.number;
     if !node.network.is_local() {
         return Ok(finalized);
     }
-    let latest = node.rpc.head(Finality::Latest)?.number;
+    let latest = node.head(Finality::Latest)?.number;
     Ok(finalized.min(latest.saturating_sub(LOCAL_DEPTH)))
+}
+
+/// A transaction whose outcome is not known.
+struct Unsettled {
+    what: String,
+    cause: String,
+    /// True if a new transaction of the account would wait behind this one.
+    delays_others: bool,
+}
+
+impl Unsettled {
+    fn new(record: &Record, cause: &dyn Display) -> Self {
+        let Record { nonce, sender, .. } = record;
+        Self {
+            what: format!("{} (nonce {nonce} of {sender})", record.transaction.what),
+            cause: cause.to_string(),
+            delays_others: record.reported.is_none() && !record.is_refused,
+        }
+    }
 }
 
 struct Settling<'a> {
     node: &'a Node,
-    /// Number of the last block that cannot be replaced.
-    finalized: u64,
+    /// The only account whose transactions are examined. With its key, their fees can be raised.
+    signer: Option<&'a Signer>,
+    /// Number of the last block that cannot be replaced, once it was needed.
+    safe_block: Option<u64>,
+    /// The blocks that were found in the chain after `safe_block` was read.
+    canonical: BTreeSet<B256>,
     /// The entries that need no further attention from this command.
     done: BTreeSet<PathBuf>,
 }
 
-impl Settling<'_> {
-    /// Examines the abandoned entries, and returns a warning for each one that stays open.
-    fn examine_all(&mut self) -> Result<Vec<String>> {
-        let (journal, mut open) = (self.node.journal()?, Vec::new());
-        for entry in journal.abandoned()? {
-            let mut entry = entry?;
-            if self.done.contains(&entry.path) {
-                continue;
-            }
-            let cause = match self.examine(&journal, &mut entry) {
-                Ok(None) => {
-                    self.done.insert(entry.path);
-                    continue;
-                }
-                Ok(Some(cause)) => cause.to_owned(),
-                Err(error) => error.to_string(),
-            };
-            let record = &entry.record;
-            open.push(format!(
-                "warning: the outcome of {} (nonce {} of {}) is still unknown: {cause}",
-                record.transaction.what, record.nonce, record.sender
-            ));
+impl<'a> Settling<'a> {
+    fn new(node: &'a Node, signer: Option<&'a Signer>) -> Self {
+        Self {
+            node,
+            signer,
+            safe_block: None,
+            canonical: BTreeSet::new(),
+            done: BTreeSet::new(),
         }
-        Ok(open)
     }
 
-    /// Takes the next step for an entry. Returns the reason if its outcome is not known.
-    fn examine(&self, journal: &Journal, entry: &mut Entry) -> Result<Option<&'static str>> {
-        if let Some(Verdict { block, .. }) = entry.record.reported
-            && self.node.rpc.is_canonical(block)?
-        {
-            if block.number <= self.finalized {
-                journal.remove(entry)?;
-            }
-            return Ok(None);
+    /// Examines the abandoned entries until all are decided, or `patience` is over.
+    fn run(mut self, patience: Duration) -> Result<Vec<Unsettled>> {
+        if !self.node.has_journal() {
+            return Ok(Vec::new());
         }
-        match status(self.node, &entry.record)? {
+
+        let patience = patience.min(self.node.options.timeout);
+        let started = Instant::now();
+        let spinner = progress::spinner();
+
+        loop {
+            let unsettled = self.examine_all()?;
+            let is_awaited = |it: &Unsettled| it.delays_others || self.signer.is_none();
+            if !unsettled.iter().any(is_awaited) || started.elapsed() > patience {
+                return Ok(unsettled);
+            }
+
+            spinner.tick();
+            self.node.pause(started.elapsed());
+        }
+    }
+
+    fn examine_all(&mut self) -> Result<Vec<Unsettled>> {
+        let journal = self.node.journal()?;
+        let mut unsettled = Vec::new();
+
+        for entry in journal.abandoned()? {
+            let mut entry = entry?;
+            let sender = entry.record.sender;
+            let is_foreign = self.signer.is_some_and(|signer| signer.address() != sender);
+            if is_foreign || self.done.contains(&entry.path) {
+                continue;
+            }
+
+            match self.examine(&journal, &mut entry) {
+                Ok(Some(open)) => unsettled.push(open),
+                Ok(None) => drop(self.done.insert(entry.path)),
+                Err(error) => unsettled.push(Unsettled::new(&entry.record, &error)),
+            }
+        }
+
+        Ok(unsettled)
+    }
+
+    /// Takes the next step for an entry. Returns `None` if its outcome is known.
+    fn examine(&mut self, journal: &Journal, entry: &mut Entry) -> Result<Option<Unsettled>> {
+        if let Some(Verdict { block, .. }) = entry.record.reported {
+            let is_final = block.number <= self.safe_block()?;
+            if self.is_known_as_canonical(block)? {
+                if is_final {
+                    journal.remove(entry)?;
+                }
+                return Ok(None);
+            }
+        }
+
+        match status(self.node, entry)? {
             Status::Decided(outcome) => announce(self.node, entry, &outcome).map(|()| None),
             _ if entry.record.is_given_up() => Ok(None),
-            Status::Undecided => Ok(Some(UNDECIDED)),
+            Status::Undecided(cause) => Ok(Some(Unsettled {
+                delays_others: false,
+                ..Unsettled::new(&entry.record, &cause)
+            })),
             Status::Open { next_nonce } => {
                 // A user who sees that a payment has vanished is also likely to repeat it.
-                if entry.record.reported.take().is_some() {
-                    entry.record.was_undone = true;
-                    entry.save()?;
+                entry.reopen()?;
+                match self.signer {
+                    Some(signer) => speed_up(self.node, signer, entry)?,
+                    None => resend(self.node, entry)?,
                 }
-                resend(self.node, entry)?;
-                require_no_gap(&entry.record, next_nonce)?;
-                Ok(Some("it is not in a block yet"))
+
+                // A new transaction would fill a gap, so it must not wait for this one.
+                Ok(Some(match require_no_gap(&entry.record, next_nonce) {
+                    Ok(()) => Unsettled::new(&entry.record, &"it is not in a block yet"),
+                    Err(gap) => Unsettled {
+                        delays_others: false,
+                        ..Unsettled::new(&entry.record, &gap)
+                    },
+                }))
             }
         }
+    }
+
+    fn safe_block(&mut self) -> Result<u64> {
+        let number = self
+            .safe_block
+            .map_or_else(|| last_safe_block(self.node), Ok)?;
+        Ok(*self.safe_block.insert(number))
+    }
+
+    fn is_known_as_canonical(&mut self, block: BlockId) -> Result<bool> {
+        if !self.canonical.contains(&block.hash)
+            && let Answer::Known(true) = self.node.rpc.is_canonical(block)?
+        {
+            self.canonical.insert(block.hash);
+        }
+        Ok(self.canonical.contains(&block.hash))
     }
 }
 
 /// Prints an outcome that is new to the user.
 fn announce(node: &Node, entry: &mut Entry, outcome: &Outcome) -> Result<()> {
-    let (record, verdict) = (&entry.record, outcome.verdict());
+    let verdict = outcome.verdict;
+    if entry.record.reported == Some(verdict) {
+        return Ok(());
+    }
+
+    // The user was told of a failure, so this command may be the repetition.
+    if entry.record.is_given_up() && verdict.succeeded {
+        entry.reopen()?;
+    }
+
+    let record = &entry.record;
     let prevents_repetition = record.reported.is_none() && !record.transaction.is_repeatable;
     if prevents_repetition
         && unreported(node).printed.insert(entry.path.clone(), verdict) == Some(verdict)
     {
         return Ok(());
     }
+
     let what = &record.transaction.what;
     let occasion = if record.was_undone || record.reported.is_some() {
         "After a reorganisation of the chain"
+    } else if record.transaction.is_repeatable {
+        "Settled"
     } else {
         "From an earlier command"
     };

@@ -1,78 +1,57 @@
 //! The search for a transaction's outcome.
 //!
-//! A missing receipt proves nothing, because the node's index may lag. A transaction counts as
-//! replaced only if another one is seen with its nonce, or if a final block has used the nonce.
+//! The account's nonce says *whether* a block has decided it, and a receipt says *how*. If the node
+//! has no receipt under the transaction's hash, the search looks for the block that has used the
+//! nonce.
 
-use alloy_primitives::{B256, Bytes, U64};
+use alloy_primitives::{Bytes, U64};
 use serde_json::json;
 
 use super::Node;
+use super::answer::{Answer, known};
 use super::fees::call_object;
-use super::journal::{Record, Verdict};
-use super::types::{BlockId, FullBlock, MinedTransaction};
+use super::journal::{Entry, Record, Verdict};
+use super::types::{FullBlock, MinedReceipt, MinedTransaction};
 use crate::{Error, Finality, Receipt, Result, Transaction};
 
-/// The explanation of [`Status::Undecided`] for the user.
-pub(super) const UNDECIDED: &str = "a block that is not final yet has used its nonce";
+/// Number of whole blocks that one step of the search downloads at most.
+const SCAN_BLOCKS: u64 = 128;
 
 pub(super) enum Status {
     /// No block has used the nonce. The account's next nonce is given.
     Open {
         next_nonce: u64,
     },
-    /// A block has used the nonce, but the outcome is not certain yet.
-    Undecided,
-    Decided(Outcome),
+    /// A block has used the nonce, but the outcome is not certain yet, for this reason.
+    Undecided(String),
+    Decided(Box<Outcome>),
 }
 
 pub(super) struct Outcome {
-    pub block: BlockId,
+    pub verdict: Verdict,
     pub result: Result<Receipt>,
     /// True if another call of a contract has taken the nonce. A user who cancels a transaction
     /// sends one without data.
     pub lost_race: bool,
 }
 
-impl Outcome {
-    pub(super) fn verdict(&self) -> Verdict {
-        Verdict {
-            succeeded: self.result.is_ok(),
-            block: self.block,
-        }
-    }
-}
-
-pub(super) fn status(node: &Node, record: &Record) -> Result<Status> {
-    let next_nonce = node.rpc.nonce(record.sender, "latest")?;
-    if next_nonce <= record.nonce {
+pub(super) fn status(node: &Node, entry: &mut Entry) -> Result<Status> {
+    let head = node.head(Finality::Latest)?.id();
+    let next_nonce = node.rpc.nonce(entry.record.sender, head)?;
+    if next_nonce <= entry.record.nonce {
         return Ok(Status::Open { next_nonce });
     }
-    for hash in record.hashes().flatten() {
-        if let Some(outcome) = outcome_of(node, record, hash)? {
-            return Ok(Status::Decided(outcome));
-        }
-    }
-    let outcome = match find_by_nonce(node, record) {
-        // The node has signed it, or the user has raised its fee with another program.
-        Ok((_, Some(found))) if is_same_call(&found, &record.transaction) => {
-            outcome_of(node, record, found.hash)?
-        }
-        // Until the block is final, other nodes may keep our transaction for a competing block.
-        Ok((block, rival)) => {
-            let is_certain = node.network.is_local()
-                || block.number <= node.rpc.head(Finality::Finalized)?.number;
-            let lost_race = rival.is_some_and(|rival| !rival.input.is_empty());
-            is_certain.then(|| replaced(record, block, lost_race))
-        }
-        // The node has deleted the old state that the search needs.
-        Err(Error::Refused { .. }) if record.hashes().all(|hash| hash.is_some()) => {
-            let block = node.rpc.head(Finality::Finalized)?.id();
-            is_used_at(node, record, block.number)?.then(|| replaced(record, block, false))
-        }
-        Err(Error::Reorganised) => None,
-        Err(error) => return Err(error),
+
+    let outcome = match find_by_hash(node, &entry.record)? {
+        Answer::NotYet(_) => find_by_nonce(node, entry, head.number)?,
+        known => known,
     };
-    Ok(outcome.map_or(Status::Undecided, Status::Decided))
+    Ok(match outcome {
+        Answer::Known(outcome) => Status::Decided(Box::new(outcome)),
+        Answer::NotYet(reason) => {
+            Status::Undecided(format!("a block has used its nonce, but {reason}"))
+        }
+    })
 }
 
 /// Explains the delay of an open transaction that is not the next one of its account.
@@ -86,44 +65,173 @@ pub(super) fn require_no_gap(record: &Record, next_nonce: u64) -> Result<()> {
     )))
 }
 
-fn is_same_call(found: &MinedTransaction, own: &Transaction) -> bool {
-    (found.to, found.value, &found.input) == (own.to, own.value, &own.data)
-}
-
-fn replaced(record: &Record, block: BlockId, lost_race: bool) -> Outcome {
-    Outcome {
-        block,
-        result: Err(Error::NonceTaken(record.nonce)),
-        lost_race,
+fn find_by_hash(node: &Node, record: &Record) -> Result<Answer<Outcome>> {
+    for hash in record.hashes() {
+        if let Answer::Known(receipt) = node.rpc.receipt(hash)? {
+            return outcome_of(node, record, receipt);
+        }
     }
+    Ok(Answer::not_yet("the node has no receipt"))
 }
 
-/// Returns the outcome of the transaction `hash`, if the chain contains it.
-fn outcome_of(node: &Node, record: &Record, hash: B256) -> Result<Option<Outcome>> {
-    let receipt = match node.rpc.receipt(hash)? {
-        Some(receipt) if node.rpc.is_canonical(receipt.block())? => receipt,
-        _ => return Ok(None),
-    };
+/// Returns the outcome of a record whose nonce is used at the block `head`.
+fn find_by_nonce(node: &Node, entry: &mut Entry, head: u64) -> Result<Answer<Outcome>> {
+    // Ask first, so that the blocks up to this one cannot change during the search.
+    let finalized = node.head(Finality::Finalized)?.number;
+    let block = known!(block_with_nonce(node, entry, head, finalized)?);
+
+    // There is no such transaction if an authorisation has used the nonce (EIP-7702).
+    let record = &entry.record;
+    let mined = transaction_with_nonce(&block, record);
+
+    // The hash differs if the user has raised the fee with another program.
+    if let Some(own) = mined.filter(|mined| is_same_call(mined, &record.transaction)) {
+        let receipt = known!(node.rpc.receipt_in(block.number, own.hash)?);
+        return outcome_of(node, record, receipt);
+    }
+
+    // Until the block is final, other nodes may keep our transaction for a competing block.
+    let is_certain = block.number <= finalized || (node.network.is_local() && mined.is_some());
+    if !is_certain {
+        return Ok(Answer::not_yet("that block is not final yet"));
+    }
+
+    Ok(Answer::Known(Outcome {
+        verdict: Verdict {
+            succeeded: false,
+            block: block.id(),
+            cost: None,
+        },
+        result: Err(Error::NonceTaken(record.nonce)),
+        lost_race: mined.is_some_and(|rival| !rival.input.is_empty()),
+    }))
+}
+
+/// Finds the block that has used a record's nonce, by a binary search over the account's states.
+fn block_with_nonce(
+    node: &Node,
+    entry: &mut Entry,
+    head: u64,
+    finalized: u64,
+) -> Result<Answer<FullBlock>> {
+    let mut unused = entry.record.absent_until;
+    let mut used = head;
+    // Begin with small steps back, because nodes keep only recent states.
+    let mut step = 1_u64;
+
+    while unused + 1 < used {
+        let probe = used.saturating_sub(step).max(used.midpoint(unused));
+        step = step.saturating_mul(2);
+
+        let params = json!([entry.record.sender, U64::from(probe)]);
+        match node.rpc.ask::<U64>("eth_getTransactionCount", params)? {
+            Answer::Known(next) if next > U64::from(entry.record.nonce) => used = probe,
+            Answer::Known(_) => unused = probe,
+            Answer::NotYet(_) if probe < finalized => return scan(node, entry, used, finalized),
+            Answer::NotYet(reason) => return Ok(Answer::NotYet(reason)),
+        }
+    }
+
+    node.rpc.full_block(used).map(Answer::Known)
+}
+
+/// Looks for a record's nonce in the blocks themselves, which nodes keep far longer than states.
+/// Ends at the block `used`. The record keeps the progress for the next call.
+fn scan(node: &Node, entry: &mut Entry, used: u64, finalized: u64) -> Result<Answer<FullBlock>> {
+    let first = entry.record.absent_until + 1;
+    let last = entry.record.absent_until + SCAN_BLOCKS;
+
+    for number in first..=last {
+        let block = node.rpc.full_block(number)?;
+        if number == used || transaction_with_nonce(&block, &entry.record).is_some() {
+            return Ok(Answer::Known(block));
+        }
+        entry.record.absent_until = number.min(finalized);
+    }
+
+    entry.save()?;
+    Ok(Answer::not_yet(format_args!(
+        "the node has no receipt, and the search has only reached block {last} of {used}"
+    )))
+}
+
+fn transaction_with_nonce<'b>(
+    block: &'b FullBlock,
+    record: &Record,
+) -> Option<&'b MinedTransaction> {
+    let mut all = block.transactions.iter();
+    all.find(|mined| mined.from == record.sender && mined.nonce == record.nonce)
+}
+
+fn is_same_call(mined: &MinedTransaction, own: &Transaction) -> bool {
+    mined.to == own.to && mined.value == own.value && mined.input == own.data
+}
+
+fn outcome_of(node: &Node, record: &Record, receipt: MinedReceipt) -> Result<Answer<Outcome>> {
     let block = receipt.block();
-    let result = if receipt.succeeded() {
-        Ok(receipt.into())
+    if !known!(node.rpc.is_canonical(block)?) {
+        return Ok(Answer::not_yet("its receipt is from a replaced block"));
+    }
+    node.note_block(block.number);
+
+    let has_reverted = !receipt.succeeded();
+    let receipt = Receipt::from(receipt);
+    let cost = receipt.gas_price.saturating_mul(receipt.gas.into());
+
+    let result = if has_reverted {
+        Err(explain_failure(node, record, &receipt))
+    } else if known!(has_run_no_code(node, &record.transaction, &receipt)?) {
+        Err(Error::Other(format!(
+            "transaction {} had no effect, because a reorganisation has put it before the contract's deployment: run the command again",
+            receipt.hash
+        )))
     } else {
-        Err(explain_failure(node, record, hash, block.number))
+        Ok(receipt)
     };
-    Ok(Some(Outcome {
-        block,
+
+    Ok(Answer::Known(Outcome {
+        verdict: Verdict {
+            succeeded: result.is_ok(),
+            block,
+            cost: Some(cost),
+        },
         result,
         lost_race: false,
     }))
 }
 
+/// Returns whether a call has reached an address without code. Such a call succeeds, emits nothing,
+/// and costs only the minimum for its data (EIP-7623).
+fn has_run_no_code(
+    node: &Node,
+    transaction: &Transaction,
+    receipt: &Receipt,
+) -> Result<Answer<bool>> {
+    let byte_gas = |byte: &u8| if *byte == 0 { 10 } else { 40 };
+    let minimum = 21_000 + transaction.data.iter().map(byte_gas).sum::<u64>();
+    let is_suspect =
+        transaction.to.is_some() && receipt.events.is_empty() && receipt.gas <= minimum;
+
+    // Each call that must not happen twice emits an event.
+    if !is_suspect || !transaction.is_repeatable {
+        return Ok(Answer::Known(is_suspect));
+    }
+
+    // Another call can be this cheap because of a refund.
+    let params = json!([transaction.to, U64::from(receipt.block - 1)]);
+    let code = node.rpc.ask::<Bytes>("eth_getCode", params)?;
+    Ok(code.map(|code| code.is_empty()))
+}
+
 /// Repeats a failed transaction as a call, because its receipt does not contain the reason.
-fn explain_failure(node: &Node, record: &Record, hash: B256, block: u64) -> Error {
-    let call = json!([
-        call_object(record.sender, &record.transaction),
-        U64::from(block)
-    ]);
-    match node.rpc.read::<Bytes>("eth_call", call) {
+fn explain_failure(node: &Node, record: &Record, receipt: &Receipt) -> Error {
+    let Receipt { hash, block, .. } = *receipt;
+    let call = call_object(record.sender, &record.transaction);
+
+    match node
+        .rpc
+        .read::<Bytes>("eth_call", &json!([call, U64::from(block)]))
+    {
         Err(Error::Reverted { data, .. }) => Error::Reverted {
             data,
             mined: Some(hash),
@@ -133,41 +241,4 @@ fn explain_failure(node: &Node, record: &Record, hash: B256, block: u64) -> Erro
             record.gas_limit
         )),
     }
-}
-
-fn is_used_at(node: &Node, record: &Record, block: u64) -> Result<bool> {
-    Ok(node.rpc.nonce(record.sender, U64::from(block))? > record.nonce)
-}
-
-/// Returns the block and the transaction that have used the record's nonce. There is no such
-/// transaction if an authorisation has used it (EIP-7702).
-fn find_by_nonce(node: &Node, record: &Record) -> Result<(BlockId, Option<MinedTransaction>)> {
-    let head = node.rpc.head(Finality::Latest)?.id();
-    if !is_used_at(node, record, head.number)? {
-        return Err(Error::Reorganised);
-    }
-    // A binary search that begins with small steps back, because nodes keep only recent states.
-    let (mut unused, mut used, mut step) = (0, head.number, 1_u64);
-    while used - unused > 1 {
-        let probe = used.saturating_sub(step).max(used.midpoint(unused));
-        if is_used_at(node, record, probe)? {
-            used = probe;
-        } else {
-            unused = probe;
-        }
-        step = step.saturating_mul(2);
-    }
-    let block: Option<FullBlock> = node
-        .rpc
-        .read("eth_getBlockByNumber", json!([U64::from(used), true]))?;
-    let FullBlock { hash, transactions } = block.ok_or(Error::Reorganised)?;
-    node.rpc.require_canonical(head)?;
-    let has_nonce =
-        |found: &MinedTransaction| (found.from, found.nonce) == (record.sender, record.nonce);
-    let found = transactions.into_iter().find(has_nonce);
-    // While anvil mines a block, it shows the new nonces under the number of the previous one.
-    if found.is_none() && used == head.number {
-        return Err(Error::Reorganised);
-    }
-    Ok((BlockId { number: used, hash }, found))
 }

@@ -40,8 +40,19 @@ impl Header {
 
 #[derive(Deserialize)]
 pub(super) struct FullBlock {
-    pub hash: B256,
+    #[serde(deserialize_with = "number")]
+    pub number: u64,
+    hash: B256,
     pub transactions: Vec<MinedTransaction>,
+}
+
+impl FullBlock {
+    pub(super) fn id(&self) -> BlockId {
+        BlockId {
+            number: self.number,
+            hash: self.hash,
+        }
+    }
 }
 
 #[derive(Debug, Deserialize)]

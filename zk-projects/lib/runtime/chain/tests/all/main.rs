@@ -3,6 +3,7 @@
 
 #![allow(clippy::unwrap_used)]
 
+mod missing_answers;
 mod reading;
 mod sending;
 
@@ -13,11 +14,11 @@ use chain::{
     BuiltIn, Chain, Contract, Error, Finality, Node, NodeOptions, Receipt, Result, Signer,
     Transaction,
 };
-use smart_contracts::abi::DemoToken;
-use smart_contracts::contracts::DEMO_TOKEN;
+use smart_contracts::abi::Mint;
+use smart_contracts::contracts::MINT;
 use test_support::{Anvil, RpcProxy};
 
-const HOLDER: Address = Address::repeat_byte(7);
+const WITHOUT_CODE: Address = Address::repeat_byte(7);
 
 fn submit(chain: &dyn Chain, signer: &Signer, transaction: Transaction) -> Result<Receipt> {
     chain.send(chain.prepare(signer, transaction)?)?.wait()
@@ -25,7 +26,7 @@ fn submit(chain: &dyn Chain, signer: &Signer, transaction: Transaction) -> Resul
 
 fn deploy(chain: &dyn Chain, signer: &Signer) -> Contract {
     let nonce = chain.next_nonce(signer.address()).unwrap();
-    let creation = Transaction::create("the deployment", nonce, DEMO_TOKEN.creation_code());
+    let creation = Transaction::create("the deployment", nonce, MINT.creation_code());
     let receipt = submit(chain, signer, creation).unwrap();
     assert_eq!(receipt.created, Some(signer.address().create(nonce)));
     chain.mark_reported();
@@ -33,8 +34,7 @@ fn deploy(chain: &dyn Chain, signer: &Signer) -> Contract {
 }
 
 fn mint(token: Contract, amount: u64) -> Transaction {
-    let call = DemoToken::mintCall {
-        to: HOLDER,
+    let call = Mint::mintCall {
         amount: U256::from(amount),
     };
     Transaction::call("the mint", token.address, U256::ZERO, &call)
@@ -43,7 +43,7 @@ fn mint(token: Contract, amount: u64) -> Transaction {
 fn minted(chain: &dyn Chain, token: Contract) -> u64 {
     let latest = chain.snapshot(Finality::Latest).unwrap();
     latest
-        .view(token.address, &DemoToken::balanceOfCall(HOLDER))
+        .view(token.address, &Mint::totalCall {})
         .unwrap()
         .to()
 }
@@ -128,7 +128,7 @@ fn check_interface(chain: &dyn Chain, signer: &Signer) {
     let before = chain.snapshot(Finality::Latest).unwrap();
     let receipt = submit(chain, signer, mint(token, 5)).unwrap();
     let after = chain.snapshot(Finality::Latest).unwrap();
-    let balance = DemoToken::balanceOfCall(HOLDER);
+    let balance = Mint::totalCall {};
     assert_eq!(after.block().number, receipt.block);
     assert_eq!(after.events(token).unwrap(), receipt.events);
     assert_eq!(after.gas_of(&receipt.events[0]).unwrap(), receipt.gas);
@@ -136,20 +136,20 @@ fn check_interface(chain: &dyn Chain, signer: &Signer) {
     assert_eq!(before.view(token.address, &balance).unwrap(), U256::ZERO);
 
     assert!(matches!(
-        after.view(HOLDER, &balance),
+        after.view(WITHOUT_CODE, &balance),
         Err(Error::NoContract(_))
     ));
     let refused = |transaction| submit(chain, signer, transaction).unwrap_err();
     assert!(matches!(
-        refused(mint(HOLDER.into(), 1)),
+        refused(mint(WITHOUT_CODE.into(), 1)),
         Error::NoContract(_)
     ));
-    let with_ether = Transaction {
-        value: U256::ONE,
+    let unknown_function = Transaction {
+        data: [1, 2, 3, 4].into(),
         ..mint(token, 1)
     };
     assert!(matches!(
-        refused(with_ether),
+        refused(unknown_function),
         Error::Reverted { mined: None, .. }
     ));
     let too_late = Transaction {

@@ -3,16 +3,16 @@
 use std::fs;
 
 use chain::{Chain, Error, Event, Finality};
-use smart_contracts::abi::DemoToken::balanceOfCall;
+use smart_contracts::abi::Mint::totalCall;
 use test_support::{Fault, until};
 
-use crate::{HOLDER, NodeOptions, Scene, minted};
+use crate::{NodeOptions, Scene, minted};
 
 /// With these options, a block is final after two more.
 const FAST: &[&str] = &["--slots-in-an-epoch", "1"];
 
 impl Scene {
-    fn events(&self) -> chain::Result<Vec<Event>> {
+    pub(crate) fn events(&self) -> chain::Result<Vec<Event>> {
         let node = self.node_in("reader", NodeOptions::default());
         node.snapshot(Finality::Latest)?.events(self.token)
     }
@@ -48,6 +48,38 @@ fn only_new_and_unfinalised_blocks_are_read_again() {
 }
 
 #[test]
+fn anonymous_reader_begins_at_a_block_that_all_users_share() {
+    let Some(scene) = Scene::start(&["--slots-in-an-epoch", "1", "--prune-history", "8"]) else {
+        return;
+    };
+    let first_query = |directory, is_anonymous| {
+        scene.proxy.inject(|_| None);
+        let node = scene.node_in(
+            directory,
+            NodeOptions {
+                is_anonymous,
+                ..NodeOptions::default()
+            },
+        );
+        node.snapshot(Finality::Latest)
+            .unwrap()
+            .events(scene.token)
+            .unwrap();
+        scene.queries()[0].clone()
+    };
+
+    for directory in ["old", "recent", "newest"] {
+        scene.mint(1).unwrap();
+        scene.anvil.mine(700);
+        first_query(directory, false);
+    }
+
+    assert_eq!(first_query("old", true), first_query("new user", true));
+    assert_eq!(first_query("recent", true), "0x400");
+    assert_eq!(first_query("newest", true), "0x400");
+}
+
+#[test]
 fn cache_recovers_from_damage_and_from_any_reorganisation() {
     let Some(mut scene) = Scene::start(FAST) else {
         return;
@@ -80,15 +112,12 @@ fn reorganisation_during_a_read_is_noticed() {
     };
     scene.mint(1).unwrap();
     scene.anvil.mine(5);
-    let mut has_logs = false;
-    scene.proxy.inject(move |request| {
-        let fault = has_logs.then_some(Fault::HoldRequest);
-        has_logs = request["method"] == "eth_getLogs";
-        fault
-    });
+    scene
+        .proxy
+        .inject(|request| (request["method"] == "eth_getLogs").then_some(Fault::HoldRequest));
     std::thread::scope(|scope| {
         let reading = scope.spawn(|| scene.events());
-        until("the logs were read", || {
+        until("the logs are asked for", || {
             scene.proxy.is_holding().then_some(())
         });
         scene.anvil.reorg(6);
@@ -108,7 +137,7 @@ fn snapshot_is_exact_while_anvil_mines() {
     scene.mint(5).unwrap();
     for requests in 1..8 {
         scene.proxy.hide_latest_block(requests);
-        let old = before.view(scene.token.address, &balanceOfCall(HOLDER));
+        let old = before.view(scene.token.address, &totalCall {});
         assert_eq!(old.unwrap().to::<u64>(), 0, "{requests}");
         scene.proxy.hide_latest_block(requests);
         assert_eq!(minted(&node, scene.token), 5, "{requests}");

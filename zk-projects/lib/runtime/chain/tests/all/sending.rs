@@ -8,10 +8,10 @@ use std::time::Duration;
 use alloy_primitives::U256;
 use chain::{Chain, Error, Node, NodeOptions, Pending, Signer, Transaction};
 use serde_json::json;
-use smart_contracts::abi::DemoToken;
+use smart_contracts::abi::Mint;
 use test_support::{Fault, until};
 
-use crate::{HOLDER, Scene, deploy, mint, submit};
+use crate::{Scene, deploy, mint, submit};
 
 impl Scene {
     fn send(&self, node: &Node, signer: &Signer) -> Pending {
@@ -240,10 +240,7 @@ fn transaction_that_reverts_in_a_block_has_a_reason() {
         return;
     };
     let node = scene.node();
-    let all = DemoToken::mintCall {
-        to: HOLDER,
-        amount: U256::MAX,
-    };
+    let all = Mint::mintCall { amount: U256::MAX };
     let overflowing = Transaction::call("the big mint", scene.token.address, U256::ZERO, &all);
     let prepared = node.prepare(&scene.signer, overflowing).unwrap();
     scene.mint(1).unwrap();

@@ -1,0 +1,189 @@
+//! Reading all events of a contract.
+//!
+//! A node that lacks some logs leaves them out without an error. So the events count only when they
+//! have the checksum in the contract's state (`EventChecksum.sol`). Until then, they are neither
+//! returned nor cached, and the provider is asked again.
+
+mod cache;
+mod query;
+
+use std::collections::{BTreeMap, HashMap};
+use std::path::PathBuf;
+use std::sync::PoisonError;
+
+use alloy_primitives::{Address, Bytes};
+use alloy_sol_types::SolCall;
+use serde_json::{Value, json};
+use smart_contracts::abi::EventChecksum::eventChecksumCall;
+use smart_contracts::events::{Checksum, event_checksum};
+
+use self::cache::History;
+use self::query::LogReader;
+use super::Node;
+use super::answer::Answer;
+use super::types::BlockId;
+use crate::{Contract, Error, Event, Finality, Result};
+
+/// Number of the newest blocks in which lag and reorganisations are expected.
+const RECENT_BLOCKS: u64 = 128;
+/// Of this many attempts, one also reads the blocks before the recent ones.
+const FULL_READ_INTERVAL: u32 = 3;
+/// Number of blocks by which the cache may fall behind while there is no new event.
+const MAX_CACHE_LAG: u64 = 256;
+/// Distance between the blocks at which anonymous commands begin to read; 3.4 hours on Ethereum.
+const CHECKPOINT_BLOCKS: u64 = 1024;
+
+/// What a process remembers between two reads.
+#[derive(Debug, Default)]
+pub(super) struct Memory {
+    histories: HashMap<Address, History>,
+    logs: LogReader,
+}
+
+/// Returns the events of a contract up to the block `until`.
+pub(super) fn read(node: &Node, contract: Contract, until: BlockId) -> Result<Vec<Event>> {
+    // Ask first: the node may delete this block's state during a long search.
+    let Some(checksum) = checksum_at(node, contract.address, until)? else {
+        return Ok(Vec::new());
+    };
+
+    let mut memory = node.events.lock().unwrap_or_else(PoisonError::into_inner);
+    let Memory { histories, logs } = &mut *memory;
+    let history = histories
+        .entry(contract.address)
+        .or_insert_with(|| load(node, contract, until));
+
+    let mut search = Search {
+        node,
+        logs,
+        contract: contract.address,
+        until,
+        checksum,
+    };
+    let events = match search.complete(history) {
+        // The cache itself is wrong if a local chain has replaced final blocks.
+        Err(Error::NotKnown(_)) if history.next_block > contract.first_block => {
+            let empty = History::empty(contract);
+            let events = search.complete(&empty)?;
+            *history = empty;
+            events
+        }
+        events => events?,
+    };
+
+    if events.len() > history.events.len() || until.number > history.next_block + MAX_CACHE_LAG {
+        let next_block = node.head(Finality::Finalized)?.number.min(until.number) + 1;
+        if next_block > history.next_block {
+            *history = History::before(next_block, &events);
+            history.save(path(node, contract).as_deref());
+        }
+    }
+    Ok(events)
+}
+
+/// Returns the part of the cache that this command may use.
+///
+/// The first block that a command asks for shows when the directory was last used, which may be the
+/// time of a deposit. So an anonymous command begins at a block that is the same for all users.
+fn load(node: &Node, contract: Contract, until: BlockId) -> History {
+    let cached = path(node, contract).and_then(|path| History::load(&path));
+    let checkpoint = (until.number / CHECKPOINT_BLOCKS).saturating_sub(1) * CHECKPOINT_BLOCKS;
+
+    match cached {
+        Some(cached) if !node.options.is_anonymous => cached,
+        Some(cached) if (contract.first_block..=cached.next_block).contains(&checkpoint) => {
+            History::before(checkpoint, &cached.events)
+        }
+        _ => History::empty(contract),
+    }
+}
+
+fn path(node: &Node, contract: Contract) -> Option<PathBuf> {
+    node.cache_path(&format!("{:x}-{}", contract.address, contract.first_block))
+}
+
+/// Returns a contract's checksum, or `None` if the contract does not exist at this block.
+fn checksum_at(node: &Node, contract: Address, block: BlockId) -> Result<Option<Checksum>> {
+    let rpc = &node.rpc;
+    rpc.insist(|| {
+        let returned: Bytes = rpc.state("eth_call", &checksum_call(contract), block)?;
+        Ok(match eventChecksumCall::abi_decode_returns(&returned) {
+            Ok(checksum) => Answer::Known(Some(checksum)),
+            Err(_) if !rpc.has_code(contract, block)? => Answer::Known(None),
+            Err(_) => Answer::not_yet(format_args!("it has no checksum of {contract}")),
+        })
+    })
+}
+
+fn checksum_call(contract: Address) -> Value {
+    json!({"to": contract, "data": Bytes::from(eventChecksumCall {}.abi_encode())})
+}
+
+/// A search for the events that lead to a checksum.
+struct Search<'a> {
+    node: &'a Node,
+    logs: &'a mut LogReader,
+    contract: Address,
+    until: BlockId,
+    checksum: Checksum,
+}
+
+impl Search<'_> {
+    /// Returns the events of `history` and all later ones.
+    fn complete(&mut self, history: &History) -> Result<Vec<Event>> {
+        let rpc = &self.node.rpc;
+        let last = self.until.number;
+        let cached = History::before(last + 1, &history.events).events;
+        if event_checksum(&cached) == self.checksum {
+            return Ok(cached);
+        }
+
+        // The attempts add up, because each one may miss other blocks.
+        let mut blocks = BTreeMap::new();
+        let first_recent = history.next_block.max(last.saturating_sub(RECENT_BLOCKS));
+        let mut attempts = 0;
+
+        rpc.insist(|| {
+            let mut first = first_recent;
+            if attempts % FULL_READ_INTERVAL == 0 {
+                first = history.next_block;
+                // A node may have sent events of a branch that the chain has left.
+                blocks.split_off(&first_recent);
+            }
+            attempts += 1;
+
+            let found = self.logs.read(rpc, self.contract, first..=last)?;
+            for events in found.chunk_by(|left, right| left.block == right.block) {
+                blocks.insert(events[0].block, events.to_vec());
+            }
+
+            let all = cached.iter().chain(blocks.values().flatten());
+            if self.is_expected(event_checksum(all.clone()))? {
+                return Ok(Answer::Known(all.cloned().collect()));
+            }
+            Ok(Answer::not_yet(format_args!(
+                "its events of {} do not match the contract's state",
+                self.contract
+            )))
+        })
+    }
+
+    /// Returns whether the contract has the checksum `found`.
+    fn is_expected(&mut self, found: Checksum) -> Result<bool> {
+        if found == self.checksum {
+            return Ok(true);
+        }
+
+        let rpc = &self.node.rpc;
+        rpc.fail_if_reorganised(self.until)?;
+
+        // While anvil mines a block, it shows the new state under the hash of the previous one.
+        let params = json!([checksum_call(self.contract), {"blockHash": self.until.hash}]);
+        if let Answer::Known(returned) = rpc.ask::<Bytes>("eth_call", params)?
+            && let Ok(checksum) = eventChecksumCall::abi_decode_returns(&returned)
+        {
+            self.checksum = checksum;
+        }
+        Ok(found == self.checksum)
+    }
+}

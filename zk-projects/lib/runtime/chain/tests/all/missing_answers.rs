@@ -1,0 +1,235 @@
+//! A public provider whose nodes lag or lack data. No missing answer may count as a fact.
+
+use std::sync::Arc;
+
+use alloy_primitives::U256;
+use chain::{Chain, Error, Finality, NodeOptions, Transaction};
+use serde_json::{Value, json};
+use test_support::{Fault, until};
+
+use crate::{Scene, mint, submit};
+
+/// A public test network with short blocks.
+const PUBLIC: &[&str] = &["--chain-id", "84532"];
+
+impl Scene {
+    fn payment(&self) -> Transaction {
+        Transaction {
+            value: U256::ONE,
+            ..mint(self.token, 1)
+        }
+    }
+
+    fn sent(&self) -> u64 {
+        self.anvil.nonce(&self.anvil.account("ann"))
+    }
+}
+
+#[test]
+fn incomplete_events_are_neither_returned_nor_cached() {
+    let Some(scene) = Scene::start(PUBLIC) else {
+        return;
+    };
+    let expected = scene.mint(1).unwrap().events;
+    scene.anvil.mine(70);
+    let read = || {
+        scene
+            .impatient()
+            .snapshot(Finality::Latest)?
+            .events(scene.token)
+    };
+
+    // The last list has the right length, but is from another branch.
+    let mut replaced = scene
+        .anvil
+        .rpc("eth_getLogs", json!([{"fromBlock": "0x0"}]));
+    replaced[0]["data"] = json!(format!("{:#066x}", 2));
+
+    for logs in [json!([]), Value::Null, replaced] {
+        scene.proxy.inject(move |request| {
+            (request["method"] == "eth_getLogs").then(|| Fault::Result(logs.clone()))
+        });
+        assert!(matches!(read(), Err(Error::NotKnown(_))));
+    }
+
+    scene.proxy.inject(|_| None);
+    assert_eq!(read().unwrap(), expected);
+}
+
+#[test]
+fn events_are_found_although_no_attempt_sees_all() {
+    let Some(scene) = Scene::start(PUBLIC) else {
+        return;
+    };
+    let mut expected = Vec::new();
+    for amount in 1..=2 {
+        expected.extend(scene.mint(amount).unwrap().events);
+        scene.anvil.mine(130);
+    }
+
+    // Each query for the whole history misses one of the two events, in turns.
+    let logs = scene
+        .anvil
+        .rpc("eth_getLogs", json!([{"fromBlock": "0x0"}]));
+    let mut turns = [0, 1].into_iter().cycle();
+    scene.proxy.inject(move |request| {
+        Some(Fault::Result(
+            match request["params"][0]["fromBlock"].as_str()? {
+                "0x0" => json!([logs[turns.next()?]]),
+                _ => json!([]),
+            },
+        ))
+    });
+    assert_eq!(scene.events().unwrap(), expected);
+}
+
+#[test]
+fn next_command_does_not_accept_an_older_block() {
+    let Some(scene) = Scene::start(PUBLIC) else {
+        return;
+    };
+    let old = scene
+        .anvil
+        .rpc("eth_getBlockByNumber", json!(["latest", false]));
+    scene.mint(1).unwrap();
+
+    scene
+        .proxy
+        .inject(move |request| match request["method"].as_str()? {
+            "eth_blockNumber" => Some(Fault::Result(old["number"].clone())),
+            _ => (request["params"][0] == "latest").then(|| Fault::Result(old.clone())),
+        });
+    let latest = scene.impatient().snapshot(Finality::Latest);
+    assert!(matches!(latest, Err(Error::NotKnown(_))));
+}
+
+#[test]
+fn missing_final_block_is_not_block_zero() {
+    let Some(scene) = Scene::start(PUBLIC) else {
+        return;
+    };
+    scene.anvil.mine(199);
+
+    let mut faults = vec![
+        Fault::Error("internal error".into()),
+        Fault::Result(Value::Null),
+    ];
+    scene
+        .proxy
+        .inject(move |request| faults.pop_if(|_| request["params"][0] == "finalized"));
+
+    let finalized = scene.node().snapshot(Finality::Finalized).unwrap();
+    assert_eq!(finalized.block().number, 200 - 64);
+}
+
+#[test]
+fn refusal_of_an_accepted_transaction_does_not_pay_twice() {
+    let Some(scene) = Scene::start(PUBLIC).map(Arc::new) else {
+        return;
+    };
+
+    for (count, error) in (1..).zip(["nonce too low", "insufficient funds", "underpriced"]) {
+        let shared = Arc::downgrade(&scene);
+        let mut error = Some(error);
+        scene
+            .proxy
+            .inject(move |request| match request["method"].as_str()? {
+                method @ "eth_sendRawTransaction" => {
+                    let error = error.take()?;
+                    shared
+                        .upgrade()?
+                        .anvil
+                        .rpc(method, request["params"].clone());
+                    Some(Fault::Error(error.into()))
+                }
+                "eth_getTransactionByHash" => Some(Fault::Result(Value::Null)),
+                _ => None,
+            });
+
+        scene.mint(1).unwrap();
+        assert_eq!(scene.minted(), count);
+    }
+}
+
+#[test]
+fn old_transaction_is_found_without_its_receipt_and_state() {
+    let Some(scene) = Scene::start(&["--chain-id", "84532", "--prune-history", "70"]) else {
+        return;
+    };
+    scene.anvil.mine(70);
+
+    let node = scene.node();
+    let prepared = node.prepare(&scene.signer, scene.payment()).unwrap();
+    drop(node.send(prepared).unwrap());
+    until("the payment is mined", || (scene.sent() == 1).then_some(()));
+    scene.anvil.mine(200);
+
+    scene.proxy.inject(|request| {
+        (request["method"] == "eth_getTransactionReceipt").then_some(Fault::Result(Value::Null))
+    });
+    let repeated = submit(&scene.node(), &scene.signer, scene.payment());
+    assert!(
+        matches!(repeated, Err(Error::AlreadyDone { .. })),
+        "{repeated:?}"
+    );
+}
+
+#[test]
+fn ether_waits_until_its_contract_is_final() {
+    let Some(scene) = Scene::start(PUBLIC) else {
+        return;
+    };
+
+    let error = submit(&scene.impatient(), &scene.signer, scene.payment()).unwrap_err();
+    assert!(
+        error.to_string().contains("block 1 is not final"),
+        "{error}"
+    );
+    assert_eq!(scene.sent(), 0);
+
+    scene.anvil.mine(64);
+    submit(&scene.node(), &scene.signer, scene.payment()).unwrap();
+}
+
+#[test]
+fn failed_payment_is_repeated_only_when_its_failure_is_final() {
+    let Some(scene) = Scene::start(PUBLIC) else {
+        return;
+    };
+    scene.anvil.mine(64);
+
+    // The payment overflows the total.
+    let set_total = |total: U256| {
+        let params = json!([scene.token.address, "0x1", format!("{total:#066x}")]);
+        scene.anvil.rpc("anvil_setStorageAt", params);
+    };
+    let node = scene.node();
+    let prepared = node.prepare(&scene.signer, scene.payment()).unwrap();
+    set_total(U256::MAX);
+    node.send(prepared).unwrap().wait().unwrap_err();
+    node.mark_reported();
+    set_total(U256::ZERO);
+
+    let error = submit(&scene.impatient(), &scene.signer, scene.payment()).unwrap_err();
+    assert!(error.to_string().contains("is not final"), "{error}");
+    assert_eq!(scene.sent(), 1);
+
+    scene.anvil.mine(64);
+    submit(&scene.node(), &scene.signer, scene.payment()).unwrap();
+}
+
+#[test]
+fn call_before_its_contract_is_not_a_success() {
+    let Some(scene) = Scene::start(PUBLIC) else {
+        return;
+    };
+    let node = scene.node_in("ann", NodeOptions::default());
+    let prepared = node.prepare(&scene.signer, mint(scene.token, 1)).unwrap();
+
+    scene.anvil.reorg(1);
+    scene
+        .anvil
+        .set_balance(&scene.anvil.account("ann"), 10_u128.pow(18));
+    let error = node.send(prepared).unwrap().wait().unwrap_err();
+    assert!(error.to_string().contains("had no effect"), "{error}");
+}

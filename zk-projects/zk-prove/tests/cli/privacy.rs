@@ -1,0 +1,123 @@
+//! What a provider learns from an anonymous payment.
+
+use std::collections::HashSet;
+
+use serde_json::json;
+use test_support::{Anvil, Fault, Process, RpcProxy, free_ports, until};
+
+use crate::ACCOUNT;
+use crate::shell::Shell;
+
+const INSECURE: &str = "--allow-insecure-keys";
+
+/// Lets Ann and Ben deposit at different times. Each then spends through a relayer, on the same
+/// state of the chain. Checks that the provider gets the same requests from both.
+fn compare_requests(application: &str, deposit: &str, spend: &str, blocks_between: u64) {
+    let Some(anvil) = Anvil::start(&["--chain-id", "84532", "--slots-in-an-epoch", "1"]) else {
+        return;
+    };
+    let shell = Shell::on_node(anvil.url());
+    let zk = format!("zk-prove {application}");
+
+    shell.run(&format!(
+        "{zk} deploy --dir olga --account olga --broadcast {INSECURE}"
+    ));
+    anvil.mine(2);
+    for name in ["olga", "ann", "ben"] {
+        shell.run(&format!(
+            "{zk} attach {application}-deployment --dir {name} {INSECURE}
+            name={name}; {zk} {deposit} --dir {name} --account {name}"
+        ));
+        anvil.mine(blocks_between);
+    }
+
+    let address = format!("127.0.0.1:{}", free_ports(1).start);
+    let mut relay = shell.command("bash");
+    let line = format!(
+        "exec zk-prove relay {application}-deployment --dir rex --account rex {INSECURE} --listen {address} &> log"
+    );
+    relay.args(["-c", &line]);
+    let _relayer = Process::start(relay).unwrap();
+    until("the relayer listens", || {
+        std::net::TcpStream::connect(&address).ok()
+    });
+
+    // Both calls wait for the same block, so that both users see the same chain until they end.
+    anvil.rpc("evm_setAutomine", json!([false]));
+    let rex = shell.run("cast wallet address --account rex");
+    let proxies = [(); 2].map(|()| RpcProxy::start(&anvil.url()));
+    let mut requests = std::thread::scope(|scope| {
+        for (name, proxy) in ["ann", "ben"].iter().zip(&proxies) {
+            let options = format!("--relayer http://{address} --rpc-url {}", proxy.url());
+            let line = format!("name={name}; {zk} {spend} --to {ACCOUNT} --dir {name} {options}");
+            let shell = &shell;
+            scope.spawn(move || shell.run(&line));
+        }
+
+        let sent = || anvil.rpc("eth_getTransactionCount", json!([rex.trim(), "pending"]));
+        until("both calls wait", || (sent() == "0x2").then_some(()));
+
+        // No request may reach anvil in the middle of a block.
+        let earlier = proxies.each_ref().map(RpcProxy::requests);
+        for proxy in &proxies {
+            proxy.inject(|_| Some(Fault::HoldRequest));
+            until("the user waits", || proxy.is_holding().then_some(()));
+        }
+        anvil.mine(1);
+        for proxy in &proxies {
+            proxy.inject(|_| None);
+        }
+        earlier
+    });
+
+    // How often a waiting command repeats a question depends only on timing.
+    for (requests, proxy) in requests.iter_mut().zip(&proxies) {
+        let mut seen = HashSet::new();
+        requests.extend(proxy.requests());
+        requests.retain(|request| seen.insert(request.to_string()));
+    }
+
+    let [ann, ben] = requests;
+    assert!(ann.iter().any(|request| request["method"] == "eth_getLogs"));
+    assert_eq!(ann, ben);
+}
+
+#[test]
+fn withdrawal_does_not_show_the_node_its_deposit() {
+    compare_requests(
+        "mixer",
+        "deposit --note $name.note",
+        "withdraw --note $name.note",
+        70,
+    );
+}
+
+#[test]
+fn token_payment_does_not_show_the_node_its_deposit() {
+    compare_requests(
+        "token",
+        "mint 5 --wallet $name.seed",
+        "send 2 --wallet $name.seed",
+        9,
+    );
+}
+
+#[test]
+fn user_is_warned_before_linking_a_withdrawal() {
+    let script = format!(
+        "zk-prove mixer deposit --note note --from {ACCOUNT}
+        refused allow-link zk-prove mixer withdraw --note note --to {ACCOUNT}
+        zk-prove mixer withdraw --note note --to {ACCOUNT} --allow-link
+        zk-prove token mint 5 --wallet seed --from {ACCOUNT}
+        zk-prove token send 5 --wallet seed --to {ACCOUNT}"
+    );
+    let said = Shell::new().run(&script);
+
+    for warning in [
+        "everyone can link the two",
+        "recipient has made a deposit",
+        "exactly this amount",
+    ] {
+        assert!(said.contains(warning), "{said}");
+    }
+}
