@@ -1,7 +1,6 @@
 //! Foundry's local Ethereum node, with accounts whose keystores `cast` has created.
 
 use std::collections::BTreeMap;
-use std::net::TcpStream;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::sync::{Mutex, PoisonError};
@@ -82,7 +81,13 @@ impl Anvil {
     fn wait_until_it_listens(&mut self) {
         until("anvil listens", || {
             assert_eq!(self.process.ended(), None, "anvil has ended");
-            TcpStream::connect(&self.addr).ok()
+
+            // A connection is not enough: a starting child may still hold the socket that has
+            // checked this port.
+            let request = json!({"jsonrpc": "2.0", "id": 1, "method": "eth_chainId", "params": []});
+            post(&self.addr, &request)
+                .ok()
+                .filter(|reply| !reply.is_empty())
         });
     }
 

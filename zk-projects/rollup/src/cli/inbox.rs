@@ -14,7 +14,7 @@ use crate::operator::Store;
 pub(super) struct Inbox {
     pub(super) rollup: Deployed,
     pub(super) store: StoreHandle,
-    /// The last ledger, and the time at which it was read.
+    /// The last ledger, and the time of the last attempt to read one.
     cached: Mutex<(Arc<Ledger>, Instant)>,
 }
 
@@ -32,13 +32,15 @@ impl Inbox {
         let mut cached = self.cached.lock().unwrap_or_else(PoisonError::into_inner);
         let (ledger, read_at) = &mut *cached;
         if read_at.elapsed() >= max_age {
+            // A failed attempt counts too, or each stranger's request would reach a failing node.
+            *read_at = Instant::now();
+
             let (chain, final_block) = self.rollup.head()?;
             if chain.events(self.rollup.contract)? == ledger.events {
                 Arc::make_mut(ledger).final_block = final_block;
             } else {
                 *ledger = Arc::new(Ledger::read(&chain, self.rollup.contract, final_block)?);
             }
-            *read_at = Instant::now();
         }
         Ok(ledger.clone())
     }

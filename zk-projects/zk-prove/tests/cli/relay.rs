@@ -326,6 +326,27 @@ fn relayer_refuses_junk_without_asking_its_provider() {
 }
 
 #[test]
+fn relayer_does_not_pay_for_a_copy_after_a_reorganisation() {
+    let Some(world) = World::with_notes(&["a"]) else {
+        return;
+    };
+    let call = world.intercept("a", 0);
+    let (running, url) = world.relayer("--fee 0");
+    let first = world.post(&url, &call);
+
+    let ledger = world.anvil.home().join("rex/relayer/ledger.json");
+    until("the call is booked", || {
+        (crate::json(&fs::read_to_string(&ledger).ok()?)["pending"] == json!([])).then_some(())
+    });
+    drop(running);
+
+    world.anvil.rpc("evm_setAutomine", json!([false]));
+    world.anvil.reorg(1);
+    let (_running, url) = world.relayer("--fee 0 --timeout 1");
+    assert_eq!(world.post(&url, &call), first);
+}
+
+#[test]
 fn restarted_relayer_finishes_a_stuck_call_that_pays_for_itself() {
     let Some(world) = World::with_notes(&["a"]) else {
         return;

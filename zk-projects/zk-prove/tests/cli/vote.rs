@@ -6,7 +6,7 @@ use std::process::Stdio;
 
 use serde_json::json;
 use tempfile::TempDir;
-use test_support::Anvil;
+use test_support::{Anvil, Process, free_ports, until};
 
 use crate::shell::run_on_node;
 use crate::{command_in, done, ends_with};
@@ -79,6 +79,60 @@ fn trustee_decrypts_only_final_ballots() {
     }
     let result = crate::json(&test_support::stdout(&child.wait_with_output().unwrap()));
     assert_eq!(result["counts"], json!([0, 0]));
+}
+
+#[test]
+fn served_vote_waits_for_ether_and_survives_a_stuck_deployment() {
+    let Some(anvil) = Anvil::start(&["--no-mining"]) else {
+        return;
+    };
+    let olga = anvil.account("olga");
+    let log = anvil.home().join("log");
+    let has_said = |text| {
+        fs::read_to_string(&log)
+            .unwrap()
+            .contains(text)
+            .then_some(())
+    };
+    let serve = || {
+        let line = format!(
+            "vote serve --question q --option a --option b --account olga --broadcast --listen 127.0.0.1:{}",
+            free_ports(1).start
+        );
+        let mut command = command_in(anvil.home(), &line);
+        anvil.configure(command.stderr(fs::File::create(&log).unwrap()));
+
+        let server = Process::start(command).unwrap();
+        until("the server listens", || has_said("Listening on"));
+        server
+    };
+
+    // Register 200 voters, for whom the ether is not enough.
+    drop(serve());
+    let path = anvil.home().join("zk-profile/vote-host/vote/roll.json");
+    let mut roll = crate::json(&fs::read_to_string(&path).unwrap());
+    roll["invitations"] = json!([{"name": "1", "secret": "1"}]);
+    roll["voters"] = (1..=200)
+        .map(|n| json!({"name": n.to_string(), "leaf": n.to_string()}))
+        .collect();
+    roll["is_closed"] = json!(true);
+    fs::write(path, roll.to_string()).unwrap();
+    anvil.set_balance(&olga, 10_u128.pow(17));
+
+    let server = serve();
+    until("the server asks for ether", || has_said("fill it up"));
+    anvil.set_balance(&olga, 10_u128.pow(20));
+    until("the deployment is sent", || {
+        has_said("Sending the deployment")
+    });
+    drop(server);
+
+    let _server = serve();
+    until("the vote opens, although gas has become expensive", || {
+        anvil.rpc("anvil_setNextBlockBaseFeePerGas", json!(["0x400000000"]));
+        anvil.mine(1);
+        has_said("The vote is open")
+    });
 }
 
 #[test]

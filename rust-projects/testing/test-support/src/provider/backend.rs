@@ -48,7 +48,7 @@ pub(super) struct Backend<'a> {
     pub finalized: u64,
     /// True if the node lacks the newest blocks, and the transactions that wait for a block.
     pub is_behind: bool,
-    /// The first block whose state, logs and receipts the node has.
+    /// The first block whose state, transactions, logs and receipts the node has.
     pub oldest: u64,
 }
 
@@ -73,7 +73,13 @@ impl Backend<'_> {
 
         match method {
             "eth_blockNumber" => Fault::Result(hex(self.head)),
-            "eth_getBlockByNumber" => Fault::Result(self.block(method, params, 0)),
+            "eth_getBlockByNumber" => {
+                let mut block = self.block(method, params, 0);
+                if number(&block["number"]).is_some_and(|number| !self.has(number)) {
+                    block["transactions"] = json!([]);
+                }
+                Fault::Result(block)
+            }
             "eth_getBlockReceipts" => Fault::Result(self.block(method, params, self.oldest)),
             "eth_getLogs" => Fault::Result(self.logs(request).into()),
             "eth_getTransactionReceipt" | "eth_getTransactionByHash" => {

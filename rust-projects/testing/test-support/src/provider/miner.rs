@@ -9,7 +9,7 @@ use super::backend::{Upstream, hex, number};
 use super::{FINAL_AFTER, MAX_LAG};
 
 const BLOCK_TIME: Duration = Duration::from_millis(400);
-/// The base fee in wei after a spike. It falls by an eighth with each empty block.
+/// The base fee in wei during a spike. Afterwards, it falls by an eighth with each empty block.
 const SPIKE: u64 = 30_000_000_000;
 
 /// A transaction that has taken effect in a block.
@@ -31,6 +31,8 @@ pub(super) struct Miner {
     node: Upstream,
     random: Rng,
     mined_at: Instant,
+    /// The last block of the current fee spike.
+    spike_until: u64,
     pub head: u64,
     pub mined: Vec<Mined>,
     /// The receipts of the last reorganisation's old blocks, until their numbers are final.
@@ -46,6 +48,7 @@ impl Miner {
             node,
             random,
             mined_at: Instant::now(),
+            spike_until: 0,
             head,
             mined: Vec::new(),
             replaced_receipts: Vec::new(),
@@ -62,6 +65,9 @@ impl Miner {
     }
 
     pub(super) fn mine(&mut self) {
+        if self.head < self.spike_until {
+            self.set_base_fee(SPIKE);
+        }
         self.node.result("evm_mine", &json!([]));
         self.head += 1;
         self.mined_at = Instant::now();
@@ -77,19 +83,27 @@ impl Miner {
 
     /// Ends a fee spike, and mines until the waiting transactions are final.
     pub(super) fn finalise(&mut self) {
+        self.spike_until = 0;
         self.set_base_fee(1);
         for _ in 0..=FINAL_AFTER {
             self.mine();
         }
     }
 
-    /// Sometimes raises the fee, or replaces the newest blocks.
+    /// Raises the base fee for up to 30 blocks.
+    pub(super) fn begin_spike(&mut self) {
+        self.spike_until = self.head + self.random.u64(1..=30);
+    }
+
+    /// Sometimes replaces the newest blocks, mostly if they have a transaction.
     pub(super) fn disturb(&mut self) {
         let depth = self.random.u64(1..=MAX_LAG);
-        match self.random.u8(..100) {
-            0..4 => self.set_base_fee(SPIKE),
-            4..14 => self.reorganise(depth),
-            _ => {}
+        let last = self.mined.last().filter(|it| it.is_canonical);
+        let has_transaction = last.is_some_and(|it| it.block + depth > self.head);
+
+        let percent = if has_transaction { 20 } else { 4 };
+        if self.random.u8(..100) < percent {
+            self.reorganise(depth);
         }
     }
 

@@ -5,7 +5,7 @@
 //! | node | behaviour |
 //! |---|---|
 //! | lagging | is one to three blocks behind, and leaves out newer logs without an error |
-//! | pruned | has no old states, logs and receipts; it says so with an error, `[]` and `null` |
+//! | pruned | has no old states, transactions, logs and receipts; it says so with an error, `[]` and `null` |
 //! | without an index | answers queries for logs with `[]`, and most others with `null` |
 //! | on another branch | still has the logs and receipts of replaced blocks |
 //! | failing | gives an error, limits the rate, or loses the request or the reply |
@@ -153,11 +153,20 @@ impl Model {
             return healthy.answer(request);
         }
 
-        if request["method"] == "eth_sendRawTransaction" && self.random.u8(..4) == 0 {
+        let is_broadcast = request["method"] == "eth_sendRawTransaction";
+        if is_broadcast && self.random.u8(..6) == 0 {
+            self.miner.begin_spike();
+        }
+        if is_broadcast && self.random.u8(..4) == 0 {
             healthy.answer(request);
             self.miner.mine();
 
-            let errors = ["nonce too low", "insufficient funds", "request timed out"];
+            let errors = [
+                "nonce too low",
+                "insufficient funds",
+                "request timed out",
+                "method not found",
+            ];
             return Fault::Error(errors[self.random.usize(..errors.len())].into());
         }
 

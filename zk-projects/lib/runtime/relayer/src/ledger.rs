@@ -1,6 +1,6 @@
 //! A relayer's expenses and pending calls, in a file that survives a restart.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, VecDeque};
 use std::fs::File;
 use std::path::{Path, PathBuf};
 
@@ -25,6 +25,9 @@ pub(crate) struct Content {
     /// For each contract, the wei for gas that fees have not paid back.
     pub(crate) spent: BTreeMap<Address, u128>,
     pub(crate) pending: Vec<PendingCall>,
+    /// Booked calls that a reorganisation can still make pending again, the oldest first.
+    #[serde(default)]
+    pub(crate) mined: VecDeque<PendingCall>,
     /// Withdrawals that failed in a block.
     pub(crate) failed: Vec<Call>,
 }
@@ -75,7 +78,7 @@ impl Ledger {
         pending.retain(|other| !other.call.conflicts_with(call));
     }
 
-    fn save(&self) -> Result<()> {
+    pub(crate) fn save(&self) -> Result<()> {
         application::write_private(&self.path, &serde_json::to_vec(&self.content)?)
     }
 }

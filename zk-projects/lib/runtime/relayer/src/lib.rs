@@ -26,7 +26,7 @@
 //! ```
 //!
 //! A request may be repeated. An error is a status other than 200 with one line of text. After status
-//! 425, the relayer needs time to see a recent block.
+//! 425, a repetition one block later may succeed.
 
 mod call;
 mod journal;

@@ -2,7 +2,7 @@
 
 use std::fmt::Display;
 use std::path::PathBuf;
-use std::sync::{Arc, Weak};
+use std::sync::{Arc, Mutex, PoisonError, Weak};
 use std::thread;
 use std::time::{Duration, Instant};
 
@@ -33,6 +33,8 @@ pub struct Relayer {
     network: Network,
     contracts: Vec<Served>,
     gas_price: Recent<u128>,
+    /// The valid calls that were refused during the last block.
+    refused: Mutex<Vec<RefusedCall>>,
     budget: Amount,
     folder: PathBuf,
 }
@@ -41,6 +43,12 @@ pub struct Relayer {
 struct Served {
     offer: Offer,
     events: Recent<Arc<[Event]>>,
+}
+
+struct RefusedCall {
+    call: Call,
+    reason: String,
+    time: Instant,
 }
 
 /// An error for the client.
@@ -116,6 +124,7 @@ impl Relayer {
             network: profile.reader().network(),
             contracts,
             gas_price: Recent::new(profile.latest()?.gas_price()?),
+            refused: Mutex::default(),
             budget,
             folder,
         });
@@ -216,27 +225,57 @@ impl Relayer {
 
         // From here on, calls wait for each other, so that only one of two conflicting ones is sent.
         let mut ledger = Ledger::open(&self.folder)?;
-        if let Some(hash) = earlier_transaction(served, &ledger, call)? {
+        if let Some(hash) = self.earlier_transaction(served, &ledger, call)? {
             return Ok(hash);
         }
 
         // Even the cheapest gas costs 1 wei, except on the built-in chain.
         self.check_fee(served, call, self.gas_price.get().min(1))?;
-        self.check_failures(&ledger, call)?;
+
+        // A refused call is simulated again only after a block, unless it has another fee.
+        let mut refused = self.refused.lock().unwrap_or_else(PoisonError::into_inner);
+        refused.retain(|it| it.time.elapsed() < self.network.block_time());
+
+        let fee = |call: &Call| call.fee_for(self.sender.address());
+        let is_same =
+            |it: &&RefusedCall| it.call.conflicts_with(call) && fee(&it.call) == fee(call);
+        if let Some(earlier) = refused.iter().find(is_same) {
+            return Err(Refusal::new(StatusCode::TOO_EARLY, &earlier.reason));
+        }
+
+        self.simulate_and_send(served, &mut ledger, call)
+            .inspect_err(|refusal| {
+                refused.push(RefusedCall {
+                    call: call.clone(),
+                    reason: refusal.text.clone(),
+                    time: Instant::now(),
+                });
+            })
+    }
+
+    fn simulate_and_send(
+        &self,
+        served: &Served,
+        ledger: &mut Ledger,
+        call: &Call,
+    ) -> Result<B256, Refusal> {
+        self.check_failures(ledger, call)?;
 
         let chain = self.sender.chain();
         let prepared = match chain.prepare(self.sender.signer(), call.transaction()) {
             // Another account may have sent the call meanwhile.
             Err(error @ chain::Error::Reverted { .. }) => {
                 served.events.set(self.read_events(served)?);
-                return earlier_transaction(served, &ledger, call)?.ok_or_else(|| error.into());
+                return self
+                    .earlier_transaction(served, ledger, call)?
+                    .ok_or_else(|| error.into());
             }
             prepared => prepared?,
         };
 
         self.check_fee(served, call, prepared.estimate.cost())?;
-        self.check_budget(&ledger, call, &prepared.estimate)?;
-        Ok(self.broadcast(&mut ledger, call, prepared)?)
+        self.check_budget(ledger, call, &prepared.estimate)?;
+        Ok(self.broadcast(ledger, call, prepared)?)
     }
 
     /// Refuses junk. An invalid proof never reaches the provider. All calls with an unknown root or
@@ -255,6 +294,38 @@ impl Relayer {
                 })?;
                 check().map_err(Refusal::doubted)
             }
+        }
+    }
+
+    /// Returns the transaction that already carries a call. Fails if another call has its nullifier.
+    fn earlier_transaction(
+        &self,
+        served: &Served,
+        ledger: &Ledger,
+        call: &Call,
+    ) -> Result<Option<B256>, Refusal> {
+        let conflict = |text| Err(Refusal::new(StatusCode::CONFLICT, text));
+        let mut pending = ledger.content.pending.iter();
+        let mut rival = pending.find(|other| other.call.conflicts_with(call));
+
+        // After a reorganisation, the journal sends the relayer's earlier transaction again.
+        let mut mined = ledger.content.mined.iter();
+        if let Some(other) = mined.rfind(|other| other.call.conflicts_with(call))
+            && self.is_alive(&other.call)?
+        {
+            rival = rival.or(Some(other));
+        }
+
+        match (call.outcome(&served.events.get()), rival) {
+            (Outcome::Included(event), _) => Ok(Some(event.transaction)),
+            (Outcome::Superseded(_), _) => conflict("another call has already used the nullifier"),
+            (Outcome::Open, Some(same)) if same.call.encoded.data == call.encoded.data => {
+                Ok(Some(same.transaction))
+            }
+            (Outcome::Open, Some(_)) => {
+                conflict("another call with the same nullifier was already sent")
+            }
+            (Outcome::Open, None) => Ok(None),
         }
     }
 
@@ -385,6 +456,13 @@ impl Relayer {
         }
 
         let mut ledger = Ledger::open(&self.folder)?;
+        while let Some(oldest) = ledger.content.mined.front()
+            && !self.is_alive(&oldest.call)?
+        {
+            ledger.content.mined.pop_front();
+            ledger.save()?;
+        }
+
         for served in &self.contracts {
             let mut ended = Vec::new();
             for pending in ledger.pending_for(served.offer.contract.address) {
@@ -406,16 +484,27 @@ impl Relayer {
         Ok(())
     }
 
+    /// Returns whether the journal has a transaction for a call that is pending, or has succeeded in
+    /// a block that is not final.
+    fn is_alive(&self, call: &Call) -> chain::Result<bool> {
+        let stage = self.sender.chain().stage_of(&call.transaction())?;
+        Ok(matches!(stage, Some(Stage::Open | Stage::Succeeded { .. })))
+    }
+
     /// Books the cost of a call whose transaction has ended, or sends the call again.
     fn conclude(
         &self,
         served: &Served,
         ledger: &mut Ledger,
-        PendingCall { call, reserved, .. }: &PendingCall,
+        pending: &PendingCall,
         stage: Option<Stage>,
     ) -> Result<(), Error> {
+        let call = &pending.call;
         let loss = match (stage, call.outcome(&served.events.get())) {
-            (Some(Stage::Succeeded { cost }), _) => cost.saturating_sub(self.income(call)),
+            (Some(Stage::Succeeded { cost }), _) => {
+                ledger.content.mined.push_back(pending.clone());
+                cost.saturating_sub(self.income(call))
+            }
             (Some(Stage::Failed { cost }), _) => {
                 if call.kind() == Kind::Mixer {
                     ledger.content.failed.push(call.clone());
@@ -425,7 +514,7 @@ impl Relayer {
             (_, Outcome::Open) => return self.send_again(ledger, call),
             (Some(_), _) => 0,
             // The relayer was stopped, and other commands have emptied the journal meanwhile.
-            (None, _) => *reserved,
+            (None, _) => pending.reserved,
         };
         ledger.book(call, loss)
     }
@@ -442,29 +531,6 @@ impl Relayer {
             }
             prepared => self.broadcast(ledger, call, prepared?).map(drop),
         }
-    }
-}
-
-/// Returns the transaction that already carries a call. Fails if another call has its nullifier.
-fn earlier_transaction(
-    served: &Served,
-    ledger: &Ledger,
-    call: &Call,
-) -> Result<Option<B256>, Refusal> {
-    let conflict = |text| Err(Refusal::new(StatusCode::CONFLICT, text));
-    let mut pending = ledger.content.pending.iter();
-    let rival = pending.find(|other| other.call.conflicts_with(call));
-
-    match (call.outcome(&served.events.get()), rival) {
-        (Outcome::Included(event), _) => Ok(Some(event.transaction)),
-        (Outcome::Superseded(_), _) => conflict("another call has already used the nullifier"),
-        (Outcome::Open, Some(same)) if same.call.encoded.data == call.encoded.data => {
-            Ok(Some(same.transaction))
-        }
-        (Outcome::Open, Some(_)) => {
-            conflict("another call with the same nullifier was already sent")
-        }
-        (Outcome::Open, None) => Ok(None),
     }
 }
 

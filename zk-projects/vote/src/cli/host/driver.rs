@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use alloy_primitives::Address;
 use application::{Amount, ProfileReader, Result, notice};
-use chain::Contract;
+use chain::{Contract, Snapshot};
 use relayer::Relayer;
 use web::header::CONTENT_SECURITY_POLICY;
 use web::{HTML, respond, with_header};
@@ -32,6 +32,8 @@ enum Next {
     Soon,
     /// Other people or new blocks must act first. This can take days, so the driver asks rarely.
     AfterPoll,
+    /// The same, after a step with twice as many requests.
+    AfterTwoPolls,
 }
 
 pub(super) struct Driver {
@@ -76,6 +78,7 @@ impl Driver {
             std::thread::sleep(match outcome {
                 Ok(Next::Soon) => PAUSE,
                 Ok(Next::AfterPoll) => interval,
+                Ok(Next::AfterTwoPolls) => 2 * interval,
                 Err(error) => {
                     self.say(&format!(
                         "The vote is delayed, and the server keeps trying: {error}"
@@ -105,7 +108,7 @@ impl Driver {
         }
         let stage = self.shared.progress().update(&vote, rules, latest.now());
         match stage {
-            Stage::Opening => self.open(),
+            Stage::Opening => self.open(&latest),
             Stage::Voting => {
                 self.say("The vote is open.");
                 Ok(Next::AfterPoll)
@@ -149,14 +152,15 @@ impl Driver {
         Ok(contract)
     }
 
-    fn open(&mut self) -> Result<Next> {
+    fn open(&mut self, latest: &Snapshot) -> Result<Next> {
+        // Other trustees open the vote without this server, so with them, this is only a warning.
+        let gas = funds::voting_gas(self.shared.roll().voters.len());
+        funds::require(latest, self.account, gas)?;
+
         let Some(key) = &self.own_key else {
             self.say("Waiting for the trustees to run `zk-prove vote join`, and again when all have joined.");
-            return Ok(Next::AfterPoll);
+            return Ok(Next::AfterTwoPolls);
         };
-
-        let gas = funds::voting_gas(self.shared.roll().voters.len());
-        funds::require(&self.reader.latest()?, self.account, gas)?;
 
         self.with_election(|election| {
             election.join(key)?;

@@ -83,7 +83,10 @@ impl Serve {
         if profile.has_deployment(&name) && !roll.is_closed {
             return Err(name_is_taken());
         }
-        if !profile.has_deployment(&name) && !profile.is_built_in() {
+
+        // A deployment that is on its way would make the simulation fail. The driver finishes it.
+        let may_be_sent = roll.is_closed && self.deployment.broadcast;
+        if !may_be_sent && !profile.has_deployment(&name) && !profile.is_built_in() {
             let cost = self.simulate(&mut profile, &roll.terms)?;
             if !self.deployment.broadcast {
                 return Ok(cost);

@@ -222,7 +222,7 @@ fn rollup() {
             user("balance --wait", "ann").says(&["You have 2.5 ether"]),
             user("withdraw", "ann")
                 .once::<Rollup::withdrawCall>("ann")
-                .says(&["paid you 1 ether", "`withdraw` took effect"]),
+                .says(&["paid you 1 ether"]),
             user("balance --wait", "olga").says(&["You have 2.5 ether"]),
         ]);
 

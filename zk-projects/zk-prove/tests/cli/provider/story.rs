@@ -1,6 +1,6 @@
 //! Runs commands as a user would, and compares what they say with the chain.
 //!
-//! The user repeats a command until it says that its work is done. The checks are:
+//! A third of the commands that send are first killed at some time. The user repeats a command until it says that its work is done. The checks are:
 //!
 //! - A command says so only if a block has had its transaction, and never denies one that counts.
 //! - No call is on the chain more often than the user has asked for it.
@@ -12,6 +12,7 @@ use std::fmt::Display;
 use std::fs::{self, File};
 use std::net::TcpStream;
 use std::process::Command;
+use std::time::Duration;
 
 use alloy_primitives::hex;
 use alloy_sol_types::SolCall;
@@ -23,7 +24,7 @@ use crate::shell::Shell;
 const BASE_SEPOLIA: &str = "84532";
 const ATTEMPTS_WITH_FAULTS: usize = 3;
 /// The value of `--timeout` during faults. It is short, so that many outcomes stay unknown.
-const SHORT_TIMEOUT_S: u32 = 8;
+const SHORT_TIMEOUT_S: u32 = 3;
 const LONG_TIMEOUT_S: u32 = 300;
 
 /// A command of `zk-prove`.
@@ -146,6 +147,7 @@ pub(super) fn for_each_seed(salt: u64, test: impl Fn(&mut Story)) {
             port: free_ports(1).start,
             servers: Vec::new(),
             timeout_s: SHORT_TIMEOUT_S,
+            kill_after: None,
         });
     }
 }
@@ -159,6 +161,8 @@ pub(super) struct Story {
     port: u16,
     servers: Vec<Process>,
     timeout_s: u32,
+    /// The time after which the next command is killed.
+    kill_after: Option<Duration>,
 }
 
 impl Story {
@@ -188,6 +192,11 @@ impl Story {
             let steps = &steps[..count];
             self.provider.begin_faults();
             self.timeout_s = SHORT_TIMEOUT_S;
+
+            let turn = self.seed + count as u64;
+            if matches!(steps[count - 1].kind, Kind::Sends(_)) && turn.is_multiple_of(3) {
+                self.kill_after = Some(Duration::from_millis(500 + 350 * (turn % 10)));
+            }
             if (0..ATTEMPTS_WITH_FAULTS).any(|_| self.attempt(steps, count - 1)) {
                 continue;
             }
@@ -259,7 +268,7 @@ impl Story {
 
         let before = self.provider.mined();
         let (is_success, said) = self.run(step);
-        let is_done = match step.texts {
+        let mut is_done = match step.texts {
             [] => is_success,
             texts => texts.iter().any(|text| said.contains(text)),
         };
@@ -278,6 +287,9 @@ impl Story {
                 && said.contains("did not take effect")
                 && !said.contains("call with the same");
             assert!(!is_denied || self.count(effect) < wanted, "false failure");
+
+            // A repetition may find that there is nothing left to do.
+            is_done |= is_success && self.count(effect) >= wanted;
         } else if is_success && before == self.provider.mined() && self.is_complete(begun) {
             assert!(is_done, "wrong result");
         }
@@ -285,8 +297,12 @@ impl Story {
     }
 
     /// Returns whether a command has exited with 0, and all that it has printed.
-    fn run(&self, step: &Step) -> (bool, String) {
-        let output = self.command(&step.line).output().unwrap();
+    fn run(&mut self, step: &Step) -> (bool, String) {
+        let line = match self.kill_after.take() {
+            Some(time) => format!("timeout --signal KILL {} {}", time.as_secs_f64(), step.line),
+            None => step.line.clone(),
+        };
+        let output = self.command(&line).output().unwrap();
         let said = stdout(&output);
 
         println!("$ {}\n{said}[{}]", step.line, output.status);

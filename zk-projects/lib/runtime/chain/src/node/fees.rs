@@ -41,7 +41,7 @@ impl Market {
         };
         let price = wei("eth_gasPrice")?;
         let tip = match wei("eth_maxPriorityFeePerGas") {
-            Err(Error::Refused { .. }) => price,
+            Err(Error::Refused { .. } | Error::NotKnown(_)) => price,
             tip => tip?.min(price),
         };
         Ok(Self { price, tip })
@@ -102,7 +102,7 @@ pub(super) fn estimate(
                 transaction.what
             )));
         }
-        Some(limit) => limit,
+        Some(limit) => limit.min(max_gas(gas, head.gas_limit)),
         None => with_margin(gas, head.gas_limit),
     };
 
@@ -192,13 +192,18 @@ pub(super) fn affordable_estimate(
     Ok(estimate)
 }
 
-fn with_margin(gas: u64, block_limit: u64) -> u64 {
+/// Returns the highest gas limit that nodes accept for a transaction which needs `gas`.
+fn max_gas(gas: u64, block_limit: u64) -> u64 {
     // An estimate above the limit of EIP-7825 shows that the chain does not have this limit.
-    let limit = if gas <= GAS_LIMIT {
+    if gas <= GAS_LIMIT {
         block_limit.min(GAS_LIMIT)
     } else {
         block_limit
-    };
+    }
+}
+
+fn with_margin(gas: u64, block_limit: u64) -> u64 {
+    let limit = max_gas(gas, block_limit);
     let margin = gas / 100 * MARGIN_PERCENT + MARGIN_GAS + fastrand::u64(..RANDOM_GAS);
     gas.saturating_add(margin).min(limit).max(gas)
 }

@@ -25,7 +25,19 @@ const REPETITIONS: u32 = 5;
 const FIRST_PAUSE: Duration = Duration::from_millis(50);
 const MAX_PAUSE: Duration = Duration::from_secs(10);
 /// Words in the errors that are about the request itself, so that every node would give them.
-const BAD_REQUEST: &[&str] = &["method", "gas", "funds", "opcode", "evm error"];
+const BAD_REQUEST: &[&str] = &[
+    "method not found",
+    "does not exist/is not available",
+    "not supported",
+    "unsupported",
+    "out of gas",
+    "gas required",
+    "gas limit",
+    "intrinsic gas",
+    "funds",
+    "opcode",
+    "evm error",
+];
 
 /// The ways in which one HTTP request fails.
 enum Failure {
@@ -247,7 +259,18 @@ impl Rpc {
     }
 
     pub(super) fn full_block(&self, number: u64) -> Result<FullBlock> {
-        self.read("eth_getBlockByNumber", &json!([U64::from(number), true]))
+        self.insist(|| {
+            let params = json!([U64::from(number), true]);
+            let block: FullBlock = known!(self.ask("eth_getBlockByNumber", params)?);
+
+            // A pruned node may keep the header, and show it without transactions.
+            if block.transactions.is_empty() && block.gas_used > 0 {
+                return Ok(Answer::NotYet(format!(
+                    "it lacks the body of block {number}"
+                )));
+            }
+            Ok(Answer::Known(block))
+        })
     }
 
     /// Returns the hash of block 0. Block 1 is asked first, because `anvil --state` shows another

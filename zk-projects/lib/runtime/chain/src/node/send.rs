@@ -1,9 +1,9 @@
 //! Signing a transaction, broadcasting it, and waiting for its outcome.
 //!
 //! A transaction keeps its nonce, so it can be broadcast any number of times. It gets a new nonce
-//! only if the old signature can never take effect: it is invalid on every node, or another
-//! transaction has the nonce for good. "Nonce too low" proves neither: a provider may have repeated
-//! the request, and passed on only the second reply.
+//! only if the old signature can never take effect: another transaction has the nonce for good. A
+//! provider's error proves nothing: it may have given the transaction to several nodes, and passed
+//! on only the last reply.
 
 use std::mem;
 use std::time::Instant;
@@ -28,14 +28,17 @@ const KNOWN: &[&str] = &[
     "already imported",
     "known transaction",
 ];
-/// Words in the errors that do not depend on a node's state, so that no node takes the transaction.
+/// Words in the errors for a transaction that this node will never take.
 const INVALID: &[&str] = &[
     "gas limit",
     "intrinsic gas",
     "oversized",
     "no signer",
     "unknown account",
-    "method",
+    "method not found",
+    "unsupported method",
+    "does not exist/is not available",
+    "not supported",
 ];
 /// Words in the errors for a transaction that offers more than the sender has, or the node allows.
 const TOO_EXPENSIVE: &[&str] = &["funds", "configured cap"];
@@ -53,7 +56,11 @@ pub(super) fn start(node: &Node, prepared: &Prepared) -> Result<Entry> {
     }
 
     let mut entry = journal.add(new_record(node, prepared, nonce, finalized))?;
+
+    // A node that has the key, like that of a local chain, is the only one behind its URL.
+    let is_single_node = node.network.is_local() || entry.record.attempt.signed.is_none();
     if let Err(refusal) = broadcast(node, &mut entry)
+        && is_single_node
         && refusal.says(INVALID)
     {
         let removed = journal.remove(&entry);

@@ -132,7 +132,13 @@ fn block_with_nonce(
         }
     }
 
-    node.rpc.full_block(used).map(Answer::Known)
+    // A pruned node may show an account as empty. So only the blocks prove that no transaction has
+    // the nonce.
+    let block = node.rpc.full_block(used)?;
+    if used <= finalized && transaction_with_nonce(&block, &entry.record).is_none() {
+        return scan(node, entry, used, finalized);
+    }
+    Ok(Answer::Known(block))
 }
 
 /// Looks for a record's nonce in the blocks themselves, which nodes keep far longer than states.

@@ -39,10 +39,13 @@ impl Header {
 }
 
 #[derive(Deserialize)]
+#[serde(rename_all = "camelCase")]
 pub(super) struct FullBlock {
     #[serde(deserialize_with = "number")]
     pub number: u64,
     hash: B256,
+    #[serde(deserialize_with = "number")]
+    pub gas_used: u64,
     pub transactions: Vec<MinedTransaction>,
 }
 

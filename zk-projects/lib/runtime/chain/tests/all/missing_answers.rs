@@ -62,16 +62,16 @@ fn events_are_found_although_no_attempt_sees_all() {
         return;
     };
     let mut expected = Vec::new();
-    for amount in 1..=2 {
+    for amount in 1..=30 {
         expected.extend(scene.mint(amount).unwrap().events);
-        scene.anvil.mine(130);
     }
+    scene.anvil.mine(130);
 
-    // Each query for the whole history misses one of the two events, in turns.
+    // Each query for the whole history shows only one of the events, in turns.
     let logs = scene
         .anvil
         .rpc("eth_getLogs", json!([{"fromBlock": "0x0"}]));
-    let mut turns = [0, 1].into_iter().cycle();
+    let mut turns = (0..30).cycle();
     scene.proxy.inject(move |request| {
         Some(Fault::Result(
             match request["params"][0]["fromBlock"].as_str()? {
@@ -128,7 +128,7 @@ fn refusal_of_an_accepted_transaction_does_not_pay_twice() {
         return;
     };
 
-    for (count, error) in (1..).zip(["nonce too low", "insufficient funds", "underpriced"]) {
+    for (count, error) in (1..).zip(["nonce too low", "insufficient funds", "method not found"]) {
         let shared = Arc::downgrade(&scene);
         let mut error = Some(error);
         scene
@@ -153,7 +153,7 @@ fn refusal_of_an_accepted_transaction_does_not_pay_twice() {
 
 #[test]
 fn old_transaction_is_found_without_its_receipt_and_state() {
-    let Some(scene) = Scene::start(&["--chain-id", "84532", "--prune-history", "70"]) else {
+    let Some(scene) = Scene::start(PUBLIC) else {
         return;
     };
     scene.anvil.mine(70);
@@ -164,8 +164,22 @@ fn old_transaction_is_found_without_its_receipt_and_state() {
     until("the payment is mined", || (scene.sent() == 1).then_some(()));
     scene.anvil.mine(200);
 
-    scene.proxy.inject(|request| {
-        (request["method"] == "eth_getTransactionReceipt").then_some(Fault::Result(Value::Null))
+    // Some pruned nodes show an old account as empty, and an old block without transactions.
+    let mut pruned = scene
+        .anvil
+        .rpc("eth_getBlockByNumber", json!(["0x48", true]));
+    assert_eq!(pruned["transactions"][0]["value"], "0x1");
+    pruned["transactions"] = json!([]);
+
+    let mut pruned = Some(pruned);
+    scene.proxy.inject(move |request| {
+        let params = &request["params"];
+        let is_old = |block: &str| block.len() <= 4 && block < "0xc0";
+        Some(Fault::Result(match request["method"].as_str()? {
+            "eth_getTransactionReceipt" => Value::Null,
+            "eth_getTransactionCount" if is_old(params[1].as_str()?) => json!("0x0"),
+            _ => pruned.take_if(|_| *params == json!(["0x48", true]))?,
+        }))
     });
     let repeated = submit(&scene.node(), &scene.signer, scene.payment());
     assert!(

@@ -26,7 +26,7 @@ use crate::{Contract, Error, Event, Finality, Result};
 
 /// Number of the newest blocks in which lag and reorganisations are expected.
 const RECENT_BLOCKS: u64 = 128;
-/// Of this many attempts, one also reads the blocks before the recent ones.
+/// Of this many attempts, at least one also reads the blocks before the recent ones.
 const FULL_READ_INTERVAL: u32 = 3;
 /// Number of blocks by which the cache may fall behind while there is no new event.
 const MAX_CACHE_LAG: u64 = 256;
@@ -131,41 +131,55 @@ struct Search<'a> {
 impl Search<'_> {
     /// Returns the events of `history` and all later ones.
     fn complete(&mut self, history: &History) -> Result<Vec<Event>> {
-        let rpc = &self.node.rpc;
         let last = self.until.number;
         let cached = History::before(last + 1, &history.events).events;
         if event_checksum(&cached) == self.checksum {
             return Ok(cached);
         }
 
-        // The attempts add up, because each one may miss other blocks.
-        let mut blocks = BTreeMap::new();
-        let first_recent = history.next_block.max(last.saturating_sub(RECENT_BLOCKS));
-        let mut attempts = 0;
+        let mut found = Found {
+            cached,
+            blocks: BTreeMap::new(),
+            first_uncached: history.next_block,
+            first_recent: history.next_block.max(last.saturating_sub(RECENT_BLOCKS)),
+            attempts: 0,
+            recovered_blocks: 0,
+        };
 
-        rpc.insist(|| {
-            let mut first = first_recent;
-            if attempts % FULL_READ_INTERVAL == 0 {
-                first = history.next_block;
-                // A node may have sent events of a branch that the chain has left.
-                blocks.split_off(&first_recent);
+        // The longer the history, the more attempts it needs. So go on while they find something.
+        let rpc = &self.node.rpc;
+        loop {
+            let recovered_before = found.recovered_blocks;
+            match rpc.insist(|| self.attempt(&mut found)) {
+                Err(Error::NotKnown(_)) if found.recovered_blocks > recovered_before => {}
+                events => return events,
             }
-            attempts += 1;
+        }
+    }
 
-            let found = self.logs.read(rpc, self.contract, first..=last)?;
-            for events in found.chunk_by(|left, right| left.block == right.block) {
-                blocks.insert(events[0].block, events.to_vec());
-            }
+    /// Asks for the events once more. The attempts add up, because each may miss other blocks.
+    fn attempt(&mut self, found: &mut Found) -> Result<Answer<Vec<Event>>> {
+        let begins_anew = found.attempts.is_multiple_of(FULL_READ_INTERVAL);
+        if begins_anew {
+            // A node may have sent events of a branch that the chain has left.
+            found.blocks.split_off(&found.first_recent);
+        }
 
-            let all = cached.iter().chain(blocks.values().flatten());
-            if self.is_expected(event_checksum(all.clone()))? {
-                return Ok(Answer::Known(all.cloned().collect()));
-            }
-            Ok(Answer::not_yet(format_args!(
-                "its events of {} do not match the contract's state",
-                self.contract
-            )))
-        })
+        let first = if begins_anew || found.recovered_blocks > 0 {
+            found.first_uncached
+        } else {
+            found.first_recent
+        };
+        let blocks = first..=self.until.number;
+        found.add(&self.logs.read(&self.node.rpc, self.contract, blocks)?);
+
+        if self.is_expected(event_checksum(found.events()))? {
+            return Ok(Answer::Known(found.events().cloned().collect()));
+        }
+        Ok(Answer::not_yet(format_args!(
+            "its events of {} do not match the contract's state",
+            self.contract
+        )))
     }
 
     /// Returns whether the contract has the checksum `found`.
@@ -185,5 +199,35 @@ impl Search<'_> {
             self.checksum = checksum;
         }
         Ok(found == self.checksum)
+    }
+}
+
+/// The events that the attempts of a search have found so far.
+struct Found {
+    cached: Vec<Event>,
+    /// The events of each block from `first_uncached` on.
+    blocks: BTreeMap<u64, Vec<Event>>,
+    first_uncached: u64,
+    first_recent: u64,
+    attempts: u32,
+    /// Number of old blocks that the first attempt has missed. They show that some nodes are pruned.
+    recovered_blocks: usize,
+}
+
+impl Found {
+    /// Adds the result of an attempt.
+    fn add(&mut self, events: &[Event]) {
+        for events in events.chunk_by(|left, right| left.block == right.block) {
+            let block = events[0].block;
+            let is_new = self.blocks.insert(block, events.to_vec()).is_none();
+            if is_new && self.attempts > 0 && block < self.first_recent {
+                self.recovered_blocks += 1;
+            }
+        }
+        self.attempts += 1;
+    }
+
+    fn events(&self) -> impl Iterator<Item = &Event> {
+        self.cached.iter().chain(self.blocks.values().flatten())
     }
 }
