@@ -97,7 +97,9 @@ impl<'d> Election<'d> {
             &self.published.record.committee(),
             &self.published.dealings(),
         )?;
-        if self.begin_as(key)? == Step::Join as u8 {
+
+        // A reorganisation may just have undone `join`, which must not pass for "confirmed".
+        if self.begin_as(key)? <= Step::Join as u8 {
             self.send(&Vote::confirmCall {})?;
         }
         Ok(())
