@@ -17,8 +17,8 @@
 //!
 //! # Limits
 //!
-//! The node is trusted not to lie. A directory has one key for each statement. One command at a time can
-//! change it; a server uses a [`ProfileReader`] and a [`Sender`].
+//! The node is trusted not to lie. A directory has one key for each statement. One command at a
+//! time can change it; a server uses a [`ProfileReader`] and a [`Sender`].
 //!
 //! # How it works
 //!

@@ -5,8 +5,8 @@
 //!
 //! # What it guarantees
 //!
-//! The relayer sends only the four calls of [`Kind`], only to its own contracts, and only after it has
-//! verified the proof and simulated the call. It has at most one pending transaction for each
+//! The relayer sends only the four calls of [`Kind`], only to its own contracts, and only after it
+//! has verified the proof and simulated the call. It has at most one pending transaction for each
 //! nullifier. Its budget and its pending calls survive a restart.
 //!
 //! The client does not trust the relayer. It limits the fee, records the call before posting it,
@@ -25,8 +25,8 @@
 //! POST /relay {"to": "0x…", "data": "0x…"}      {"transaction": "0x…"}, as soon as it is broadcast
 //! ```
 //!
-//! A request may be repeated. An error is a status other than 200 with one line of text. After status
-//! 425, a repetition one block later may succeed.
+//! A request may be repeated. An error is a status other than 200 with one line of text. After
+//! status 425, a repetition one block later may succeed.
 
 mod call;
 mod journal;

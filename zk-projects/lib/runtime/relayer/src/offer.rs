@@ -73,8 +73,8 @@ pub fn require_root(root: U256, mut known: impl Iterator<Item = U256>) -> Result
     is_known.then_some(()).ok_or(Doubt::UnknownState)
 }
 
-/// Refuses numbers that are not field elements. Otherwise a used nullifier plus r would look unused,
-/// and still have a valid proof.
+/// Refuses numbers that are not field elements. Otherwise a used nullifier plus r would look
+/// unused, and still have a valid proof.
 pub(crate) fn require_field_elements(values: &[U256]) -> Result<(), Doubt> {
     let are_reduced = values.iter().all(|&value| word(number(value)) == value);
     are_reduced.then_some(()).ok_or(Doubt::Invalid)

@@ -223,7 +223,8 @@ impl Relayer {
     fn send_once(&self, served: &Served, call: &Call) -> Result<B256, Refusal> {
         self.screen(served, call)?;
 
-        // From here on, calls wait for each other, so that only one of two conflicting ones is sent.
+        // From here on, calls wait for each other, so that only one of two conflicting ones is
+        // sent.
         let mut ledger = Ledger::open(&self.folder)?;
         if let Some(hash) = self.earlier_transaction(served, &ledger, call)? {
             return Ok(hash);
@@ -297,7 +298,8 @@ impl Relayer {
         }
     }
 
-    /// Returns the transaction that already carries a call. Fails if another call has its nullifier.
+    /// Returns the transaction that already carries a call. Fails if another call has its
+    /// nullifier.
     fn earlier_transaction(
         &self,
         served: &Served,
@@ -484,8 +486,8 @@ impl Relayer {
         Ok(())
     }
 
-    /// Returns whether the journal has a transaction for a call that is pending, or has succeeded in
-    /// a block that is not final.
+    /// Returns whether the journal has a transaction for a call that is pending, or has succeeded
+    /// in a block that is not final.
     fn is_alive(&self, call: &Call) -> chain::Result<bool> {
         let stage = self.sender.chain().stage_of(&call.transaction())?;
         Ok(matches!(stage, Some(Stage::Open | Stage::Succeeded { .. })))

@@ -1,8 +1,8 @@
 //! The command `serve`: one process that holds a whole vote on a web site.
 //!
-//! `site` answers the browsers, and adds each person with an `invitation` to the `roll` of voters. When the roll is closed, `driver`
-//! deploys the contract and leads it to the result. All state is on the chain or in these files, so
-//! the process can be killed at any time:
+//! `site` answers the browsers, and adds each person with an `invitation` to the `roll` of voters.
+//! When the roll is closed, `driver` deploys the contract and leads it to the result. All state is
+//! on the chain or in these files, so the process can be killed at any time:
 //!
 //! ```text
 //! DIR/vote-host/NAME/roll.json      the terms, the invitations and the registered voters
@@ -53,8 +53,8 @@ Without --trustee-list, you are the only trustee, and could decrypt every ballot
 pub(super) struct Serve {
     #[command(flatten)]
     terms: TermsArgs,
-    /// Open the vote as soon as N people have accepted their invitations, at most 500. Default: you
-    /// open the vote on the organiser's page
+    /// Open the vote as soon as N people have accepted their invitations, at most 500. Default:
+    /// you open the vote on the organiser's page
     #[arg(long, value_name = "N", value_parser = value_parser!(u16).range(1..=i64::from(MAX_VOTERS)))]
     voters: Option<u16>,
     #[command(flatten)]

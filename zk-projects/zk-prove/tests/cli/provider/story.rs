@@ -1,6 +1,7 @@
 //! Runs commands as a user would, and compares what they say with the chain.
 //!
-//! A third of the commands that send are first killed at some time. The user repeats a command until it says that its work is done. The checks are:
+//! A third of the commands that send are first killed at some time. The user repeats a command
+//! until it says that its work is done. The checks are:
 //!
 //! - A command says so only if a block has had its transaction, and never denies one that counts.
 //! - No call is on the chain more often than the user has asked for it.
@@ -202,9 +203,8 @@ impl Story {
             }
 
             self.end_faults();
-            let earlier = &steps[..count - 1];
-            if !self.is_complete(earlier) {
-                self.redo(steps, earlier);
+            if self.provider.mined().iter().any(|it| !it.is_canonical) {
+                self.redo(steps, &steps[..count - 1]);
             }
             assert!(
                 self.attempt(steps, count - 1),

@@ -210,7 +210,8 @@ struct Found {
     first_uncached: u64,
     first_recent: u64,
     attempts: u32,
-    /// Number of old blocks that the first attempt has missed. They show that some nodes are pruned.
+    /// Number of old blocks that the first attempt has missed. They show that some nodes are
+    /// pruned.
     recovered_blocks: usize,
 }
 
