@@ -5,7 +5,7 @@ use alloy_primitives::Address;
 use application::{Amount, Error, Result, Snapshot};
 
 /// Rounded gas of the deployment.
-pub(super) const DEPLOYMENT_GAS: u128 = 5_800_000;
+pub(super) const DEPLOYMENT_GAS: u128 = 5_000_000;
 /// Rounded gas of one trustee's calls, of closing the vote, and of the tally.
 const TRUSTEE_GAS: u128 = 1_400_000;
 const BALLOT_GAS: u128 = 330_000;
