@@ -109,13 +109,16 @@ impl Service {
         if self.state().used.contains_key(&request.challenge) {
             return Err(LoginError::Used);
         }
-        if !is_valid_root(answer.root) {
-            return Err(LoginError::UnknownRoot);
-        }
+
         let public = request.public(&self.address, answer.root, answer.pseudonym);
         let inputs = Credential::public_inputs(&public.ok_or(LoginError::Invalid)?);
         let verdict = self.verifier.verify(&inputs, &answer.proof);
         verdict.map_err(|_| LoginError::Invalid)?;
+
+        // This check comes last, because it may ask a node.
+        if !is_valid_root(answer.root) {
+            return Err(LoginError::UnknownRoot);
+        }
 
         let mut state = self.state();
         state.remove_expired(now);

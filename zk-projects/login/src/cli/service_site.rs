@@ -135,7 +135,7 @@ impl ServiceSite {
         let answer: Answer = text.replace('+', " ").replace("%0D%0A", " ").parse()?;
         let session: Token = OsRng.r#gen();
         let is_valid_root = |root| {
-            let chain = self.profile.latest();
+            let chain = self.profile.newest();
             let valid = chain.and_then(|chain| list::is_valid_root(&chain, self.list, root, now()));
             valid.unwrap_or_else(|error| {
                 print_to_stderr(format_args!(

@@ -77,7 +77,7 @@ struct CurrentList {
 impl CurrentList {
     /// Reads the list again if the root has changed.
     fn load(&self) -> Result<Response> {
-        let root = list::root(&self.profile.latest()?, self.contract)?;
+        let root = list::root(&self.profile.newest()?, self.contract)?;
         let mut cached = self.cache.lock().unwrap_or_else(PoisonError::into_inner);
         if !cached.body().starts_with(&number_bytes(root)) {
             let (list, root) = list::read(&self.profile, self.contract, self.source.as_ref())?;

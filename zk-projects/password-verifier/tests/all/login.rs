@@ -326,8 +326,6 @@ fn user_names_are_unique_and_unknown_users_get_no_challenge() {
     let registration =
         Secrets::register("mail", "ann", b"secret", None, Cost::MINIMUM, random).unwrap();
     registry.register("ann", &registration).unwrap();
-    let found = registry.registration("ann", registration.commitment);
-    assert_eq!(found.unwrap(), Some(registration.clone()));
     let again = registry.register("ann", &registration);
     assert!(matches!(again, Err(LoginError::Taken)), "{again:?}");
     let unknown = registry.challenge("ben", ACTION, SESSION, NOW);

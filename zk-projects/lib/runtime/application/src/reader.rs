@@ -112,6 +112,17 @@ impl ProfileReader {
         self.snapshot(Finality::Latest)
     }
 
+    /// Like [`Self::latest`], but first asks several of a provider's nodes. A server needs this if
+    /// its client may know a newer block.
+    ///
+    /// # Errors
+    ///
+    /// If the chain cannot be read.
+    pub fn newest(&self) -> Result<Snapshot> {
+        self.connection.chain().catch_up();
+        self.latest()
+    }
+
     /// Returns the chain at its last final block.
     ///
     /// # Errors

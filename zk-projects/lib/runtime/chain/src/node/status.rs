@@ -76,8 +76,10 @@ fn find_by_hash(node: &Node, record: &Record) -> Result<Answer<Outcome>> {
 
 /// Returns the outcome of a record whose nonce is used at the block `head`.
 fn find_by_nonce(node: &Node, entry: &mut Entry, head: u64) -> Result<Answer<Outcome>> {
-    // Ask first, so that the blocks up to this one cannot change during the search.
+    // Ask first, so that the blocks up to this one cannot change during the search. The nonce at
+    // `head` was read before, and may be from a branch that has been replaced since.
     let finalized = node.head(Finality::Finalized)?.number;
+    let finalized = finalized.min(head.saturating_sub(1));
     let block = known!(block_with_nonce(node, entry, head, finalized)?);
 
     // There is no such transaction if an authorisation has used the nonce (EIP-7702).

@@ -189,6 +189,36 @@ fn old_transaction_is_found_without_its_receipt_and_state() {
 }
 
 #[test]
+fn nonce_that_was_used_on_a_replaced_branch_proves_nothing() {
+    let Some(scene) = Scene::start(PUBLIC).map(Arc::new) else {
+        return;
+    };
+    let node = scene.impatient();
+    let prepared = node.prepare(&scene.signer, mint(scene.token, 1)).unwrap();
+    let pending = node.send(prepared).unwrap();
+    let receipt = || {
+        scene
+            .anvil
+            .rpc("eth_getTransactionReceipt", json!([pending.hash]))
+    };
+    until("the call is mined", || receipt().is_object().then_some(()));
+
+    // The computer sleeps after it has read the nonce. Another branch becomes final meanwhile.
+    let shared = Arc::downgrade(&scene);
+    scene.proxy.inject(move |request| {
+        let scene = shared.upgrade()?;
+        if request["method"] == "eth_getTransactionReceipt" {
+            scene.anvil.reorg(1);
+            scene.anvil.mine(64);
+        }
+        None
+    });
+
+    let outcome = pending.wait();
+    assert!(matches!(outcome, Err(Error::Unknown { .. })), "{outcome:?}");
+}
+
+#[test]
 fn ether_waits_until_its_contract_is_final() {
     let Some(scene) = Scene::start(PUBLIC) else {
         return;
