@@ -82,8 +82,9 @@ class Backlog:
         self.queue.enqueue(function, DATA, job_id=job_id(0), result_ttl=DAY_S)
         worker = SimpleWorker([self.queue], connection=self.db)
         worker.work(burst=True, logging_level="CRITICAL")
-        # These keys would expire during the scenario.
-        self.db.delete(worker.key, self.queue.registry_cleaning_key)
+
+        # The worker leaves keys that expire within minutes, so their number would depend on the server's speed.
+        self.db.delete(*(key for key in self.db.keys() if 0 <= self.db.ttl(key) < DAY_S // 2))
         self.step("fill", lambda: self.copy_first_job(registry))
 
 
