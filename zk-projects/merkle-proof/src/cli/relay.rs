@@ -1,4 +1,4 @@
-//! What a relayer needs to know about a group.
+//! A relayer's offer for a group, with the check of each call's proof.
 
 use alloy_sol_types::SolCall;
 use application::{Event, Profile, Result};

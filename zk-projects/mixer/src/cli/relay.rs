@@ -1,4 +1,4 @@
-//! What a relayer needs to know about a mixer.
+//! A relayer's offer for a mixer, with the check of each call's proof.
 
 use alloy_sol_types::SolCall;
 use application::{Amount, Event, Profile, Result};

@@ -1,4 +1,4 @@
-//! What a relayer needs to know about a pool.
+//! A relayer's offer for a pool, with the check of each call's proof.
 
 use alloy_sol_types::SolCall;
 use application::{Event, Profile, Result};

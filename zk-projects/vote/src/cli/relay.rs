@@ -1,4 +1,4 @@
-//! What a relayer needs to know about a vote.
+//! A relayer's offer for a vote, with the check of each call's proof.
 
 use alloy_sol_types::{SolCall, SolValue};
 use application::{Event, Profile, Result};

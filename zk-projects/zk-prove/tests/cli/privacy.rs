@@ -1,4 +1,4 @@
-//! What a provider learns from an anonymous payment.
+//! Tests that an anonymous payment does not show its deposit to the provider.
 
 use std::collections::HashSet;
 

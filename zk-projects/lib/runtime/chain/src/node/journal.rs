@@ -36,7 +36,7 @@ pub(super) struct Record {
     pub attempt: Attempt,
     /// Hashes of the attempts with other fees.
     pub earlier: Vec<Option<B256>>,
-    /// True if the sender cannot pay, or the contract is gone. A new transaction may then take the
+    /// True if the node refuses it, or the contract is gone. A new transaction may then take the
     /// nonce, instead of waiting behind this one for ever.
     pub is_refused: bool,
     /// The outcome that the user knows.

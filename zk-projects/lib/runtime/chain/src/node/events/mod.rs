@@ -26,14 +26,14 @@ use crate::{Contract, Error, Event, Finality, Result};
 
 /// Number of the newest blocks in which lag and reorganisations are expected.
 const RECENT_BLOCKS: u64 = 128;
-/// Of this many attempts, at least one also reads the blocks before the recent ones.
+/// Maximum number of attempts from one read of the older blocks to the next.
 const FULL_READ_INTERVAL: u32 = 3;
 /// Number of blocks by which the cache may fall behind while there is no new event.
 const MAX_CACHE_LAG: u64 = 256;
 /// Distance between the blocks at which anonymous commands begin to read; 3.4 hours on Ethereum.
 const CHECKPOINT_BLOCKS: u64 = 1024;
 
-/// What a process remembers between two reads.
+/// The final events and the provider's limit, which a process keeps between reads.
 #[derive(Debug, Default)]
 pub(super) struct Memory {
     histories: HashMap<Address, History>,
