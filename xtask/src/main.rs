@@ -45,7 +45,7 @@ enum Verb {
     /// Compile the contracts with solc into smart-contracts/artifacts (needs Node, and `npm ci`
     /// there)
     Sol(sol::Arguments),
-    /// Compile the prover for browsers into zk-projects/lib/runtime/browser/package (needs the
+    /// Compile the prover for browsers into zk-projects/browser/package (needs the
     /// target wasm32-unknown-unknown)
     Wasm(wasm::Arguments),
 }

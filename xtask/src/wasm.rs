@@ -7,7 +7,7 @@ use std::process::Command;
 use crate::run::{Error, doing, report, root};
 
 const TARGET: &str = "wasm32-unknown-unknown";
-const PROGRAM: &str = "zk-projects/lib/runtime/browser/package/prover.wasm";
+const PROGRAM: &str = "zk-projects/browser/package/prover.wasm";
 
 /// Arguments of the command `cargo xtask wasm`.
 #[derive(clap::Args)]

@@ -5,8 +5,8 @@ use std::path::Path;
 use std::time::{SystemTime, UNIX_EPOCH};
 
 use commands::clock::StoreTime;
+use commands::rdb::Value;
 use commands::{Database, Pair, keyspace};
-use rdb::Value;
 use storage::{Direction, KeyRange, Reader};
 use transfer::json;
 

@@ -1,5 +1,7 @@
 //! Error messages, each with advice on what to do.
 
+use command_line::secrets;
+use commands::rdb;
 use std::io;
 use std::path::{Path, PathBuf};
 

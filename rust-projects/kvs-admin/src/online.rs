@@ -8,8 +8,8 @@ use std::os::unix::net::UnixStream;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use command_line::secrets::Secret;
 use resp::{Client, Reply};
-use secrets::Secret;
 
 use crate::failure::Failure;
 

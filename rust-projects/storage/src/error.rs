@@ -165,15 +165,6 @@ pub enum Error {
         /// The engine.
         engine: EngineKind,
     },
-    /// The address needs the engine `tikv`, but the program was built without it. Build the program
-    /// with the feature `tikv`, or pass a directory.
-    #[error(
-        "{address}: this program was built without engine `tikv`: build it with `--features tikv`, or pass a directory"
-    )]
-    WithoutTikv {
-        /// The address of the cluster.
-        address: String,
-    },
     /// The cluster does not answer. Nothing was written. Start the cluster or correct its address,
     /// then try again.
     #[error(

@@ -6,7 +6,7 @@ use application::{
     Application, AttachArgs, DemoReport, DeployArgs, Error, Profile, ProfileArgs, Report, Result,
 };
 use clap::{ArgMatches, Args, CommandFactory, FromArgMatches, Parser};
-use secrets::Secret;
+use command_line::secrets::Secret;
 
 use crate::client::LightClient;
 use crate::cluster::Cluster;

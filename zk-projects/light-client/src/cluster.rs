@@ -6,8 +6,8 @@ use std::time::{Duration, Instant};
 
 use application::{Error, Result};
 use attestation::{Claim, CommitteeStatus, Handover, Signature};
+use command_line::secrets::Secret;
 use resp::{Client, Reply};
-use secrets::Secret;
 
 /// Longer than the time after which a node gives up a request.
 const TIMEOUT: Duration = Duration::from_secs(12);

@@ -5,6 +5,7 @@ use std::io;
 use std::path::{Path, PathBuf};
 
 use circuit_audit::AuditError;
+use command_line::secrets;
 use program::{KeyDirectoryError, ProgramError};
 use proof::key::KeyError;
 use proof::prove::ProveError;

@@ -5,6 +5,7 @@ use std::fs::{self, File, OpenOptions};
 use std::io::{self, Read, Write};
 use std::path::{Path, PathBuf};
 
+use command_line::secrets;
 use program::MappedFile;
 use tempfile::TempDir;
 use zeroize::Zeroizing;

@@ -3,8 +3,8 @@
 
 use std::collections::BTreeMap;
 
+use commands::rdb::Value;
 use commands::{Database, Pair};
-use rdb::Value;
 use serde::Serialize;
 
 use super::place::Opened;

@@ -13,9 +13,9 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use bytes::Bytes;
+use command_line::secrets::Secret;
 use commands::{Database, Pair};
 use resp::Reply;
-use secrets::Secret;
 use serde::{Deserialize, Serialize};
 use transfer::{PART_WEIGHT, Request};
 

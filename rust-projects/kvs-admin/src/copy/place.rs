@@ -7,12 +7,14 @@ use std::str::FromStr;
 use std::time::{Duration, Instant, UNIX_EPOCH};
 
 use bytes::Bytes;
+use command_line::secrets::Secret;
 use commands::clock::StoreTime;
+use commands::rdb;
 use commands::{Database, LocalState, Pair, keyspace};
+use executor::scripting;
+use executor::scripting::{Interpreter, stored_libraries};
 use executor::{Budget, Effects};
 use resp::{Client, Reply};
-use scripting::{Interpreter, stored_libraries};
-use secrets::Secret;
 use storage::file::RealFs;
 use storage::kvs::{self, LogEngine};
 use storage::{Engine, Identity, Limits, Reader};

@@ -7,6 +7,7 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, Output};
 
 use commands::keyspace;
+use commands::rdb;
 use serde_json::Value;
 use storage::kvs::{LogEngine, Options};
 use storage::{Batch, Checkpoint, Engine, Reader};

@@ -297,7 +297,7 @@ fn source_and_target_can_have_different_passwords() {
 
 /// Returns the path of a file that Valkey has written.
 fn rdb_file() -> String {
-    let path = "rust-projects/lib/redis/rdb/tests/files/valkey-9.1.rdb";
+    let path = "rust-projects/lib/redis/commands/tests/rdb/valkey-9.1.rdb";
     let path = test_support::root().join(path).canonicalize().unwrap();
     path.display().to_string()
 }

@@ -6,10 +6,10 @@ use std::os::unix::net::UnixStream;
 use std::sync::Arc;
 use std::time::Duration;
 
+use command_line::secrets::Secret;
 use resp_server::{Address, tls};
 use rustls::pki_types::ServerName;
 use rustls::{ClientConfig, ClientConnection, StreamOwned};
-use secrets::Secret;
 
 use super::{Args, Failure, checked};
 

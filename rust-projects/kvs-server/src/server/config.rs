@@ -21,6 +21,12 @@ Examples:
 
 Exit codes: 0 stopped as asked, 1 failed, 2 wrong command line.";
 
+#[cfg(feature = "tikv")]
+type StoreAddress = storage_tikv::Address;
+/// Any text: a server without the feature only says how to get it.
+#[cfg(not(feature = "tikv"))]
+type StoreAddress = String;
+
 /// A durable key-value server for Redis clients.
 #[derive(Debug, Parser)]
 #[command(name = "kvs-server", version, after_help = EXAMPLES, arg = command_line::config_option())]
@@ -43,7 +49,7 @@ pub struct Args {
     /// kvs-node, never with a real TiKV. Needs a build with `--features tikv`
     #[arg(long, value_name = "tikv://HOST:PORT/NAMESPACE",
         conflicts_with_all = ["engine", "data_dir", "sync", "sync_interval_ms", "max_memory", "cache_mib"])]
-    pub store: Option<storage_tikv::Address>,
+    pub store: Option<StoreAddress>,
 
     /// Let the cluster of --store remove versions that were replaced ten minutes ago. Affects all
     /// its applications; do not use it with TiDB
@@ -123,7 +129,7 @@ pub struct Config {
     /// The storage engine; `None` selects the engine of the existing data.
     pub engine: Option<EngineKind>,
     /// The cluster that stores the data; `None` if the server uses its data directory.
-    pub store: Option<storage_tikv::Address>,
+    pub store: Option<StoreAddress>,
     /// True if this server moves the safe point of garbage collection in that cluster.
     pub collects_garbage: bool,
     /// Time after which a request to that cluster gives up.

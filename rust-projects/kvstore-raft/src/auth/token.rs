@@ -5,7 +5,7 @@ use std::io::{self, Read, Write};
 use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
 
-use secrets::{Secret, SecretError};
+use command_line::secrets::{Secret, SecretError};
 
 /// Minimum length of a new token. A program on a node's port can test guesses without asking the
 /// node, so only a long random token is safe.
@@ -118,7 +118,7 @@ mod tests {
             let refused = read(text, 0o600);
             assert!(matches!(refused, Err(TokenError::Unusable(_))), "{text:?}");
         }
-        let endless = "x".repeat(secrets::MAX_BYTES + 1);
+        let endless = "x".repeat(command_line::secrets::MAX_BYTES + 1);
         for (text, mode) in [("s3cret", 0o644), ("", 0o600), (&endless[..], 0o600)] {
             let refused = read(text, mode);
             assert!(matches!(refused, Err(TokenError::File(_))), "{text:?}");

@@ -5,9 +5,10 @@ use std::io::ErrorKind;
 use std::path::Path;
 use std::time::{Duration, Instant};
 
+use command_line::secrets;
+use command_line::secrets::SecretError;
 use proto::admin as pb;
 use replica::Member;
-use secrets::SecretError;
 use storage::file::{FileSystem, RealFs};
 
 use super::BootstrapError;

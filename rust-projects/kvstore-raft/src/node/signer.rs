@@ -7,10 +7,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use attestation::{Address, Hash, Signature, SigningKey};
+use command_line::secrets::Secret;
 use raft::NodeId;
 use redis_replica::Answer;
 use replica::{AttestRequest, Attestation};
-use secrets::Secret;
 use tokio::sync::Mutex;
 
 use super::cluster_state::Shared;

@@ -4,12 +4,12 @@
 use std::collections::BTreeMap;
 
 use executor::{Request, Watch};
-use history::{Call, Operation, Told, Verdict, search};
 use raft::{NodeId, Time};
 use redis_replica::Answer;
 use replica::Client;
 use resp::Reply;
 use simulation::Random;
+use simulation::history::{Call, Operation, Told, Verdict, search};
 
 use crate::cluster::{Cluster, Notification, Stepped, request};
 use crate::counters::Sometimes;

@@ -52,6 +52,8 @@ mod faults;
 mod file_disk;
 mod invariants;
 pub mod lab;
+#[cfg(feature = "model")]
+pub mod model;
 mod node;
 mod observe;
 mod proposers;

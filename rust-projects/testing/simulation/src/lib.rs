@@ -6,6 +6,7 @@
 //! [`Random`], so the same seed gives the same run.
 
 mod clock;
+pub mod history;
 mod network;
 mod queue;
 mod random;

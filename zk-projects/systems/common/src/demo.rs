@@ -4,6 +4,7 @@ use std::path::PathBuf;
 use std::process::Command;
 
 use anyhow::{Context, Result, ensure};
+use command_line::secrets;
 use rand::Rng;
 use rand::rngs::OsRng;
 use serde_json::{Value, json};

@@ -5,6 +5,7 @@ use std::io::{self, Read};
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context, Result, anyhow, ensure};
+use command_line::secrets;
 use serde::{Deserialize, Serialize};
 use zeroize::Zeroizing;
 

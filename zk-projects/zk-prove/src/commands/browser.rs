@@ -13,8 +13,8 @@ use web::{BINARY, HTML, JAVASCRIPT, ListenArgs, Origin, Request, respond};
 use super::Outcome;
 use crate::error::CliError;
 
-const PAGE: &str = include_str!("../../../lib/runtime/browser/page/index.html");
-const SCRIPT: &str = include_str!("../../../lib/runtime/browser/page/page.js");
+const PAGE: &str = include_str!("../../../browser/page/index.html");
+const SCRIPT: &str = include_str!("../../../browser/page/page.js");
 
 /// The files of the page's example: a withdrawal from an imaginary mixer.
 #[derive(Default)]

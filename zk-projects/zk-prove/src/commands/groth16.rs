@@ -6,6 +6,7 @@ use std::time::Instant;
 use application::{checked_keys, milliseconds};
 use ark_bn254::Fr;
 use ark_std::rand::rngs::OsRng;
+use command_line::secrets;
 use proof::files::wtns;
 use proof::key::Origin;
 use proof::prove::{ProveError, prove_from_file};

@@ -8,6 +8,7 @@ use std::process::Command;
 use std::thread;
 use std::time::{Duration, Instant};
 
+use command_line::secrets;
 use program::KeyDirectory;
 use proof::files::json;
 use proof::solidity;

@@ -2,7 +2,6 @@
 
 use std::path::{Path, PathBuf};
 
-use ark_bn254::Fr;
 use ark_std::UniformRand;
 use ark_std::rand::rngs::OsRng;
 use serde::Serialize;
@@ -61,7 +60,7 @@ pub(super) struct System {
 
 /// Returns the systems that are built, and a remedy for each of the others. `input` is an input
 /// document of [`STATEMENT`].
-pub(super) fn built(input: &str, leaves: &[u32]) -> Result<(Vec<System>, Vec<String>), CliError> {
+pub(super) fn built(input: &str, _leaves: &[u32]) -> Result<(Vec<System>, Vec<String>), CliError> {
     let own = std::env::current_exe().map_err(CliError::io("find", Path::new("zk-prove")))?;
     let mut systems = vec![groth16(own, input)];
     let mut missing = Vec::new();
@@ -78,9 +77,6 @@ pub(super) fn built(input: &str, leaves: &[u32]) -> Result<(Vec<System>, Vec<Str
         found.map_err(|error| missing.push(error.to_string())).ok()
     };
     systems.extend(find("halo2").map(|program| halo2(program, input)));
-    if let Some(program) = find("fold") {
-        systems.extend(leaves.iter().map(|count| folding(program.clone(), *count)));
-    }
     systems.extend(find("zkvm").map(zkvm));
     Ok((systems, missing))
 }
@@ -131,27 +127,6 @@ fn halo2(program: PathBuf, input: &str) -> System {
         input_option: "--input",
         input: input.to_owned(),
         contract: Contract::Call,
-        has_keys: true,
-    }
-}
-
-fn folding(program: PathBuf, count: u32) -> System {
-    let leaf = |_| Fr::rand(&mut OsRng).to_string() + "\n";
-    System {
-        name: match count {
-            1 => "Nova, 1 leaf".to_owned(),
-            _ => format!("Nova, {count} leaves"),
-        },
-        trust: "one ceremony for all circuits",
-        library: "nova-snark",
-        lines: lines(include_str!("../../../systems/folding/src/step.rs")),
-        program,
-        snarkjs: None,
-        files: Vec::new(),
-        statement: "",
-        input_option: "--leaves",
-        input: (0..count).map(leaf).collect(),
-        contract: Contract::None,
         has_keys: true,
     }
 }

@@ -14,7 +14,7 @@ fn run_with(mut node: Command, scenario: &str) {
         return skip("needs chromium, and `npm ci` in zk-projects");
     }
     let output = node
-        .arg(projects.join("lib/runtime/browser/tests/pages.mjs"))
+        .arg(projects.join("browser/tests/pages.mjs"))
         .arg(scenario)
         .env("ZK_PROVE", env!("CARGO_BIN_EXE_zk-prove"))
         .output()

@@ -50,6 +50,7 @@ pub mod keyspace;
 mod number;
 mod parse;
 pub mod plain;
+pub mod rdb;
 mod session;
 mod table;
 mod types;

@@ -17,6 +17,7 @@ use storage::MemoryEngine;
 
 use crate::blocking::Blocked;
 use crate::request::{Body, Call};
+use crate::scripting;
 use crate::{Backend, Budget, Effects, Request, View, Watch, execute, servers, watch};
 
 /// Maximum number of commands without a reply.

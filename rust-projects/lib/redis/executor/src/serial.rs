@@ -4,11 +4,11 @@ use std::cell::RefCell;
 use std::sync::Arc;
 use std::time::Duration;
 
+use crate::scripting::{Interpreter, RunningScripts};
 use commands::clock::StoreTime;
 use commands::keyspace::ExpiryList;
 use commands::{Database, LocalState, Result};
 use resp::Reply;
-use scripting::{Interpreter, RunningScripts};
 use storage::{Op, Reader};
 
 use crate::execute::EXPIRY_STEP_KEYS;

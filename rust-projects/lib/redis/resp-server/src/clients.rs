@@ -13,8 +13,8 @@ use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
+use command_line::secrets::Secret;
 use commands::SessionSummary;
-use secrets::Secret;
 use storage::Op;
 use tokio::sync::{Notify, SetOnce};
 use tokio::task::AbortHandle;

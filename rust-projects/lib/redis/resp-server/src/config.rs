@@ -4,9 +4,9 @@ use std::net::SocketAddr;
 use std::path::PathBuf;
 
 use clap::builder::{PossibleValuesParser, TypedValueParser};
+use command_line::secrets::Secret;
 use commands::ScriptLimits;
 use commands::eviction::Policy;
-use secrets::Secret;
 use tokio_rustls::TlsAcceptor;
 
 use crate::{Address, Reloading, tls};

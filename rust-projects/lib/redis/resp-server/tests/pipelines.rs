@@ -9,6 +9,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
+use command_line::secrets;
 use resp::{Limits, Protocol, Reply, encode_request};
 use resp_server::{ClientOptions, Handler, Next, Requests, Server, StartError, Stats};
 

@@ -13,8 +13,9 @@
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD as BASE64;
 use bytes::Bytes;
+use commands::rdb;
+use commands::rdb::Value;
 use commands::{Database, Pair};
-use rdb::Value;
 use serde::{Deserialize, Serialize};
 
 /// Maximum length of a value that is written as text, in bytes. JSON needs six bytes for a zero

@@ -4,7 +4,8 @@ use std::collections::BTreeMap;
 use std::io::{Read, Write};
 
 use bytes::Bytes;
-use rdb::{Group, Pending, Stream, StreamId, Value};
+use commands::rdb;
+use commands::rdb::{Group, Pending, Stream, StreamId, Value};
 use resp::Reply;
 
 use crate::Source;

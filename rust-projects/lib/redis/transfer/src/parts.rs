@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use bytes::Bytes;
 use commands::Pair;
-use rdb::{Stream, StreamId, Value};
+use commands::rdb::{Stream, StreamId, Value};
 
 /// The weight at which a part is full. The servers accept several times as much in one
 /// transaction; the lowest limit is that of TiKV, 16,384 records.
@@ -239,7 +239,7 @@ mod tests {
 
     #[test]
     fn pending_entries_of_a_trimmed_stream_are_written_in_parts() {
-        let pending = rdb::Pending {
+        let pending = commands::rdb::Pending {
             consumer: "worker".into(),
             delivered_ms: 1,
             deliveries: 1,

@@ -3,8 +3,9 @@
 use std::io::{Read, Write};
 
 use bytes::Bytes;
+use commands::rdb;
+use commands::rdb::Value;
 use commands::{Database, Pair};
-use rdb::Value;
 use resp::{Client, ClientError, Reply};
 
 /// Number of keys requested per SCAN.

@@ -7,10 +7,10 @@
 use std::collections::{BTreeMap, HashMap};
 
 use bytes::Bytes;
-use history::snapshot::{self, Fate, Transaction};
 use percolator::{
     Column, Lock, MvccReader, Oracle, Timestamp, Write, WriteKind, decode_key, default_key,
 };
+use simulation::history::snapshot::{self, Fate, Transaction};
 use storage::{Batch, Direction, KeyRange, Op, Reader};
 
 use super::workload::{ACCOUNTS, BALANCE, LISTS, Seen, Told, appended, list, total};

@@ -13,9 +13,10 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
-use history::snapshot::{Checked, Fate, Writer, check};
 use rand::Rng;
 use rand::rngs::SmallRng;
+use simulation::history;
+use simulation::history::snapshot::{Checked, Fate, Writer, check};
 use tikv_client::transaction::HeartbeatOption;
 use tikv_client::{
     CheckLevel, Error, Timestamp, TimestampExt, Transaction, TransactionClient, TransactionOptions,

@@ -6,9 +6,10 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use history::Call;
 use rand::rngs::SmallRng;
 use rand::{Rng, SeedableRng};
+use simulation::history;
+use simulation::history::Call;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, MissedTickBehavior, interval, timeout};
 

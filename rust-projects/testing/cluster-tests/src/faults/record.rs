@@ -9,10 +9,10 @@ use std::collections::BTreeMap;
 use std::sync::{Mutex, MutexGuard};
 use std::time::{Duration, Instant};
 
-use history::{Call, Operation, Told, Verdict};
 use rand::Rng;
 use rand::rngs::SmallRng;
 use resp::Reply;
+use simulation::history::{Call, Operation, Told, Verdict};
 
 use super::locked;
 
@@ -334,8 +334,8 @@ impl Verdicts {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use history::search;
     use rand::SeedableRng;
+    use simulation::history::search;
 
     /// A key-value store in memory that answers the requests of the test.
     #[derive(Default)]

@@ -6,8 +6,8 @@ use std::path::Path;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use history::Verdict;
 use serde::Serialize;
+use simulation::history::Verdict;
 
 use super::bank::Figures;
 use super::collections::Totals;

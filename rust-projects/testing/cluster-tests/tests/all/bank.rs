@@ -9,9 +9,9 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
 use accounts::Bank;
-use history::snapshot::Fate;
 use rand::SeedableRng;
 use rand::rngs::SmallRng;
+use simulation::history::snapshot::Fate;
 
 use crate::support::{Cluster, until};
 

@@ -4,9 +4,9 @@
 //! A value is a balance and the transaction that wrote it, such as `97 by T12`. So each read shows
 //! which write it has seen.
 
-use history::snapshot::{self, Anomaly, Fate, Transaction};
 use serde_json::{Value, json};
 use simulation::Random;
+use simulation::history::snapshot::{self, Anomaly, Fate, Transaction};
 
 use super::cluster::{CALL_LIMIT, Cluster, working_network};
 use super::hints;

@@ -2,8 +2,9 @@
 
 use std::collections::BTreeMap;
 
-use history::{Call, Operation, Told, Verdict};
 use serde_json::{Value, json};
+use simulation::history;
+use simulation::history::{Call, Operation, Told, Verdict};
 
 use super::answer::Reply;
 use super::cluster::{Cluster, Due, Source};

@@ -9,6 +9,7 @@ use std::os::unix::fs::{DirBuilderExt, FileTypeExt, MetadataExt, OpenOptionsExt,
 use std::path::{Path, PathBuf};
 use std::str::FromStr;
 
+use command_line::secrets;
 use rustix::process::{getegid, geteuid};
 use serde::de::DeserializeOwned;
 use zeroize::Zeroizing;

@@ -36,9 +36,9 @@ pub type Response = hyper::Response<Bytes>;
 /// The style sheet of all pages.
 pub const STYLE: &str = include_str!("style.css");
 /// The prover as WebAssembly.
-pub const PROVER_WASM: &[u8] = include_bytes!("../../browser/package/prover.wasm");
+pub const PROVER_WASM: &[u8] = include_bytes!("../../../../browser/package/prover.wasm");
 /// The JavaScript module that calls [`PROVER_WASM`].
-pub const INSTANCE_JS: &str = include_str!("../../browser/package/instance.js");
+pub const INSTANCE_JS: &str = include_str!("../../../../browser/package/instance.js");
 
 /// Media type of a page.
 pub const HTML: &str = "text/html; charset=utf-8";
@@ -156,9 +156,9 @@ pub fn shared_file(path: &str) -> Response {
         "/style.css" => return respond(CSS, STYLE),
         "/prover/prover.wasm" => return respond("application/wasm", PROVER_WASM),
         "/prover/instance.js" => INSTANCE_JS,
-        "/prover/index.js" => include_str!("../../browser/package/index.js"),
-        "/prover/worker.js" => include_str!("../../browser/package/worker.js"),
-        "/prover/circom.js" => include_str!("../../browser/package/circom.js"),
+        "/prover/index.js" => include_str!("../../../../browser/package/index.js"),
+        "/prover/worker.js" => include_str!("../../../../browser/package/worker.js"),
+        "/prover/circom.js" => include_str!("../../../../browser/package/circom.js"),
         _ => return not_found(),
     };
     respond(JAVASCRIPT, script)

@@ -4,6 +4,7 @@ use std::fs;
 use std::path::Path;
 use std::process::Command;
 
+use command_line::secrets;
 use merkle_proof::Membership;
 use proof::statement::Statement;
 use ptau::ceremony::Quiet;

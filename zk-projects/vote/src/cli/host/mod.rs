@@ -28,7 +28,7 @@ use ark_bn254::Fr;
 use ark_std::rand::Rng;
 use ark_std::rand::rngs::OsRng;
 use clap::{Args, value_parser};
-use secrets::Secret;
+use command_line::secrets::Secret;
 use web::ListenArgs;
 
 use self::driver::Driver;

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use alloy_sol_types::SolCall;
 use askama::Template;
-use secrets::Secret;
+use command_line::secrets::Secret;
 use serde::de::DeserializeOwned;
 use smart_contracts::abi::Vote;
 use web::header::AUTHORIZATION;

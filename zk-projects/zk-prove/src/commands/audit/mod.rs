@@ -13,6 +13,7 @@ use circuit_audit::{
     AuditOptions, Environment, Finding, LocalSearch, Report, WitnessProgram, audit_in,
     read_templates,
 };
+use command_line::secrets;
 use program::ProgramError;
 use proof::files::wtns;
 use proof::r1cs::R1cs;

@@ -1,7 +1,8 @@
 //! Whole values of any type: DUMP, RESTORE, and the export of all keys.
 
+use crate::rdb;
+use crate::rdb::Value;
 use bytes::Bytes;
-use rdb::Value;
 use resp::Reply;
 use storage::{Batch, Direction, KeyRange, Limits, Op, Overlay, Reader};
 

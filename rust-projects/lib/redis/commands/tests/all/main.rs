@@ -9,6 +9,7 @@ mod expiry;
 mod large_values;
 mod model;
 mod pages;
+mod rdb;
 mod repair;
 mod streams;
 mod support;

@@ -12,11 +12,11 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use history::Operation;
 use rand::rngs::SmallRng;
 use rand::{Rng, SeedableRng};
 use resp::Reply;
 use serde::Serialize;
+use simulation::history::Operation;
 use test_support::Resp;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, timeout};

@@ -13,6 +13,7 @@ use std::io::Write;
 use std::path::{Path, PathBuf};
 
 use alloy_primitives::{Address, B256, Bytes};
+use command_line::secrets;
 use serde::{Deserialize, Serialize};
 
 use super::fees::Fees;

@@ -1,0 +1,42 @@
+//! The payload of FUNCTION DUMP and FUNCTION RESTORE: `(0xf5, code) ..., version: u16, CRC-64`.
+
+use bytes::Bytes;
+
+use crate::rdb::input::{Input, Numbers, payload_body};
+use crate::rdb::output::Output;
+use crate::rdb::{Error, Result};
+
+/// The byte before the code of a library, in a payload and in a file.
+pub(crate) const LIBRARY: u8 = 0xf5;
+
+/// Encodes the code of libraries of stored functions for FUNCTION RESTORE.
+pub fn libraries_to_payload(libraries: &[Bytes]) -> Vec<u8> {
+    let mut out = Output::default();
+    for code in libraries {
+        out.0.push(LIBRARY);
+        out.string(code);
+    }
+    out.into_payload()
+}
+
+/// Decodes a reply of FUNCTION DUMP, using about `max_bytes` of memory at most. Returns the code of
+/// each library.
+///
+/// # Errors
+/// The payload is damaged, too large, or contains something else.
+pub fn libraries_from_payload(payload: &[u8], max_bytes: usize) -> Result<Vec<Bytes>> {
+    let mut body = payload_body(payload)?;
+    let mut input = Input {
+        bytes: &mut body,
+        free_bytes: max_bytes,
+    };
+
+    let mut libraries = Vec::new();
+    while let Ok(kind) = input.bytes.byte() {
+        if kind != LIBRARY {
+            return Err(Error::Damaged("it does not contain stored functions"));
+        }
+        libraries.push(input.string()?);
+    }
+    Ok(libraries)
+}

@@ -1,0 +1,171 @@
+//! Sequences that are packed into one string. Each item is a string, or an integer that stands for
+//! its digits. The headers are little-endian.
+//!
+//! ```text
+//!   intset     width: u32, count: u32, integer ...
+//!   ziplist    size: u32, offset: u32, count: u16, (size of previous item, item) ..., 0xff
+//!   listpack   size: u32, count: u16, (item, size of item) ..., 0xff
+//! ```
+
+use bytes::{BufMut, Bytes};
+
+use crate::rdb::input::{Input, Numbers, split};
+use crate::rdb::{Error, Result, ensure};
+
+const END: u8 = 0xff;
+const UNKNOWN_FORM: Error = Error::Damaged("an element has an unknown form");
+const WRONG_SIZE: &str = "a sequence has a wrong size";
+
+impl Input<'_> {
+    pub(crate) fn intset(&mut self) -> Result<Vec<Bytes>> {
+        let packed = self.string()?;
+        let mut rest = &packed[..];
+        let (width, count) = (rest.signed(4)?, rest.signed(4)?);
+        let is_valid = matches!(width, 2 | 4 | 8) && width * count == rest.len() as i64;
+        ensure(is_valid, WRONG_SIZE)?;
+        self.items(rest, |rest| rest.signed(width as usize).map(digits))
+    }
+
+    pub(crate) fn ziplist(&mut self) -> Result<Vec<Bytes>> {
+        self.sequence(4, ziplist_item)
+    }
+
+    pub(crate) fn listpack(&mut self) -> Result<Vec<Bytes>> {
+        self.sequence(0, listpack_item)
+    }
+
+    /// Reads a ziplist or a listpack. `skipped` bytes lie between its size and its count.
+    fn sequence(
+        &mut self,
+        skipped: usize,
+        item: fn(&mut &[u8]) -> Result<Bytes>,
+    ) -> Result<Vec<Bytes>> {
+        let packed = self.string()?;
+        let mut rest = &packed[..];
+        let size = u32::from_le_bytes(rest.array()?);
+        split(&mut rest, skipped)?;
+        let count = u16::from_le_bytes(rest.array()?);
+        let has_end = rest.split_off_last() == Some(&END);
+        ensure(has_end && size as usize == packed.len(), WRONG_SIZE)?;
+        let items = self.items(rest, item)?;
+        // The highest count stands for any number of items.
+        ensure(count == u16::MAX || items.len() == count.into(), WRONG_SIZE)?;
+        Ok(items)
+    }
+
+    fn items(
+        &mut self,
+        mut rest: &[u8],
+        item: impl Fn(&mut &[u8]) -> Result<Bytes>,
+    ) -> Result<Vec<Bytes>> {
+        let mut items = Vec::new();
+        while !rest.is_empty() {
+            let item = item(&mut rest)?;
+            self.charge(item.len())?;
+            items.push(item);
+        }
+        Ok(items)
+    }
+}
+
+fn digits(integer: i64) -> Bytes {
+    integer.to_string().into()
+}
+
+fn string(rest: &mut &[u8], len: impl Into<u32>) -> Result<Bytes> {
+    split(rest, len.into() as usize).map(Bytes::copy_from_slice)
+}
+
+fn ziplist_item(rest: &mut &[u8]) -> Result<Bytes> {
+    // The size of the previous item is one byte, or 0xfe and four bytes.
+    if rest.byte()? == 0xfe {
+        split(rest, 4)?;
+    }
+    let len: u32 = match rest.byte()? {
+        first @ 0x00..0x40 => first.into(),
+        first @ 0x40..0x80 => u16::from_be_bytes([first & 0x3f, rest.byte()?]).into(),
+        0x80 => u32::from_be_bytes(rest.array()?),
+        0xc0 => return rest.signed(2).map(digits),
+        0xd0 => return rest.signed(4).map(digits),
+        0xe0 => return rest.signed(8).map(digits),
+        0xf0 => return rest.signed(3).map(digits),
+        0xfe => return rest.signed(1).map(digits),
+        first @ 0xf1..=0xfd => return Ok(digits((first - 0xf1).into())),
+        _ => return Err(UNKNOWN_FORM),
+    };
+    string(rest, len)
+}
+
+fn listpack_item(rest: &mut &[u8]) -> Result<Bytes> {
+    let before = rest.len();
+    let item = match rest.byte()? {
+        first @ 0x00..0x80 => digits(first.into()),
+        first @ 0x80..0xc0 => string(rest, first & 0x3f)?,
+        // The shifts extend the sign of 13 bits.
+        first @ 0xc0..0xe0 => digits((i16::from_be_bytes([first, rest.byte()?]) << 3 >> 3).into()),
+        first @ 0xe0..0xf0 => {
+            let len = u16::from_be_bytes([first & 0x0f, rest.byte()?]);
+            string(rest, len)?
+        }
+        0xf0 => {
+            let len = u32::from_le_bytes(rest.array()?);
+            string(rest, len)?
+        }
+        first @ 0xf1..=0xf3 => digits(rest.signed(usize::from(first - 0xf1) + 2)?),
+        0xf4 => digits(rest.signed(8)?),
+        _ => return Err(UNKNOWN_FORM),
+    };
+    // The size of the item has 7 bits in each byte. Some sizes have a leading zero byte.
+    let size_bytes = (before - rest.len()).ilog2() as usize / 7 + 1;
+    let padding = usize::from(rest.first() == Some(&0));
+    split(rest, padding + size_bytes)?;
+    Ok(item)
+}
+
+/// A listpack that is being written.
+#[derive(Default)]
+pub(crate) struct Listpack {
+    items: Vec<u8>,
+    count: u16,
+}
+
+impl Listpack {
+    pub(crate) fn integer(&mut self, integer: u64) {
+        match integer {
+            0..0x80 => self.item(&[integer as u8], &[]),
+            _ => self.item(&[0xf4], &integer.to_le_bytes()),
+        }
+    }
+
+    pub(crate) fn string(&mut self, string: &[u8]) {
+        let [a, b, c, d] = (string.len() as u32).to_le_bytes();
+        match string.len() {
+            0..0x40 => self.item(&[0x80 | a], string),
+            _ => self.item(&[0xf0, a, b, c, d], string),
+        }
+    }
+
+    fn item(&mut self, head: &[u8], body: &[u8]) {
+        self.items.extend_from_slice(head);
+        self.items.extend_from_slice(body);
+        let size = head.len() + body.len();
+        // Redis expects a leading zero byte if all of 14, 21 or 28 bits are set.
+        let last = (size + usize::from(size > 0x7f)).ilog2() / 7;
+        for group in (0..=last).rev() {
+            let follows_another = if group < last { 0x80 } else { 0 };
+            self.items
+                .push((size >> (7 * group)) as u8 & 0x7f | follows_another);
+        }
+        self.count = self.count.saturating_add(1);
+    }
+
+    pub(crate) fn finish(self) -> Vec<u8> {
+        let size = self.items.len() + 7;
+        let mut packed = Vec::with_capacity(size);
+        packed.put_u32_le(size as u32);
+        packed.put_u16_le(self.count);
+        packed.extend(self.items);
+        packed.push(END);
+        packed
+    }
+}

@@ -1,0 +1,309 @@
+//! Streams. There are three versions of their encoding; `[2: x]` exists from version 2 on.
+//!
+//! ```text
+//!   stream     nodes, length, last id, [2: first id, max deleted id, entries added], groups
+//!   node       base id, a listpack of:
+//!                live entries, deleted entries, common fields, 0, entry ...
+//!   entry      flags, id minus base id, values or (fields and values), number of these items
+//!   group      name, last id, [2: entries read], pending entries, consumers
+//!   pending    id, delivery time, deliveries
+//!   consumer   name, seen time, [3: active time], ids of its pending entries
+//! ```
+
+use std::collections::BTreeMap;
+use std::fmt;
+
+use bytes::{BufMut, Bytes};
+
+use crate::rdb::input::{Input, Numbers};
+use crate::rdb::output::Output;
+use crate::rdb::packed::Listpack;
+use crate::rdb::{Error, Result, ensure};
+
+const FLAG_DELETED: u64 = 1;
+/// Flag of an entry that has the common fields of its node, and lists only their values.
+const FLAG_COMMON_FIELDS: u64 = 2;
+/// Number of entries, and their size in bytes, after which a new node begins.
+const NODE_ENTRIES: usize = 100;
+const NODE_BYTES: usize = 4 << 10;
+
+const INVALID_NODE: &str = "the entries of a stream are invalid";
+const INVALID_GROUP: &str = "a consumer group is invalid";
+
+/// The id of an entry.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub struct StreamId {
+    /// The first part, usually a Unix time in milliseconds.
+    pub ms: u64,
+    /// The second part, which counts the entries with the same first part.
+    pub seq: u64,
+}
+
+/// The content of a stream.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Stream {
+    /// The entries. Each is a field, its value, the next field, and so on.
+    pub entries: BTreeMap<StreamId, Vec<Bytes>>,
+    /// The highest id that was ever added.
+    pub last_id: StreamId,
+    /// The highest id that XDEL has removed.
+    pub max_deleted_id: StreamId,
+    /// Number of entries that were ever added.
+    pub entries_added: u64,
+    /// The consumer groups, by name.
+    pub groups: BTreeMap<Bytes, Group>,
+}
+
+/// A consumer group.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Group {
+    /// The id of the last delivered entry.
+    pub last_id: StreamId,
+    /// Number of entries up to `last_id` that were ever added, if it is known.
+    pub entries_read: Option<u64>,
+    /// The name of each consumer, and the Unix time of its last request, in milliseconds.
+    pub consumers: BTreeMap<Bytes, u64>,
+    /// The entries that were delivered but not acknowledged.
+    pub pending: BTreeMap<StreamId, Pending>,
+}
+
+/// An entry that was delivered but not acknowledged.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Pending {
+    /// The name of a consumer of the group.
+    pub consumer: Bytes,
+    /// Unix time of the last delivery, in milliseconds.
+    pub delivered_ms: u64,
+    /// Number of deliveries.
+    pub deliveries: u64,
+}
+
+impl StreamId {
+    fn from_bytes(bytes: [u8; 16]) -> Self {
+        let both = u128::from_be_bytes(bytes);
+        let (ms, seq) = ((both >> 64) as u64, both as u64);
+        Self { ms, seq }
+    }
+
+    fn to_bytes(self) -> [u8; 16] {
+        (u128::from(self.ms) << 64 | u128::from(self.seq)).to_be_bytes()
+    }
+}
+
+impl fmt::Display for StreamId {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}-{}", self.ms, self.seq)
+    }
+}
+
+impl Stream {
+    /// Returns the id of the last entry that exists; 0-0 if there is none.
+    fn highest_id(&self) -> StreamId {
+        self.entries.keys().next_back().copied().unwrap_or_default()
+    }
+}
+
+/// The items of a node that have not been read yet.
+struct Items<'a>(&'a [Bytes]);
+
+impl<'a> Items<'a> {
+    fn take(&mut self, count: u64) -> Result<&'a [Bytes]> {
+        let items = self.0.split_off(..count as usize);
+        items.ok_or(Error::Damaged(INVALID_NODE))
+    }
+
+    /// Reads an integer. A negative one wraps around.
+    fn integer(&mut self) -> Result<u64> {
+        let text = str::from_utf8(&self.take(1)?[0]).ok();
+        let integer = text.and_then(|text| text.parse().ok());
+        integer
+            .map(i64::cast_unsigned)
+            .ok_or(Error::Damaged(INVALID_NODE))
+    }
+}
+
+/// Fails unless `number` fits into a reply.
+fn small(number: u64) -> Result<u64> {
+    ensure(i64::try_from(number).is_ok(), "a number is too large")?;
+    Ok(number)
+}
+
+impl Input<'_> {
+    pub(crate) fn stream(&mut self, version: u8) -> Result<Box<Stream>> {
+        let mut stream = Box::<Stream>::default();
+        for _ in 0..self.length()? {
+            self.node(&mut stream)?;
+        }
+        let len = self.length()?;
+        (stream.last_id, stream.entries_added) = (self.id()?, len);
+        if version >= 2 {
+            let _first_id = self.id()?;
+            stream.max_deleted_id = self.id()?;
+            stream.entries_added = small(self.length()?)?;
+        }
+        let is_valid = len == stream.entries.len() as u64 && stream.highest_id() <= stream.last_id;
+        ensure(is_valid, INVALID_NODE)?;
+        for _ in 0..self.length()? {
+            let (name, group) = (self.string()?, self.group(version)?);
+            ensure(stream.groups.insert(name, group).is_none(), INVALID_GROUP)?;
+        }
+        Ok(stream)
+    }
+
+    fn id(&mut self) -> Result<StreamId> {
+        let (ms, seq) = (self.length()?, self.length()?);
+        Ok(StreamId { ms, seq })
+    }
+
+    fn time(&mut self) -> Result<u64> {
+        small(u64::from_le_bytes(self.bytes.array()?))
+    }
+
+    fn node(&mut self, stream: &mut Stream) -> Result<()> {
+        let base = self.string()?[..].try_into();
+        let base = StreamId::from_bytes(base.or(Err(Error::Damaged(INVALID_NODE)))?);
+        let items = self.listpack()?;
+        let mut items = Items(&items);
+        let _entry_counts = items.take(2)?;
+        let common_fields = items.integer().and_then(|count| items.take(count))?;
+        ensure(items.integer()? == 0, INVALID_NODE)?;
+        while !items.0.is_empty() {
+            let flags = items.integer()?;
+            let id = StreamId {
+                ms: base.ms.wrapping_add(items.integer()?),
+                seq: base.seq.wrapping_add(items.integer()?),
+            };
+            let mut fields = Vec::new();
+            if flags & FLAG_COMMON_FIELDS == 0 {
+                let count = items.integer()?.saturating_mul(2);
+                fields.extend_from_slice(items.take(count)?);
+            } else {
+                for field in common_fields {
+                    self.charge(field.len())?;
+                    fields.extend([field.clone(), items.take(1)?[0].clone()]);
+                }
+            }
+            let _item_count = items.integer()?;
+            if flags & FLAG_DELETED == 0 {
+                ensure(id > stream.highest_id() && !fields.is_empty(), INVALID_NODE)?;
+                stream.entries.insert(id, fields);
+            }
+        }
+        Ok(())
+    }
+
+    fn group(&mut self, version: u8) -> Result<Group> {
+        let mut group = Group {
+            last_id: self.id()?,
+            ..Group::default()
+        };
+        if version >= 2 {
+            // An unknown number is stored as -1.
+            group.entries_read = small(self.length()?).ok();
+        }
+        let mut unowned = BTreeMap::new();
+        for _ in 0..self.length()? {
+            let id = StreamId::from_bytes(self.bytes.array()?);
+            let delivery = (self.time()?, small(self.length()?)?);
+            ensure(unowned.insert(id, delivery).is_none(), INVALID_GROUP)?;
+        }
+        for _ in 0..self.length()? {
+            let (name, seen_ms) = (self.string()?, self.time()?);
+            if version >= 3 {
+                let _active_ms = self.bytes.signed(8)?;
+            }
+            for _ in 0..self.length()? {
+                let id = StreamId::from_bytes(self.bytes.array()?);
+                let delivery = unowned.remove(&id);
+                let (delivered_ms, deliveries) = delivery.ok_or(Error::Damaged(INVALID_GROUP))?;
+                self.charge(name.len())?;
+                let pending = Pending {
+                    consumer: name.clone(),
+                    delivered_ms,
+                    deliveries,
+                };
+                group.pending.insert(id, pending);
+            }
+            ensure(
+                group.consumers.insert(name, seen_ms).is_none(),
+                INVALID_GROUP,
+            )?;
+        }
+        ensure(unowned.is_empty(), INVALID_GROUP)?;
+        Ok(group)
+    }
+}
+
+type Entry<'a> = (&'a StreamId, &'a Vec<Bytes>);
+
+impl Output {
+    /// Writes `stream` in version 2.
+    pub(crate) fn stream(&mut self, stream: &Stream) {
+        let (mut nodes, mut bytes) = (Vec::<Vec<Entry<'_>>>::new(), 0);
+        for entry in &stream.entries {
+            match nodes.last_mut() {
+                Some(node) if node.len() < NODE_ENTRIES && bytes < NODE_BYTES => node.push(entry),
+                _ => {
+                    nodes.push(vec![entry]);
+                    bytes = 0;
+                }
+            }
+            bytes += entry.1.iter().map(Bytes::len).sum::<usize>();
+        }
+        self.length(nodes.len() as u64);
+        nodes.iter().for_each(|node| self.node(node));
+        self.length(stream.entries.len() as u64);
+        self.id(stream.last_id);
+        self.id(stream.entries.keys().next().copied().unwrap_or_default());
+        self.id(stream.max_deleted_id);
+        self.length(stream.entries_added);
+        self.length(stream.groups.len() as u64);
+        for (name, group) in &stream.groups {
+            self.string(name);
+            self.group(group);
+        }
+    }
+
+    fn id(&mut self, id: StreamId) {
+        self.length(id.ms);
+        self.length(id.seq);
+    }
+
+    /// Writes a node without common fields.
+    fn node(&mut self, entries: &[Entry<'_>]) {
+        let (base, mut items) = (entries[0].0, Listpack::default());
+        for header in [entries.len() as u64, 0, 0, 0] {
+            items.integer(header);
+        }
+        for (id, fields) in entries {
+            let len = fields.len() as u64;
+            let head = [0, id.ms - base.ms, id.seq.wrapping_sub(base.seq), len / 2];
+            head.into_iter().for_each(|number| items.integer(number));
+            fields.iter().for_each(|string| items.string(string));
+            items.integer(head.len() as u64 + len);
+        }
+        self.string(&base.to_bytes());
+        self.string(&items.finish());
+    }
+
+    fn group(&mut self, group: &Group) {
+        self.id(group.last_id);
+        self.length(group.entries_read.unwrap_or(u64::MAX));
+        self.length(group.pending.len() as u64);
+        let mut owned = BTreeMap::<_, Vec<_>>::new();
+        for (id, pending) in &group.pending {
+            self.0.extend(id.to_bytes());
+            self.0.put_u64_le(pending.delivered_ms);
+            self.length(pending.deliveries);
+            owned.entry(&pending.consumer).or_default().push(id);
+        }
+        self.length(group.consumers.len() as u64);
+        for (name, seen_ms) in &group.consumers {
+            self.string(name);
+            self.0.put_u64_le(*seen_ms);
+            let ids = owned.remove(name).unwrap_or_default();
+            self.length(ids.len() as u64);
+            self.0.extend(ids.iter().flat_map(|id| id.to_bytes()));
+        }
+    }
+}

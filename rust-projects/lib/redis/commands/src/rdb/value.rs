@@ -1,0 +1,225 @@
+//! Values of all types, and their payloads.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use bytes::{BufMut, Bytes};
+
+use crate::rdb::input::{Input, Numbers, payload_body};
+use crate::rdb::output::Output;
+use crate::rdb::{Error, Result, Stream, ensure};
+
+const STRING: u8 = 0;
+const LIST: u8 = 1;
+const SET: u8 = 2;
+const HASH: u8 = 4;
+const SORTED_SET: u8 = 5;
+const MODULE: u8 = 7;
+const SET_AS_INTSET: u8 = 11;
+const SORTED_SET_AS_ZIPLIST: u8 = 12;
+const HASH_AS_ZIPLIST: u8 = 13;
+const LIST_OF_ZIPLISTS: u8 = 14;
+const STREAM_1: u8 = 15;
+const HASH_AS_LISTPACK: u8 = 16;
+const SORTED_SET_AS_LISTPACK: u8 = 17;
+const LIST_OF_LISTPACKS: u8 = 18;
+const STREAM_2: u8 = 19;
+const SET_AS_LISTPACK: u8 = 20;
+const STREAM_3: u8 = 21;
+const FIRST_EXPIRING_HASH: u8 = 22;
+const LAST_EXPIRING_HASH: u8 = 25;
+
+const DUPLICATE: &str = "an element occurs twice";
+
+/// The content of a key. It does not depend on the encoding from which it was read.
+#[derive(Debug, Clone, PartialEq)]
+pub enum Value {
+    /// A string, which may be a bitmap or a HyperLogLog.
+    String(Bytes),
+    /// The elements of a list, from left to right.
+    List(Vec<Bytes>),
+    /// The members of a set.
+    Set(BTreeSet<Bytes>),
+    /// The fields of a hash, and their values.
+    Hash(BTreeMap<Bytes, Bytes>),
+    /// The members of a sorted set, and their scores, which are never NaN or -0.
+    SortedSet(BTreeMap<Bytes, f64>),
+    /// A stream with its consumer groups.
+    Stream(Box<Stream>),
+}
+
+impl Value {
+    /// Returns the name of the type, as TYPE reports it.
+    pub fn type_name(&self) -> &'static str {
+        match self {
+            Self::String(_) => "string",
+            Self::List(_) => "list",
+            Self::Set(_) => "set",
+            Self::Hash(_) => "hash",
+            Self::SortedSet(_) => "zset",
+            Self::Stream(_) => "stream",
+        }
+    }
+
+    /// Returns true if no key can have this value, because it has no elements.
+    pub fn is_void(&self) -> bool {
+        match self {
+            Self::String(_) | Self::Stream(_) => false,
+            Self::List(elements) => elements.is_empty(),
+            Self::Set(members) => members.is_empty(),
+            Self::Hash(fields) => fields.is_empty(),
+            Self::SortedSet(scores) => scores.is_empty(),
+        }
+    }
+
+    /// Decodes a reply of DUMP, using about `max_bytes` of memory at most.
+    ///
+    /// # Errors
+    /// The payload is damaged, or its value is too large or not supported.
+    pub fn from_payload(payload: &[u8], max_bytes: usize) -> Result<Self> {
+        let mut body = payload_body(payload)?;
+        let kind = body.byte()?;
+        let mut input = Input {
+            bytes: &mut body,
+            free_bytes: max_bytes,
+        };
+        let value = input.value(kind)?;
+        ensure(body.is_empty(), "bytes follow the value")?;
+        ensure(!value.is_void(), "a collection is empty")?;
+        Ok(value)
+    }
+
+    /// Encodes the value for RESTORE. Equal values have equal payloads.
+    pub fn to_payload(&self) -> Vec<u8> {
+        let mut out = Output::default();
+        let mut begin = |kind, len: usize| {
+            out.0.push(kind);
+            out.length(len as u64);
+        };
+        match self {
+            Self::String(string) => {
+                begin(STRING, string.len());
+                out.0.extend_from_slice(string);
+            }
+            Self::List(elements) => {
+                begin(LIST, elements.len());
+                elements.iter().for_each(|element| out.string(element));
+            }
+            Self::Set(members) => {
+                begin(SET, members.len());
+                members.iter().for_each(|member| out.string(member));
+            }
+            Self::Hash(fields) => {
+                begin(HASH, fields.len());
+                for (field, value) in fields {
+                    out.string(field);
+                    out.string(value);
+                }
+            }
+            Self::SortedSet(scores) => {
+                begin(SORTED_SET, scores.len());
+                for (member, score) in scores {
+                    out.string(member);
+                    out.0.put_f64_le(*score);
+                }
+            }
+            Self::Stream(stream) => {
+                out.0.push(STREAM_2);
+                out.stream(stream);
+            }
+        }
+        out.into_payload()
+    }
+}
+
+impl Input<'_> {
+    /// Reads the value that follows the type `kind`.
+    pub(crate) fn value(&mut self, kind: u8) -> Result<Value> {
+        match kind {
+            STRING => self.string().map(Value::String),
+            LIST => self.counted(Self::string).map(Value::List),
+            LIST_OF_ZIPLISTS => Ok(list(self.counted(Self::ziplist)?)),
+            LIST_OF_LISTPACKS => Ok(list(self.counted(Self::list_node)?)),
+            SET => set(self.counted(Self::string)?),
+            SET_AS_INTSET => set(self.intset()?),
+            SET_AS_LISTPACK => set(self.listpack()?),
+            HASH => hash(self.counted(|input| Ok((input.string()?, input.string()?)))?),
+            HASH_AS_ZIPLIST => hash(pairs(self.ziplist()?)?),
+            HASH_AS_LISTPACK => hash(pairs(self.listpack()?)?),
+            SORTED_SET => sorted_set(self.counted(Self::scored_member)?),
+            SORTED_SET_AS_ZIPLIST => sorted_set(scored(self.ziplist()?)?),
+            SORTED_SET_AS_LISTPACK => sorted_set(scored(self.listpack()?)?),
+            STREAM_1 => self.stream(1).map(Value::Stream),
+            STREAM_2 => self.stream(2).map(Value::Stream),
+            STREAM_3 => self.stream(3).map(Value::Stream),
+            MODULE => Err(Error::Unsupported("values of modules")),
+            FIRST_EXPIRING_HASH..=LAST_EXPIRING_HASH => {
+                Err(Error::Unsupported("hash fields with their own expiry"))
+            }
+            _ => Err(Error::UnknownType(kind)),
+        }
+    }
+
+    /// Reads a count, and so many items.
+    fn counted<T>(&mut self, item: impl Fn(&mut Self) -> Result<T>) -> Result<Vec<T>> {
+        let mut items = Vec::new();
+        for _ in 0..self.length()? {
+            items.push(item(self)?);
+        }
+        Ok(items)
+    }
+
+    /// Reads a part of a list: one large element, or a listpack.
+    fn list_node(&mut self) -> Result<Vec<Bytes>> {
+        match self.length()? {
+            1 => Ok(vec![self.string()?]),
+            2 => self.listpack(),
+            _ => Err(Error::Damaged("a part of a list has an unknown form")),
+        }
+    }
+
+    fn scored_member(&mut self) -> Result<(Bytes, f64)> {
+        Ok((self.string()?, f64::from_le_bytes(self.bytes.array()?)))
+    }
+}
+
+fn pairs(items: Vec<Bytes>) -> Result<Vec<(Bytes, Bytes)>> {
+    ensure(items.len().is_multiple_of(2), "a value is missing")?;
+    let mut items = items.into_iter();
+    Ok(std::iter::from_fn(|| items.next().zip(items.next())).collect())
+}
+
+/// Converts members and the digits of their scores. An invalid score becomes NaN.
+fn scored(items: Vec<Bytes>) -> Result<Vec<(Bytes, f64)>> {
+    let parse = |text: &[u8]| str::from_utf8(text).ok()?.parse().ok();
+    let entry = |(member, text): (_, Bytes)| (member, parse(&text).unwrap_or(f64::NAN));
+    Ok(pairs(items)?.into_iter().map(entry).collect())
+}
+
+fn list(nodes: Vec<Vec<Bytes>>) -> Value {
+    Value::List(nodes.into_iter().flatten().collect())
+}
+
+fn set(members: Vec<Bytes>) -> Result<Value> {
+    let (len, members) = (members.len(), BTreeSet::from_iter(members));
+    ensure(members.len() == len, DUPLICATE)?;
+    Ok(Value::Set(members))
+}
+
+fn hash(fields: Vec<(Bytes, Bytes)>) -> Result<Value> {
+    map(fields).map(Value::Hash)
+}
+
+fn sorted_set(mut scores: Vec<(Bytes, f64)>) -> Result<Value> {
+    for (_, score) in &mut scores {
+        ensure(!score.is_nan(), "a score is not a number")?;
+        // This turns -0 into 0.
+        *score += 0.0;
+    }
+    map(scores).map(Value::SortedSet)
+}
+
+fn map<T>(pairs: Vec<(Bytes, T)>) -> Result<BTreeMap<Bytes, T>> {
+    let (len, map) = (pairs.len(), BTreeMap::from_iter(pairs));
+    ensure(map.len() == len, DUPLICATE)?;
+    Ok(map)
+}

@@ -1,0 +1,212 @@
+//! The limits on a script.
+
+use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
+use std::time::Duration;
+
+use commands::{Error, ScriptLimits};
+
+use crate::scripting::Clock;
+
+/// The error reply to SCRIPT KILL if no script runs.
+pub const NOT_BUSY: &str = "NOTBUSY No scripts in execution right now.";
+/// Time after which the server logs that a script is still running.
+const WARNING_TIME: Duration = Duration::from_secs(5);
+/// Number of bytes added to the size of each change, argument and reply item when the limit on
+/// memory is checked.
+pub(crate) const ITEM_BYTES: usize = 32;
+/// Maximum nesting depth of the tables in a reply.
+pub(crate) const MAX_DEPTH: usize = 30;
+
+/// The reason why a script was stopped.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Limit {
+    Killed,
+    Time,
+    /// The script's text has this many bytes.
+    Text(usize),
+    Memory,
+    Changes,
+    Command,
+    Reply,
+    Depth,
+    /// A command has failed, and its error is reported instead.
+    Unreadable,
+}
+
+impl Limit {
+    /// Returns the error for the client, which names the option for the exceeded one of `limits`.
+    pub(crate) fn to_error(self, limits: ScriptLimits) -> Error {
+        let too_large = |subject: &str| {
+            format!(
+                "{subject} more than {} bytes of memory; process less at a time, or raise --max-script-memory",
+                limits.memory_bytes
+            )
+        };
+
+        Error::ScriptStopped(match self {
+            Self::Killed => "killed by user with SCRIPT KILL or FUNCTION KILL".to_owned(),
+            Self::Time => return Error::Timeout(limits.time),
+            Self::Text(bytes) => format!(
+                "it is {bytes} bytes long, the limit is {}; pass data as arguments, or raise --max-script-size",
+                limits.text_bytes
+            ),
+            Self::Memory => too_large("it needs"),
+            Self::Changes => too_large("its changes take"),
+            Self::Command => too_large("one of its commands takes"),
+            Self::Reply => too_large("its reply takes"),
+            Self::Depth => format!(
+                "its reply has more than {MAX_DEPTH} levels; check if a table contains itself"
+            ),
+            Self::Unreadable => "the stored data could not be read".to_owned(),
+        })
+    }
+}
+
+/// The scripts that are running in some interpreters. Clones share one list, so that another thread
+/// can kill the scripts.
+#[derive(Clone, Debug, Default)]
+pub struct RunningScripts {
+    guards: Arc<Mutex<Vec<Arc<Guard>>>>,
+}
+
+impl RunningScripts {
+    /// Stops all running scripts. Returns true if there was one; it will certainly change nothing.
+    pub fn kill(&self) -> bool {
+        let mut has_killed = false;
+        for guard in self.guards().iter() {
+            has_killed |= guard.exceeded.set(Limit::Killed).is_ok();
+        }
+        has_killed
+    }
+
+    /// Lists the script of `guard` until the result is dropped.
+    pub(crate) fn add<'a>(&'a self, guard: &'a Arc<Guard>) -> impl Drop + use<'a> {
+        struct Listed<'a> {
+            list: &'a RunningScripts,
+            guard: &'a Arc<Guard>,
+        }
+
+        impl Drop for Listed<'_> {
+            fn drop(&mut self) {
+                let mut guards = self.list.guards();
+                guards.retain(|other| !Arc::ptr_eq(other, self.guard));
+            }
+        }
+
+        self.guards().push(Arc::clone(guard));
+        Listed { list: self, guard }
+    }
+
+    fn guards(&self) -> MutexGuard<'_, Vec<Arc<Guard>>> {
+        self.guards.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+/// Decides whether a script may continue. After the first exceeded limit, every check fails.
+#[derive(Debug)]
+pub(crate) struct Guard {
+    clock: Clock,
+    deadline_us: AtomicU64,
+    /// The time at which the server warns about the script.
+    warning_us: AtomicU64,
+    max_text_bytes: AtomicUsize,
+    max_bytes: AtomicUsize,
+    exceeded: OnceLock<Limit>,
+    /// Total size of the errors of Rust functions so far. They are outside of Lua's memory, but
+    /// only Lua's garbage collector frees them.
+    error_bytes: AtomicUsize,
+}
+
+impl Guard {
+    pub(crate) fn new(clock: Clock) -> Self {
+        Self {
+            clock,
+            deadline_us: AtomicU64::new(u64::MAX),
+            warning_us: AtomicU64::new(u64::MAX),
+            max_text_bytes: AtomicUsize::new(usize::MAX),
+            max_bytes: AtomicUsize::new(usize::MAX),
+            exceeded: OnceLock::new(),
+            error_bytes: AtomicUsize::new(0),
+        }
+    }
+
+    /// Counts an error of a Rust function. Its stack trace contains names that the script has
+    /// chosen, so it can be long.
+    pub(crate) fn count_error(&self, error: &mlua::Error) {
+        self.error_bytes
+            .fetch_add(error.to_string().len(), Ordering::Relaxed);
+    }
+
+    /// Returns the memory of `lua` and of its errors, in bytes.
+    pub(crate) fn memory_bytes(&self, lua: &mlua::Lua) -> usize {
+        lua.used_memory() + self.error_bytes.load(Ordering::Relaxed)
+    }
+
+    /// Sets the limits of the next script. `deadline` replaces their time.
+    pub(crate) fn begin(&self, limits: ScriptLimits, deadline: Duration) {
+        let warning = (self.clock)() + WARNING_TIME;
+        self.deadline_us.store(micros(deadline), Ordering::Relaxed);
+        self.warning_us.store(micros(warning), Ordering::Relaxed);
+        self.max_text_bytes
+            .store(limits.text_bytes, Ordering::Relaxed);
+        self.max_bytes.store(limits.memory_bytes, Ordering::Relaxed);
+    }
+
+    /// Returns [`ScriptLimits::memory_bytes`].
+    pub(crate) fn max_bytes(&self) -> usize {
+        self.max_bytes.load(Ordering::Relaxed)
+    }
+
+    /// Refuses a text that is too long. Lua's compiler cannot be interrupted, and its time can grow
+    /// with the square of the length.
+    pub(crate) fn check_text(&self, text: &[u8]) -> Result<(), Limit> {
+        if text.len() > self.max_text_bytes.load(Ordering::Relaxed) {
+            return Err(Limit::Text(text.len()));
+        }
+        Ok(())
+    }
+
+    pub(crate) fn exceeded(&self) -> Option<Limit> {
+        self.exceeded.get().copied()
+    }
+
+    /// Records that the script has exceeded `limit`, and returns the error that ends the script.
+    pub(crate) fn stop(&self, limit: Limit) -> mlua::Error {
+        let _ = self.exceeded.set(limit);
+        mlua::Error::runtime("the script was stopped")
+    }
+
+    /// Returns an error if the time is over, or if the script has exceeded another limit before.
+    pub(crate) fn check(&self) -> mlua::Result<()> {
+        if let Some(limit) = self.exceeded() {
+            return Err(self.stop(limit));
+        }
+
+        let now_us = micros((self.clock)());
+        if now_us > self.deadline_us.load(Ordering::Relaxed) {
+            return Err(self.stop(Limit::Time));
+        }
+
+        if now_us > self.warning_us.load(Ordering::Relaxed) {
+            self.warning_us.store(u64::MAX, Ordering::Relaxed);
+            tracing::warn!(
+                "a script has run for {WARNING_TIME:?}, and other clients wait for it: SCRIPT KILL stops it"
+            );
+        }
+        Ok(())
+    }
+
+    /// Checks the time, and the size of a string that a library is building. A small table can
+    /// contain the same string or table many times.
+    pub(crate) fn check_output(&self, output: &[u8]) -> mlua::Result<()> {
+        if output.len() > self.max_bytes() {
+            return Err(self.stop(Limit::Memory));
+        }
+        self.check()
+    }
+}
+
+fn micros(time: Duration) -> u64 {
+    u64::try_from(time.as_micros()).unwrap_or(u64::MAX)
+}

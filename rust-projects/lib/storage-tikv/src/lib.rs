@@ -1,0 +1,66 @@
+//! Engine `tikv`: stores its data in a cluster that speaks TiKV's protocol, of keyproof nodes or of
+//! TiKV itself.
+//!
+//! # What it is
+//!
+//! A small client for optimistic transactions, behind the traits of the crate `storage`. All keys
+//! of an application have the prefix of a namespace, so applications that share a cluster do not
+//! see each other's data.
+//!
+//! A [`Location`] is the text with which a user chooses between a directory and a cluster. An
+//! application moves from one to the other by changing this text.
+//!
+//! # What it guarantees
+//!
+//! The contracts of [`Engine`](storage::Engine) and [`Snapshots`](storage::Snapshots). A batch is
+//! one transaction, acknowledged once a majority of nodes has it on disk. Each read, including a
+//! whole scan, shows the state at one timestamp, taken at the call. Writes of one engine and its
+//! clones behave as if they were made one after the other. Calls block and can be made from any
+//! thread, also from one of an async runtime, because the client runs on its own thread.
+//!
+//! # Limits
+//!
+//! - [`Error::Undetermined`](storage::Error::Undetermined): if the cluster fails during a commit
+//!   and stays unreachable for `Options::timeout`, it is unknown whether the batch was written.
+//! - Keys have up to 4 KiB, and values up to 3 MiB. Batches have up to 8 MiB and 16,384 keys,
+//!   including those that range deletions find.
+//! - A range deletion reads the range and deletes the keys that exist at the start of its
+//!   transaction. Keys that *another process* adds to the range meanwhile may remain.
+//! - Snapshots do not hold back the cluster's garbage collector, and become invalid when it passes
+//!   their timestamp. Reads then fail. TiKV itself would answer them, so the client compares the
+//!   timestamp with the safe point after each read, except in the first second of a snapshot.
+//! - There is no [`Durability`](storage::Durability) and no [`Checkpoint`](storage::Checkpoint),
+//!   because there is no local disk to wait for or to copy.
+//! - [`approximate_size`](storage::Reader::approximate_size) reads the range, up to its first
+//!   65,536 pairs.
+//! - A scan reads one region after the other.
+//! - It has not been tested with a real TiKV, only with `kvs-node --imitate-tikv`.
+//!
+//! # How it works
+//!
+//! `engine` and `view` implement the traits, and run each operation on the thread of `client`.
+//! `read` reads, `write` commits, `locks` resolves the locks of other transactions, and `gc`
+//! moves the safe point. Below them, `routes` sends requests to the leaders of regions, `cluster`
+//! and `timestamps` talk to the placement driver, and `retry` decides what follows a failure.
+
+mod address;
+mod client;
+mod cluster;
+mod engine;
+mod gc;
+mod location;
+mod locks;
+mod read;
+mod retry;
+mod routes;
+mod session;
+mod timestamps;
+mod view;
+mod write;
+
+pub use address::{Address, AddressError};
+pub use engine::{Changes, MAX_BATCH_KEYS, MAX_KEY_BYTES, Options, TikvEngine};
+pub use location::{Location, LocationError};
+pub use percolator::Timestamp;
+pub use read::ValueHash;
+pub use view::View;

@@ -1,0 +1,119 @@
+//! A list of the calls and answers of all operations that the search has not ordered yet, sorted by
+//! time. This is Lowe's doubly linked list: an operation can be removed and put back in constant
+//! time.
+
+use crate::history::Call;
+
+/// One end of an operation: its call or its answer.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Event {
+    /// The call of the operation with this number.
+    Called(usize),
+    /// The answer to the operation with this number.
+    Returned(usize),
+}
+
+/// A doubly linked list of events. Nodes are numbered from 1; 0 is both before the first node and
+/// after the last one.
+#[derive(Debug)]
+pub(crate) struct Events {
+    events: Vec<Event>,
+    next: Vec<usize>,
+    previous: Vec<usize>,
+    /// The nodes of each operation's call and answer; `None` if the operation has no answer.
+    places: Vec<(usize, Option<usize>)>,
+    /// Number of answers in the list.
+    answers: usize,
+}
+
+/// The position before the first node and after the last one.
+pub(crate) const END: usize = 0;
+
+impl Events {
+    /// Creates the list of all calls and answers. If their times are equal, calls come before
+    /// answers, so that the operations count as concurrent.
+    pub(crate) fn of(calls: &[Call]) -> Self {
+        let mut moments = Vec::with_capacity(calls.len() * 2);
+        for (number, call) in calls.iter().enumerate() {
+            moments.push((call.called, 0, Event::Called(number)));
+            if let Some((at, _)) = call.returned {
+                // An answer before its call would be an error of the clock, not of the store.
+                moments.push((at.max(call.called), 1, Event::Returned(number)));
+            }
+        }
+        moments.sort_by_key(|&(at, kind, _)| (at, kind));
+        let mut places = vec![(END, None); calls.len()];
+        let mut answers = 0;
+        for (position, &(_, _, event)) in moments.iter().enumerate() {
+            match event {
+                Event::Called(number) => places[number].0 = position + 1,
+                Event::Returned(number) => {
+                    places[number].1 = Some(position + 1);
+                    answers += 1;
+                }
+            }
+        }
+        let nodes = moments.len() + 1;
+        Self {
+            events: moments.into_iter().map(|(_, _, event)| event).collect(),
+            next: (0..nodes).map(|node| (node + 1) % nodes).collect(),
+            previous: (0..nodes).map(|node| (node + nodes - 1) % nodes).collect(),
+            places,
+            answers,
+        }
+    }
+
+    /// Returns true if the list contains no answer any more: the search has ordered every answered
+    /// operation.
+    pub(crate) fn all_answered_are_taken(&self) -> bool {
+        self.answers == 0
+    }
+
+    /// Returns the next node, or [`END`] after the last one. The first node follows [`END`].
+    pub(crate) fn after(&self, node: usize) -> usize {
+        self.next[node]
+    }
+
+    /// Returns the event at `node`, which must not be [`END`].
+    pub(crate) fn at(&self, node: usize) -> Event {
+        self.events[node - 1]
+    }
+
+    /// Returns the node with the call of operation `number`.
+    pub(crate) fn call_of(&self, number: usize) -> usize {
+        self.places[number].0
+    }
+
+    /// Removes the call and the answer of operation `number` from the list.
+    pub(crate) fn take(&mut self, number: usize) {
+        let (call, answer) = self.places[number];
+        self.unlink(call);
+        if let Some(answer) = answer {
+            self.unlink(answer);
+            self.answers -= 1;
+        }
+    }
+
+    /// Puts the call and the answer of operation `number` back into the list. This must be the
+    /// operation that was removed last.
+    pub(crate) fn put_back(&mut self, number: usize) {
+        let (call, answer) = self.places[number];
+        if let Some(answer) = answer {
+            self.link(answer);
+            self.answers += 1;
+        }
+        self.link(call);
+    }
+
+    fn unlink(&mut self, node: usize) {
+        let (previous, next) = (self.previous[node], self.next[node]);
+        self.next[previous] = next;
+        self.previous[next] = previous;
+    }
+
+    fn link(&mut self, node: usize) {
+        let (previous, next) = (self.previous[node], self.next[node]);
+        self.next[previous] = node;
+        self.previous[next] = node;
+    }
+}
