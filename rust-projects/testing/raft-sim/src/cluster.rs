@@ -4,7 +4,7 @@
 //! steps, the caller can send requests and cause faults with the other methods. The invariants are
 //! checked after every step of a server.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -133,7 +133,6 @@ pub struct Cluster {
     pub(crate) random: Random,
     pub(crate) invariants: Invariants,
     pub(crate) occurrences: Vec<Notification>,
-    pub(crate) sent: BTreeMap<(NodeId, NodeId), u64>,
     /// The behaviour of the network, which the caller can change at any time.
     pub network: Network,
     /// Number of times that each important event has happened.
@@ -174,7 +173,6 @@ impl Cluster {
             random: Random::new(setup.seed),
             invariants: Invariants::default(),
             occurrences: Vec::new(),
-            sent: BTreeMap::new(),
             network: Network::default(),
             counters: Counters::default(),
             trace: if setup.record {
@@ -216,7 +214,7 @@ pub(crate) fn position(id: NodeId) -> usize {
 /// # Panics
 /// If the command is invalid.
 #[must_use]
-pub fn request(words: &[&str]) -> Vec<Request> {
+pub(crate) fn request(words: &[&str]) -> Vec<Request> {
     let words = words
         .iter()
         .map(|word| Bytes::copy_from_slice(word.as_bytes()));

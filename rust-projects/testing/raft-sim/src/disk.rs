@@ -72,9 +72,6 @@ pub trait LogDisk: std::fmt::Debug {
     /// Plans a power failure during a later operation. `operation` is 1 for the next one. That
     /// operation and all later ones fail.
     fn lose_power_at(&mut self, operation: u64);
-
-    /// Returns the size of all log entries on the disk, in bytes.
-    fn bytes(&self) -> usize;
 }
 
 #[derive(Clone, Debug)]
@@ -216,9 +213,5 @@ impl LogDisk for MemoryDisk {
 
     fn lose_power_at(&mut self, operation: u64) {
         self.power_left = Some(operation);
-    }
-
-    fn bytes(&self) -> usize {
-        self.durable.entries.iter().map(raft::Entry::size).sum()
     }
 }

@@ -170,9 +170,4 @@ impl LogDisk for FileDisk {
         let number = self.files.operations().saturating_add(operation);
         self.files.crash_at(number);
     }
-
-    fn bytes(&self) -> usize {
-        let live = self.log.as_ref().map_or(0, |log| log.stats().live_bytes);
-        usize::try_from(live).unwrap_or(usize::MAX)
-    }
 }

@@ -51,7 +51,6 @@ mod expiring;
 mod faults;
 mod file_disk;
 mod invariants;
-pub mod lab;
 #[cfg(feature = "model")]
 pub mod model;
 mod node;
@@ -61,7 +60,7 @@ mod run;
 mod shrink;
 mod transport;
 
-pub use cluster::{Cluster, Notification, Setup, Stepped, request};
+pub use cluster::{Cluster, Notification, Setup, Stepped};
 pub use counters::{Counters, Sometimes};
 pub use disk::{DiskFailed, LogDisk, MemoryDisk};
 pub use faults::{Fault, UnknownFault};
@@ -70,4 +69,3 @@ pub use invariants::Violation;
 pub use node::{CrashPoint, DiskSpeed, Stop};
 pub use run::{Options, Outcome, run};
 pub use shrink::shrink;
-pub use simulation::{Clock, Line, Network, Random, TRUE_RATE, Trace};

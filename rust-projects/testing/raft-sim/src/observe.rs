@@ -31,25 +31,6 @@ impl Cluster {
         latest.map(|(id, _)| id)
     }
 
-    /// Returns the number of messages that server `from` has sent to server `to`. Messages about
-    /// clocks do not count, because they are not part of Raft.
-    #[must_use]
-    pub fn sent(&self, from: NodeId, to: NodeId) -> u64 {
-        self.sent.get(&(from, to)).copied().unwrap_or(0)
-    }
-
-    /// Returns the number of messages that all servers have sent, except for messages about clocks.
-    #[must_use]
-    pub fn sent_by_all(&self) -> u64 {
-        self.sent.values().sum()
-    }
-
-    /// Returns the size of all entries in a server's log on disk, in bytes.
-    #[must_use]
-    pub fn log_bytes(&self, id: NodeId) -> usize {
-        self.node(id).disk.bytes()
-    }
-
     /// Returns the number of events that all servers have processed. It measures the length of a
     /// simulation.
     #[must_use]

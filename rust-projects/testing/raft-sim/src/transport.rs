@@ -37,9 +37,6 @@ pub(crate) struct Transfer {
 impl Cluster {
     /// Sends a message from one server to another.
     pub(crate) fn post(&mut self, from: NodeId, to: NodeId, message: PeerMessage) {
-        if !matches!(message, PeerMessage::Clock(_)) {
-            *self.sent.entry((from, to)).or_default() += 1;
-        }
         let parcel = match message {
             PeerMessage::Raft(envelope) => match &envelope.message {
                 Message::InstallSnapshot { snapshot, .. } => {
