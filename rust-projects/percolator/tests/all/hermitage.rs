@@ -1,136 +1,241 @@
-//! Hermitage's tests of transaction isolation (Martin Kleppmann, 2014) for the anomalies of weak
-//! isolation levels. The anomalies PMP, P4, G-single, G2-item and G2 are tested in `lab.rs`.
+//! The anomalies of weak isolation levels, each as a schedule of transactions. The cases and their
+//! names follow Martin Kleppmann, "Hermitage: Testing transaction isolation levels", 2014.
+//!
+//! At first, key 1 has the value 10, and key 2 the value 20. A row of a schedule has the name of a
+//! transaction and its next steps. A transaction begins in its first row.
+//!
+//! | step | meaning |
+//! |---|---|
+//! | `begin` | does nothing but begin the transaction |
+//! | `get 1=10`, `lock 1=10` | reads or locks key 1, and expects the value 10 |
+//! | `scan 1=10 2=20` | reads all keys, and expects exactly these pairs |
+//! | `set 1=11`, `delete 1` | changes key 1 |
+//! | `commit`, `conflict` | commits, and expects success or a write conflict |
+
+use std::collections::BTreeMap;
 
 use percolator::client::Outcome;
-use storage::{Direction, KeyRange};
+use percolator::{ConflictReason, Refusal};
 
-use crate::support::world::{World, assert_conflict, divisible, read};
+use crate::support::world::{World, read, refusal, scan_all};
+
+/// Runs a schedule. Also checks that no row leaves a lock.
+fn play(schedule: &[&'static str]) {
+    let world = World::with_two_accounts();
+    let client = world.client();
+    let mut running = BTreeMap::new();
+
+    for row in schedule {
+        println!("{row}");
+        let (name, steps) = row.split_once(": ").unwrap();
+        running
+            .entry(name)
+            .or_insert_with(|| client.begin().unwrap());
+
+        for step in steps.split(", ") {
+            let transaction = running.get_mut(name).unwrap();
+            let (verb, argument) = step.split_once(' ').unwrap_or((step, ""));
+            let (key, value) = argument.split_once('=').unwrap_or((argument, ""));
+            match verb {
+                "begin" => {}
+                "get" => assert_eq!(read(transaction, key), value),
+                "lock" => assert_eq!(transaction.lock(key).unwrap().unwrap(), value),
+                "scan" => assert_eq!(scan_all(transaction), argument),
+                "set" => transaction.set(key, value),
+                "delete" => transaction.delete(key),
+                "commit" => assert!(running.remove(name).unwrap().commit().is_committed()),
+                "conflict" => assert_conflict(&running.remove(name).unwrap().commit()),
+                _ => panic!("unknown step `{step}`"),
+            }
+        }
+        assert_eq!(world.locks(), 0);
+    }
+}
+
+/// Checks that a transaction was refused because another transaction committed one of its keys.
+fn assert_conflict(outcome: &Outcome) {
+    let Refusal::WriteConflict { reason, .. } = refusal(outcome) else {
+        panic!("{outcome:?}");
+    };
+    assert_eq!(*reason, ConflictReason::Optimistic);
+}
 
 /// G0, dirty write: the writes of two transactions do not mix.
 #[test]
 fn g0_write_cycles_do_not_happen() {
-    let world = World::with_two_accounts();
-    let client = world.client();
-    let mut one = client.begin().unwrap();
-    let mut two = client.begin().unwrap();
-    one.set("1", "11");
-    two.set("1", "12");
-    one.set("2", "21");
-    assert!(one.commit().is_committed());
-    assert_eq!(divisible(&mut client.begin().unwrap(), 1), ["1=11", "2=21"]);
-    two.set("2", "22");
-    assert_conflict(&two.commit());
-    assert_eq!(divisible(&mut client.begin().unwrap(), 1), ["1=11", "2=21"]);
+    play(&[
+        "a: set 1=11",
+        "b: set 1=12",
+        "a: set 2=21, commit",
+        "c: scan 1=11 2=21",
+        "b: set 2=22, conflict",
+        "d: scan 1=11 2=21",
+    ]);
 }
 
 /// G1a, aborted read: no transaction reads the writes of an aborted transaction.
 #[test]
 fn g1a_aborted_writes_are_never_read() {
-    let world = World::with_two_accounts();
-    let client = world.client();
-    let mut one = client.begin().unwrap();
-    let mut two = client.begin().unwrap();
-    let mut three = client.begin().unwrap();
-    three.set("2", "21");
-    one.set("1", "101");
-    one.set("2", "201");
-    assert_eq!(read(&mut two, "1"), "10");
-    assert!(three.commit().is_committed());
-    // The first key of transaction `one` is prewritten before the second key is refused.
-    assert_conflict(&one.commit());
-    assert_eq!(read(&mut two, "1"), "10");
-    assert_eq!(read(&mut client.begin().unwrap(), "1"), "10");
-    assert_eq!(world.locks(), 0);
+    play(&[
+        "a: set 1=101, set 2=201",
+        "b: get 1=10",
+        "c: set 2=21, commit",
+        // The first key is prewritten before the second key is refused.
+        "a: conflict",
+        "b: get 1=10",
+        "d: get 1=10",
+    ]);
 }
 
 /// G1b, intermediate read: no transaction reads a value that was overwritten before the commit.
 #[test]
 fn g1b_intermediate_writes_are_never_read() {
-    let world = World::with_two_accounts();
-    let client = world.client();
-    let mut one = client.begin().unwrap();
-    let mut two = client.begin().unwrap();
-    one.set("1", "101");
-    assert_eq!(read(&mut two, "1"), "10");
-    one.set("1", "11");
-    assert!(one.commit().is_committed());
-    assert_eq!(read(&mut two, "1"), "10");
-    assert_eq!(read(&mut client.begin().unwrap(), "1"), "11");
+    play(&[
+        "a: set 1=101",
+        "b: get 1=10",
+        "a: set 1=11, commit",
+        "b: get 1=10",
+        "c: get 1=11",
+    ]);
 }
 
 /// G1c, circular information flow: two concurrent transactions don't see each other's writes.
 #[test]
 fn g1c_concurrent_transactions_do_not_see_each_other() {
-    let world = World::with_two_accounts();
-    let client = world.client();
-    let mut one = client.begin().unwrap();
-    let mut two = client.begin().unwrap();
-    one.set("1", "11");
-    two.set("2", "22");
-    assert_eq!(read(&mut one, "2"), "20");
-    assert_eq!(read(&mut two, "1"), "10");
-    assert!(one.commit().is_committed());
-    assert!(two.commit().is_committed());
+    play(&[
+        "a: set 1=11",
+        "b: set 2=22",
+        "a: get 2=20",
+        "b: get 1=10",
+        "a: commit",
+        "b: commit",
+    ]);
 }
 
 /// OTV, observed transaction vanishes: a transaction that sees one write of another transaction
 /// sees all of its writes.
 #[test]
 fn otv_an_observed_transaction_does_not_vanish() {
-    let world = World::with_two_accounts();
-    let client = world.client();
-    let mut one = client.begin().unwrap();
-    let mut two = client.begin().unwrap();
-    one.set("1", "11");
-    one.set("2", "19");
-    two.set("1", "12");
-    assert!(one.commit().is_committed());
-    let mut three = client.begin().unwrap();
-    assert_eq!(read(&mut three, "1"), "11");
-    two.set("2", "18");
-    assert_conflict(&two.commit());
-    assert_eq!(read(&mut three, "2"), "19");
-    assert_eq!(read(&mut three, "1"), "11");
+    play(&[
+        "a: set 1=11, set 2=19",
+        "b: set 1=12",
+        "a: commit",
+        "c: get 1=11",
+        "b: set 2=18, conflict",
+        "c: get 2=19, get 1=11",
+    ]);
+}
+
+/// PMP, predicate-many-preceders: a search by a condition does not see commits after the
+/// transaction's start.
+#[test]
+fn scan_does_not_see_commits_after_the_transaction_began() {
+    play(&[
+        "a: scan 1=10 2=20",
+        "b: set 3=30, commit",
+        "a: scan 1=10 2=20, commit",
+    ]);
+}
+
+/// PMP with a write: a transaction is refused if it deletes keys that another transaction has
+/// changed since its start.
+#[test]
+fn delete_of_a_key_changed_since_the_start_is_refused() {
+    play(&[
+        "a: get 1=10, set 1=20, get 2=20, set 2=30",
+        "b: scan 1=10 2=20, delete 2",
+        "a: commit",
+        "b: conflict",
+        "c: scan 1=20 2=30",
+    ]);
+}
+
+/// P4, lost update: of two transactions that read and write the same key, only one commits.
+#[test]
+fn lost_update_is_refused() {
+    play(&[
+        "a: get 1=10, set 1=11",
+        "b: get 1=10, set 1=11",
+        "a: commit",
+        "b: conflict",
+    ]);
+}
+
+/// G-single, read skew: a reader sees all writes of another transaction or none.
+#[test]
+fn reads_see_all_writes_of_another_transaction_or_none() {
+    play(&[
+        "a: get 1=10",
+        "b: get 1=10, get 2=20, set 1=12, set 2=18, commit",
+        "a: get 2=20, commit",
+    ]);
+}
+
+/// G-single, read skew: all searches of a transaction read the same snapshot.
+#[test]
+fn all_scans_of_a_transaction_read_the_same_snapshot() {
+    play(&[
+        "a: scan 1=10 2=20",
+        "b: set 1=12, commit",
+        "a: scan 1=10 2=20, commit",
+    ]);
+}
+
+/// G-single, read skew: a transaction can't delete a key whose value was changed after it started.
+#[test]
+fn delete_based_on_an_outdated_value_is_refused() {
+    play(&[
+        "a: get 1=10",
+        "b: set 1=12, set 2=18, commit",
+        "a: scan 1=10 2=20, delete 2, conflict",
+        "c: get 2=18",
+    ]);
+}
+
+/// G2-item, write skew: each transaction writes the key that the other one only read. Snapshot
+/// isolation allows this. An application that must prevent write skew also writes the keys that it
+/// reads.
+#[test]
+fn write_skew_is_allowed() {
+    play(&[
+        "a: get 1=10, get 2=20, set 1=11",
+        "b: get 1=10, get 2=20, set 2=21",
+        "a: commit",
+        "b: commit",
+        "c: scan 1=11 2=21",
+    ]);
+}
+
+/// G2, write skew with conditions: each transaction adds a key that the other one's search would
+/// have found. Snapshot isolation allows this.
+#[test]
+fn write_skew_based_on_scans_is_allowed() {
+    play(&[
+        "a: scan 1=10 2=20, set 3=30",
+        "b: scan 1=10 2=20, set 4=42",
+        "a: commit",
+        "b: commit",
+        "c: scan 1=10 2=20 3=30 4=42",
+    ]);
 }
 
 #[test]
-fn transaction_reads_its_own_writes() {
-    let world = World::with_two_accounts();
-    let client = world.client();
-    let mut one = client.begin().unwrap();
-    one.set("0", "5");
-    one.delete("1");
-    one.set("3", "30");
-    assert_eq!(read(&mut one, "1"), "-");
-    assert_eq!(read(&mut one, "3"), "30");
-    assert_eq!(divisible(&mut one, 1), ["0=5", "2=20", "3=30"]);
-    let mut scan = |range: &KeyRange, direction, limit| {
-        let pairs = one.scan(range, direction, limit).unwrap();
-        let names: Vec<_> = pairs.iter().map(|(key, _)| key[0] as char).collect();
-        names.iter().collect::<String>()
-    };
-    assert_eq!(scan(&KeyRange::all(), Direction::Forward, 2), "02");
-    assert_eq!(scan(&KeyRange::all(), Direction::Reverse, 2), "32");
-    assert_eq!(
-        scan(&KeyRange::half_open("1", "3"), Direction::Forward, 9),
-        "2"
-    );
-    assert_eq!(scan(&KeyRange::all(), Direction::Forward, 0), "");
-    assert!(one.commit().is_committed());
-    assert_eq!(
-        divisible(&mut client.begin().unwrap(), 1),
-        ["0=5", "2=20", "3=30"]
-    );
+fn locking_a_key_returns_its_latest_committed_value() {
+    play(&[
+        "a: begin",
+        "b: set 1=11, commit",
+        "a: get 1=10, lock 1=11, set 1=12, commit",
+        "c: get 1=12",
+    ]);
 }
 
 #[test]
-fn a_read_only_transaction_commits_without_any_request() {
-    let world = World::with_two_accounts();
-    let client = world.client();
-    let mut one = client.begin().unwrap();
-    read(&mut one, "1");
-    let asked = world.asked();
-    let start_ts = one.start_ts();
-    assert!(matches!(one.commit(), Outcome::Committed(at) if at == start_ts));
-    assert_eq!(world.asked(), asked);
+fn a_locked_key_does_not_change_before_the_commit() {
+    play(&[
+        "a: begin",
+        "b: lock 1=10, set 2=21, commit",
+        // `b` read key 1 and wrote key 2, and `a` does the reverse. The lock prevents this write
+        // skew.
+        "a: get 2=20, set 1=11, conflict",
+    ]);
 }

@@ -1,13 +1,11 @@
-//! The tests of this crate, except the simulation, as one program, so that dependencies are linked
-//! once.
+//! The tests of this crate as one program, so that dependencies are linked once.
 
 #![allow(clippy::unwrap_used, reason = "every function here is part of a test")]
 
+mod client;
 mod hermitage;
-mod lab;
 mod local;
 mod model;
-mod pessimistic;
 mod scenarios;
 mod simulation;
 mod support;

@@ -6,9 +6,11 @@ use std::rc::Rc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use bytes::Bytes;
-use percolator::client::{AskError, CommitBy, Config, Outcome, Store};
-use percolator::{Client, Clock, ConflictReason, Local, MvccReader, Refusal, Request, Timestamp};
+use percolator::client::{AskError, CommitBy, Config, Outcome, Store, Transaction};
+use percolator::{Client, Clock, Local, MvccReader, Refusal, Request, Timestamp};
 use storage::{KeyRange, MemoryEngine};
+
+use super::draw::text;
 
 /// A clock that advances only when a client waits.
 #[derive(Debug)]
@@ -99,6 +101,11 @@ impl World {
         *self.rule.borrow_mut() = Rc::new(rule);
     }
 
+    /// Loses the request or the reply of each message that meets `condition`.
+    pub(crate) fn lose(&self, fate: Fate, condition: impl Fn(&Message<'_>) -> bool + 'static) {
+        self.network(move |sent| if condition(sent) { fate } else { Fate::Deliver });
+    }
+
     pub(crate) fn reliable(&self) {
         self.network(|_| Fate::Deliver);
     }
@@ -169,47 +176,26 @@ impl Store for World {
     }
 }
 
-/// Checks that a transaction was refused because another transaction committed one of its keys.
-pub(crate) fn assert_conflict(outcome: &Outcome) {
-    let Outcome::Aborted(error) = outcome else {
-        panic!("{outcome:?}");
-    };
-    assert!(
-        matches!(
-            error.refusal(),
-            Some(Refusal::WriteConflict {
-                reason: ConflictReason::Optimistic,
-                ..
-            })
-        ),
-        "{error}"
-    );
+/// Returns the reason why the store refused a transaction. Panics for any other outcome.
+pub(crate) fn refusal(outcome: &Outcome) -> &Refusal {
+    match outcome {
+        Outcome::Aborted(error) => error.refusal().unwrap(),
+        _ => panic!("{outcome:?}"),
+    }
 }
 
 /// Formats the value that a transaction reads; a missing value is `-`.
-pub(crate) fn read<S: Store>(
-    transaction: &mut percolator::client::Transaction<'_, S>,
-    key: &str,
-) -> String {
+pub(crate) fn read(transaction: &mut Transaction<'_, &World>, key: &str) -> String {
     let value = transaction.get(key.as_bytes()).unwrap();
-    value.map_or("-".to_owned(), |value| {
-        String::from_utf8(value.to_vec()).unwrap()
-    })
+    value.map_or("-".to_owned(), |value| text(&value))
 }
 
-/// Reads all pairs and formats those whose value is divisible by `divisor`.
-pub(crate) fn divisible<S: Store>(
-    transaction: &mut percolator::client::Transaction<'_, S>,
-    divisor: u64,
-) -> Vec<String> {
-    let pairs = transaction
-        .scan(&KeyRange::all(), storage::Direction::Forward, 100)
-        .unwrap();
-    let text = |bytes: Bytes| String::from_utf8(bytes.into()).unwrap();
-    pairs
-        .into_iter()
-        .map(|(key, value)| (text(key), text(value)))
-        .filter(|(_, value)| value.parse::<u64>().unwrap().is_multiple_of(divisor))
-        .map(|(key, value)| format!("{key}={value}"))
-        .collect()
+/// Reads all pairs, and formats them like `1=10 2=20`.
+pub(crate) fn scan_all(transaction: &mut Transaction<'_, &World>) -> String {
+    let pairs = transaction.scan(&KeyRange::all(), storage::Direction::Forward, 100);
+    let mut texts = Vec::new();
+    for (key, value) in pairs.unwrap() {
+        texts.push(format!("{}={}", text(&key), text(&value)));
+    }
+    texts.join(" ")
 }

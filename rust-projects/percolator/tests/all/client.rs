@@ -1,15 +1,14 @@
-//! The scenarios of the course's Percolator lab. Most of them are from Hermitage (Martin Kleppmann,
-//! 2014: "Hermitage: Testing transaction isolation levels") and use its names for the anomalies.
-//! The other tests of Hermitage are in `hermitage.rs`.
+//! Tests of the client: lost messages, locks of other transactions, its own writes and pessimistic
+//! locks. `hermitage.rs` tests the isolation of transactions.
 
 use std::cell::Cell;
 use std::rc::Rc;
 
 use percolator::client::{AskError, ClientError, Outcome, Store};
 use percolator::{Commit, Error, Intent, Mode, Mutation, Prewrite, Refusal, Timestamp};
-use storage::KeyRange;
+use storage::{Direction, KeyRange};
 
-use crate::support::world::{Fate, World, assert_conflict, divisible, read};
+use crate::support::world::{Fate, World, read, refusal, scan_all};
 
 #[test]
 fn timestamps_rise_across_a_network_failure() {
@@ -26,159 +25,12 @@ fn timestamps_rise_across_a_network_failure() {
     assert_eq!(world.now_ms() - before_ms, 100 + 200 + 400);
 
     let recovers_at_ms = world.now_ms() + 250;
-    world.network(move |message| {
-        if message.now_ms < recovers_at_ms {
-            Fate::DropReply
-        } else {
-            Fate::Deliver
-        }
+    world.lose(Fate::DropReply, move |message| {
+        message.now_ms < recovers_at_ms
     });
     let third = client.begin().unwrap().start_ts();
     assert!(second < third);
     assert!(world.now_ms() >= recovers_at_ms);
-}
-
-/// PMP, predicate-many-preceders: a search by a condition does not see commits after the
-/// transaction's start.
-#[test]
-fn scan_does_not_see_commits_after_the_transaction_began() {
-    let world = World::with_two_accounts();
-    let client = world.client();
-    let mut one = client.begin().unwrap();
-    assert!(divisible(&mut one, 30).is_empty());
-
-    let mut two = client.begin().unwrap();
-    two.set("3", "30");
-    assert!(two.commit().is_committed());
-
-    assert!(divisible(&mut one, 3).is_empty());
-    assert!(one.commit().is_committed());
-}
-
-/// PMP with a write: a transaction is refused if it deletes keys that another transaction has
-/// changed since its start.
-#[test]
-fn delete_of_a_key_changed_since_the_start_is_refused() {
-    let world = World::with_two_accounts();
-    let client = world.client();
-    let mut one = client.begin().unwrap();
-    let mut two = client.begin().unwrap();
-    for key in ["1", "2"] {
-        let value: u64 = read(&mut one, key).parse().unwrap();
-        one.set(key, (value + 10).to_string());
-    }
-    assert_eq!(divisible(&mut two, 20), ["2=20"]);
-    two.delete("2");
-    assert!(one.commit().is_committed());
-    assert_conflict(&two.commit());
-    assert_eq!(divisible(&mut client.begin().unwrap(), 1), ["1=20", "2=30"]);
-}
-
-/// P4, lost update: of two transactions that read and write the same key, only one commits.
-#[test]
-fn lost_update_is_refused() {
-    let world = World::with_two_accounts();
-    let client = world.client();
-    let mut one = client.begin().unwrap();
-    let mut two = client.begin().unwrap();
-    for transaction in [&mut one, &mut two] {
-        assert_eq!(read(transaction, "1"), "10");
-        transaction.set("1", "11");
-    }
-    assert!(one.commit().is_committed());
-    assert_conflict(&two.commit());
-}
-
-/// G-single, read skew: a reader sees all writes of another transaction or none.
-#[test]
-fn reads_see_all_writes_of_another_transaction_or_none() {
-    let world = World::with_two_accounts();
-    let client = world.client();
-    let mut one = client.begin().unwrap();
-    assert_eq!(read(&mut one, "1"), "10");
-
-    let mut two = client.begin().unwrap();
-    assert_eq!(read(&mut two, "1"), "10");
-    assert_eq!(read(&mut two, "2"), "20");
-    two.set("1", "12");
-    two.set("2", "18");
-    assert!(two.commit().is_committed());
-
-    assert_eq!(read(&mut one, "2"), "20");
-    assert!(one.commit().is_committed());
-}
-
-/// G-single, read skew: all searches of a transaction read the same snapshot, also with different
-/// conditions.
-#[test]
-fn all_scans_of_a_transaction_read_the_same_snapshot() {
-    let world = World::with_two_accounts();
-    let client = world.client();
-    let mut one = client.begin().unwrap();
-    assert_eq!(divisible(&mut one, 5), ["1=10", "2=20"]);
-
-    let mut two = client.begin().unwrap();
-    two.set("1", "12");
-    assert!(two.commit().is_committed());
-
-    assert!(divisible(&mut one, 3).is_empty());
-    assert!(one.commit().is_committed());
-}
-
-/// G-single, read skew: a transaction can't delete a key whose value was changed after it started.
-#[test]
-fn delete_based_on_an_outdated_value_is_refused() {
-    let world = World::with_two_accounts();
-    let client = world.client();
-    let mut one = client.begin().unwrap();
-    assert_eq!(read(&mut one, "1"), "10");
-
-    let mut two = client.begin().unwrap();
-    two.set("1", "12");
-    two.set("2", "18");
-    assert!(two.commit().is_committed());
-
-    assert_eq!(divisible(&mut one, 20), ["2=20"]);
-    one.delete("2");
-    assert_conflict(&one.commit());
-    assert_eq!(world.committed("2").unwrap(), "18");
-}
-
-/// G2-item, write skew: each transaction writes the key that the other one only read. Snapshot
-/// isolation allows this. An application that must prevent write skew also writes the keys that it
-/// reads.
-#[test]
-fn write_skew_is_allowed() {
-    let world = World::with_two_accounts();
-    let client = world.client();
-    let mut one = client.begin().unwrap();
-    let mut two = client.begin().unwrap();
-    for transaction in [&mut one, &mut two] {
-        assert_eq!(read(transaction, "1"), "10");
-        assert_eq!(read(transaction, "2"), "20");
-    }
-    one.set("1", "11");
-    two.set("2", "21");
-    assert!(one.commit().is_committed());
-    assert!(two.commit().is_committed());
-    assert_eq!(divisible(&mut client.begin().unwrap(), 1), ["1=11", "2=21"]);
-}
-
-/// G2, write skew with conditions: each transaction adds a key that the other one's search would
-/// have found. Snapshot isolation allows this.
-#[test]
-fn write_skew_based_on_scans_is_allowed() {
-    let world = World::with_two_accounts();
-    let client = world.client();
-    let mut one = client.begin().unwrap();
-    let mut two = client.begin().unwrap();
-    assert!(divisible(&mut one, 3).is_empty());
-    assert!(divisible(&mut two, 3).is_empty());
-    one.set("3", "30");
-    two.set("4", "42");
-    assert!(one.commit().is_committed());
-    assert!(two.commit().is_committed());
-    assert_eq!(divisible(&mut client.begin().unwrap(), 3), ["3=30", "4=42"]);
 }
 
 /// Commits a transaction that writes three keys. The first key is the primary.
@@ -194,18 +46,14 @@ fn three_keys(world: &World) -> Outcome {
 fn assert_all_there(world: &World) {
     let client = world.client();
     let mut reader = client.begin().unwrap();
-    assert_eq!(divisible(&mut reader, 1), ["3=30", "4=40", "5=50"]);
+    assert_eq!(scan_all(&mut reader), "3=30 4=40 5=50");
 }
 
 #[test]
 fn next_reader_commits_secondary_keys_that_stayed_locked() {
     let world = World::new();
-    world.network(|message| {
-        if message.name == "commit" && !message.commits("3") {
-            Fate::DropRequest
-        } else {
-            Fate::Deliver
-        }
+    world.lose(Fate::DropRequest, |message| {
+        message.name == "commit" && !message.commits("3")
     });
     assert!(three_keys(&world).is_committed());
     assert_eq!(world.locks(), 2);
@@ -218,13 +66,7 @@ fn next_reader_commits_secondary_keys_that_stayed_locked() {
 #[test]
 fn commit_is_undetermined_if_the_primary_never_replies() {
     let world = World::new();
-    world.network(|message| {
-        if message.commits("3") {
-            Fate::DropReply
-        } else {
-            Fate::Deliver
-        }
-    });
+    world.lose(Fate::DropReply, |message| message.commits("3"));
     let outcome = three_keys(&world);
     assert!(matches!(outcome, Outcome::Undetermined), "{outcome:?}");
 
@@ -236,12 +78,8 @@ fn commit_is_undetermined_if_the_primary_never_replies() {
 fn commit_is_confirmed_after_the_first_reply_was_lost() {
     let world = World::new();
     let start_ms = world.now_ms();
-    world.network(move |message| {
-        if message.commits("3") && message.now_ms == start_ms {
-            Fate::DropReply
-        } else {
-            Fate::Deliver
-        }
+    world.lose(Fate::DropReply, move |message| {
+        message.commits("3") && message.now_ms == start_ms
     });
     assert!(three_keys(&world).is_committed());
     assert!(world.now_ms() > start_ms, "the client did not retry");
@@ -251,20 +89,14 @@ fn commit_is_confirmed_after_the_first_reply_was_lost() {
 #[test]
 fn transaction_is_invisible_if_the_primary_commit_is_lost() {
     let world = World::new();
-    world.network(|message| {
-        if message.name == "commit" {
-            Fate::DropRequest
-        } else {
-            Fate::Deliver
-        }
-    });
+    world.lose(Fate::DropRequest, |message| message.name == "commit");
     // The store never got the requests, but the client cannot know this.
     let outcome = three_keys(&world);
     assert!(matches!(outcome, Outcome::Undetermined), "{outcome:?}");
 
     world.reliable();
     let client = world.client();
-    assert!(divisible(&mut client.begin().unwrap(), 1).is_empty());
+    assert!(scan_all(&mut client.begin().unwrap()).is_empty());
     assert_eq!(world.locks(), 0);
 }
 
@@ -281,16 +113,10 @@ fn commit_is_refused_after_its_locks_were_rolled_back() {
         Fate::Deliver
     });
     let outcome = three_keys(&world);
-    let Outcome::Aborted(error) = outcome else {
-        panic!("{outcome:?}");
-    };
-    assert!(
-        matches!(error.refusal(), Some(Refusal::LockNotFound { .. })),
-        "{error}"
-    );
+    assert!(matches!(refusal(&outcome), Refusal::LockNotFound { .. }));
     world.reliable();
     assert_eq!(world.locks(), 0);
-    assert!(divisible(&mut world.client().begin().unwrap(), 1).is_empty());
+    assert!(scan_all(&mut world.client().begin().unwrap()).is_empty());
 }
 
 #[test]
@@ -299,10 +125,7 @@ fn a_lock_blocks_writers_only_until_it_expires() {
     let client = world.client();
     let mut dead = client.begin().unwrap();
     dead.set("3", "dead");
-    world.network(|message| match message.name {
-        "prewrite" => Fate::Deliver,
-        _ => Fate::DropRequest,
-    });
+    world.lose(Fate::DropRequest, |message| message.name != "prewrite");
     let start_ms = world.now_ms();
     assert!(matches!(
         dead.commit(),
@@ -405,7 +228,7 @@ fn reader_does_not_wait_for_the_lock_of_a_running_transaction() {
     let mut reader = client.begin().unwrap();
     let before_ms = world.now_ms();
     assert_eq!(read(&mut reader, "2"), "20");
-    assert_eq!(divisible(&mut reader, 1), ["1=10", "2=20"]);
+    assert_eq!(scan_all(&mut reader), "1=10 2=20");
     assert_eq!(world.now_ms(), before_ms);
 
     let refused = commit(&world, "1", alive, below_reader);
@@ -429,7 +252,8 @@ fn commit_is_retried_if_a_reader_has_bypassed_its_lock() {
     // A reader with a later timestamp ignores the lock, after the writer has taken its commit
     // timestamp and before the commit arrives.
     let seen = Rc::new(Cell::new(false));
-    let (inner, was_seen) = (Rc::clone(&world), Rc::clone(&seen));
+    let inner = Rc::clone(&world);
+    let was_seen = Rc::clone(&seen);
     world.network(move |message| {
         if message.commits("1") && !was_seen.replace(true) {
             let client = inner.client();
@@ -442,4 +266,105 @@ fn commit_is_retried_if_a_reader_has_bypassed_its_lock() {
     assert!(seen.get());
     world.reliable();
     assert_eq!(world.committed("1").unwrap(), "11");
+}
+
+#[test]
+fn transaction_reads_its_own_writes() {
+    let world = World::with_two_accounts();
+    let client = world.client();
+    let mut one = client.begin().unwrap();
+    one.set("0", "5");
+    one.delete("1");
+    one.set("3", "30");
+    assert_eq!(read(&mut one, "1"), "-");
+    assert_eq!(read(&mut one, "3"), "30");
+    assert_eq!(scan_all(&mut one), "0=5 2=20 3=30");
+    let mut scan = |range: &KeyRange, direction, limit| {
+        let pairs = one.scan(range, direction, limit).unwrap();
+        let names: Vec<_> = pairs.iter().map(|(key, _)| key[0] as char).collect();
+        names.iter().collect::<String>()
+    };
+    assert_eq!(scan(&KeyRange::all(), Direction::Forward, 2), "02");
+    assert_eq!(scan(&KeyRange::all(), Direction::Reverse, 2), "32");
+    assert_eq!(
+        scan(&KeyRange::half_open("1", "3"), Direction::Forward, 9),
+        "2"
+    );
+    assert_eq!(scan(&KeyRange::all(), Direction::Forward, 0), "");
+    assert!(one.commit().is_committed());
+    assert_eq!(scan_all(&mut client.begin().unwrap()), "0=5 2=20 3=30");
+}
+
+#[test]
+fn a_read_only_transaction_commits_without_any_request() {
+    let world = World::with_two_accounts();
+    let client = world.client();
+    let mut one = client.begin().unwrap();
+    read(&mut one, "1");
+    let asked = world.asked();
+    let start_ts = one.start_ts();
+    assert!(matches!(one.commit(), Outcome::Committed(at) if at == start_ts));
+    assert_eq!(world.asked(), asked);
+}
+
+#[test]
+fn pessimistic_locks_block_writers_but_not_readers() {
+    let world = World::with_two_accounts();
+    let client = world.client();
+    let mut holder = client.begin().unwrap();
+    holder.lock("2").unwrap();
+    holder.lock("1").unwrap();
+    let before_ms = world.now_ms();
+    assert_eq!(read(&mut client.begin().unwrap(), "1"), "10");
+    assert_eq!(world.now_ms(), before_ms);
+
+    let mut writer = client.begin().unwrap();
+    writer.set("1", "11");
+    assert!(writer.commit().is_committed());
+    assert_eq!(world.now_ms() - before_ms, 100 + 200);
+    // The writer also rolled back the lock on key 2, the primary of `holder`. So the writes of
+    // `holder` to both keys are refused.
+    holder.set("1", "12");
+    holder.set("2", "22");
+    let outcome = holder.commit();
+    let refused = refusal(&outcome);
+    assert!(matches!(refused, Refusal::PessimisticLockNotFound { .. }));
+    assert_eq!(world.committed("1").unwrap(), "11");
+    assert_eq!(world.committed("2").unwrap(), "20");
+}
+
+#[test]
+fn a_deadlock_ends_when_the_locks_expire() {
+    let world = World::with_two_accounts();
+    let client = world.client();
+    let mut one = client.begin().unwrap();
+    let mut two = client.begin().unwrap();
+    one.lock("1").unwrap();
+    two.lock("2").unwrap();
+    // The locks of `two` expire before `one` stops retrying.
+    assert_eq!(one.lock("2").unwrap().unwrap(), "20");
+    two.set("2", "22");
+    assert!(!two.commit().is_committed());
+    one.set("2", "21");
+    assert!(one.commit().is_committed());
+}
+
+#[test]
+fn a_rollback_releases_all_pessimistic_locks() {
+    let world = World::with_two_accounts();
+    let client = world.client();
+    let mut one = client.begin().unwrap();
+    one.lock("1").unwrap();
+    one.lock("2").unwrap();
+    assert_eq!(world.locks(), 2);
+    one.rollback().unwrap();
+    assert_eq!(world.locks(), 0);
+    let before_ms = world.now_ms();
+    assert_eq!(client.begin().unwrap().lock("1").unwrap().unwrap(), "10");
+    assert_eq!(world.now_ms(), before_ms);
+
+    let mut unlucky = client.begin().unwrap();
+    unlucky.lock("2").unwrap();
+    world.network(|_| Fate::DropRequest);
+    assert!(matches!(unlucky.rollback(), Err(ClientError::Unreachable)));
 }
