@@ -39,6 +39,18 @@ impl Default for Network {
 }
 
 impl Network {
+    /// Returns the unreliable network of the course's labs. It loses one message in ten. The others
+    /// take up to 27 ms, and some of them up to a quarter of a second.
+    #[must_use]
+    pub fn unreliable() -> Self {
+        Self {
+            delay_high_us: 27_000,
+            loss: 100,
+            straggle: 100,
+            ..Self::default()
+        }
+    }
+
     /// Blocks the link from one server to another, but not the opposite direction.
     pub fn block(&mut self, from: NodeId, to: NodeId) {
         self.blocked.insert((from, to));
