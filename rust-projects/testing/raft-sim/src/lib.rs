@@ -1,4 +1,4 @@
-//! A seeded simulation of replicas.
+//! A seeded simulation of replicas, and two more tests of the Raft core.
 //!
 //! # What it is
 //!
@@ -6,6 +6,12 @@
 //! network are simulated, with faults that can occur in reality. [`run`] drives a cluster from a
 //! seed, with clients, faults and changes of the members. At the end all faults stop, and the
 //! cluster must work again.
+//!
+//! | program | what it does |
+//! |---|---|
+//! | `raft-sim` | Runs this simulation with many seeds. |
+//! | `raft-model` | Visits all states of a small cluster. It needs the feature `model`. |
+//! | `raft-lesson` | Connects the Raft core to the stages of the course's labs. |
 //!
 //! # The papers
 //!
@@ -67,5 +73,5 @@ pub use faults::{Fault, UnknownFault};
 pub use file_disk::FileDisk;
 pub use invariants::Violation;
 pub use node::{CrashPoint, DiskSpeed, Stop};
-pub use run::{Options, Outcome, run};
+pub use run::{Options, RunReport, run};
 pub use shrink::shrink;

@@ -13,7 +13,7 @@ use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
 use clap::Parser;
-use raft_sim::{Counters, Fault, Options, Outcome};
+use raft_sim::{Counters, Fault, Options, RunReport};
 
 /// A run with at least this many seeds must contain all events of [`raft_sim::Sometimes`].
 const MANY_SEEDS: u64 = 500;
@@ -57,7 +57,7 @@ struct Total {
 }
 
 impl Total {
-    fn add(&mut self, options: Options, outcome: &Outcome) {
+    fn add(&mut self, options: Options, outcome: &RunReport) {
         self.counters.join(&outcome.counters);
         self.seeds += 1;
         self.events += outcome.events;

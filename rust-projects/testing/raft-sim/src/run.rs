@@ -74,7 +74,7 @@ impl fmt::Display for Options {
 
 /// The result of a run.
 #[derive(Clone, Debug)]
-pub struct Outcome {
+pub struct RunReport {
     /// Number of events that the servers have processed.
     pub events: u64,
     /// Hash of all events, which is equal for equal runs.
@@ -95,7 +95,7 @@ pub struct Outcome {
 
 /// Runs the simulation with these options. A panic in the tested code counts as a violation.
 #[must_use]
-pub fn run(options: &Options) -> Outcome {
+pub fn run(options: &Options) -> RunReport {
     let mut run = Run::new(options);
     let ended = catch_unwind(AssertUnwindSafe(|| run.play_to_the_end()));
     let violation = match ended {
@@ -105,7 +105,7 @@ pub fn run(options: &Options) -> Outcome {
             what: message(&*panic),
         }),
     };
-    Outcome {
+    RunReport {
         events: run.cluster.steps(),
         hash: run.cluster.trace.hash(),
         counters: run.cluster.counters,

@@ -2,12 +2,12 @@
 //! faults.
 
 use crate::faults::Fault;
-use crate::run::{Options, Outcome, run};
+use crate::run::{Options, RunReport, run};
 
 /// Returns the smallest run found that violates the same invariant, and its outcome with the trace.
 /// Returns `None` if the run with `options` does not fail.
 #[must_use]
-pub fn shrink(options: &Options) -> Option<(Options, Outcome)> {
+pub fn shrink(options: &Options) -> Option<(Options, RunReport)> {
     let mut best = options.clone();
     let invariant = run(&best).violation?.invariant;
     let fails = |options: &Options| {

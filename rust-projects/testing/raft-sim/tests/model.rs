@@ -1,5 +1,5 @@
-//! Runs the model checker for a few seconds on each scenario. The command in the crate's
-//! documentation checks all states.
+//! Runs the model checker for a few seconds on each scenario. The program `raft-model` checks
+//! all states.
 
 use raft_sim::model::scenarios::{ALL, find};
 use raft_sim::model::{Event, check_nearest};
@@ -9,10 +9,10 @@ const TRANSITIONS: usize = 60_000;
 
 fn holds(name: &str, meets: &[Event]) {
     let scenario = find(name).expect("there is a scenario with this name");
-    let outcome = check_nearest((scenario.model)(), TRANSITIONS);
-    let (states, depth) = (outcome.states, outcome.depth);
+    let report = check_nearest((scenario.model)(), TRANSITIONS);
+    let (states, depth) = (report.states, report.depth);
     println!("{name}: {states} states, up to {depth} steps from the beginning");
-    if let Some(violation) = outcome.violation {
+    if let Some(violation) = report.violation {
         for (state, action) in &violation.path {
             println!("{state}then {action:?}");
         }
@@ -22,10 +22,7 @@ fn holds(name: &str, meets: &[Event]) {
         );
     }
     for event in meets {
-        assert!(
-            outcome.count(*event) > 0,
-            "{name}: {event:?} never happened"
-        );
+        assert!(report.count(*event) > 0, "{name}: {event:?} never happened");
     }
 }
 

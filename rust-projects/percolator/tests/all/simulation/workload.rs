@@ -115,10 +115,10 @@ pub(crate) fn client(world: &World, client: usize, transactions: u32) -> Vec<See
             continue;
         };
         let faults = world.state().faults;
-        if world.state().chance(faults.range_deletion) {
+        if world.state().random.chance(faults.range_deletion) {
             unusual::write_deleted_table(&link, transaction);
             continue;
-        } else if world.state().chance(faults.invented_timestamp) {
+        } else if world.state().random.chance(faults.invented_timestamp) {
             let _ = unusual::invent_timestamp(&link, transaction.start_ts());
             continue;
         }
@@ -260,7 +260,7 @@ fn transfer(
 
 fn commit(link: &Link<'_>, transaction: Transaction<'_, &Link<'_>>, seen: &Seen) -> Outcome {
     let mode_change = link.world.state().faults.mode_change;
-    if seen.locked.is_empty() && link.world.state().chance(mode_change) {
+    if seen.locked.is_empty() && link.world.state().random.chance(mode_change) {
         unusual::commit_with_mode_change(link, seen).unwrap_or(Outcome::Undetermined)
     } else {
         transaction.commit()

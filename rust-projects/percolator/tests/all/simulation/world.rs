@@ -15,7 +15,7 @@ use percolator::{
     ConcurrencyManager, Error, Latches, MvccReader, Oracle, OracleError, Request, Ticket,
     Timestamp, WINDOW_MS,
 };
-use storage::file::fault::SplitMix64;
+use simulation::Random;
 use storage::{Batch, Engine, KeyRange, MemoryEngine};
 
 use super::checker::{check_records, is_in_future};
@@ -120,7 +120,7 @@ pub(crate) struct State {
     clock_error_ms: u64,
     clients: Vec<Waits>,
     turn: Turn,
-    pub(crate) random: SplitMix64,
+    pub(crate) random: Random,
     pub(crate) faults: Faults,
     pub(crate) counters: Counters,
     /// Number of turns so far; orders the observations of the clients.
@@ -155,7 +155,7 @@ impl World {
             turn: Turn::Scheduler,
             // Multiply the seed by this factor, so that the seeds of earlier recorded runs still
             // produce the same runs.
-            random: SplitMix64::new(seed.wrapping_mul(0x9e37_79b9_7f4a_7c15)),
+            random: Random::new(seed),
             faults,
             counters: Counters::default(),
             moment: 0,
@@ -250,11 +250,6 @@ impl World {
 }
 
 impl State {
-    /// Returns true with a probability of `per_mille` in a thousand.
-    pub(crate) fn chance(&mut self, per_mille: u64) -> bool {
-        per_mille > 0 && self.random.below(1000) < per_mille
-    }
-
     fn runnable(&self) -> Vec<usize> {
         let may_run = |waits: &Waits| match *waits {
             Waits::Turn => true,
@@ -297,7 +292,7 @@ impl State {
     fn disturb(&mut self) {
         self.now_ms += self.random.below(3);
         let faults = self.faults;
-        if self.chance(faults.leader_change) {
+        if self.random.chance(faults.leader_change) {
             self.term += 1;
             // The new leader does not know the reads of earlier leaders, so it takes a timestamp
             // from the oracle.
@@ -306,7 +301,7 @@ impl State {
             self.in_flight.saw(now);
             self.counters.count("leader changes");
         }
-        if self.chance(faults.oracle_failover) {
+        if self.random.chance(faults.oracle_failover) {
             // The new oracle knows only the persisted window, and its clock shows another time.
             self.oracle = Oracle::recover(self.window_ms);
             self.clock_error_ms = self.random.below(2000);
@@ -372,7 +367,7 @@ impl State {
         let id = self.next_message;
         self.next_message += 1;
         let delay = self.faults.delay;
-        let delay_ms = if self.chance(delay) {
+        let delay_ms = if self.random.chance(delay) {
             self.random.below(200)
         } else {
             0
@@ -473,7 +468,7 @@ impl<'a> Link<'a> {
         self.world.wait(self.client, waits);
         let mut state = self.world.state();
         let crash = state.faults.crash;
-        if state.chance(crash) {
+        if state.random.chance(crash) {
             self.crashed.set(true);
             state.counters.count("crashes");
             return Err(AskError::Lost);
@@ -484,22 +479,22 @@ impl<'a> Link<'a> {
     fn send(&self, keys_to_latch: BTreeSet<Bytes>, execute: Execute) -> Sending {
         let mut state = self.world.state();
         let faults = state.faults;
-        if state.chance(faults.cut_off) {
+        if state.random.chance(faults.cut_off) {
             let ms = state.random.below(1000);
             self.cut_off_until_ms.set(state.now_ms + ms);
             state.counters.count("clients cut off");
         }
-        if state.chance(faults.request_lost) {
+        if state.random.chance(faults.request_lost) {
             state.counters.count("requests lost");
             return Sending::Lost;
         }
         let id = state.send(keys_to_latch.clone(), Arc::clone(&execute));
-        if state.chance(faults.duplicate) {
+        if state.random.chance(faults.duplicate) {
             state.counters.count("requests duplicated");
             state.send(keys_to_latch, execute);
         }
         let is_cut_off = self.cut_off_until_ms.get() > state.now_ms;
-        if is_cut_off || state.chance(faults.reply_lost) {
+        if is_cut_off || state.random.chance(faults.reply_lost) {
             state.counters.count("replies lost");
             return Sending::Unheard;
         }
@@ -554,7 +549,7 @@ impl Store for Link<'_> {
         let mut state = self.world.state();
         let timestamp = state.timestamp();
         let lost = state.faults.reply_lost;
-        if state.chance(lost) {
+        if state.random.chance(lost) {
             Err(AskError::Lost)
         } else {
             Ok(timestamp)
@@ -565,7 +560,7 @@ impl Store for Link<'_> {
         let mut state = self.world.state();
         let mut ms = ms;
         let long_wait = state.faults.long_wait;
-        if state.chance(long_wait) {
+        if state.random.chance(long_wait) {
             ms += 500;
             state.counters.count("clients that stood still");
         }

@@ -4,7 +4,7 @@
 //!
 //! The program runs `kvs-node` processes on loopback, with a [`proxy`] for each directed link. A
 //! seed determines a [`mod@plan`] of faults. There are two loads. With keys, clients record what
-//! they see, and each key's history must be linearizable (crate `history`). Other clients
+//! they see, and each key's history must be linearizable (`simulation::history`). Other clients
 //! change large [`collections`] at the same time. With transactions, TiKV's published client
 //! transfers money, and the transactions must see snapshot isolation ([`mod@bank`]).
 //!

@@ -1,13 +1,18 @@
-//! Runs the model checker. `cargo run --release -p raft-sim -F model --bin raft-model -- [SCENARIO
-//! [SECONDS]]` checks all states of one scenario, or of each scenario. With `SCENARIO nearest
-//! TRANSITIONS`, it searches for the shortest sequence of steps that violates a rule.
+//! Runs the model checker on all states of one scenario, or of each scenario:
+//!
+//! ```sh
+//! cargo run --release -p raft-sim -F model --bin raft-model -- [SCENARIO [SECONDS]]
+//! ```
+//!
+//! With `SCENARIO nearest TRANSITIONS`, it searches for the shortest sequence of steps that
+//! violates a rule.
 
 use std::num::NonZeroUsize;
 use std::process::ExitCode;
 use std::time::Duration;
 
 use raft_sim::model::scenarios::{self, Scenario};
-use raft_sim::model::{Event, Outcome, check, check_nearest};
+use raft_sim::model::{CheckReport, Event, check, check_nearest};
 
 const USAGE: &str = "usage: raft-model [SCENARIO [SECONDS | nearest TRANSITIONS]]\nscenarios:";
 const DEFAULT_TIME: Duration = Duration::from_mins(10);
@@ -49,39 +54,39 @@ fn main() -> ExitCode {
     for scenario in chosen {
         println!("{}: {}", scenario.name, scenario.about);
         let model = (scenario.model)();
-        let outcome = match extent {
+        let report = match extent {
             Extent::Time(limit) => check(model, threads, limit),
             Extent::Nearest(transitions) => check_nearest(model, transitions),
         };
-        report(&outcome);
+        print_report(&report);
         for event in scenario.meets {
-            if outcome.count(*event) == 0 {
+            if report.count(*event) == 0 {
                 println!("  never happened: {event:?}");
                 // Missing events are an error only if all states were checked.
-                failed |= outcome.complete;
+                failed |= report.complete;
             }
         }
-        failed |= outcome.violation.is_some();
+        failed |= report.violation.is_some();
     }
     ExitCode::from(u8::from(failed))
 }
 
-fn report(outcome: &Outcome) {
+fn print_report(report: &CheckReport) {
     println!(
         "  {} states, {} transitions, depth {}, {:.1} s{}",
-        outcome.states,
-        outcome.transitions,
-        outcome.depth,
-        outcome.time.as_secs_f64(),
-        if outcome.complete { ", complete" } else { "" },
+        report.states,
+        report.transitions,
+        report.depth,
+        report.time.as_secs_f64(),
+        if report.complete { ", complete" } else { "" },
     );
     let counts: Vec<_> = Event::ALL
         .iter()
-        .filter(|event| outcome.count(**event) > 0)
-        .map(|event| format!("{event:?} {}", outcome.count(*event)))
+        .filter(|event| report.count(**event) > 0)
+        .map(|event| format!("{event:?} {}", report.count(*event)))
         .collect();
     println!("  events: {}", counts.join(", "));
-    if let Some(violation) = &outcome.violation {
+    if let Some(violation) = &report.violation {
         println!("  VIOLATED: {}", violation.rule);
         for (state, action) in &violation.path {
             print!("{state}");

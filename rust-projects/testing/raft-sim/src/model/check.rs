@@ -10,7 +10,7 @@ use crate::model::state::State;
 use crate::model::transitions::{Action, RaftModel};
 
 /// The result of a run of the model checker.
-pub struct Outcome {
+pub struct CheckReport {
     /// Number of different states that were visited.
     pub states: usize,
     /// Number of transitions between states, including those to states that were visited before.
@@ -26,7 +26,7 @@ pub struct Outcome {
     counts: Vec<u64>,
 }
 
-impl Outcome {
+impl CheckReport {
     /// Returns how often an event happened during the check.
     #[must_use]
     pub fn count(&self, event: Event) -> u64 {
@@ -49,7 +49,7 @@ pub struct Violation {
 /// # Panics
 /// If the code under test panics.
 #[must_use]
-pub fn check(model: RaftModel, threads: usize, limit: Duration) -> Outcome {
+pub fn check(model: RaftModel, threads: usize, limit: Duration) -> CheckReport {
     let begin = Instant::now();
     let checker = model
         .checker()
@@ -70,7 +70,7 @@ pub fn check(model: RaftModel, threads: usize, limit: Duration) -> Outcome {
 /// # Panics
 /// If the code under test panics.
 #[must_use]
-pub fn check_nearest(model: RaftModel, transitions: usize) -> Outcome {
+pub fn check_nearest(model: RaftModel, transitions: usize) -> CheckReport {
     let begin = Instant::now();
     let checker = model
         .checker()
@@ -82,9 +82,9 @@ pub fn check_nearest(model: RaftModel, transitions: usize) -> Outcome {
     sum_up(&checker, begin.elapsed(), complete)
 }
 
-fn sum_up(checker: &impl Checker<RaftModel>, time: Duration, complete: bool) -> Outcome {
+fn sum_up(checker: &impl Checker<RaftModel>, time: Duration, complete: bool) -> CheckReport {
     let violation = checker.discoveries().into_iter().next();
-    Outcome {
+    CheckReport {
         states: checker.unique_state_count(),
         transitions: checker.state_count(),
         depth: checker.max_depth(),

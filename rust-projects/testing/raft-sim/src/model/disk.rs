@@ -12,22 +12,22 @@ use raft::{
 
 /// A server with its disk, as a part of a state of the model.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Server {
+pub(super) struct Server {
     /// The Raft server that is tested.
-    pub core: Core,
+    pub(super) core: Core,
     /// The term, vote and log that are durable.
-    pub disk: Start,
+    pub(super) disk: Start,
     /// The latest snapshot of the state machine, created by this server or received from another
     /// one. It is durable before the log refers to it.
-    pub snapshot: Option<SnapshotMeta>,
+    pub(super) snapshot: Option<SnapshotMeta>,
     /// Writes that the disk has not carried out yet.
-    pub unsynced: VecDeque<Write>,
+    pub(super) unsynced: VecDeque<Write>,
     /// Number of the last durable write, if it has not been reported to the core yet.
-    pub untold: Option<WriteNumber>,
+    pub(super) untold: Option<WriteNumber>,
     /// Messages that wait until a write is durable.
-    pub held: Vec<Outgoing>,
+    pub(super) held: Vec<Outgoing>,
     /// Index of the last entry that the state machine has applied.
-    pub applied: Index,
+    pub(super) applied: Index,
 }
 
 /// The hash contains write numbers relative to the first write that is not durable. So servers that
@@ -77,7 +77,7 @@ impl Server {
     /// Creates a server with an empty log. `configuration` contains the initial members, or is
     /// empty for a server that joins the cluster later.
     #[must_use]
-    pub fn new(id: NodeId, configuration: Configuration, max_message_bytes: usize) -> Self {
+    pub(super) fn new(id: NodeId, configuration: Configuration, max_message_bytes: usize) -> Self {
         let disk = Start {
             configuration,
             ..Start::default()
@@ -95,13 +95,13 @@ impl Server {
     }
 
     /// Passes an input to the core, and returns the outputs.
-    pub fn step(&mut self, input: Input) -> Outputs {
+    pub(super) fn step(&mut self, input: Input) -> Outputs {
         self.core.step(Time::ZERO, input)
     }
 
     /// Makes the oldest `count` writes durable. Returns the messages that can be sent now. The
     /// second result is false if the log on disk has a gap.
-    pub fn sync(&mut self, count: usize) -> (Vec<Outgoing>, bool) {
+    pub(super) fn sync(&mut self, count: usize) -> (Vec<Outgoing>, bool) {
         let mut whole = true;
         for write in self.unsynced.drain(..count) {
             self.untold = Some(write.number);
@@ -116,7 +116,7 @@ impl Server {
 
     /// Crashes and restarts the server. The oldest `survive` writes become durable, and all later
     /// ones are lost. Returns false if the log on disk has a gap.
-    pub fn crash(&mut self, survive: usize, max_message_bytes: usize) -> bool {
+    pub(super) fn crash(&mut self, survive: usize, max_message_bytes: usize) -> bool {
         let whole = self
             .unsynced
             .drain(..survive)
@@ -137,7 +137,7 @@ impl Server {
 
     /// Takes a snapshot of the state machine, and deletes the log entries up to the snapshot from
     /// the disk. Returns `None` if the snapshot would contain no new entries.
-    pub fn take_snapshot(&mut self) -> Option<SnapshotMeta> {
+    pub(super) fn take_snapshot(&mut self) -> Option<SnapshotMeta> {
         let index = self.applied;
         if index <= self.disk.compacted.index {
             return None;

@@ -5,7 +5,7 @@
 //! The model checker visits every state that a small cluster can reach. The servers run the real
 //! code, [`raft::Core`]. In a crash, a disk loses writes that were not synced. The network delays,
 //! reorders, loses and duplicates messages. [`RaftModel`] defines the possible next steps,
-//! `stateright` visits the states, and [`Rule`] defines what must hold in each state.
+//! `stateright` visits the states, and `rules.rs` defines what must hold in each state.
 //!
 //! # What it guarantees
 //!
@@ -39,8 +39,7 @@ pub mod scenarios;
 mod state;
 mod transitions;
 
-pub use check::{Outcome, Violation, check, check_nearest};
-pub use disk::Server;
-pub use rules::{Event, Rule, Seen};
-pub use state::{Committed, Hashed, Left, Sent, State};
+pub use check::{CheckReport, Violation, check, check_nearest};
+pub use rules::Event;
+pub use state::{Hashed, Sent, State};
 pub use transitions::{Action, RaftModel};

@@ -10,7 +10,7 @@ use crate::model::disk::Server;
 /// A rule that must hold in every state: the five properties in Figure 3 of the Raft paper, and the
 /// rules on which they depend.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-pub enum Rule {
+pub(super) enum Rule {
     /// At most one leader in each term (section 5.2).
     ElectionSafety,
     /// A leader never overwrites or deletes entries in its own log (section 5.3).
@@ -106,16 +106,16 @@ impl Event {
 /// For each event, how often it happened in all transitions. This includes transitions to states
 /// that were visited before.
 #[derive(Debug, Default)]
-pub struct Seen([AtomicU64; Event::ALL.len()]);
+pub(super) struct Seen([AtomicU64; Event::ALL.len()]);
 
 impl Seen {
-    pub(crate) fn note(&self, event: Event) {
+    pub(super) fn note(&self, event: Event) {
         self.0[event as usize].fetch_add(1, Ordering::Relaxed);
     }
 
     /// Returns how often an event happened.
     #[must_use]
-    pub fn count(&self, event: Event) -> u64 {
+    pub(super) fn count(&self, event: Event) -> u64 {
         self.0[event as usize].load(Ordering::Relaxed)
     }
 }
@@ -123,7 +123,7 @@ impl Seen {
 /// Returns true if `agrees` is true for a majority of the voters and, in a joint configuration,
 /// also for a majority of the old voters. This function does not use the code of `raft`, because it
 /// could then not find errors there.
-pub(crate) fn majority(configuration: &Configuration, agrees: impl Fn(NodeId) -> bool) -> bool {
+pub(super) fn majority(configuration: &Configuration, agrees: impl Fn(NodeId) -> bool) -> bool {
     let of = |half: &BTreeSet<NodeId>| {
         half.is_empty() || 2 * half.iter().filter(|&&node| agrees(node)).count() > half.len()
     };
@@ -131,14 +131,14 @@ pub(crate) fn majority(configuration: &Configuration, agrees: impl Fn(NodeId) ->
 }
 
 /// Returns true if the log on a disk contains the entry `id`, or contained it before compaction.
-pub(crate) fn holds(disk: &Start, id: LogId) -> bool {
+pub(super) fn holds(disk: &Start, id: LogId) -> bool {
     id.index < disk.compacted.index
         || id == disk.compacted
         || disk.entries.iter().any(|entry| entry.id == id)
 }
 
 /// Returns true if two logs are equal up to the last entry that both contain.
-pub(crate) fn logs_match(a: &Server, b: &Server) -> bool {
+pub(super) fn logs_match(a: &Server, b: &Server) -> bool {
     let theirs: Vec<&Entry> = b.core.entries().collect();
     let Some(first) = theirs.first().map(|entry| entry.id.index) else {
         return true;
@@ -161,7 +161,7 @@ pub(crate) fn logs_match(a: &Server, b: &Server) -> bool {
 
 /// Checks Leader Append-Only: returns false if a server changed or deleted its log entries while it
 /// stayed leader of the same term. Compaction is allowed.
-pub(crate) fn only_appended(before: &Server, after: &Server) -> bool {
+pub(super) fn only_appended(before: &Server, after: &Server) -> bool {
     let led = |server: &Server| {
         (server.core.role() == Role::Leader).then(|| server.core.hard_state().term)
     };
@@ -178,7 +178,7 @@ pub(crate) fn only_appended(before: &Server, after: &Server) -> bool {
 }
 
 /// Returns true if a server forgot or replaced entries of its log in this step.
-pub(crate) fn truncated(before: &Server, after: &Server) -> bool {
+pub(super) fn truncated(before: &Server, after: &Server) -> bool {
     let compacted = after.core.compacted().index;
     before.core.entries().any(|entry| {
         entry.id.index > compacted && after.core.term_at(entry.id.index) != Some(entry.id.term)
@@ -186,7 +186,7 @@ pub(crate) fn truncated(before: &Server, after: &Server) -> bool {
 }
 
 /// Returns the event for an election in `term`.
-pub(crate) fn elected(term: Term) -> Event {
+pub(super) fn elected(term: Term) -> Event {
     match term {
         0 | 1 => Event::ElectedInTerm1,
         2 => Event::ElectedInTerm2,

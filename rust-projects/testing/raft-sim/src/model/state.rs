@@ -15,11 +15,11 @@ use crate::model::rules::Rule;
 pub struct Hashed<T> {
     hash: u64,
     /// The value without its hash.
-    pub value: T,
+    pub(super) value: T,
 }
 
 impl<T: Hash> Hashed<T> {
-    pub(crate) fn new(value: T) -> Arc<Self> {
+    pub(super) fn new(value: T) -> Arc<Self> {
         let hash = BuildHasherDefault::<DefaultHasher>::default().hash_one(&value);
         Arc::new(Self { hash, value })
     }
@@ -48,82 +48,82 @@ pub type Sent = Arc<Hashed<Envelope>>;
 
 /// For each kind of event, how often it may still happen.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
-pub struct Left {
+pub(super) struct Left {
     /// Number of commands that may be proposed.
-    pub commands: u8,
+    pub(super) commands: u8,
     /// Number of crashes that may still happen.
-    pub crashes: u8,
+    pub(super) crashes: u8,
     /// Number of messages that may still be delivered twice.
-    pub duplicates: u8,
+    pub(super) duplicates: u8,
     /// Number of extra heartbeat rounds that leaders may still send.
-    pub heartbeats: u8,
+    pub(super) heartbeats: u8,
     /// Number of reads that clients may still start.
-    pub reads: u8,
+    pub(super) reads: u8,
     /// Number of times that a leader may still resign.
-    pub resignations: u8,
+    pub(super) resignations: u8,
     /// Number of times that a server may still take a snapshot and compact its log.
-    pub snapshots: u8,
+    pub(super) snapshots: u8,
 }
 
 /// A committed log entry, and the term in which it was committed.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
-pub struct Committed {
+pub(super) struct Committed {
     /// The committed entry.
-    pub entry: Entry,
+    pub(super) entry: Entry,
     /// The term of the leader that committed the entry.
-    pub in_term: Term,
+    pub(super) in_term: Term,
 }
 
 /// A state of the whole system.
 #[derive(Clone, Debug, PartialEq, Hash)]
 pub struct State {
     /// The servers. The server with the id `n` is at position `n - 1`.
-    pub servers: Vec<Arc<Hashed<Server>>>,
+    pub(super) servers: Vec<Arc<Hashed<Server>>>,
     /// The messages on the network, ordered by hash. Equal messages are stored only once.
-    pub wire: Vec<Sent>,
+    pub(super) wire: Vec<Sent>,
     /// All entries that any server knows to be committed, from index 1 on.
-    pub committed: Vec<Committed>,
+    pub(super) committed: Vec<Committed>,
     /// For each term, the server that was elected.
-    pub leaders: Vec<(Term, NodeId)>,
+    pub(super) leaders: Vec<(Term, NodeId)>,
     /// Reads without an answer: the id of each read, and the number of committed entries when it
     /// began.
-    pub reads: Vec<(u64, Index)>,
+    pub(super) reads: Vec<(u64, Index)>,
     /// Limits on the events that may still happen.
-    pub left: Left,
+    pub(super) left: Left,
     /// The first rule that was violated on the way to this state.
-    pub broken: Option<Rule>,
+    pub(super) broken: Option<Rule>,
 }
 
 impl State {
     /// Returns server `id`.
     #[must_use]
-    pub fn server(&self, id: NodeId) -> &Server {
+    pub(super) fn server(&self, id: NodeId) -> &Server {
         &self.servers[place(id)].value
     }
 
     /// Returns the ids of all servers.
-    pub fn ids(&self) -> impl Iterator<Item = NodeId> + use<> {
+    pub(super) fn ids(&self) -> impl Iterator<Item = NodeId> + use<> {
         1..=self.servers.len() as u64
     }
 
-    pub(crate) fn put(&mut self, server: Server) {
+    pub(super) fn put(&mut self, server: Server) {
         let place = place(server.core.id());
         self.servers[place] = Hashed::new(server);
     }
 
     /// Adds a message to the network. A message that is already there is not added again.
-    pub(crate) fn send(&mut self, envelope: Envelope) {
+    pub(super) fn send(&mut self, envelope: Envelope) {
         let sent = Hashed::new(envelope);
         if let Err(at) = self.wire.binary_search_by_key(&sent.hash, |held| held.hash) {
             self.wire.insert(at, sent);
         }
     }
 
-    pub(crate) fn remove(&mut self, sent: &Sent) {
+    pub(super) fn remove(&mut self, sent: &Sent) {
         self.wire.retain(|held| held.hash != sent.hash);
     }
 
-    pub(crate) fn breaks(&mut self, rule: Rule) {
+    pub(super) fn breaks(&mut self, rule: Rule) {
         self.broken.get_or_insert(rule);
     }
 }

@@ -46,22 +46,22 @@ pub enum Action {
 #[derive(Debug)]
 pub struct RaftModel {
     /// The state in which each path begins.
-    pub start: State,
+    pub(super) start: State,
     /// The highest term in which a server can start an election.
-    pub max_term: Term,
+    pub(super) max_term: Term,
     /// Maximum number of messages on the network. If there are more, one of them is lost.
-    pub max_in_flight: usize,
+    pub(super) max_in_flight: usize,
     /// Maximum number of bytes of entries in a message, as in `raft::FlowControl`. With 0, each
     /// message contains a single entry.
-    pub max_message_bytes: usize,
+    pub(super) max_message_bytes: usize,
     /// True if pre-votes are sent as messages that can be delayed or lost. Otherwise, a pre-vote
     /// is a single step in which all voters answer at once, which gives fewer states.
-    pub pre_vote_messages: bool,
+    pub(super) pre_vote_messages: bool,
     /// True if a server learns that a write is durable only some time later. Messages that wait
     /// for the write are still sent at once.
-    pub late_completions: bool,
+    pub(super) late_completions: bool,
     /// Number of times that each event has happened.
-    pub seen: Seen,
+    pub(super) seen: Seen,
 }
 
 impl RaftModel {
@@ -221,7 +221,7 @@ impl RaftModel {
         }
     }
 
-    pub(crate) fn input(&self, state: &mut State, id: NodeId, input: Input) {
+    pub(super) fn input(&self, state: &mut State, id: NodeId, input: Input) {
         let before = Arc::clone(&state.servers[usize::try_from(id - 1).expect("servers are few")]);
         let mut server = before.value.clone();
         let out = server.step(input);

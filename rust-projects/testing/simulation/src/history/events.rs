@@ -6,7 +6,7 @@ use crate::history::Call;
 
 /// One end of an operation: its call or its answer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Event {
+pub(super) enum Event {
     /// The call of the operation with this number.
     Called(usize),
     /// The answer to the operation with this number.
@@ -16,7 +16,7 @@ pub(crate) enum Event {
 /// A doubly linked list of events. Nodes are numbered from 1; 0 is both before the first node and
 /// after the last one.
 #[derive(Debug)]
-pub(crate) struct Events {
+pub(super) struct Events {
     events: Vec<Event>,
     next: Vec<usize>,
     previous: Vec<usize>,
@@ -27,12 +27,12 @@ pub(crate) struct Events {
 }
 
 /// The position before the first node and after the last one.
-pub(crate) const END: usize = 0;
+pub(super) const END: usize = 0;
 
 impl Events {
     /// Creates the list of all calls and answers. If their times are equal, calls come before
     /// answers, so that the operations count as concurrent.
-    pub(crate) fn of(calls: &[Call]) -> Self {
+    pub(super) fn of(calls: &[Call]) -> Self {
         let mut moments = Vec::with_capacity(calls.len() * 2);
         for (number, call) in calls.iter().enumerate() {
             moments.push((call.called, 0, Event::Called(number)));
@@ -65,27 +65,27 @@ impl Events {
 
     /// Returns true if the list contains no answer any more: the search has ordered every answered
     /// operation.
-    pub(crate) fn all_answered_are_taken(&self) -> bool {
+    pub(super) fn all_answered_are_taken(&self) -> bool {
         self.answers == 0
     }
 
     /// Returns the next node, or [`END`] after the last one. The first node follows [`END`].
-    pub(crate) fn after(&self, node: usize) -> usize {
+    pub(super) fn after(&self, node: usize) -> usize {
         self.next[node]
     }
 
     /// Returns the event at `node`, which must not be [`END`].
-    pub(crate) fn at(&self, node: usize) -> Event {
+    pub(super) fn at(&self, node: usize) -> Event {
         self.events[node - 1]
     }
 
     /// Returns the node with the call of operation `number`.
-    pub(crate) fn call_of(&self, number: usize) -> usize {
+    pub(super) fn call_of(&self, number: usize) -> usize {
         self.places[number].0
     }
 
     /// Removes the call and the answer of operation `number` from the list.
-    pub(crate) fn take(&mut self, number: usize) {
+    pub(super) fn take(&mut self, number: usize) {
         let (call, answer) = self.places[number];
         self.unlink(call);
         if let Some(answer) = answer {
@@ -96,7 +96,7 @@ impl Events {
 
     /// Puts the call and the answer of operation `number` back into the list. This must be the
     /// operation that was removed last.
-    pub(crate) fn put_back(&mut self, number: usize) {
+    pub(super) fn put_back(&mut self, number: usize) {
         let (call, answer) = self.places[number];
         if let Some(answer) = answer {
             self.link(answer);

@@ -91,7 +91,7 @@ pub enum Verdict {
 }
 
 /// The value of a key.
-pub(crate) type State = Option<i64>;
+type State = Option<i64>;
 
 impl Operation {
     /// Returns the state after the operation, and its answer. A sum that does not fit in 64 bits

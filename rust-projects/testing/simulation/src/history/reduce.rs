@@ -7,15 +7,15 @@ use crate::history::{Call, Operation, Told};
 
 /// A simplified history.
 #[derive(Debug)]
-pub(crate) struct Reduced {
+pub(super) struct Reduced {
     /// The calls that can influence the result of the search.
-    pub(crate) calls: Vec<Call>,
+    pub(super) calls: Vec<Call>,
     /// True if each value is written by one [`Operation::Set`] and by nothing else.
-    pub(crate) values_are_unique: bool,
+    pub(super) values_are_unique: bool,
 }
 
 /// Simplifies a history. Returns `None` if an answer contains a value that was never written.
-pub(crate) fn reduce(calls: &[Call]) -> Option<Reduced> {
+pub(super) fn reduce(calls: &[Call]) -> Option<Reduced> {
     let increments = calls
         .iter()
         .any(|call| call.operation == Operation::Increment);

@@ -1,4 +1,4 @@
-//! The tests of `history`.
+//! The tests of the linearizability checker.
 
 #![allow(clippy::unwrap_used, reason = "every function here is part of a test")]
 
