@@ -13,6 +13,8 @@ use proptest::collection::vec;
 use proptest::prelude::*;
 use storage::{Batch, Direction, Engine, KeyRange, MemoryEngine, Reader};
 
+use crate::support::test_size;
+
 const KEYS: [&str; 4] = ["a", "aaaaaaaa", "aaaaaaaaa", "b"];
 /// Number of transactions. They start at odd timestamps and commit at even ones, so that no start
 /// equals a commit.
@@ -413,6 +415,8 @@ fn collect_all(engine: &MemoryEngine, safe_point: Timestamp) {
 }
 
 proptest! {
+    #![proptest_config(ProptestConfig::with_cases(test_size(ProptestConfig::default().cases)))]
+
     #[test]
     fn garbage_collection_does_not_change_reads_at_the_safe_point(
         requests in vec(requests(), 1..40), safe_point in 0..2 * TRANSACTIONS + 8

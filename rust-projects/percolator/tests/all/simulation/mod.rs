@@ -14,6 +14,7 @@ mod world;
 use percolator::MvccReader;
 use storage::{Direction, KeyRange};
 
+use crate::support::test_size;
 use checker::Committed;
 use world::{Counters, Faults, World};
 
@@ -103,10 +104,10 @@ fn number(variable: &str) -> Option<u64> {
 
 /// Runs the simulation with `count` seeds, unless the environment chooses others. Checks that each
 /// of `events` has happened.
-fn run_seeds(faults: Faults, count: u64, events: &[&str]) {
+fn run_seeds(faults: Faults, count: u32, events: &[&str]) {
     let seeds = match number("KEYPROOF_TXN_SEED") {
         Some(seed) => seed..seed + 1,
-        None => 0..number("KEYPROOF_TXN_SEEDS").unwrap_or(count),
+        None => 0..number("KEYPROOF_TXN_SEEDS").unwrap_or(count.into()),
     };
     let mut counters = Counters::default();
     let all = seeds.end - seeds.start > 1;
@@ -148,7 +149,7 @@ fn clients_observe_snapshot_isolation_despite_all_faults() {
         "clients that stood still",
         "runs that left locks",
     ];
-    run_seeds(FAULTS, 80, &events);
+    run_seeds(FAULTS, test_size(80), &events);
 }
 
 #[test]
@@ -164,7 +165,7 @@ fn clients_observe_no_anomaly_after_unusual_requests() {
         "ranges deleted",
         "invented timestamps refused",
     ];
-    run_seeds(faults, 20, &events);
+    run_seeds(faults, test_size(20), &events);
 }
 
 #[test]

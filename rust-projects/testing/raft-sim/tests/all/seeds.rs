@@ -16,14 +16,14 @@ fn violation(seed: u64) -> Option<String> {
     Some(format!("{violation}: {options}"))
 }
 
-/// The environment variable `KEYPROOF_SIM_SEEDS` sets the number of seeds. The default is 20, or
+/// The environment variable `KEYPROOF_SIM_SEEDS` sets the number of seeds. The default is 8, or
 /// 200 with `KEYPROOF_FULL_TESTS=1`.
 #[test]
 fn every_invariant_holds_for_all_seeds() {
     let seeds = match std::env::var("KEYPROOF_SIM_SEEDS") {
         Ok(text) => text.parse().expect("KEYPROOF_SIM_SEEDS is a number"),
         Err(_) if std::env::var_os("KEYPROOF_FULL_TESTS").is_some() => 200,
-        Err(_) => 20,
+        Err(_) => 8,
     };
     assert!(seeds > 0, "KEYPROOF_SIM_SEEDS is 0: no seed would run");
     let cores = thread::available_parallelism().map_or(1, |cores| cores.get() as u64);
