@@ -6,6 +6,7 @@ use bytes::Bytes;
 use rand::rngs::SmallRng;
 use rand::seq::SliceRandom;
 use rand::{Rng, RngCore, SeedableRng};
+use serde::{Deserialize, Serialize};
 use storage::Batch;
 
 /// Length of the keys of [`Pairs`], in bytes.
@@ -15,6 +16,43 @@ pub(crate) const VALUE_BYTES: usize = 100;
 /// Size of the random data from which all values are cut, in bytes. Random values cannot be
 /// compressed, and the shared data needs little memory.
 const POOL_BYTES: usize = 1 << 20;
+
+/// The sizes of the measurements.
+#[derive(Debug, Clone, Copy, Default, Serialize, Deserialize)]
+pub(crate) struct Scale {
+    /// Number of pairs with keys of 24 bytes and values of 100 bytes.
+    pub(crate) pairs: usize,
+    /// Number of pairs per batch.
+    pub(crate) batch: usize,
+    /// Number of pairs with keys and values of up to 100,000 bytes.
+    pub(crate) large_pairs: usize,
+    /// Number of times that every value is overwritten.
+    pub(crate) rounds: usize,
+    /// Number of requests to a server without pipelining.
+    pub(crate) requests: usize,
+    /// Number of requests to a server with pipelining.
+    pub(crate) pipelined_requests: usize,
+}
+
+impl Scale {
+    pub(crate) const FULL: Self = Self {
+        pairs: 1_000_000,
+        batch: 1000,
+        large_pairs: 1000,
+        rounds: 5,
+        requests: 100_000,
+        pipelined_requests: 1_000_000,
+    };
+
+    pub(crate) const QUICK: Self = Self {
+        pairs: 20_000,
+        batch: 1000,
+        large_pairs: 50,
+        rounds: 2,
+        requests: 5_000,
+        pipelined_requests: 20_000,
+    };
+}
 
 /// Random keys of 24 bytes with values of 100 bytes.
 pub(crate) struct Pairs {

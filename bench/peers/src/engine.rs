@@ -3,15 +3,41 @@
 use rand::SeedableRng;
 use rand::rngs::SmallRng;
 use rand::seq::SliceRandom;
+use serde::{Deserialize, Serialize};
 
 use super::data::{Pairs, large_pairs};
+use super::error::Result;
 use super::job::{Figures, Job, Order, disk_bytes, figures, memory, timed};
 use super::report::Section;
+use super::settings::{Bench, in_turn};
 use super::stores::{Name, all_right};
-use super::{Bench, Result, in_turn};
 
 /// Maximum length of the large keys and values, in bytes.
 const LONGEST: usize = 100_000;
+
+/// A measurement of one engine.
+#[derive(Debug, Serialize, Deserialize)]
+pub(crate) enum EngineJob {
+    /// Write pairs in batches, flush them, and read them in random order.
+    PutBatches(Name),
+    /// Write pairs one by one, then flush them. If `buffered` is true, the engine collects the
+    /// pairs in its own memory before it writes them.
+    PutSingles { engine: Name, buffered: bool },
+    /// Write large pairs, flush them, and read them in random order.
+    Large(Name),
+}
+
+impl Job for EngineJob {
+    const VERB: &str = "engine-job";
+
+    fn run(order: &Order<Self>) -> Result<Figures> {
+        match order.job {
+            Self::PutBatches(engine) => put_batches(order, engine),
+            Self::PutSingles { engine, buffered } => put_singles(order, engine, buffered),
+            Self::Large(engine) => large(order, engine),
+        }
+    }
+}
 
 /// Measures all engines.
 pub(crate) fn section(bench: &Bench, section: &mut Section) -> Result<()> {
@@ -19,20 +45,20 @@ pub(crate) fn section(bench: &Bench, section: &mut Section) -> Result<()> {
         for name in in_turn(run, &Name::ALL) {
             let mut all = Figures::new();
             let mut jobs = vec![
-                Job::PutBatches(name),
-                Job::PutSingles {
+                EngineJob::PutBatches(name),
+                EngineJob::PutSingles {
                     engine: name,
                     buffered: false,
                 },
             ];
             if name.has_choice_of_buffering() {
-                jobs.push(Job::PutSingles {
+                jobs.push(EngineJob::PutSingles {
                     engine: name,
                     buffered: true,
                 });
             }
             if name.takes_long_keys() {
-                jobs.push(Job::Large(name));
+                jobs.push(EngineJob::Large(name));
             }
             for job in jobs {
                 all.extend(bench.child(run, job)?);
@@ -44,7 +70,7 @@ pub(crate) fn section(bench: &Bench, section: &mut Section) -> Result<()> {
 }
 
 /// Writes pairs in batches, flushes them, and reads them in random order.
-pub(crate) fn put_batches(order: &Order, engine: Name) -> Result<Figures> {
+fn put_batches(order: &Order<EngineJob>, engine: Name) -> Result<Figures> {
     let (count, batch) = (order.scale.pairs, order.scale.batch);
     let pairs = Pairs::new(count, order.seed);
     let reads = pairs.shuffled(!order.seed);
@@ -79,7 +105,7 @@ pub(crate) fn put_batches(order: &Order, engine: Name) -> Result<Figures> {
 
 /// Writes pairs one by one, then flushes them. If `buffered` is true, the engine collects the pairs
 /// in its own memory before it writes them.
-pub(crate) fn put_singles(order: &Order, engine: Name, buffered: bool) -> Result<Figures> {
+fn put_singles(order: &Order<EngineJob>, engine: Name, buffered: bool) -> Result<Figures> {
     let count = order.scale.pairs;
     let pairs = Pairs::new(count, order.seed);
     let mut store = engine.open(&order.dir, buffered)?;
@@ -102,7 +128,7 @@ pub(crate) fn put_singles(order: &Order, engine: Name, buffered: bool) -> Result
 }
 
 /// Writes large pairs, flushes them, and reads them in random order.
-pub(crate) fn large(order: &Order, engine: Name) -> Result<Figures> {
+fn large(order: &Order<EngineJob>, engine: Name) -> Result<Figures> {
     let count = order.scale.large_pairs;
     let mut pairs = large_pairs(count, LONGEST, order.seed);
     let bytes: usize = pairs

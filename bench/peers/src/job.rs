@@ -1,101 +1,58 @@
 //! Measurements that each run in their own process, so that they share no memory or cache: `bench
-//! child ORDER`.
+//! VERB ORDER`.
 //!
 //! The parent passes an [`Order`] as JSON in the arguments, and reads the results as a line of JSON
 //! from stdout.
 
 use std::collections::BTreeMap;
+use std::fmt::Debug;
 use std::fs;
 use std::io::{BufRead, BufReader, Write};
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::time::Instant;
 
+use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
-use super::stores::Name;
-#[cfg(feature = "zk")]
-use super::zk;
-use super::{Result, Scale, doing, engine, open, writers};
+use super::data::Scale;
+use super::error::{Result, doing};
 
 /// Results of a measurement: values by name. The names contain the units.
 pub(crate) type Figures = BTreeMap<String, f64>;
 
-/// The kinds of measurements.
-#[derive(Debug, Clone, Serialize, Deserialize)]
-pub(crate) enum Job {
-    /// Write pairs in batches, flush them, and read them in random order.
-    PutBatches(Name),
-    /// Write pairs one by one, then flush them. If `buffered` is true, the engine collects the
-    /// pairs in its own memory before it writes them.
-    PutSingles { engine: Name, buffered: bool },
-    /// Write large pairs, flush them, and read them in random order.
-    Large(Name),
-    /// Append 100 bytes to a file and sync it, many times.
-    Syncs,
-    /// Write from many threads with the sync policy `Always`.
-    Writers,
-    /// Write from many threads with the sync policy `Always` while compaction runs.
-    WritersAndCompaction,
-    /// Fill a store and close it. With `crash`, do not close it, but wait to be killed.
-    Fill { crash: bool },
-    /// Open an existing store that contains `pairs` pairs.
-    Open { pairs: usize },
-    /// Overwrite all values several times, and measure the disk space.
-    Overwrite,
-    /// Measure an operation on zero-knowledge proofs.
-    #[cfg(feature = "zk")]
-    Zk {
-        circuit: zk::Circuit,
-        task: zk::Task,
-    },
+/// A kind of measurement that runs in its own process.
+pub(crate) trait Job: Debug + Serialize + DeserializeOwned {
+    /// First argument of the process. The second argument is the [`Order`] as JSON.
+    const VERB: &str;
+
+    /// Runs the measurement in this process.
+    fn run(order: &Order<Self>) -> Result<Figures>;
 }
 
 /// A measurement to run, with its sizes, its directory and the seed of its data.
 #[derive(Debug, Clone, Serialize, Deserialize)]
-pub(crate) struct Order {
-    pub(crate) job: Job,
+pub(crate) struct Order<J> {
+    pub(crate) job: J,
     pub(crate) scale: Scale,
     pub(crate) dir: PathBuf,
     pub(crate) seed: u64,
 }
 
-/// First argument of a process that runs a measurement. The second argument is the [`Order`] as
-/// JSON.
-pub(crate) const CHILD: &str = "child";
-/// Line that [`Job::Fill`] prints when it is ready to be killed.
+/// Line that a job prints when it is ready to be killed.
 const READY: &str = "ready";
 
 /// Runs the measurement that `order` describes as JSON, and prints the results.
-pub(crate) fn run_child(order: &str) -> Result<()> {
-    let order: Order =
+pub(crate) fn run_child<J: Job>(order: &str) -> Result<()> {
+    let order: Order<J> =
         serde_json::from_str(order).map_err(doing("parse the description of a measurement"))?;
-    let figures = run(&order)?;
+    let figures = J::run(&order)?;
     println!("{}", serde_json::to_string(&figures)?);
     Ok(())
 }
 
-fn run(order: &Order) -> Result<Figures> {
-    match order.job {
-        Job::PutBatches(engine) => engine::put_batches(order, engine),
-        Job::PutSingles { engine, buffered } => engine::put_singles(order, engine, buffered),
-        Job::Large(engine) => engine::large(order, engine),
-        Job::Syncs => writers::syncs(order),
-        Job::Writers => writers::writers(order),
-        Job::WritersAndCompaction => writers::during_compaction(order),
-        Job::Fill { crash } => open::fill(order, || {
-            if crash {
-                wait_for_the_end();
-            }
-        }),
-        Job::Open { pairs } => open::open(&order.dir, pairs),
-        Job::Overwrite => open::overwrite(order),
-        #[cfg(feature = "zk")]
-        Job::Zk { circuit, task } => zk::run_task(circuit, task, &order.dir),
-    }
-}
-
-fn wait_for_the_end() {
+/// Tells the parent process that it can kill this one: see [`crash`].
+pub(crate) fn wait_for_the_end() {
     println!("{READY}");
     let _ = std::io::stdout().flush();
     // Wait until the parent kills this process. If the parent ends first, the pipe closes and this
@@ -104,7 +61,7 @@ fn wait_for_the_end() {
 }
 
 /// Runs the measurement `order` in a new process, and returns the results.
-pub(crate) fn measure(order: &Order) -> Result<Figures> {
+pub(crate) fn measure(order: &Order<impl Job>) -> Result<Figures> {
     let output = command(order)?.output();
     let output = output.map_err(doing("run a measurement"))?;
     if !output.status.success() {
@@ -117,7 +74,7 @@ pub(crate) fn measure(order: &Order) -> Result<Figures> {
 
 /// Runs the measurement `order` in a new process, and kills the process with SIGKILL when it is
 /// ready.
-pub(crate) fn crash(order: &Order) -> Result<()> {
+pub(crate) fn crash(order: &Order<impl Job>) -> Result<()> {
     let child = command(order)?
         .stdin(Stdio::piped())
         .stdout(Stdio::piped())
@@ -140,12 +97,12 @@ pub(crate) fn crash(order: &Order) -> Result<()> {
 }
 
 /// Waits until the disk is idle, and returns the command that runs `order`.
-pub(crate) fn command(order: &Order) -> Result<Command> {
+pub(crate) fn command<J: Job>(order: &Order<J>) -> Result<Command> {
     quiet_disk();
     fs::create_dir_all(&order.dir).map_err(doing("create a directory"))?;
     // Start the program that is running now, even if its file was replaced in the meantime.
     let mut command = Command::new("/proc/self/exe");
-    command.arg(CHILD).arg(serde_json::to_string(order)?);
+    command.arg(J::VERB).arg(serde_json::to_string(order)?);
     command.stderr(Stdio::inherit());
     Ok(command)
 }
@@ -189,19 +146,6 @@ pub(crate) fn disk_bytes(dir: &Path) -> Result<u64> {
         };
     }
     Ok(total)
-}
-
-#[cfg(test)]
-impl Order {
-    /// Returns an [`Order`] for tests that call a measurement's function directly.
-    pub(crate) fn test(dir: &Path, scale: Scale) -> Self {
-        Self {
-            job: Job::Syncs,
-            scale,
-            dir: dir.to_owned(),
-            seed: 1,
-        }
-    }
 }
 
 #[cfg(test)]

@@ -5,8 +5,7 @@ use std::path::Path;
 use std::process::Command;
 
 use serde::Serialize;
-
-use crate::root;
+use test_support::root;
 
 /// The machine and the commit of a measurement. Values that cannot be determined are "unknown".
 #[derive(Debug, Clone, Default, Serialize)]

@@ -4,16 +4,18 @@
 use std::path::Path;
 use std::time::Duration;
 
+use serde::{Deserialize, Serialize};
 use storage::kvs::LogEngine;
+use storage::log::temporary_path;
 use storage::{Batch, Durability, Engine, SyncPolicy};
 use test_support::poll;
 
 use super::data::{KEY_BYTES, Pairs, VALUE_BYTES};
+use super::error::{Result, wrong};
 use super::job::{self, Figures, Job, Order, disk_bytes, figures, memory, timed};
 use super::report::Section;
+use super::settings::Bench;
 use super::stores::open_kvs;
-use super::writers::has_unnamed_output;
-use super::{Bench, Result, wrong};
 
 /// Number of pairs per batch.
 const BATCH: usize = 1000;
@@ -23,26 +25,49 @@ const CLEAN: &str = "after a clean close";
 const CRASH: &str = "after a crash";
 const OVERWRITE: &str = "overwriting";
 
+/// A step of this comparison.
+#[derive(Debug, Serialize, Deserialize)]
+pub(crate) enum OpenJob {
+    /// Fill a store and close it. With `crash`, do not close it, but wait to be killed.
+    Fill { crash: bool },
+    /// Open an existing store that contains `pairs` pairs.
+    Open { pairs: usize },
+    /// Overwrite all values several times, and measure the disk space.
+    Overwrite,
+}
+
+impl Job for OpenJob {
+    const VERB: &str = "open-job";
+
+    fn run(order: &Order<Self>) -> Result<Figures> {
+        match order.job {
+            Self::Fill { .. } => fill(order),
+            Self::Open { pairs } => open(&order.dir, pairs),
+            Self::Overwrite => overwrite(order),
+        }
+    }
+}
+
 /// Measures how long it takes to open a store, and how much disk space a store needs after all
 /// values were overwritten.
 pub(crate) fn section(bench: &Bench, section: &mut Section) -> Result<()> {
     let pairs = bench.scale.pairs;
     for run in 0..bench.runs {
-        let empty = bench.child(run, Job::Open { pairs: 0 })?["rss_bytes"];
+        let empty = bench.child(run, OpenJob::Open { pairs: 0 })?["rss_bytes"];
         for (subject, crash) in [(CLEAN, false), (CRASH, true)] {
             let dir = bench.temporary()?;
-            let fill = bench.order(run, Job::Fill { crash }, dir.path());
+            let fill = bench.order(run, OpenJob::Fill { crash }, dir.path());
             if crash {
                 job::crash(&fill)?;
             } else {
                 job::measure(&fill)?;
             }
-            let mut all = job::measure(&bench.order(run, Job::Open { pairs }, dir.path()))?;
+            let mut all = job::measure(&bench.order(run, OpenJob::Open { pairs }, dir.path()))?;
             let per_key = (all["rss_bytes"] - empty) / pairs as f64 - KEY_BYTES as f64;
             all.insert("bytes_per_key".into(), per_key);
             section.add(run, subject, all);
         }
-        let all = bench.child(run, Job::Overwrite)?;
+        let all = bench.child(run, OpenJob::Overwrite)?;
         section.add(run, OVERWRITE, all);
     }
     Ok(())
@@ -65,18 +90,20 @@ fn put_all(
     Ok(())
 }
 
-/// Fills a store and closes it. Calls `written` between the last write and the close.
-pub(crate) fn fill(order: &Order, written: impl FnOnce()) -> Result<Figures> {
+/// Fills a store, and closes it or waits to be killed.
+fn fill(order: &Order<OpenJob>) -> Result<Figures> {
     let pairs = Pairs::new(order.scale.pairs, order.seed);
     let engine = open_kvs(&order.dir, SyncPolicy::Never)?;
     put_all(&engine, &pairs, 0, || Ok(()))?;
-    written();
+    if let OpenJob::Fill { crash: true } = order.job {
+        job::wait_for_the_end();
+    }
     engine.close()?;
     Ok(Figures::new())
 }
 
 /// Opens a store and measures the time and the memory. Fails unless the store has `count` keys.
-pub(crate) fn open(dir: &Path, count: usize) -> Result<Figures> {
+fn open(dir: &Path, count: usize) -> Result<Figures> {
     let (engine, open_s) = timed(|| open_kvs(dir, SyncPolicy::Always))?;
     let (rss, most) = (memory("VmRSS"), memory("VmHWM"));
     let keys = engine.stats().keys;
@@ -96,7 +123,7 @@ pub(crate) fn open(dir: &Path, count: usize) -> Result<Figures> {
 }
 
 /// Overwrites all values several times and measures the disk space.
-pub(crate) fn overwrite(order: &Order) -> Result<Figures> {
+fn overwrite(order: &Order<OpenJob>) -> Result<Figures> {
     let dir = &order.dir;
     let pairs = Pairs::new(order.scale.pairs, order.seed);
     let engine = open_kvs(dir, SyncPolicy::Never)?;
@@ -135,10 +162,27 @@ pub(crate) fn overwrite(order: &Order) -> Result<Figures> {
     ]))
 }
 
+/// Returns true if the directory contains the unfinished output file of a compaction.
+fn has_unnamed_output(dir: &Path) -> bool {
+    std::fs::read_dir(dir).is_ok_and(|mut entries| {
+        entries.any(|entry| entry.is_ok_and(|entry| entry.path() == temporary_path(&entry.path())))
+    })
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::Scale;
+    use crate::data::Scale;
+
+    #[test]
+    fn running_compaction_is_detected_by_its_temporary_file() {
+        let dir = tempfile::tempdir().unwrap();
+        let segment = storage::log::segment_path(dir.path(), 7);
+        std::fs::write(&segment, "").unwrap();
+        assert!(!has_unnamed_output(dir.path()));
+        std::fs::write(temporary_path(&segment), "").unwrap();
+        assert!(has_unnamed_output(dir.path()));
+    }
 
     #[test]
     fn benchmark_of_opening_a_store_fails_if_a_key_is_missing() {
@@ -147,7 +191,13 @@ mod tests {
             pairs: 2500,
             ..Scale::QUICK
         };
-        fill(&Order::test(dir.path(), scale), || ()).unwrap();
+        let order = Order {
+            job: OpenJob::Fill { crash: false },
+            scale,
+            dir: dir.path().into(),
+            seed: 1,
+        };
+        fill(&order).unwrap();
         let figures = open(dir.path(), 2500).unwrap();
         assert!(figures["open_s"] > 0.0);
         assert!(open(dir.path(), 2501).is_err());

@@ -6,9 +6,10 @@ use std::path::PathBuf;
 
 use serde::Serialize;
 
+use super::data::Scale;
+use super::error::{Result, doing};
 use super::job::Figures;
 use super::machine::Machine;
-use super::{Result, Scale, doing};
 
 /// The results of all comparisons that one command runs.
 #[derive(Debug, Default)]

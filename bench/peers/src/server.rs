@@ -13,9 +13,10 @@ use rustix::fs::{Advice, fadvise};
 use tempfile::TempDir;
 use test_support::{DEADLINE, Process, free_ports, is_installed, poll};
 
+use super::error::{Result, doing, wrong};
 use super::job::{Figures, quiet_disk};
 use super::report::Section;
-use super::{Bench, Result, doing, in_turn, wrong};
+use super::settings::{Bench, in_turn};
 
 const KVS: &str = "kvs-server";
 const VALKEY: &str = "valkey-server";

@@ -13,7 +13,7 @@ use serde::{Deserialize, Serialize};
 use storage::kvs::{LogEngine, Options};
 use storage::{Batch, Durability, Engine, Limits, Reader, SyncPolicy};
 
-use super::{Result, wrong};
+use super::error::{Result, wrong};
 
 /// Cache size of every engine in bytes. It is the largest default size among the engines that are
 /// compared with ours.

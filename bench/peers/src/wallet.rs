@@ -14,10 +14,11 @@ use smart_contracts::abi::Mixer;
 use tempfile::TempDir;
 use test_support::{Anvil, RpcProxy};
 
+use crate::error::{Result, wrong};
 use crate::job::{Figures, figures};
 use crate::report::Section;
+use crate::settings::{Bench, in_turn};
 use crate::zk::process;
-use crate::{Bench, Result, in_turn, wrong};
 
 /// The first of anvil's accounts.
 const ACCOUNT: &str = "0xf39Fd6e51aad88F6F4ce6aB8827279cffFb92266";
@@ -34,10 +35,9 @@ pub(crate) struct Options {
 }
 
 /// Measures the commands with both pools.
-pub(crate) fn section(bench: &Bench, section: &mut Section) -> Result<()> {
+pub(crate) fn section(bench: &Bench, options: &Options, section: &mut Section) -> Result<()> {
     let program = bench.zk_prove()?;
-    let deposits = bench
-        .wallet
+    let deposits = options
         .deposits
         .unwrap_or(if bench.quick { 50 } else { 10_000 });
     let (large, empty) = (

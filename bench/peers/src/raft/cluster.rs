@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 use resp::Reply;
 
 use super::etcd::Etcd;
-use crate::{Error, Result};
+use crate::error::{Error, Result};
 use test_support::{Info, Process, Resp, free_addrs, initial_token, node_command};
 
 /// Number of nodes in a cluster.
@@ -145,6 +145,7 @@ impl Cluster {
     }
 
     /// Returns the addresses at which the nodes serve other nodes and TiKV clients.
+    #[cfg(feature = "tikv")]
     pub(crate) fn peer_addrs(&self) -> Vec<String> {
         self.addrs.iter().map(|addr| addr[1].to_string()).collect()
     }

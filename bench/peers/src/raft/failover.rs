@@ -11,7 +11,7 @@ use tokio::sync::mpsc;
 use tokio::task::JoinSet;
 
 use super::cluster::{Cluster, Connection, Way};
-use crate::Result;
+use crate::error::Result;
 
 /// Interval between two writes to a node. The measured time is not more precise than this interval.
 const EVERY: Duration = Duration::from_millis(5);

@@ -9,17 +9,19 @@
 mod cluster;
 mod etcd;
 mod failover;
-mod load;
 
 use std::time::Duration;
 
 use tokio::runtime::Runtime;
 
+use self::cluster::Connection;
 pub(crate) use self::cluster::{Cluster, Setup, Side};
-use self::load::Work;
+use super::data::VALUE_BYTES;
+use super::error::{Result, doing, wrong};
 use super::job::{Figures, quiet_disk};
+use super::load::{Client, Load, Pair};
 use super::report::Section;
-use super::{Bench, Result, doing, in_turn};
+use super::settings::{Bench, in_turn};
 
 /// Numbers of concurrent writing clients.
 const WRITERS: [usize; 4] = [1, 16, 64, 256];
@@ -60,24 +62,32 @@ fn installed(setups: &[Setup], section: &mut Section) -> Vec<Setup> {
 pub(crate) fn load(bench: &Bench, section: &mut Section) -> Result<()> {
     let kvs_node = test_support::build("kvs-node")?;
     let runtime = Runtime::new().map_err(doing("start tokio"))?;
-    let length = Duration::from_secs_f64(if bench.quick { 0.3 } else { 8.0 });
-    let spans = (length / 4, length);
+    let load = Load {
+        keys: 10_000,
+        keys_per_operation: 1,
+        duration: Duration::from_secs_f64(if bench.quick { 0.3 } else { 8.0 }),
+        seed: 1,
+    };
     let setups = installed(&Side::ALL.map(Setup::default_of), section);
     for run in 0..bench.runs {
         for setup in in_turn(run, &setups) {
             let side = setup.side.text();
+            eprintln!("bench: run {}: {side}", run + 1);
             let dir = bench.temporary()?;
             quiet_disk();
             let figures = runtime.block_on(async {
                 let cluster = Cluster::start(setup, &kvs_node, dir.path()).await?;
                 let mut figures = Figures::new();
-                for clients in WRITERS {
-                    eprintln!("bench: run {}: {side}, {clients} clients write", run + 1);
-                    figures.extend(load::drive(&cluster, Work::Put, clients, spans).await?);
+                for count in WRITERS {
+                    let writers = connect(&cluster, count, LeaderClient::Writer).await?;
+                    figures.extend(load.measure(&format!("put_{count}"), writers).await?);
                 }
-                load::fill(&cluster).await?;
-                eprintln!("bench: run {}: {side}, {READERS} clients read", run + 1);
-                figures.extend(load::drive(&cluster, Work::Get, READERS, spans).await?);
+
+                let writers = connect(&cluster, READERS, LeaderClient::Writer).await?;
+                load.fill(writers).await?;
+                let readers = connect(&cluster, READERS, LeaderClient::Reader).await?;
+                figures.extend(load.measure(&format!("get_{READERS}"), readers).await?);
+
                 cluster.stop()?;
                 Result::Ok(figures)
             })?;
@@ -114,4 +124,40 @@ pub(crate) fn fail_over(bench: &Bench, section: &mut Section) -> Result<()> {
         }
     }
     Ok(())
+}
+
+/// A client with its own connection to the leader.
+enum LeaderClient {
+    Writer(Connection),
+    Reader(Connection),
+}
+
+impl Client for LeaderClient {
+    async fn execute(&mut self, pairs: Vec<Pair>) -> Result<bool> {
+        for (key, value) in pairs {
+            match self {
+                Self::Writer(connection) => connection.put(&key, &value).await?,
+                Self::Reader(connection) => {
+                    let length = connection.get(&key).await?;
+                    if length != Some(VALUE_BYTES) {
+                        return Err(wrong(format!("a value has the length {length:?}")));
+                    }
+                }
+            }
+        }
+        Ok(true)
+    }
+}
+
+async fn connect(
+    cluster: &Cluster,
+    count: usize,
+    role: fn(Connection) -> LeaderClient,
+) -> Result<Vec<LeaderClient>> {
+    let leader = cluster.leader().await?;
+    let mut clients = Vec::new();
+    for _ in 0..count {
+        clients.push(role(cluster.connect(leader).await?));
+    }
+    Ok(clients)
 }

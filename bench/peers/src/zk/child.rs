@@ -15,8 +15,9 @@ use serde::{Deserialize, Serialize};
 use super::arkworks;
 use super::circuits::Circuit;
 use super::files::{self, Files};
-use crate::job::{Figures, figures, memory, timed};
-use crate::{Result, report};
+use crate::error::Result;
+use crate::job::{Figures, Job, Order, figures, memory, timed};
+use crate::report;
 
 /// Number of measured verifications. A verification takes little time.
 const VERIFICATIONS: usize = 10;
@@ -35,8 +36,23 @@ pub(crate) enum Task {
     ArkworksCommand,
 }
 
+/// A task for one circuit.
+#[derive(Debug, Serialize, Deserialize)]
+pub(crate) struct ProofJob {
+    pub(super) circuit: Circuit,
+    pub(super) task: Task,
+}
+
+impl Job for ProofJob {
+    const VERB: &str = "proof-job";
+
+    fn run(order: &Order<Self>) -> Result<Figures> {
+        run(order.job.circuit, order.job.task, &order.dir)
+    }
+}
+
 /// Runs `task` for a circuit, whose files are in `dir`.
-pub(crate) fn run(circuit: Circuit, task: Task, dir: &Path) -> Result<Figures> {
+fn run(circuit: Circuit, task: Task, dir: &Path) -> Result<Figures> {
     let files = Files::of(circuit, dir);
     let mut all;
     match task {

@@ -15,7 +15,7 @@ use proof::r1cs::{R1cs, Term};
 use proof::statement::Statement;
 use serde::{Deserialize, Serialize};
 
-use crate::Result;
+use crate::error::Result;
 
 /// The measured circuits.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]

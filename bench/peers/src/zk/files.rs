@@ -12,8 +12,8 @@ use proof::setup;
 use proof::verify::Verifier;
 
 use super::circuits::Circuit;
+use crate::error::{Result, doing, wrong};
 use crate::job::{Figures, figures};
-use crate::{Result, doing, wrong};
 
 /// Paths of a circuit's files.
 #[derive(Debug, Clone)]

@@ -8,7 +8,7 @@ use std::path::Path;
 use std::process::{Command, Stdio};
 use std::time::Instant;
 
-use crate::{Result, doing};
+use crate::error::{Result, doing};
 
 /// Time and memory that a program needed.
 #[derive(Debug, Clone, Copy)]

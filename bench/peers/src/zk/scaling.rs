@@ -6,12 +6,15 @@
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
+use super::child::{ProofJob, Task};
+use super::circuits::Circuit;
 use super::files::Files;
 use super::plot::{self, Line};
-use super::{Circuit, Task, measure_command, measure_zk_prove, snarkjs, snarkjs_command};
-use crate::job::{self, Figures, Job};
+use super::programs::{measure_command, measure_zk_prove, snarkjs, snarkjs_command};
+use crate::error::{Result, doing};
+use crate::job::{self, Figures};
 use crate::report::{Section, median};
-use crate::{Bench, Result, doing, in_turn};
+use crate::settings::{Bench, in_turn};
 
 /// The name of the measured quantity, the title of its plot, its unit, and the plot's file.
 const PLOTS: [(&str, &str, f64, &str); 3] = [
@@ -76,7 +79,7 @@ impl Prover {
             Self::Keyproof(program) => return measure_zk_prove(program, &files, output.path()),
             Self::Arkworks => {
                 let task = Task::ArkworksCommand;
-                job::command(&bench.order(0, Job::Zk { circuit, task }, dir))?
+                job::command(&bench.order(0, ProofJob { circuit, task }, dir))?
             }
             Self::Snarkjs(package) => snarkjs_command(package, &files),
             Self::Rapidsnark(program) => {
@@ -91,8 +94,11 @@ impl Prover {
 }
 
 /// Measures all installed provers with circuits of growing size.
-pub(crate) fn section(bench: &Bench, section: &mut Section) -> Result<()> {
-    let options = &bench.scaling;
+pub(crate) fn section(
+    bench: &Bench,
+    options: &ScalingOptions,
+    section: &mut Section,
+) -> Result<()> {
     let mut provers = installed(bench, section)?;
     let names: Vec<_> = provers.iter().map(Prover::name).collect();
     let sizes: Vec<u32> = if bench.quick {
@@ -104,7 +110,7 @@ pub(crate) fn section(bench: &Bench, section: &mut Section) -> Result<()> {
         let (circuit, dir) = (Circuit::Synthetic { domain_log2 }, bench.temporary()?);
         let named = |(what, value): (String, f64)| (figure(&what, domain_log2), value);
         let task = Task::Prepare;
-        let prepared = job::measure(&bench.order(0, Job::Zk { circuit, task }, dir.path()))?;
+        let prepared = job::measure(&bench.order(0, ProofJob { circuit, task }, dir.path()))?;
         section.sizes.extend(prepared.into_iter().map(named));
         let mut slow = Vec::new();
         for run in 0..bench.runs {

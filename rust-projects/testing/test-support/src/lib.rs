@@ -139,7 +139,6 @@ pub fn build(program: &str) -> Result<PathBuf> {
     let options: &[&str] = match program {
         "kvs-node" => &["--package=kvstore-raft", "--bin"],
         "kvs-server" => &["--package=kvs-server", "--features=tikv,fjall", "--bin"],
-        "load" => &["--package=bench", "--features=tikv", "--bin"],
         _ => &["--package", program, "--bin"],
     };
     build_target(options, program, program)

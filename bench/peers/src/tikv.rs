@@ -1,0 +1,221 @@
+//! The operations of TiKV's published client, for the load generator.
+
+use std::time::{Duration, Instant};
+
+use tikv_client::transaction::HeartbeatOption;
+use tikv_client::{
+    CheckLevel, Config, RawClient, Timestamp, Transaction, TransactionClient, TransactionOptions,
+};
+use tokio::runtime::Runtime;
+
+use crate::error::{Result, wrong};
+use crate::job::Figures;
+use crate::load::{Client, Load, Pair};
+use crate::raft::Cluster;
+use crate::settings::Bench;
+
+/// Number of concurrent clients.
+pub(crate) const CLIENTS: usize = 64;
+/// Number of reads that use the same timestamp, before a new one is requested.
+const GETS_PER_TIMESTAMP: usize = 64;
+/// Maximum time to wait until all commits in the background have ended.
+const BACKGROUND: Duration = Duration::from_secs(10);
+
+/// The operation that all clients repeat.
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub(crate) enum Operation {
+    RawGet,
+    RawPut,
+    /// A read at a timestamp that was acquired before.
+    Get,
+    /// A read in a transaction of its own, with a new timestamp.
+    BeginAndGet,
+    /// A transaction that writes, with two-phase commit.
+    TwoPhase,
+    /// The same with asynchronous commit.
+    Async,
+    /// The same with one-phase commit.
+    OnePhase,
+    /// A transaction that locks its keys before it writes, with two-phase commit.
+    Pessimistic,
+    /// A transaction that adds 1 to a counter, with one-phase commit.
+    Increment,
+}
+
+/// Returns the load of the run number `run`, with one key per operation.
+pub(crate) fn load(bench: &Bench, run: usize) -> Load {
+    Load {
+        keys: if bench.quick { 1000 } else { 100_000 },
+        keys_per_operation: 1,
+        duration: Duration::from_secs_f64(if bench.quick { 0.3 } else { 4.0 }),
+        seed: run as u64,
+    }
+}
+
+/// Writes every key of `load` once as a raw key, and once in a transaction.
+pub(crate) fn fill(cluster: &Cluster, load: Load) -> Result<()> {
+    Runtime::new()?.block_on(async {
+        for operation in [Operation::RawPut, Operation::TwoPhase] {
+            let writer = TikvClient::connect(cluster, operation).await?;
+            load.fill(vec![writer]).await?;
+        }
+        background_ends().await
+    })
+}
+
+/// Measures `operation` with a new runtime and new connections.
+pub(crate) fn measure(
+    cluster: &Cluster,
+    name: &str,
+    operation: Operation,
+    load: Load,
+) -> Result<Figures> {
+    Runtime::new()?.block_on(async {
+        let client = TikvClient::connect(cluster, operation).await?;
+        let figures = load.measure(name, vec![client; CLIENTS]).await?;
+
+        // The locks of unfinished commits would disturb the next measurement.
+        background_ends().await?;
+        Ok(figures)
+    })
+}
+
+/// Returns the key of the counter that lies next to `key`.
+pub(crate) fn counter(mut key: Vec<u8>) -> Vec<u8> {
+    key.extend(b"-count");
+    key
+}
+
+/// A client. Its clones share the connections, like the threads of an application.
+#[derive(Clone)]
+struct TikvClient {
+    operation: Operation,
+    raw: RawClient,
+    transactions: TransactionClient,
+    /// The timestamp of [`Operation::Get`].
+    timestamp: Timestamp,
+    gets: usize,
+}
+
+impl Client for TikvClient {
+    async fn execute(&mut self, mut pairs: Vec<Pair>) -> Result<bool> {
+        match self.operation {
+            Operation::RawGet | Operation::Get | Operation::BeginAndGet => {
+                for (key, _) in pairs {
+                    self.get(key)
+                        .await?
+                        .ok_or_else(|| wrong("a key is missing"))?;
+                }
+            }
+            Operation::RawPut if pairs.len() == 1 => {
+                let (key, value) = pairs.remove(0);
+                self.raw.put(key, value).await?;
+            }
+            Operation::RawPut => self.raw.batch_put(pairs).await?,
+            _ => return self.run_transaction(pairs).await,
+        }
+        Ok(true)
+    }
+}
+
+impl TikvClient {
+    async fn connect(cluster: &Cluster, operation: Operation) -> Result<Self> {
+        let config = Config::default().with_default_keyspace();
+        Ok(Self {
+            operation,
+            raw: RawClient::new_with_config(cluster.peer_addrs(), config.clone()).await?,
+            transactions: TransactionClient::new_with_config(cluster.peer_addrs(), config).await?,
+            timestamp: Timestamp::default(),
+            gets: 0,
+        })
+    }
+
+    async fn get(&mut self, key: Vec<u8>) -> tikv_client::Result<Option<Vec<u8>>> {
+        if self.operation == Operation::RawGet {
+            return self.raw.get(key).await;
+        }
+
+        if self.operation == Operation::BeginAndGet || self.gets.is_multiple_of(GETS_PER_TIMESTAMP)
+        {
+            self.timestamp = self.transactions.current_timestamp().await?;
+        }
+        self.gets += 1;
+
+        // Use a new snapshot for each read, because a snapshot caches the values that it has read.
+        let options = TransactionOptions::new_optimistic().drop_check(CheckLevel::None);
+        let mut snapshot = self.transactions.snapshot(self.timestamp.clone(), options);
+        snapshot.get(key).await
+    }
+
+    /// Writes `pairs` in a transaction. Returns false after a conflict.
+    async fn run_transaction(&self, pairs: Vec<Pair>) -> Result<bool> {
+        let optimistic = TransactionOptions::new_optimistic();
+        let options = match self.operation {
+            Operation::Pessimistic => TransactionOptions::new_pessimistic(),
+            Operation::Async => optimistic.use_async_commit(),
+            Operation::OnePhase | Operation::Increment => optimistic.try_one_pc(),
+            _ => optimistic,
+        };
+        // The task of a heartbeat would sleep for ten seconds after each transaction.
+        let options = options
+            .heartbeat_option(HeartbeatOption::NoHeartbeat)
+            .drop_check(CheckLevel::None);
+
+        let mut transaction = self.transactions.begin_with_options(options).await?;
+        match self.write_and_commit(&mut transaction, pairs).await {
+            Ok(()) => Ok(true),
+            Err(error) if is_conflict(&error) => {
+                transaction.rollback().await?;
+                Ok(false)
+            }
+            Err(error) => Err(error.into()),
+        }
+    }
+
+    async fn write_and_commit(
+        &self,
+        transaction: &mut Transaction,
+        pairs: Vec<Pair>,
+    ) -> tikv_client::Result<()> {
+        for (key, value) in pairs {
+            if self.operation == Operation::Increment {
+                let key = counter(key);
+                let old = transaction.get(key.clone()).await?.unwrap_or_default();
+                let new = old.first_chunk().copied().map_or(0, u64::from_be_bytes) + 1;
+                transaction.put(key, new.to_be_bytes().to_vec()).await?;
+            } else {
+                transaction.put(key, value).await?;
+            }
+        }
+        transaction.commit().await.map(drop)
+    }
+}
+
+/// Waits until the runtime has no tasks left, and thus all commits in the background have ended.
+async fn background_ends() -> Result<()> {
+    let began = Instant::now();
+    let metrics = tokio::runtime::Handle::current().metrics();
+    while metrics.num_alive_tasks() > 0 {
+        if began.elapsed() > BACKGROUND {
+            return Err("commits in the background take too long".into());
+        }
+        tokio::time::sleep(Duration::from_millis(1)).await;
+    }
+    Ok(())
+}
+
+/// Returns whether the transaction failed because of a conflict with another transaction.
+fn is_conflict(error: &tikv_client::Error) -> bool {
+    use tikv_client::Error::{
+        ExtractedErrors, KeyError, MultipleKeyErrors, PessimisticLockError, ResolveLockError,
+    };
+    match error {
+        KeyError(error) => {
+            error.conflict.is_some() || error.deadlock.is_some() || error.locked.is_some()
+        }
+        ExtractedErrors(errors) | MultipleKeyErrors(errors) => errors.iter().all(is_conflict),
+        PessimisticLockError { inner, .. } => is_conflict(inner),
+        ResolveLockError(_) => true,
+        _ => false,
+    }
+}
