@@ -8,8 +8,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use crate::links::{links, resolve};
-use crate::run::{Error, doing, read, report, root, run};
+use crate::links::{self, links, resolve};
+use crate::run::{Error, doing, read, root, run};
 use crate::tidy;
 
 const SUMMARY: &str = "talent-plan/SUMMARY.md";
@@ -38,12 +38,9 @@ pub(crate) fn build() -> Result<(), Error> {
     // mdbook copies the first page to this place, where its relative links are wrong.
     let redirect = r#"<meta http-equiv="refresh" content="0; url=talent-plan/README.html">"#;
     write("html/index.html", redirect)?;
-    let html = |path: &Path| {
-        let bytes = fs::read(book.join("html").join(path)).ok()?;
-        Some(String::from_utf8_lossy(&bytes).into_owned())
-    };
-    let built = pages.iter().map(|page| page.with_extension("html"));
-    report(built.flat_map(|page| broken_links(&page, html)).collect())?;
+
+    let html = |page: &PathBuf| book.join("html").join(page).with_extension("html");
+    links::check(&Vec::from_iter(pages.iter().map(html)))?;
     println!("{} pages: open {BOOK}/html/index.html", pages.len());
     Ok(())
 }
@@ -79,7 +76,7 @@ fn contents() -> Result<(String, Vec<PathBuf>), Error> {
 
 /// Returns each link from `page` to another file, with the path of this file in the workspace.
 fn targets<'a>(page: &Path, text: &'a str) -> Vec<(&'a str, PathBuf)> {
-    let with_target = |(_, link): (usize, &'a str)| {
+    let with_target = |link: &'a str| {
         let path = link.split('#').next()?;
         let is_local = !path.is_empty() && !path.contains(':');
         Some((link, resolve(page, path).filter(|_| is_local)?))
@@ -167,31 +164,6 @@ fn write(path: impl AsRef<Path>, content: impl AsRef<[u8]>) -> Result<(), Error>
         .map_err(doing(format!("write {}", path.display())))
 }
 
-/// Returns a message for each link or image in `page` whose file or anchor is missing. `html`
-/// returns the content of a file of the built book.
-fn broken_links(page: &Path, html: impl Fn(&Path) -> Option<String>) -> Vec<String> {
-    let Some(text) = html(page) else {
-        return vec![format!("{}: mdbook did not build it", page.display())];
-    };
-    let tags = text.split('<').filter_map(|tag| {
-        let tag = tag.split_once('>')?.0;
-        let (_, value) = tag.split_once(" href=\"").or(tag.split_once(" src=\""))?;
-        Some(value.split_once('"')?.0)
-    });
-    let works = |link: &str| {
-        let (path, anchor) = link.split_once('#').unwrap_or((link, ""));
-        let target = match path {
-            "" => Some(text.clone()),
-            _ => resolve(page, path).and_then(|target| html(&target)),
-        };
-        target
-            .is_some_and(|target| anchor.is_empty() || target.contains(&format!("id=\"{anchor}\"")))
-    };
-    tags.filter(|link| !link.contains(':') && !works(link))
-        .map(|link| format!("{}: {link}: broken in the book", page.display()))
-        .collect()
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -203,23 +175,6 @@ mod tests {
         assert_eq!(
             with_book_links(Path::new("docs/page.md"), text),
             "[a](../Cargo.toml.html) [b](../xtask/index.html) [c](other.md#x) ![d](p.svg) [e](https://example.org)"
-        );
-    }
-
-    #[test]
-    fn missing_files_and_anchors_are_reported() {
-        let page = r##"<h1 id="top"><a href="#top"><a href="../b.html#x"><a href="../b.html#y"><img src="c.svg">"##;
-        let findings = broken_links(Path::new("docs/a.html"), |path| match path.to_str()? {
-            "docs/a.html" => Some(page.to_owned()),
-            "b.html" => Some(r#"<h2 id="x">"#.to_owned()),
-            _ => None,
-        });
-        assert_eq!(
-            findings,
-            [
-                "docs/a.html: ../b.html#y: broken in the book",
-                "docs/a.html: c.svg: broken in the book"
-            ]
         );
     }
 }

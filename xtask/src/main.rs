@@ -1,6 +1,7 @@
 //! Developer commands, one module each: `cargo xtask <command>`.
 
 mod book;
+mod cycles;
 mod edges;
 mod links;
 mod metadata;
@@ -33,14 +34,14 @@ struct Arguments {
 enum Verb {
     /// Format the code and apply clippy's safe suggestions
     Fix,
-    /// Check the dependencies between crates against the table in `xtask/src/edges.rs`
+    /// Check for forbidden dependencies between crates, and for import cycles between modules
     Edges,
-    /// Check the format, links in Markdown, and that planted bugs still apply
+    /// Check the format, links in Markdown, and that planted bugs still apply (needs lychee)
     Tidy,
     /// Plant each bug of `xtask/planted/` in a copy of the workspace and check that its tests fail
     Planted(planted::Arguments),
     /// Build the course and the documentation as a book in target/book/html, and check its links
-    /// (needs mdbook)
+    /// (needs mdbook and lychee)
     Book,
     /// Compile the contracts with solc into smart-contracts/artifacts (needs Node, and `npm ci`
     /// there)

@@ -27,8 +27,6 @@ pub(crate) struct Dependency {
     pub(crate) name: String,
     /// `dev` for a dev-dependency, `build` for a build dependency, `None` for a normal dependency.
     pub(crate) kind: Option<String>,
-    /// Path of the dependency, or `None` if it is not in the workspace.
-    pub(crate) path: Option<String>,
 }
 
 impl Metadata {

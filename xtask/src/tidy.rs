@@ -1,21 +1,20 @@
 //! `cargo xtask tidy`: checks the format, links in Markdown, and that planted bugs still apply.
 
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 
 use crate::metadata::Metadata;
-use crate::run::{Error, output, read, report, root, rustfmt};
+use crate::run::{Error, output, report, root, rustfmt};
 use crate::{links, planted};
 
 /// Checks all files that git does not ignore.
 pub(crate) fn run() -> Result<(), Error> {
     let metadata = Metadata::read()?;
-    let mut findings = planted::findings(&metadata)?;
-    for file in files()? {
-        if file.extension().is_some_and(|extension| extension == "md") {
-            findings.extend(links::findings(&file, &read(&file)?, content));
-        }
-    }
-    report(findings)?;
+    report(planted::findings(&metadata)?)?;
+
+    let mut pages = files()?;
+    pages.retain(|file| file.extension().is_some_and(|extension| extension == "md"));
+    links::check(&pages)?;
+
     rustfmt(&["--check"])
 }
 
@@ -38,10 +37,4 @@ pub(crate) fn files() -> Result<Vec<PathBuf>, Error> {
         // Skip files that were deleted but are still in git's index.
         .filter(|file| root().join(file).exists())
         .collect())
-}
-
-fn content(path: &Path) -> Option<String> {
-    let path = root().join(path);
-    path.exists()
-        .then(|| std::fs::read_to_string(path).unwrap_or_default())
 }
