@@ -12,10 +12,10 @@ Examples:
   kvs-admin verify /var/lib/kvs
   kvs-admin repair --dry-run /var/lib/kvs && kvs-admin repair /var/lib/kvs
   kvs-admin stats --json /var/lib/kvs
-  kvs-admin dump /var/lib/kvs > pairs.jsonl && kvs-client import pairs.jsonl
   kvs-admin backup /var/lib/kvs /backup/monday
   kvs-admin restore /backup/monday /var/lib/kvs
   kvs-admin copy --from dump.rdb --to /var/lib/kvs
+  kvs-admin copy --from redis://127.0.0.1:4000 --to pairs.jsonl
   kvs-admin copy --from /var/lib/kvs --to tikv://127.0.0.1:2379/shop
   kvs-admin cluster status --addr 127.0.0.1:2379 --token-file /var/lib/node-1/TOKEN
 
@@ -63,18 +63,6 @@ pub(crate) enum Action {
         /// Data directory
         dir: PathBuf,
     },
-    /// Print all pairs as JSON lines, in the format of `kvs-client import`
-    ///
-    /// Each line is {"key": "...", "value": "...", "expires_at_ms": N}, where expires_at_ms is
-    /// optional. Bytes that are not UTF-8 are written as key_base64 and value_base64. Expired
-    /// pairs are left out.
-    Dump {
-        /// Data directory
-        dir: PathBuf,
-        /// Print the engine's stored pairs in base64: {"key_base64": "...", "value_base64": "..."}
-        #[arg(long)]
-        raw: bool,
-    },
     /// Copy a data directory and verify the copy
     Backup {
         /// Data directory
@@ -96,7 +84,7 @@ pub(crate) enum Action {
         /// New data directory; must be empty or not exist
         dir: PathBuf,
     },
-    /// Copy all keys from a dump.rdb, or between directories, servers and TiKV; compare the result
+    /// Copy keys between directories, servers, TiKV and JSON lines, or from a dump.rdb
     Copy(crate::copy::Options),
     /// Administer a replicated store: members, leader, backups
     #[command(subcommand)]
@@ -109,7 +97,7 @@ impl Arguments {
     pub(crate) fn check(&self) {
         match &self.action {
             Action::Restore { from, .. } if from.is_file() => misuse(format!(
-                "{} is a file: use `kvs-admin cluster restore` for the backup of a cluster, `kvs-admin copy` for a dump.rdb, and `kvs-client import` for an export",
+                "{} is a file: use `kvs-admin cluster restore` for the backup of a cluster, and `kvs-admin copy` for a dump.rdb or JSON lines",
                 from.display()
             )),
             Action::Cluster(Verb::Restore { file, .. }) if file.is_dir() => misuse(format!(
@@ -120,6 +108,11 @@ impl Arguments {
                 if to == Path::new("-") =>
             {
                 misuse("a backup cannot be written to standard output: pass a path".to_owned())
+            }
+            Action::Copy(options) => {
+                if let Err(message) = options.check() {
+                    misuse(message.to_owned())
+                }
             }
             _ => {}
         }

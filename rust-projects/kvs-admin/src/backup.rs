@@ -1,7 +1,7 @@
 //! Backup and restore of a directory. The copy gets its final name once it is complete, verified
 //! and durable.
 
-use std::fs::{self, File};
+use std::fs::{self, File, TryLockError};
 use std::io::{Read, Write};
 use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
@@ -10,10 +10,10 @@ use storage::file::{FileSystem, PartialDir, RealFs};
 use storage::kvs;
 use storage::{EngineKind, Identity};
 
+use crate::data_dir::{refuse_node_state, require_data};
 use crate::failure::Failure;
 use crate::progress::Line;
 use crate::report::Copied;
-use crate::run::{refuse_node_state, require_data};
 
 const CHUNK: usize = 1 << 20;
 
@@ -41,8 +41,24 @@ pub(crate) fn copy(from: &Path, to: &Path) -> Result<Copied, Failure> {
     Ok(Copied::new(from, to, files, bytes))
 }
 
+/// Creates and locks the file `partial`. Replaces the file of an interrupted command, but not that
+/// of a running one.
+pub(crate) fn create_locked(partial: &Path) -> Result<File, Failure> {
+    let lock = |file: File| match file.try_lock() {
+        Err(TryLockError::WouldBlock) => Err(Failure::BeingWritten(partial.to_owned())),
+        // Some network file systems have no locks.
+        _ => Ok(file),
+    };
+    // Do not reuse the old file: other users may have access to it.
+    if let Ok(old) = File::open(partial) {
+        let _old = lock(old)?;
+        fs::remove_file(partial).map_err(Failure::io("remove", partial))?;
+    }
+    lock(create_private(partial)?)
+}
+
 /// Creates a new file that only its owner can open.
-pub(crate) fn create_private(path: &Path) -> Result<File, Failure> {
+fn create_private(path: &Path) -> Result<File, Failure> {
     File::options()
         .write(true)
         .create_new(true)

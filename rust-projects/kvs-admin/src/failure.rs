@@ -1,7 +1,7 @@
 //! Error messages, each with advice on what to do.
 
-use command_line::secrets;
 use commands::rdb;
+use resp_server::connect::ConnectError;
 use std::io;
 use std::path::{Path, PathBuf};
 
@@ -48,11 +48,9 @@ pub(crate) enum Failure {
     #[error("{0}")]
     Copy(String),
     #[error("{0}")]
-    Transfer(#[from] transfer::Error),
+    Connect(#[from] ConnectError),
     #[error("cannot read {}: {}", .0.display(), .1)]
     Rdb(PathBuf, rdb::Error),
-    #[error("{0}")]
-    Password(#[from] secrets::SecretError),
     #[error("cannot {op} {}: {source}", path.display())]
     Io {
         op: &'static str,
@@ -61,8 +59,6 @@ pub(crate) enum Failure {
     },
     #[error("cannot write to standard output: {0}")]
     Output(io::Error),
-    #[error("skipped internal keys: {0}; `--raw` prints them")]
-    ForeignKeys(u64),
     #[error("{0}")]
     Cluster(#[from] kvstore_raft::AdminError),
     #[error("{0}")]
@@ -75,15 +71,15 @@ pub(crate) enum Failure {
     NoBackup { file: PathBuf, why: String },
     #[error("{} exists: choose another name, or move it away", .0.display())]
     Exists(PathBuf),
-    #[error("another backup is writing {}: wait for it, or choose another name", .0.display())]
-    BackupRuns(PathBuf),
+    #[error("another command is writing {}: wait for it, or choose another name", .0.display())]
+    BeingWritten(PathBuf),
     #[error("the backup was interrupted ({0}) and its file removed; try again")]
     BrokenOff(String),
     #[error("the keys cannot be checked: {0}")]
     KeysNotChecked(commands::Error),
     #[error("the repair is incomplete: {0}; run it again before you start the server")]
     KeysNotRepaired(commands::Error),
-    #[error("{0}; use `--raw` to see the bytes")]
+    #[error("{0}")]
     Undecodable(#[from] commands::Error),
 }
 
@@ -117,7 +113,10 @@ impl Failure {
     /// Returns true if the password file, the token file or the TLS files cannot be used, so that
     /// the command did nothing.
     pub(crate) fn is_misuse(&self) -> bool {
-        matches!(self, Self::Password(_) | Self::Token(_) | Self::Tls(_))
+        matches!(
+            self,
+            Self::Token(_) | Self::Tls(_) | Self::Connect(ConnectError::Options(_))
+        )
     }
 
     /// Returns a function that converts a storage error to a [`Failure`]. If data in `dir` is

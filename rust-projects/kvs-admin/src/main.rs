@@ -9,7 +9,7 @@
 //! # Limits
 //!
 //! For directories, `kvs-admin` supports only the engine `kvs`.
-//! `stats` and `dump` open the directory like a server, so they recover it first after a
+//! `stats` and `copy` open the directory like a server, so they recover it first after a
 //! crash.
 //!
 //! # How it works
@@ -17,13 +17,14 @@
 //! ```text
 //!   args: the command line      run: executes the command      report: output as text or JSON
 //!   cluster: the commands for a replicated store
+//!   copy: moves keys between stores and files
 //! ```
 
 mod args;
 mod backup;
 mod cluster;
 mod copy;
-mod dump;
+mod data_dir;
 mod failure;
 mod online;
 mod progress;

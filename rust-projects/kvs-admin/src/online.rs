@@ -2,14 +2,12 @@
 //! the result.
 
 use std::fs::{File, TryLockError};
-use std::io::{Read, Write};
 use std::os::unix::fs::MetadataExt;
-use std::os::unix::net::UnixStream;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use command_line::secrets::Secret;
-use resp::{Client, Reply};
+use resp::Reply;
+use resp_server::connect::{ConnectError, Connection, Credentials, connect};
 
 use crate::failure::Failure;
 
@@ -27,7 +25,7 @@ pub(crate) fn save(
         addr: addr.to_owned(),
         why,
     };
-    let password = password_file.map(Secret::read).transpose()?;
+
     // The server locks the data directory and replaces `bgsave`, so this lock must be on another
     // file. NFS locks only files that are open for writing.
     let identity = dir.join("KEYPROOF");
@@ -44,7 +42,7 @@ pub(crate) fn save(
     let backup = dir.join("bgsave");
     let inode = || backup.metadata().ok().map(|found| found.ino());
     let before = inode();
-    bgsave(addr, password.as_ref()).map_err(failure)?;
+    bgsave(&mut open(addr, password_file)?).map_err(failure)?;
     if inode() == before {
         let why = format!(
             "{} is not its data directory; check --addr, and delete `bgsave` in the data directory of that server",
@@ -56,36 +54,22 @@ pub(crate) fn save(
 }
 
 pub(crate) fn is_listening(addr: &str) -> bool {
-    UnixStream::connect(addr).is_ok() || Client::connect(addr, REPLY_TIMEOUT).is_ok()
+    open(addr, None).is_ok()
+}
+
+fn open(addr: &str, password_file: Option<&Path>) -> Result<Connection, ConnectError> {
+    let credentials = Credentials {
+        password_file: password_file.map(Path::to_owned),
+        ..Credentials::default()
+    };
+    connect(addr, None, &credentials, REPLY_TIMEOUT)
 }
 
 /// Sends BGSAVE, and waits until the server has finished.
-fn bgsave(addr: &str, password: Option<&Secret>) -> Result<(), String> {
-    if addr.contains(':') {
-        let client = Client::connect(addr, REPLY_TIMEOUT).map_err(|error| error.to_string())?;
-        return bgsave_with(client, password);
-    }
-    let stream = UnixStream::connect(addr).and_then(|stream| {
-        stream
-            .set_read_timeout(Some(REPLY_TIMEOUT))
-            .map(|()| stream)
-    });
-    bgsave_with(
-        Client::new(stream.map_err(|error| error.to_string())?),
-        password,
-    )
-}
-
-fn bgsave_with(
-    mut client: Client<impl Read + Write>,
-    password: Option<&Secret>,
-) -> Result<(), String> {
-    if let Some(password) = password {
-        call(&mut client, &[b"AUTH", password.as_bytes()])?;
-    }
-    call(&mut client, &[b"BGSAVE"])?;
+fn bgsave(client: &mut Connection) -> Result<(), String> {
+    call(client, &[b"BGSAVE"])?;
     loop {
-        let info = call(&mut client, &[b"INFO", b"persistence"])?;
+        let info = call(client, &[b"INFO", b"persistence"])?;
         if info.contains("rdb_bgsave_in_progress:1") {
             std::thread::sleep(POLL_INTERVAL);
         } else if info.contains("rdb_last_bgsave_status:ok") {
@@ -97,7 +81,7 @@ fn bgsave_with(
 }
 
 /// Sends a command. Returns the text of a bulk reply, and an empty text for other replies.
-fn call(client: &mut Client<impl Read + Write>, command: &[&[u8]]) -> Result<String, String> {
+fn call(client: &mut Connection, command: &[&[u8]]) -> Result<String, String> {
     match client.call(command).map_err(|error| error.to_string())? {
         Reply::Error(text) if text.starts_with("NOAUTH") => {
             Err("it needs a password; pass --password-file".to_owned())

@@ -1,7 +1,6 @@
 //! Executes a command and prints the result.
 
-use std::os::unix::fs::MetadataExt;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::process::ExitCode;
 use std::sync::Arc;
 
@@ -10,10 +9,11 @@ use storage::file::{FileSystem, RealFs, ScratchFs};
 use storage::kvs::{self, LogEngine, LostChange, Options};
 
 use crate::args::{Action, Arguments};
+use crate::data_dir::{open, options, refuse_node_state, require_data, require_owner_of_data};
 use crate::failure::Failure;
 use crate::progress::Line;
 use crate::report::{self, Checked, Figures, Repaired, Verified};
-use crate::{backup, cluster, copy, dump, online};
+use crate::{backup, cluster, copy, online};
 
 /// Executes a command. Returns failure if the directory is damaged and was not repaired.
 pub(crate) fn run(arguments: &Arguments) -> Result<ExitCode, Failure> {
@@ -26,7 +26,6 @@ pub(crate) fn run(arguments: &Arguments) -> Result<ExitCode, Failure> {
         Action::Check { dir } => return check(dir, json),
         Action::Repair { dir, dry_run } => return repair(dir, *dry_run, json),
         Action::Stats { dir } => stats(dir, json)?,
-        Action::Dump { dir, raw } => dump::dump(dir, *raw)?,
         Action::Backup {
             dir,
             to,
@@ -44,7 +43,12 @@ pub(crate) fn run(arguments: &Arguments) -> Result<ExitCode, Failure> {
             }
             report::print(&backup::copy(from, to)?, json)?;
         }
-        Action::Copy(options) => report::print(&copy::copy(options)?, json)?,
+        Action::Copy(options) => {
+            let report = copy::run(options)?;
+            if !options.writes_to_stdout() {
+                report::print(&report, json)?;
+            }
+        }
         Action::Cluster(verb) => cluster::run(verb, json)?,
     }
     Ok(ExitCode::SUCCESS)
@@ -157,69 +161,4 @@ fn stats(dir: &Path, json: bool) -> Result<(), Failure> {
     let figures = Figures::new(dir, &engine.stats(), engine.recovery());
     engine.close()?;
     report::print(&figures, json)
-}
-
-/// Opens the engine in an existing data directory.
-pub(crate) fn open(dir: &Path) -> Result<LogEngine, Failure> {
-    require_data(dir)?;
-    require_owner_of_data(dir)?;
-    LogEngine::open(dir, options()).map_err(Failure::of(dir))
-}
-
-/// Returns options with which the engine creates small files, and starts no background work.
-fn options() -> Options {
-    Options {
-        background: false,
-        ..Options::small()
-    }
-}
-
-/// Returns the file KEYPROOF of `dir`, or a segment if that file is missing.
-fn data_file(dir: &Path) -> Result<Option<PathBuf>, Failure> {
-    let identity = dir.join("KEYPROOF");
-    if RealFs.exists(&identity)? {
-        return Ok(Some(identity));
-    }
-    let is_segment = |path: &PathBuf| path.extension().is_some_and(|e| e == "segment");
-    Ok(RealFs.list(dir)?.into_iter().find(is_segment))
-}
-
-fn require_owner_of_data(dir: &Path) -> Result<(), Failure> {
-    data_file(dir)?.map_or(Ok(()), |file| require_owner(&file))
-}
-
-/// Refuses a directory without data: opening it would create a new, empty store.
-pub(crate) fn require_data(dir: &Path) -> Result<(), Failure> {
-    match data_file(dir)? {
-        Some(_) => Ok(()),
-        None if dir.join("NODE").is_file() => Err(Failure::NodeDir(dir.to_owned())),
-        None => Err(Failure::Io {
-            op: "find a data directory in",
-            path: dir.to_owned(),
-            source: std::io::Error::new(
-                std::io::ErrorKind::NotFound,
-                "it has neither a KEYPROOF file nor a segment",
-            ),
-        }),
-    }
-}
-
-/// Refuses to write to the data directory of another user, because the server could not read the
-/// new files. `file` is a file that the server has created. Does nothing without `/proc`, which
-/// shows the user of this process.
-pub(crate) fn require_owner(file: &Path) -> Result<(), Failure> {
-    let owner = |path: &Path| std::fs::metadata(path).map(|metadata| metadata.uid());
-    match (owner(file), owner(Path::new("/proc/self"))) {
-        (Ok(uid), Ok(own)) if uid != own => Err(Failure::OtherOwner(file.to_owned(), uid)),
-        _ => Ok(()),
-    }
-}
-
-/// Refuses the data of a node. After a repair or restore, the node would serve old values.
-pub(crate) fn refuse_node_state(dir: &Path) -> Result<(), Failure> {
-    if storage::belongs_to_node(dir) {
-        Err(Failure::NodeState(dir.to_owned()))
-    } else {
-        Ok(())
-    }
 }

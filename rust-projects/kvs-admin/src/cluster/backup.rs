@@ -7,7 +7,7 @@
 //!   snapshot, as in docs/format-snapshot.md
 //! ```
 
-use std::fs::{self, File, TryLockError};
+use std::fs::{self, File};
 use std::io::{BufRead, BufReader, Read, Write};
 use std::path::Path;
 
@@ -16,7 +16,7 @@ use kvstore_raft::{DataDirError, Operator, SnapshotCheck, StateMachineError};
 use serde::{Deserialize, Serialize};
 use storage::file::partial_path;
 
-use crate::backup::{create_private, publish};
+use crate::backup::{create_locked, publish};
 use crate::cluster::report::{Kept, hex};
 use crate::failure::Failure;
 use crate::progress::Line;
@@ -64,22 +64,6 @@ pub(crate) async fn backup(operator: &Operator, file: &Path) -> Result<Kept, Fai
     })?;
     publish(&partial, file)?;
     Ok(kept(file, bytes, &head, ""))
-}
-
-/// Creates and locks the file `partial`. Replaces the file of an interrupted backup, but not that
-/// of a running one.
-fn create_locked(partial: &Path) -> Result<File, Failure> {
-    let lock = |file: File| match file.try_lock() {
-        Err(TryLockError::WouldBlock) => Err(Failure::BackupRuns(partial.to_owned())),
-        // Some network file systems have no locks.
-        _ => Ok(file),
-    };
-    // Do not reuse the old file: other users may have access to it.
-    if let Ok(old) = File::open(partial) {
-        let _old = lock(old)?;
-        fs::remove_file(partial).map_err(Failure::io("remove", partial))?;
-    }
-    lock(create_private(partial)?)
 }
 
 fn kept(to: &Path, bytes: u64, head: &Head, then: &str) -> Kept {
@@ -192,7 +176,7 @@ fn parse(line: &[u8]) -> Result<Head, String> {
     }
     let head: Head = serde_json::from_slice(line).map_err(|error| error.to_string())?;
     if head.version != VERSION || head.format != u32::from(kvstore_raft::FORMAT) {
-        return Err("another version of kvs-admin wrote it: restore it with that version, then move the keys with `kvs-client export` and `kvs-client import`".to_owned());
+        return Err("another version of kvs-admin wrote it: restore it with that version, then move the keys with `kvs-admin copy --from redis://OLD_NODE --to redis://NEW_NODE`".to_owned());
     }
     kvstore_raft::cluster_name(&head.name)
         .map_err(|why| format!("the name of its cluster is invalid: {why}"))?;

@@ -207,7 +207,7 @@ pub(crate) fn run(verb: &Verb, json: bool) -> Result<(), Failure> {
             json,
         ),
         Verb::UnsafeRecover { data_dir, .. } => {
-            crate::run::require_owner(&data_dir.join("NODE"))?;
+            crate::data_dir::require_owner(&data_dir.join("NODE"))?;
             let forced = kvstore_raft::recover(data_dir)?;
             print(&report::RecoveryReport::new(data_dir, &forced), json)
         }

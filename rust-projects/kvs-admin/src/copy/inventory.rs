@@ -2,15 +2,21 @@
 //! the names and checksums of the source's keys are kept in memory.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use commands::rdb::Value;
 use commands::{Database, Pair};
 use serde::Serialize;
 
-use super::place::Opened;
-use super::{CLOCK_TOLERANCE, MARKER_KEY};
+use super::place::{ALL_KEYS, Opened};
 use crate::failure::Failure;
 use crate::progress::Line;
+
+/// The key in database 0 of the target that marks an unfinished copy.
+pub(super) const MARKER_KEY: &str = "keyproof:copy";
+/// Maximum difference between the clocks of source and target. A key may be missing on one side if
+/// it expires within this time.
+pub(super) const CLOCK_TOLERANCE: Duration = Duration::from_secs(5);
 
 /// Number of keys in a range for which the comparison reports a checksum.
 const RANGE_KEYS: u64 = 100_000;
@@ -42,9 +48,10 @@ pub(super) struct Range {
 }
 
 impl Inventory {
-    pub(super) fn of(source: &mut Opened) -> Result<Self, Failure> {
+    /// Reads the keys of `source` that match `pattern`.
+    pub(super) fn read(source: &mut Opened, pattern: &[u8]) -> Result<Self, Failure> {
         let mut keys = BTreeMap::new();
-        summarise(source, "read:", |name, summary| {
+        summarise(source, pattern, "read:", |name, summary| {
             keys.insert(name, summary);
         })?;
         if keys.contains_key(&marker()) {
@@ -55,8 +62,8 @@ impl Inventory {
         Ok(Self(keys))
     }
 
-    pub(super) fn is_empty(&self) -> bool {
-        self.0.is_empty()
+    pub(super) fn key_count(&self) -> u64 {
+        self.0.len() as u64
     }
 
     pub(super) fn bytes(&self) -> u64 {
@@ -70,7 +77,7 @@ impl Inventory {
     /// Reads all of `target`, and records which keys it has.
     pub(super) fn look_up_in(&mut self, target: &mut Opened) -> Result<(), Failure> {
         self.0.values_mut().for_each(|it| it.is_in_target = false);
-        summarise(target, "compare:", |name, copy| {
+        summarise(target, ALL_KEYS, "compare:", |name, copy| {
             let original = self.0.entry(name).or_insert(Summary {
                 checksum: None,
                 ..copy
@@ -125,14 +132,16 @@ fn name(pair: &Pair) -> Name {
     (pair.database, pair.key[..].into())
 }
 
-/// Passes the summary of each key of `place` to `take`, and shows the progress after `verb`.
+/// Passes the summary of each matching key of `place` to `take`, and shows the progress after
+/// `verb`.
 fn summarise(
     place: &mut Opened,
+    pattern: &[u8],
     verb: &'static str,
     mut take: impl FnMut(Name, Summary),
 ) -> Result<(), Failure> {
     let (mut line, mut total) = (Line::new(verb), 0);
-    place.read(&mut |mut pair| {
+    place.read(pattern, &mut |mut pair| {
         forget_times(&mut pair.value);
         let payload = pair.value.to_payload();
         let summary = Summary {

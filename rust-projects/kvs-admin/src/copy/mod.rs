@@ -1,64 +1,134 @@
 //! `kvs-admin copy`: copies the keys and stored functions of Redis clients from an RDB file, or
-//! between data directories, running servers and TiKV clusters.
+//! between data directories, running servers, TiKV clusters and JSON lines.
 //!
 //! The command first reads the whole source, so it finds damage before it writes anything. It then
 //! reads the source again and writes the keys, and finally compares the target with the source. A
 //! key in the target marks an unfinished copy. The next run skips the keys that are already equal.
+//!
+//! Two kinds of copies have no marker and no comparison, because clients may write meanwhile: one
+//! with `--replace`, and an export to JSON lines.
 
 mod inventory;
+mod json;
+mod json_file;
+mod pages;
+mod parts;
 mod place;
+mod reply;
+mod server;
 
+use std::ffi::OsString;
 use std::fmt;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use bytes::Bytes;
-use command_line::secrets::Secret;
 use commands::{Database, Pair};
 use resp::Reply;
+use resp_server::connect::Credentials;
 use serde::{Deserialize, Serialize};
-use transfer::{PART_WEIGHT, Request};
+use storage_tikv::Location;
 
+use crate::data_dir;
 use crate::failure::Failure;
 use crate::progress::Line;
-use inventory::{Inventory, Range};
-use place::{Opened, Place};
-
-/// The key in database 0 of the target that marks an unfinished copy.
-const MARKER_KEY: &str = "keyproof:copy";
-/// Maximum difference between the clocks of source and target. A key may be missing on one side if
-/// it expires within this time.
-const CLOCK_TOLERANCE: Duration = Duration::from_secs(5);
+use inventory::{CLOCK_TOLERANCE, Inventory, MARKER_KEY, Range};
+use json_file::STANDARD_STREAM;
+use parts::{PART_WEIGHT, Request, parts};
+use place::{ALL_KEYS, Opened, Place};
 
 const HELP: &str = "\
-A place is a data directory, redis://HOST:PORT for a running kvs-server, kvs-node, Redis or Valkey, or tikv://HOST:PORT/NAMESPACE.
-The source can also be an RDB file of Redis or Valkey.
-A directory must have the engine kvs. For another engine, start its server and pass redis://.
-After an interruption, run the same command again: it writes only the keys that are missing.
+Places:
+  DIR                         data directory of the engine kvs; for others, start the server
+  redis://HOST:PORT           running kvs-server, kvs-node, Redis or Valkey
+  rediss://HOST:PORT          the same with TLS; needs --tls-ca
+  unix:PATH                   the same on a Unix socket
+  tikv://HOST:PORT/NAMESPACE  namespace in a TiKV cluster
+  FILE.jsonl                  JSON lines such as {\"key\":\"a\",\"value\":\"1\"}
+  -                           JSON lines on standard input or output
+  FILE.rdb                    RDB file of Redis or Valkey; only as the source
+
+After an interruption, run the same command again.
 
 Examples:
   kvs-admin copy --from dump.rdb --to kvs-data
   kvs-admin copy --from redis://127.0.0.1:6379 --to redis://127.0.0.1:4000
-  kvs-admin copy --from kvs-data --to tikv://127.0.0.1:2379/shop";
+  kvs-admin copy --from kvs-data --to tikv://127.0.0.1:2379/shop
+  kvs-admin copy --from pairs.jsonl --to redis://127.0.0.1:4000 --replace
+  kvs-admin copy --from redis://127.0.0.1:4000 --to - --match 'user:*' | gzip > users.jsonl.gz";
 
 #[derive(Debug, clap::Args)]
 #[command(after_help = HELP)]
 pub(crate) struct Options {
-    /// Place to read. Clients must not write to a redis:// source during the copy
+    /// Place to read
     #[arg(long, value_name = "PLACE")]
     from: Place,
-    /// Place to write; must have no keys
+    /// Place to write; must have no keys, unless you pass --replace
     #[arg(long, value_name = "PLACE")]
     to: Place,
+    /// Accept a target that has keys, and overwrite those that the source has too. A file is
+    /// replaced as a whole
+    #[arg(long)]
+    replace: bool,
+    /// Copy only matching keys, and no stored functions: * any bytes, ? one byte, [a-z] one byte
+    /// of a set
+    #[arg(long = "match", value_name = "PATTERN")]
+    pattern: Option<OsString>,
     /// Timestamp at which a tikv:// source is read [default: the start of the copy]
     #[arg(long, value_name = "TS")]
     at: Option<u64>,
-    /// File with the password of the redis:// places
-    #[arg(long, value_name = "FILE")]
-    password_file: Option<PathBuf>,
-    /// File with the password of a redis:// target, if it has another one
+    #[command(flatten)]
+    credentials: Credentials,
+    /// User of the target, if it has another one
+    #[arg(long, value_name = "NAME")]
+    to_user: Option<String>,
+    /// File with the password of the target, if it has another one
     #[arg(long, value_name = "FILE")]
     to_password_file: Option<PathBuf>,
+}
+
+impl Options {
+    /// Checks the combination of the options. Returns a message if it is invalid.
+    pub(crate) fn check(&self) -> Result<(), &'static str> {
+        if matches!(self.to, Place::Rdb(_)) {
+            return Err(
+                "a target file must end with .jsonl; to get an RDB file, copy to a running Redis, and send it SAVE",
+            );
+        }
+        if self.from.identity() == self.to.identity() && !self.writes_to_stdout() {
+            return Err("--from and --to are the same place: choose another target");
+        }
+
+        let uses_tls =
+            matches!(self.from, Place::TlsServer(_)) || matches!(self.to, Place::TlsServer(_));
+        if uses_tls != self.credentials.tls_ca.is_some() {
+            return Err(
+                "pass --tls-ca (or KVS_ADMIN_TLS_CA) and a rediss:// place together, or neither",
+            );
+        }
+        Ok(())
+    }
+
+    /// Returns true if the target is standard output.
+    pub(crate) fn writes_to_stdout(&self) -> bool {
+        matches!(&self.to, Place::Json(path) if path == STANDARD_STREAM)
+    }
+
+    fn pattern(&self) -> &[u8] {
+        self.pattern
+            .as_ref()
+            .map_or(ALL_KEYS, |pattern| pattern.as_encoded_bytes())
+    }
+
+    fn open_target(&self) -> Result<Opened, Failure> {
+        let shared = self.credentials.clone();
+        let credentials = Credentials {
+            user: self.to_user.clone().or(shared.user),
+            password_file: self.to_password_file.clone().or(shared.password_file),
+            ..shared
+        };
+        Opened::target(&self.to, &credentials)
+    }
 }
 
 /// The value of [`MARKER_KEY`]: the source of the copy.
@@ -69,11 +139,12 @@ struct Marker {
 }
 
 /// The result of a copy.
-#[derive(Serialize)]
+#[derive(Default, Serialize)]
 pub(crate) struct Report {
     /// The timestamp at which the source was read, if it is a TiKV cluster.
     at: Option<u64>,
     was_resumed: bool,
+    was_compared: bool,
     keys: u64,
     bytes: u64,
     /// Number of libraries of stored functions.
@@ -88,11 +159,14 @@ impl fmt::Display for Report {
         } else {
             "finished"
         };
-        writeln!(
-            f,
-            "{how} the copy; source and target are equal\nkeys: {}, bytes: {}",
-            self.keys, self.bytes
-        )?;
+        let comparison = if self.was_compared {
+            "; source and target are equal"
+        } else {
+            ""
+        };
+        writeln!(f, "{how} the copy{comparison}")?;
+        writeln!(f, "keys: {}, bytes: {}", self.keys, self.bytes)?;
+
         if self.libraries > 0 {
             writeln!(f, "libraries of functions: {}", self.libraries)?;
         }
@@ -109,24 +183,156 @@ impl fmt::Display for Report {
     }
 }
 
-/// Returns the marker of an unfinished copy. Fails if `target` has no marker, but has keys.
-fn read_marker(target: &mut Opened, to: &Place) -> Result<Option<Marker>, Failure> {
-    if let [Reply::Bulk(text)] = &target.execute(&[vec!["GET".into(), MARKER_KEY.into()]])?[..]
-        && let Ok(marker) = serde_json::from_slice(text)
-    {
-        return Ok(Some(marker));
+/// Runs the command. `options` must have passed [`Options::check`].
+pub(crate) fn run(options: &Options) -> Result<Report, Failure> {
+    match &options.to {
+        Place::Json(path) => export(options, path),
+        _ => copy_to_store(options),
     }
-    let refusal = format!("{to} already contains keys: choose an empty target");
-    target.read(&mut |_| Err(Failure::Copy(refusal.clone())))?;
+}
+
+/// Writes the pairs of the source as JSON lines. Reads the source only once.
+fn export(options: &Options, path: &Path) -> Result<Report, Failure> {
+    if path.exists() && !options.replace && !options.writes_to_stdout() {
+        return Err(Failure::Copy(format!(
+            "{} exists: choose another name, or pass --replace",
+            path.display()
+        )));
+    }
+
+    let mut source = Opened::source(&options.from, &options.credentials)?;
+    let mut report = Report {
+        at: source.freeze(options.at)?,
+        ..Report::default()
+    };
+
+    json_file::write(path, |out| {
+        let mut progress = Line::new("copy:");
+        source.read(options.pattern(), &mut |pair| {
+            let line = json::line(&pair) + "\n";
+            report.keys += 1;
+            report.bytes += line.len() as u64;
+            progress.show_bytes(report.bytes);
+            out.write_all(line.as_bytes()).map_err(Failure::Output)
+        })?;
+        out.flush().map_err(Failure::Output)
+    })?;
+
+    if options.pattern.is_none() && source.libraries().is_ok_and(|found| !found.is_empty()) {
+        command_line::print_to_stderr("kvs-admin: JSON lines leave out the stored functions");
+    }
+    source.close()?;
+    Ok(report)
+}
+
+/// Copies to a directory, a server or a TiKV cluster.
+fn copy_to_store(options: &Options) -> Result<Report, Failure> {
+    if let Place::Store(Location::Directory(dir)) = &options.from {
+        data_dir::refuse_node_state(dir)?;
+    }
+    let from = options.from.identity();
+    let pattern = options.pattern();
+    let mut source = Opened::source(&options.from, &options.credentials)?;
+
+    // A new directory is created only after all checks.
+    let mut target = None;
+    let mut unfinished = None;
+    if options.to.exists() {
+        let target = target.insert(options.open_target()?);
+        unfinished = check_target(target, options)?;
+    }
+    check_clocks(&mut source, target.as_mut())?;
+
+    // Read the whole source, to find damage before the first write.
+    let was_resumed = unfinished.is_some();
+    let at = source.freeze(unfinished.map_or(options.at, |marker| marker.at))?;
+    let mut inventory = Inventory::read(&mut source, pattern)?;
+    let libraries = match options.pattern {
+        Some(_) => Vec::new(),
+        None => source.libraries()?,
+    };
+    if !was_resumed && inventory.key_count() == 0 && libraries.is_empty() {
+        source.close()?;
+        return Err(Failure::Copy(format!(
+            "{from} has no keys to copy: check --from, --match and --at"
+        )));
+    }
+
+    let mut target = target.map_or_else(|| options.open_target(), Ok)?;
+    target.upgrade()?;
+    if was_resumed {
+        inventory.look_up_in(&mut target)?;
+    } else if !options.replace {
+        let marker = serde_json::to_vec(&Marker { from, at }).expect("a marker is valid JSON");
+        target.execute(&[vec!["SET".into(), MARKER_KEY.into(), marker.into()]])?;
+    }
+    load_missing(&libraries, &mut target)?;
+    write_missing(&mut source, &mut target, &inventory, pattern)?;
+
+    let mut report = Report {
+        at,
+        was_resumed,
+        keys: inventory.key_count(),
+        bytes: inventory.bytes(),
+        libraries: libraries.len(),
+        ..Report::default()
+    };
+    if !options.replace {
+        report.ranges = compare(&mut source, &mut target, inventory, pattern)?;
+        report.was_compared = true;
+        target.execute(&[vec!["DEL".into(), MARKER_KEY.into()]])?;
+    }
+
+    // The copy is complete. If the source is not released now, it releases the old data after an
+    // hour.
+    let _ = source.close();
+    target.close()?;
+    Ok(report)
+}
+
+/// Fails if the copy must not write to `target`. Returns the marker if the copy continues an
+/// unfinished one.
+fn check_target(target: &mut Opened, options: &Options) -> Result<Option<Marker>, Failure> {
+    let to = &options.to;
+    let replies = target.execute(&[vec!["GET".into(), MARKER_KEY.into()]])?;
+    if let [Reply::Bulk(text)] = &replies[..]
+        && let Ok(marker) = serde_json::from_slice::<Marker>(text)
+    {
+        let is_same_time = options.at.is_none() || options.at == marker.at;
+        if marker.from == options.from.identity() && is_same_time && !options.replace {
+            return Ok(Some(marker));
+        }
+
+        let at = marker.at.map_or(String::new(), |at| format!(" --at {at}"));
+        return Err(Failure::Copy(format!(
+            "{to} contains an unfinished copy: continue it with --from {}{at} and without --replace, or choose another target",
+            marker.from
+        )));
+    }
+
+    if !options.replace {
+        let refusal =
+            format!("{to} already contains keys: choose an empty target, or pass --replace");
+        target.read(ALL_KEYS, &mut |_| Err(Failure::Copy(refusal.clone())))?;
+    }
     Ok(None)
 }
 
-fn unfinished_target(to: &Place, earlier: &Marker) -> Failure {
-    let at = earlier.at.map_or(String::new(), |at| format!(" --at {at}"));
-    Failure::Copy(format!(
-        "{to} contains an unfinished copy: continue it with --from {}{at}, or choose another target",
-        earlier.from
-    ))
+/// Fails unless `target` has exactly the matching keys of `source`. Returns their checksums.
+fn compare(
+    source: &mut Opened,
+    target: &mut Opened,
+    mut inventory: Inventory,
+    pattern: &[u8],
+) -> Result<Vec<Range>, Failure> {
+    // Only a server can have changed since `inventory` was read.
+    if matches!(source, Opened::Server(_)) {
+        drop(inventory);
+        inventory = Inventory::read(source, pattern)?;
+    }
+
+    inventory.look_up_in(target)?;
+    inventory.into_ranges(source.now_ms()?)
 }
 
 /// Fails if the clocks differ, because keys would expire at the wrong time or at once. `target` is
@@ -150,66 +356,6 @@ fn check_clocks(source: &mut Opened, target: Option<&mut Opened>) -> Result<(), 
     )))
 }
 
-pub(crate) fn copy(options: &Options) -> Result<Report, Failure> {
-    let read = |file: &Option<PathBuf>| file.as_deref().map(Secret::read).transpose();
-    let password = read(&options.password_file)?;
-    let to_password = read(&options.to_password_file)?;
-    let (from, to) = (options.from.identity(), &options.to);
-    let mut source = Opened::source(&options.from, password.as_ref())?;
-    // A new directory is created only after all checks.
-    let open_target = || Opened::target(to, to_password.as_ref().or(password.as_ref()));
-    let mut target = to.exists().then(open_target).transpose()?;
-    let earlier = target.as_mut().map_or(Ok(None), |it| read_marker(it, to))?;
-    let at = match &earlier {
-        Some(earlier)
-            if earlier.from == from && options.at.is_none_or(|at| Some(at) == earlier.at) =>
-        {
-            earlier.at
-        }
-        Some(earlier) => return Err(unfinished_target(to, earlier)),
-        None => options.at,
-    };
-    check_clocks(&mut source, target.as_mut())?;
-    let (at, was_resumed) = (source.freeze(at)?, earlier.is_some());
-    let mut inventory = Inventory::of(&mut source)?;
-    let libraries = source.libraries()?;
-    if !was_resumed && inventory.is_empty() && libraries.is_empty() {
-        source.close()?;
-        return Err(Failure::Copy(format!(
-            "{from} has no keys: check --from and --at"
-        )));
-    }
-    let mut target = target.map_or_else(open_target, Ok)?;
-    target.upgrade(to)?;
-    let marker = serde_json::to_vec(&Marker { from, at }).expect("numbers and text are valid JSON");
-    target.execute(&[vec!["SET".into(), MARKER_KEY.into(), marker.into()]])?;
-    load_missing(&libraries, &mut target)?;
-    if was_resumed {
-        inventory.look_up_in(&mut target)?;
-    }
-    write_missing(&mut source, &mut target, &inventory)?;
-    if matches!(source, Opened::Server(_)) {
-        // Only a server can have changed meanwhile.
-        drop(inventory);
-        inventory = Inventory::of(&mut source)?;
-    }
-    inventory.look_up_in(&mut target)?;
-    let ranges = inventory.into_ranges(source.now_ms()?)?;
-    target.execute(&[vec!["DEL".into(), MARKER_KEY.into()]])?;
-    // The copy is complete. If the source is not released now, it releases the old data after an
-    // hour.
-    let _ = source.close();
-    target.close()?;
-    Ok(Report {
-        at,
-        was_resumed,
-        keys: ranges.iter().map(|range| range.keys).sum(),
-        bytes: ranges.iter().map(|range| range.bytes).sum(),
-        libraries: libraries.len(),
-        ranges,
-    })
-}
-
 /// Loads the `libraries` that the target does not have yet. The target refuses one whose name it
 /// uses for other code.
 fn load_missing(libraries: &[Bytes], target: &mut Opened) -> Result<(), Failure> {
@@ -229,10 +375,11 @@ fn write_missing(
     source: &mut Opened,
     target: &mut Opened,
     inventory: &Inventory,
+    pattern: &[u8],
 ) -> Result<(), Failure> {
     let (mut batch, mut line) = (Batch::default(), Line::new("copy:"));
     let (mut done, total) = (0, inventory.bytes());
-    source.read(&mut |pair| {
+    source.read(pattern, &mut |pair| {
         let summary = inventory.get(&pair);
         if !summary.is_some_and(|summary| summary.is_in_target) {
             batch.add(&pair, target)?;
@@ -256,7 +403,7 @@ struct Batch {
 impl Batch {
     /// Adds the requests for `pair`. Writes the batch whenever it is full.
     fn add(&mut self, pair: &Pair, target: &mut Opened) -> Result<(), Failure> {
-        for (index, part) in transfer::parts(pair).into_iter().enumerate() {
+        for (index, part) in parts(pair).into_iter().enumerate() {
             if index > 0 || self.weight + part.weight > PART_WEIGHT {
                 self.write(target)?;
             }

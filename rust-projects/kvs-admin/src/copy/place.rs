@@ -1,71 +1,93 @@
 //! The source or target of a copy.
 
 use std::fmt;
-use std::net::TcpStream;
 use std::path::{Path, PathBuf};
 use std::str::FromStr;
 use std::time::{Duration, Instant, UNIX_EPOCH};
 
 use bytes::Bytes;
-use command_line::secrets::Secret;
 use commands::clock::StoreTime;
+use commands::glob::{Case, Pattern};
 use commands::rdb;
 use commands::{Database, LocalState, Pair, keyspace};
 use executor::scripting;
 use executor::scripting::{Interpreter, stored_libraries};
 use executor::{Budget, Effects};
-use resp::{Client, Reply};
+use resp::Reply;
+use resp_server::connect::Credentials;
 use storage::file::RealFs;
 use storage::kvs::{self, LogEngine};
 use storage::{Engine, Identity, Limits, Reader};
 use storage_tikv::{Location, TikvEngine, Timestamp, View};
-use transfer::{Request, Source};
 
+use super::json_file::{JsonReader, STANDARD_STREAM};
+use super::parts::Request;
+use super::reply;
+use super::server::{Server, Take, database, require_success};
+use crate::data_dir;
 use crate::failure::Failure;
-use crate::run;
 
-const REPLY_TIMEOUT: Duration = Duration::from_secs(60);
+/// The pattern that matches every key.
+pub(super) const ALL_KEYS: &[u8] = b"*";
+
 /// Time for which a cluster keeps the versions that an interrupted copy needs, in seconds.
 const KEEP_S: u32 = 3600;
 /// Time after which a running copy asks the cluster again to keep them.
 const KEEP_INTERVAL: Duration = Duration::from_secs(60);
-
-/// A function that gets the pairs of a place. An error stops the reading.
-type Take<'a> = &'a mut dyn FnMut(Pair) -> Result<(), Failure>;
 
 /// The value of `--from` or `--to`.
 #[derive(Clone, Debug)]
 pub(super) enum Place {
     /// HOST:PORT of a server's port for Redis clients.
     Server(String),
+    /// HOST:PORT of a server that uses TLS.
+    TlsServer(String),
+    /// `unix:PATH` of a server's Unix socket.
+    Socket(String),
+    /// A file of JSON lines, or [`STANDARD_STREAM`].
+    Json(PathBuf),
     Store(Location),
     /// An RDB file.
-    File(PathBuf),
+    Rdb(PathBuf),
 }
 
 impl FromStr for Place {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {
-        match text.strip_prefix("redis://") {
-            Some(addr) if addr.contains('/') => Err(
-                "expected redis://HOST:PORT without a database; all databases are copied".into(),
-            ),
-            Some(addr) if addr.contains('@') => {
-                Err("expected redis://HOST:PORT; pass a password with --password-file".into())
-            }
-            Some(addr) => Ok(Self::Server(addr.to_owned())),
-            None if text.ends_with(".rdb") || Path::new(text).is_file() => {
-                Ok(Self::File(text.into()))
-            }
-            None if is_address(text) => Err(format!(
+        let path = Path::new(text);
+        let extension = path.extension().and_then(|extension| extension.to_str());
+
+        if let Some(addr) = text.strip_prefix("redis://") {
+            host_and_port(addr).map(Self::Server)
+        } else if let Some(addr) = text.strip_prefix("rediss://") {
+            host_and_port(addr).map(Self::TlsServer)
+        } else if text.starts_with("unix:") {
+            Ok(Self::Socket(text.into()))
+        } else if text == STANDARD_STREAM || matches!(extension, Some("jsonl" | "json")) {
+            Ok(Self::Json(path.into()))
+        } else if extension == Some("rdb") || path.is_file() {
+            Ok(Self::Rdb(path.into()))
+        } else if is_address(text) {
+            Err(format!(
                 "this looks like an address: write redis://{text} for a server, or ./{text} for a directory"
-            )),
-            None => text
-                .parse()
+            ))
+        } else {
+            text.parse()
                 .map(Self::Store)
-                .map_err(|error| error.to_string()),
+                .map_err(|error| error.to_string())
         }
+    }
+}
+
+/// Checks the part of a server's URL that follows the scheme.
+fn host_and_port(addr: &str) -> Result<String, String> {
+    if addr.contains('/') {
+        Err("expected redis://HOST:PORT without a database; all databases are copied".into())
+    } else if addr.contains('@') {
+        Err("expected redis://HOST:PORT; log in with --user and --password-file".into())
+    } else {
+        Ok(addr.to_owned())
     }
 }
 
@@ -79,8 +101,10 @@ impl fmt::Display for Place {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Server(addr) => write!(f, "redis://{addr}"),
+            Self::TlsServer(addr) => write!(f, "rediss://{addr}"),
+            Self::Socket(addr) => addr.fmt(f),
             Self::Store(location) => location.fmt(f),
-            Self::File(path) => path.display().fmt(f),
+            Self::Rdb(path) | Self::Json(path) => path.display().fmt(f),
         }
     }
 }
@@ -94,7 +118,7 @@ impl Place {
     /// Returns a name that does not depend on the current directory.
     pub(super) fn identity(&self) -> String {
         match self {
-            Self::Store(Location::Directory(path)) | Self::File(path) => path
+            Self::Store(Location::Directory(path)) | Self::Rdb(path) | Self::Json(path) => path
                 .canonicalize()
                 .as_ref()
                 .unwrap_or(path)
@@ -107,8 +131,9 @@ impl Place {
 
 pub(super) enum Opened {
     Server(Server),
-    File(PathBuf),
-    Directory(LogEngine, LocalState),
+    Rdb(PathBuf),
+    Json(JsonReader),
+    Directory(LogEngine, LocalState, PathBuf),
     /// The view is the content that a source shows for the whole copy.
     Cluster(TikvEngine, LocalState, Option<View>),
 }
@@ -130,13 +155,20 @@ fn no_data(view: &View) -> Failure {
 }
 
 impl Opened {
-    pub(super) fn source(place: &Place, password: Option<&Secret>) -> Result<Self, Failure> {
+    pub(super) fn source(place: &Place, credentials: &Credentials) -> Result<Self, Failure> {
         Ok(match place {
-            Place::Server(addr) => Self::Server(Server::connect(addr, password)?),
-            Place::File(path) => Self::File(path.clone()),
+            Place::Server(addr) | Place::Socket(addr) => {
+                let without_tls = Credentials {
+                    tls_ca: None,
+                    ..credentials.clone()
+                };
+                Self::Server(Server::connect(addr, &without_tls)?)
+            }
+            Place::TlsServer(addr) => Self::Server(Server::connect(addr, credentials)?),
+            Place::Rdb(path) => Self::Rdb(path.clone()),
+            Place::Json(path) => Self::Json(JsonReader::open(path)?),
             Place::Store(Location::Directory(dir)) => {
-                run::refuse_node_state(dir)?;
-                Self::Directory(run::open(dir)?, LocalState::default())
+                Self::Directory(data_dir::open(dir)?, LocalState::default(), dir.clone())
             }
             Place::Store(Location::Cluster(address)) => {
                 Self::Cluster(TikvEngine::connect(address)?, LocalState::default(), None)
@@ -144,28 +176,28 @@ impl Opened {
         })
     }
 
-    pub(super) fn target(place: &Place, password: Option<&Secret>) -> Result<Self, Failure> {
+    pub(super) fn target(place: &Place, credentials: &Credentials) -> Result<Self, Failure> {
         Ok(match place {
-            Place::Server(_) | Place::File(_) => Self::source(place, password)?,
             Place::Store(Location::Directory(dir)) => {
-                run::refuse_node_state(dir)?;
+                data_dir::refuse_node_state(dir)?;
                 RealFs.create_own_dir(dir)?;
+                data_dir::require_owner_of_data(dir)?;
                 let engine = LogEngine::open(dir, kvs::Options::default())?;
                 let local = LocalState::load(&engine)?;
-                Self::Directory(engine, local)
+                Self::Directory(engine, local, dir.clone())
             }
             Place::Store(Location::Cluster(address)) => {
                 let engine = TikvEngine::connect(address)?;
                 let local = LocalState::load(&engine)?;
                 Self::Cluster(engine, local, None)
             }
+            _ => Self::source(place, credentials)?,
         })
     }
 
     /// Marks a target directory as the directory of a server: see [`Identity::upgrade`].
-    pub(super) fn upgrade(&self, place: &Place) -> Result<(), Failure> {
-        if let (Self::Directory(engine, _), Place::Store(Location::Directory(dir))) = (self, place)
-        {
+    pub(super) fn upgrade(&self) -> Result<(), Failure> {
+        if let Self::Directory(engine, _, dir) = self {
             Identity::upgrade(&RealFs, dir)?;
             engine.list_segments()?;
         }
@@ -193,28 +225,41 @@ impl Opened {
     /// Returns the Unix time by which the keys of this place expire, in milliseconds.
     pub(super) fn now_ms(&mut self) -> Result<u64, Failure> {
         match self {
-            Self::Server(server) => Ok(Source(&mut server.client).now_ms()?),
+            Self::Server(server) => server.now_ms(),
             Self::Cluster(engine, ..) => Ok(time_of(&engine.view()?).unix_ms()),
-            Self::Directory(..) | Self::File(_) => Ok(wall_ms()),
+            Self::Directory(..) | Self::Rdb(_) | Self::Json(_) => Ok(wall_ms()),
         }
     }
 
     pub(super) fn close(self) -> Result<(), Failure> {
         match self {
-            Self::Directory(engine, _) => Ok(engine.close()?),
+            Self::Directory(engine, ..) => Ok(engine.close()?),
             Self::Cluster(_, _, Some(view)) => keep(&view, 0).map(drop),
             _ => Ok(()),
         }
     }
 
-    /// Passes all pairs that have not expired to `take`, in any order. A server can return a key
-    /// more than once.
-    pub(super) fn read(&mut self, take: Take<'_>) -> Result<(), Failure> {
+    /// Passes the pairs that match `pattern` and have not expired to `take`, in any order. A key
+    /// can come more than once.
+    pub(super) fn read(&mut self, pattern: &[u8], take: Take<'_>) -> Result<(), Failure> {
+        let glob = Pattern::new(pattern, Case::Sensitive);
+        let take = &mut |pair: Pair| {
+            if glob.matches(&pair.key) {
+                take(pair)?;
+            }
+            Ok(())
+        };
+
         match self {
-            Self::Server(server) => Source(&mut server.client).read_all(None, take),
-            Self::File(path) => read_file(path, take),
-            Self::Directory(engine, _) => {
-                read_store(engine, StoreTime::load(engine)?.resume(wall_ms()), take)
+            Self::Server(server) => server.read(pattern, take),
+            Self::Rdb(path) => read_rdb(path, take),
+            Self::Json(reader) => read_json(reader, take),
+            Self::Directory(engine, _, dir) => {
+                let now = StoreTime::load(engine)?.resume(wall_ms());
+                commands::stored_pairs(engine, now).try_for_each(|pair| match pair {
+                    Err(commands::Error::Storage(error)) => Err(Failure::of(dir)(error)),
+                    pair => take(pair?),
+                })
             }
             Self::Cluster(engine, _, None) => read_store(engine, time_of(&engine.view()?), take),
             Self::Cluster(_, _, Some(view)) => {
@@ -236,11 +281,12 @@ impl Opened {
     pub(super) fn libraries(&mut self) -> Result<Vec<Bytes>, Failure> {
         match self {
             Self::Server(server) => server.libraries(),
-            Self::File(path) => {
-                let libraries = open_file(path)?.into_libraries();
+            Self::Json(_) => Ok(Vec::new()),
+            Self::Rdb(path) => {
+                let libraries = open_rdb(path)?.into_libraries();
                 libraries.map_err(|error| Failure::Rdb(path.clone(), error))
             }
-            Self::Directory(engine, _) => Ok(stored_libraries(engine)?),
+            Self::Directory(engine, ..) => Ok(stored_libraries(engine)?),
             Self::Cluster(engine, _, None) => Ok(stored_libraries(engine)?),
             Self::Cluster(_, _, Some(view)) => Ok(stored_libraries(view)?),
         }
@@ -251,30 +297,21 @@ impl Opened {
     pub(super) fn execute(&mut self, requests: &[Request]) -> Result<Vec<Reply>, Failure> {
         let reply = match self {
             Self::Server(server) => server.transaction(requests)?,
-            Self::Directory(engine, local) => {
-                execute(engine, StoreTime::at(wall_ms()), local, requests)?
+            Self::Directory(engine, local, _) => {
+                let now = StoreTime::load(engine)?.resume(wall_ms());
+                execute(engine, now, local, requests)?
             }
             Self::Cluster(engine, local, _) => {
                 execute(engine, time_of(&engine.view()?), local, requests)?
             }
-            Self::File(path) => {
-                return Err(Failure::Copy(format!(
-                    "{} cannot be a target: to get an RDB file, copy to a running Redis, and send it SAVE",
-                    path.display()
-                )));
-            }
+            Self::Rdb(_) | Self::Json(_) => unreachable!("a file is never opened as a target"),
         };
         let Reply::Array(replies) = reply else {
-            let why = transfer::Error::of(&reply);
+            let why = reply::Error::of(&reply);
             return Err(Failure::Copy(format!("cannot write to the target: {why}")));
         };
-        for (args, reply) in requests.iter().zip(&replies) {
-            if let ([command, key, ..], Reply::Error(text)) = (&args[..], reply) {
-                let (command, key) = (command.escape_ascii(), key.escape_ascii());
-                return Err(Failure::Copy(format!(
-                    "the target refuses {command} \"{key}\": {text}"
-                )));
-            }
+        for (request, reply) in requests.iter().zip(&replies) {
+            require_success(request, reply)?;
         }
         Ok(replies)
     }
@@ -331,14 +368,31 @@ fn read_store(reader: &dyn Reader, now: StoreTime, take: Take<'_>) -> Result<(),
     commands::stored_pairs(reader, now).try_for_each(|pair| take(pair?))
 }
 
-fn open_file(path: &Path) -> Result<rdb::File<std::fs::File>, Failure> {
-    let file = std::fs::File::open(path).map_err(Failure::io("open", path))?;
-    rdb::File::open(file).map_err(|error| Failure::Rdb(path.to_owned(), error))
+fn read_json(reader: &mut JsonReader, take: Take<'_>) -> Result<(), Failure> {
+    let now_ms = wall_ms();
+    reader.rewind()?;
+    while let Some(pair) = reader.next_pair()? {
+        if pair.expires_at_ms.is_none_or(|at| at >= now_ms) {
+            take(pair)?;
+        }
+    }
+    Ok(())
 }
 
-fn read_file(path: &Path, take: Take<'_>) -> Result<(), Failure> {
+fn open_rdb(path: &Path) -> Result<rdb::File<std::fs::File>, Failure> {
+    let file = std::fs::File::open(path).map_err(Failure::io("open", path))?;
+    rdb::File::open(file).map_err(|error| match error {
+        rdb::Error::NotRdb => Failure::Copy(format!(
+            "{} is not an RDB file; the name of a file of JSON lines must end with .jsonl",
+            path.display()
+        )),
+        error => Failure::Rdb(path.to_owned(), error),
+    })
+}
+
+fn read_rdb(path: &Path, take: Take<'_>) -> Result<(), Failure> {
     let failure = |error| Failure::Rdb(path.to_owned(), error);
-    let mut file = open_file(path)?;
+    let mut file = open_rdb(path)?;
     let now_ms = wall_ms();
     while let Some(record) = file.read().map_err(failure)? {
         if record.expires_at_ms.is_none_or(|at| at >= now_ms) {
@@ -351,92 +405,6 @@ fn read_file(path: &Path, take: Take<'_>) -> Result<(), Failure> {
         }
     }
     Ok(())
-}
-
-/// Returns the database with this number, in which `place` has keys.
-fn database(number: u64, place: &dyn fmt::Display) -> Result<Database, Failure> {
-    u8::try_from(number).ok().and_then(Database::new).ok_or_else(|| {
-        Failure::Copy(format!(
-            "{place} has keys in database {number}, but keyproof has only the databases 0 to 15: move them with SWAPDB"
-        ))
-    })
-}
-
-/// A connection to a server of keyproof, Redis or Valkey.
-pub(super) struct Server {
-    addr: String,
-    client: Client<TcpStream>,
-}
-
-impl Server {
-    fn connect(addr: &str, password: Option<&Secret>) -> Result<Self, Failure> {
-        let client = Client::connect(addr, REPLY_TIMEOUT)
-            .map_err(|error| Failure::Copy(format!("cannot connect to {addr}: {error}")))?;
-        let mut server = Self {
-            addr: addr.to_owned(),
-            client,
-        };
-        let ask = [vec!["INFO".into(), "keyspace".into()]];
-        let mut info = server.pipeline(&ask)?;
-        if let (Reply::Error(_), Some(password)) = (&info, password) {
-            let auth = vec!["AUTH".into(), password.as_bytes().to_vec().into()];
-            info = server.pipeline(&[auth, ask[0].clone()])?;
-        }
-        let text = match info {
-            Reply::Bulk(text) => text,
-            Reply::Error(text) if text.starts_with("NOAUTH") => {
-                return Err(server.failure(&format!(
-                    "{text} Pass --password-file, or --to-password-file for the target"
-                )));
-            }
-            other => return Err(server.failure(&transfer::Error::of(&other))),
-        };
-        // The line of a database begins like `db3:`.
-        let number = |line: &str| line.strip_prefix("db")?.split_once(':')?.0.parse().ok();
-        for number in String::from_utf8_lossy(&text).lines().filter_map(number) {
-            database(number, &addr)?;
-        }
-        Ok(server)
-    }
-
-    fn failure(&self, why: &dyn fmt::Display) -> Failure {
-        Failure::Copy(format!("the server at {} failed: {why}", self.addr))
-    }
-
-    /// Sends requests. Returns the first error reply, or else the last reply.
-    fn pipeline(&mut self, requests: &[Request]) -> Result<Reply, Failure> {
-        let mut exchange = || {
-            for request in requests {
-                self.client
-                    .send(&request.iter().map(AsRef::as_ref).collect::<Vec<_>>())?;
-            }
-            let mut reply = Reply::Null;
-            for _ in requests {
-                let next = self.client.receive();
-                if !matches!(reply, Reply::Error(_)) {
-                    reply = next?;
-                }
-            }
-            Ok(reply)
-        };
-        exchange().map_err(|error: resp::ClientError| self.failure(&error))
-    }
-
-    fn libraries(&mut self) -> Result<Vec<Bytes>, Failure> {
-        match self.pipeline(&[vec!["FUNCTION".into(), "DUMP".into()]])? {
-            Reply::Bulk(payload) => rdb::libraries_from_payload(&payload, usize::MAX)
-                .map_err(|error| self.failure(&error)),
-            // Redis 5 and 6 do not know the command. Earlier versions of our servers do not know
-            // the subcommand.
-            Reply::Error(text) if text.starts_with("ERR unknown") => Ok(Vec::new()),
-            other => Err(self.failure(&transfer::Error::of(&other))),
-        }
-    }
-
-    fn transaction(&mut self, requests: &[Request]) -> Result<Reply, Failure> {
-        let begin = [vec!["SELECT".into(), "0".into()], vec!["MULTI".into()]];
-        self.pipeline(&[&begin, requests, &[vec!["EXEC".into()]]].concat())
-    }
 }
 
 #[cfg(test)]

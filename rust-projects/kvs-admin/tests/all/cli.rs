@@ -198,9 +198,9 @@ fn repair_restores_a_lost_internal_record() {
 }
 
 #[test]
-fn dump_contains_keys_and_values_as_clients_see_them() {
+fn export_contains_keys_and_values_as_clients_see_them() {
     let data = data();
-    let output = run(&["dump", &data.dir]);
+    let output = run(&["copy", "--to=-", "--from", &data.dir]);
     assert_code(&output, 0);
     let lines = stdout(&output);
     let lines: Vec<_> = lines.lines().collect();
@@ -212,22 +212,6 @@ fn dump_contains_keys_and_values_as_clients_see_them() {
             r#"{"key_base64":"/w==","value_base64":"/v0="}"#,
         ]
     );
-}
-
-#[test]
-fn a_raw_dump_has_every_pair_of_the_engine_in_base64() {
-    let data = data();
-    let engine = LogEngine::open(Path::new(&data.dir), options()).unwrap();
-    engine.write(Batch::new().put("zzz", "no string")).unwrap();
-    engine.close().unwrap();
-    let output = run(&["dump", "--raw", &data.dir]);
-    assert_code(&output, 0);
-    assert_eq!(stdout(&output).lines().count(), 7);
-    assert!(stdout(&output).contains(r#"{"key_base64":"enp6","value_base64":"bm8gc3RyaW5n"}"#));
-    let output = run(&["dump", &data.dir]);
-    assert_code(&output, 1);
-    assert_eq!(stdout(&output).lines().count(), 3);
-    assert!(stderr(&output).contains("internal keys: 1"), "{output:?}");
 }
 
 #[test]
@@ -386,7 +370,7 @@ fn a_directory_in_use_is_refused_by_every_command() {
         &["repair", &data.dir],
         &["repair", "--dry-run", &data.dir],
         &["stats", &data.dir],
-        &["dump", &data.dir],
+        &["copy", "--to=-", "--from", &data.dir],
         &["backup", &data.dir, &backup],
     ];
     for command in commands {
@@ -411,8 +395,13 @@ fn directory_without_data_is_refused_and_not_changed() {
     );
     fs::create_dir(&empty).unwrap();
     for dir in [&empty, &missing] {
-        for command in ["verify", "repair", "stats", "dump"] {
-            let output = run(&[command, dir]);
+        for command in [
+            &["verify"][..],
+            &["repair"],
+            &["stats"],
+            &["copy", "--to=-", "--from"],
+        ] {
+            let output = run(&[command, &[dir]].concat());
             assert_code(&output, 1);
             assert!(stderr(&output).contains(dir.as_str()), "{output:?}");
         }
@@ -436,11 +425,11 @@ fn error_says_which_other_engine_owns_the_directory() {
 }
 
 #[test]
-fn dump_of_a_damaged_directory_fails_and_suggests_a_remedy() {
+fn export_of_a_damaged_directory_fails_and_suggests_a_remedy() {
     let data = data();
     // This byte belongs to the first value.
     data.flip_bit(78);
-    let output = run(&["dump", &data.dir]);
+    let output = run(&["copy", "--to=-", "--from", &data.dir]);
     assert_code(&output, 1);
     let message = stderr(&output);
     assert!(
@@ -458,6 +447,15 @@ fn invalid_command_line_exits_with_code_2_and_help_with_0() {
     let data = data();
     let inside = format!("{}/backup", data.dir);
     let misuses: &[&[&str]] = &[
+        &["copy", "--replace", "--from", &data.dir, "--to", &data.dir],
+        &["copy", "--from", &data.dir, "--to=dump.rdb"],
+        &["copy", "--from=rediss://127.0.0.1:1", "--to=-"],
+        &[
+            "copy",
+            "--from=redis://127.0.0.1:1",
+            "--to=-",
+            "--tls-ca=ca.crt",
+        ],
         &[],
         &["verify"],
         &["verify", "a", "b"],
@@ -585,8 +583,8 @@ fn directory_of_another_user_is_not_changed() {
     if std::os::unix::fs::chown(&identity, Some(12345), None).is_err() {
         return skip("only root can change the owner of a file");
     }
-    for command in ["stats", "dump", "repair"] {
-        let output = run(&[command, &data.dir]);
+    for command in [&["stats"][..], &["repair"], &["copy", "--to=-", "--from"]] {
+        let output = run(&[command, &[&data.dir]].concat());
         assert_code(&output, 1);
         assert!(stderr(&output).contains("sudo -u '#12345'"), "{output:?}");
     }

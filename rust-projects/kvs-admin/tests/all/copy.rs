@@ -2,6 +2,7 @@
 //! keys, Redis, and RDB files.
 
 use std::net::SocketAddr;
+use std::os::unix::net::UnixStream;
 use std::path::Path;
 use std::process::{Command, Output, Stdio};
 
@@ -19,13 +20,13 @@ struct Node {
     config: kvstore_raft::Config,
 }
 
-fn copy(from: &str, to: &str) -> Command {
+pub(crate) fn copy(from: &str, to: &str) -> Command {
     let mut command = Command::new(env!("CARGO_BIN_EXE_kvs-admin"));
     command.args(["copy", "--json", "--from", from, "--to", to]);
     command
 }
 
-fn report(output: &Output) -> serde_json::Value {
+pub(crate) fn report(output: &Output) -> serde_json::Value {
     serde_json::from_str(&stdout(output)).unwrap_or_else(|_| panic!("{}", stderr(output)))
 }
 
@@ -33,12 +34,20 @@ fn report(output: &Output) -> serde_json::Value {
 /// clients.
 fn start_node(dir: &str) -> (tokio::runtime::Runtime, [SocketAddr; 2]) {
     let [addr, peer_addr] = free_addrs(1)[0];
-    let arguments = format!("node --id=1 --addr={addr} --peer-addr={peer_addr} --data-dir={dir}");
-    let Node { config } = clap::Parser::parse_from(arguments.split(' '));
-    let runtime = kvstore_raft::runtime().expect("a runtime");
-    runtime.spawn(kvstore_raft::run(config, std::future::pending()));
+    let runtime = spawn_node(&format!(
+        "--addr={addr} --peer-addr={peer_addr} --data-dir={dir}"
+    ));
     ask(addr.port(), &["DBSIZE"]);
     (runtime, [addr, peer_addr])
+}
+
+/// Starts a node with `options` in this process, and does not wait for it.
+pub(crate) fn spawn_node(options: &str) -> tokio::runtime::Runtime {
+    let Node { config } =
+        clap::Parser::parse_from(format!("node --id=1 {options}").split_whitespace());
+    let runtime = kvstore_raft::runtime().expect("a runtime");
+    runtime.spawn(kvstore_raft::run(config, std::future::pending()));
+    runtime
 }
 
 #[test]
@@ -273,6 +282,52 @@ fn copy_does_not_replace_a_library_of_the_target() {
     ask(addr.port(), &["FUNCTION", "DELETE", "greetings"]);
     report(&copy(&path("saved"), &node).output().unwrap());
     assert_eq!(greet(), Reply::bulk("hello you"));
+    runtime.shutdown_background();
+}
+
+#[test]
+fn copy_uses_tls_a_user_and_a_unix_socket() {
+    let dir = tempfile::tempdir().unwrap();
+    let path = |name: &str| dir.path().join(name).display().to_string();
+    for name in ["own", "other"] {
+        let pair = rcgen::generate_simple_self_signed(["127.0.0.1".to_owned()]).unwrap();
+        std::fs::write(path(name), pair.cert.pem()).unwrap();
+        test_support::private_file(
+            &dir.path().join(format!("{name}.key")),
+            &pair.signing_key.serialize_pem(),
+        );
+    }
+    let [addr, peer_addr] = free_addrs(1)[0];
+    let runtime = spawn_node(&format!(
+        "--addr={addr},{0}/socket --peer-addr={peer_addr} --data-dir={0}/node \
+        --client-tls-cert={0}/own --client-tls-key={0}/own.key",
+        dir.path().display()
+    ));
+    until("the node has stored the user", || {
+        let mut client = resp::Client::new(UnixStream::connect(path("socket")).ok()?);
+        let reply = call(
+            &mut client,
+            &["ACL", "SETUSER", "app", "on", "nopass", "~*", "+@all"],
+        );
+        (reply == Reply::OK).then_some(())
+    });
+
+    let import = |ca: &str, user: &str| {
+        copy(&rdb_file(), &format!("rediss://{addr}"))
+            .args(["--tls-ca", &path(ca), "--to-user", user])
+            .output()
+            .unwrap()
+    };
+    assert!(stderr(&import("other", "app")).contains("TLS handshake"));
+    assert!(stderr(&import("own", "stranger")).contains("WRONGPASS"));
+    let imported = report(&import("own", "app"));
+
+    let without_tls = copy(&format!("redis://{addr}"), "-").output().unwrap();
+    assert!(stderr(&without_tls).contains("rediss://"));
+    let exported = copy(&format!("unix:{}", path("socket")), "-")
+        .output()
+        .unwrap();
+    assert_eq!(imported["keys"], stdout(&exported).lines().count());
     runtime.shutdown_background();
 }
 

@@ -5,4 +5,5 @@
 mod cli;
 mod cluster;
 mod copy;
+mod json_lines;
 mod support;

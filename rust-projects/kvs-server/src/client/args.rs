@@ -1,10 +1,10 @@
 //! The command line of `kvs-client`.
 
 use std::ffi::OsString;
-use std::path::PathBuf;
 
 use clap::{Parser, Subcommand};
 use resp_server::DEFAULT_ADDR;
+use resp_server::connect::Credentials;
 
 const EXAMPLES: &str = "\
 Examples:
@@ -12,8 +12,8 @@ Examples:
   kvs-client get greeting
   kvs-client scan 'user:*' --limit 10
   kvs-client get k --tls-ca ca.crt --user app --password-file password
-  kvs-client export backup.jsonl && kvs-client import backup.jsonl
 
+To import or export keys, use `kvs-admin copy`.
 Exit codes: 0 done, 1 failed (also if `rm` does not find the key), 2 wrong command line.";
 
 /// Talks to a kvs-server.
@@ -32,25 +32,9 @@ pub struct Args {
     #[arg(short, long, global = true, value_name = "N")]
     pub port: Option<u16>,
 
-    /// File with the password in its first line; only its owner may have access
-    #[arg(long, global = true, value_name = "FILE")]
-    pub password_file: Option<PathBuf>,
-
-    /// User to log in as [default: default]
-    #[arg(long, global = true, value_name = "NAME")]
-    pub user: Option<String>,
-
-    /// Use TLS, and trust the CA certificates in this PEM file
-    #[arg(long, global = true, value_name = "FILE")]
-    pub tls_ca: Option<PathBuf>,
-
-    /// Certificate chain to show to the server, in PEM
-    #[arg(long, global = true, value_name = "FILE", requires_all = ["tls_ca", "tls_key"])]
-    pub tls_cert: Option<PathBuf>,
-
-    /// Private key of --tls-cert, in PEM
-    #[arg(long, global = true, value_name = "FILE", requires = "tls_cert")]
-    pub tls_key: Option<PathBuf>,
+    /// The user, the password and the files for TLS.
+    #[command(flatten)]
+    pub credentials: Credentials,
 
     /// Time to wait for a reply, in seconds
     #[arg(long, global = true, value_name = "SECONDS", default_value_t = 60, value_parser = clap::value_parser!(u64).range(1..))]
@@ -79,7 +63,7 @@ pub enum Action {
   kvs-client get greeting
 
 If the key does not exist, `Key not found` is printed, and the exit code is 0.
-For the other types, use `kvs-client scan KEY --json` or redis-cli.")]
+For the other types, use redis-cli.")]
     Get {
         /// The key.
         key: OsString,
@@ -96,8 +80,7 @@ If the key does not exist, `Key not found` goes to standard error, and the exit 
     /// Print keys, one per line
     #[command(after_help = "Examples:
   kvs-client scan
-  kvs-client scan 'user:*' --limit 10
-  kvs-client scan 'user:?' --json | jq .value")]
+  kvs-client scan 'user:*' --limit 10")]
     Scan {
         /// Print only matching keys: * any bytes, ? one byte, [a-z] one byte of a set
         #[arg(value_name = "MATCH")]
@@ -105,35 +88,5 @@ If the key does not exist, `Key not found` goes to standard error, and the exit 
         /// Maximum number of keys to print
         #[arg(long, value_name = "N")]
         limit: Option<usize>,
-        /// Print pairs as JSON lines, in the format of `import`
-        #[arg(long)]
-        json: bool,
-    },
-    /// Import pairs from a file of JSON lines
-    ///
-    /// Each line is {"db": N, "key": "...", "value": "...", "expires_at_ms": N}, where db and
-    /// expires_at_ms are optional. Bytes that are not UTF-8 are written as key_base64 and
-    /// value_base64. A value that is not a string is written as dump_base64, the reply of DUMP.
-    /// The whole file is checked before anything is stored.
-    #[command(after_help = "Examples:
-  kvs-client import pairs.jsonl
-  kvs-client export - --addr 10.0.0.1:4000 | kvs-client import -")]
-    Import {
-        /// File to import; - for standard input, which is checked line by line
-        file: PathBuf,
-    },
-    /// Export the pairs of all databases to a file of JSON lines
-    #[command(after_help = "Examples:
-  kvs-client export pairs.jsonl
-  kvs-client export --match 'user:*' - | gzip > users.jsonl.gz
-
-The export is not a snapshot: it may contain some writes made while it runs, and miss others. For a snapshot, stop the server
-and use `kvs-admin backup`.")]
-    Export {
-        /// File to write, replaced only when the export is complete; - for standard output
-        file: PathBuf,
-        /// Export only matching keys
-        #[arg(long = "match", value_name = "MATCH")]
-        pattern: Option<OsString>,
     },
 }

@@ -1,19 +1,20 @@
-//! The client: single commands, scans, import and export of pairs, over one blocking connection.
+//! The client: single commands and scans, over one blocking connection.
 
 mod args;
-mod connect;
-mod files;
 
 use std::ffi::OsString;
 use std::io::{self, Write};
 use std::os::unix::ffi::OsStringExt;
+use std::time::Duration;
 
 use bytes::Bytes;
 use resp::Reply;
-use transfer::{Cursor, Source, json};
+use resp_server::connect::{ConnectError, Connection, connect, requires_tls};
 
 pub use args::{Action, Args};
-use connect::{Server, connect};
+
+/// Number of keys requested per SCAN.
+const SCAN_COUNT: &[u8] = b"512";
 
 /// Reasons why a command of the client fails. The messages are written for the terminal.
 #[derive(Debug, thiserror::Error)]
@@ -37,22 +38,19 @@ pub enum Failure {
 
 impl From<resp::ClientError> for Failure {
     fn from(error: resp::ClientError) -> Self {
-        /// The first byte of an error message of TLS.
-        const ALERT: u8 = 21;
-        match error {
-            resp::ClientError::Protocol(resp::ReplyError::UnknownType(ALERT)) => {
-                Self::Other("the server requires TLS: pass --tls-ca".to_owned())
-            }
-            error => Self::Connection(error),
+        if requires_tls(&error) {
+            Self::Other("the server requires TLS: pass --tls-ca".to_owned())
+        } else {
+            Self::Connection(error)
         }
     }
 }
 
-impl From<transfer::Error> for Failure {
-    fn from(error: transfer::Error) -> Self {
+impl From<ConnectError> for Failure {
+    fn from(error: ConnectError) -> Self {
         match error {
-            transfer::Error::Connection(error) => error.into(),
-            error => Self::Other(error.to_string()),
+            ConnectError::Options(message) => Self::Options(message),
+            ConnectError::Server(..) => Self::Other(error.to_string()),
         }
     }
 }
@@ -62,7 +60,9 @@ impl From<transfer::Error> for Failure {
 /// # Errors
 /// [`Failure`] if the command fails.
 pub fn run(args: Args, out: &mut dyn Write) -> Result<(), Failure> {
-    let server = &mut connect(&args)?;
+    let timeout = Duration::from_secs(args.timeout_s);
+    let server = &mut connect(&args.addr, args.port, &args.credentials, timeout)?;
+
     match args.action {
         Action::Set { key, value } => {
             let (key, value) = (key.into_vec(), value.into_vec());
@@ -74,20 +74,14 @@ pub fn run(args: Args, out: &mut dyn Write) -> Result<(), Failure> {
             Reply::Integer(_) => Ok(()),
             other => Err(unexpected(&other)),
         },
-        Action::Scan {
-            pattern,
-            limit,
-            json,
-        } => scan(server, pattern, limit.unwrap_or(usize::MAX), json, out),
-        Action::Import { file } => files::import(server, &file),
-        Action::Export { file, pattern } => {
-            let pattern = pattern.map(OsString::into_vec);
-            files::export(server, &file, pattern.as_deref(), out)
+        Action::Scan { pattern, limit } => {
+            let pattern = pattern.map_or(b"*".to_vec(), OsString::into_vec);
+            scan(server, &pattern, limit.unwrap_or(usize::MAX), out)
         }
     }
 }
 
-fn get(server: &mut Server, key: &[u8], out: &mut dyn Write) -> Result<(), Failure> {
+fn get(server: &mut Connection, key: &[u8], out: &mut dyn Write) -> Result<(), Failure> {
     let value = match checked(server.call(&[b"GET", key])?)? {
         Reply::Bulk(value) => value,
         Reply::Null => Bytes::from_static(b"Key not found"),
@@ -96,33 +90,37 @@ fn get(server: &mut Server, key: &[u8], out: &mut dyn Write) -> Result<(), Failu
     print(out, &value)
 }
 
+/// Prints at most `limit` keys that match `pattern`.
 fn scan(
-    server: &mut Server,
-    pattern: Option<OsString>,
+    server: &mut Connection,
+    pattern: &[u8],
     limit: usize,
-    json: bool,
     out: &mut dyn Write,
 ) -> Result<(), Failure> {
-    let pattern = pattern.map(OsString::into_vec);
-    let (mut source, mut cursor) = (Source(server), Cursor::new(pattern.as_deref()));
-    let mut left = limit;
-    while left > 0
-        && let Some(mut keys) = source.scan(&mut cursor)?
-    {
-        keys.truncate(left);
-        if json {
-            source.read(commands::Database::default(), &keys, |pair| {
-                left -= 1;
-                print(out, json::line(&pair).as_bytes())
-            })?;
-        } else {
-            for key in &keys {
-                print(out, key)?;
+    let mut cursor = Bytes::from("0");
+    let mut remaining = limit;
+    loop {
+        let reply = server.call(&[b"SCAN", &cursor, b"MATCH", pattern, b"COUNT", SCAN_COUNT])?;
+        let Reply::Array(page) = &reply else {
+            return Err(unexpected(&reply));
+        };
+        let [Reply::Bulk(next_cursor), Reply::Array(keys)] = &page[..] else {
+            return Err(unexpected(&reply));
+        };
+
+        for key in keys.iter().take(remaining) {
+            match key {
+                Reply::Bulk(key) => print(out, key)?,
+                other => return Err(unexpected(other)),
             }
-            left -= keys.len();
         }
+
+        remaining = remaining.saturating_sub(keys.len());
+        if remaining == 0 || next_cursor == "0" {
+            return Ok(());
+        }
+        cursor = next_cursor.clone();
     }
-    out.flush().map_err(Failure::Output)
 }
 
 fn print(out: &mut dyn Write, line: &[u8]) -> Result<(), Failure> {
@@ -140,5 +138,11 @@ fn checked(reply: Reply) -> Result<Reply, Failure> {
 }
 
 fn unexpected(reply: &Reply) -> Failure {
-    transfer::Error::of(reply).into()
+    Failure::Other(match reply {
+        Reply::Error(message) => format!("the server answered: {message}"),
+        other => {
+            let reply = format!("{other:?}");
+            format!("unexpected reply from the server: {reply:.200}")
+        }
+    })
 }

@@ -60,9 +60,7 @@ impl Backups {
     /// Starts a backup on another thread, and returns the reply to BGSAVE.
     pub(crate) fn start(&self) -> Reply {
         let Some(engine) = self.engine.clone() else {
-            return Reply::error(
-                "ERR BGSAVE needs the engine kvs or fjall: use `kvs-client export`",
-            );
+            return Reply::error("ERR BGSAVE needs the engine kvs or fjall: use `kvs-admin copy`");
         };
         if std::mem::replace(&mut lock(&self.status).is_running, true) {
             return Reply::error("ERR Background save already in progress");

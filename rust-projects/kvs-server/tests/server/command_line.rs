@@ -77,15 +77,7 @@ fn help_describes_each_program_and_has_examples() {
     };
     assert!(help(SERVER, &[]).starts_with("A durable key-value server"));
     assert!(help(CLIENT, &[]).starts_with("Talks to a kvs-server"));
-    for verb in [
-        "set",
-        "get",
-        "rm",
-        "scan",
-        "import",
-        "export",
-        "completions",
-    ] {
+    for verb in ["set", "get", "rm", "scan", "completions"] {
         let help = help(CLIENT, &[verb]);
         let (_, examples) = help.split_once("Example").expect(verb);
         assert!(examples.contains(&format!("kvs-client {verb}")), "{help}");

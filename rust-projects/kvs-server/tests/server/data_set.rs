@@ -1,7 +1,7 @@
 //! Imports a data set, serves it, and repeatedly kills the server under load.
 //!
-//! The short run is part of the test suite. The long run takes any file that `kvs-client import`
-//! accepts:
+//! The short run is part of the test suite. The long run takes JSON lines with the fields `key` and
+//! `value`:
 //!
 //! ```console
 //! $ KEYPROOF_KILLS=100 KEYPROOF_PAIRS=pairs.jsonl cargo test --release -p kvs-server --test server data_set -- --nocapture
@@ -10,13 +10,14 @@
 use std::collections::HashMap;
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
-use std::process::Command;
 use std::thread;
 use std::time::{Duration, Instant};
 
-use crate::harness::{CLIENT, Server};
+use crate::harness::Server;
 
 const WRITERS: usize = 8;
+/// Number of keys in one MSET or MGET.
+const BATCH_KEYS: usize = 1000;
 
 /// The writes of one client between a start of the server and its kill.
 struct Round {
@@ -52,17 +53,15 @@ fn write_until_killed(addr: SocketAddr, keys: &[String], from: usize, round: u64
     done
 }
 
-fn kvs_client(addr: SocketAddr, verb: &str, file: &Path) {
-    let output = Command::new(CLIENT)
-        .args([verb, "--addr", &addr.to_string()])
-        .arg(file)
-        .output()
-        .unwrap();
-    assert!(
-        output.status.success(),
-        "{}",
-        String::from_utf8_lossy(&output.stderr)
-    );
+/// Returns all pairs of the server.
+fn stored_pairs(db: &mut redis::Connection) -> HashMap<String, String> {
+    let keys: Vec<String> = redis::cmd("KEYS").arg("*").query(db).unwrap();
+    let mut pairs = HashMap::new();
+    for keys in keys.chunks(BATCH_KEYS) {
+        let values: Vec<String> = redis::cmd("MGET").arg(keys).query(db).unwrap();
+        pairs.extend(keys.iter().cloned().zip(values));
+    }
+    pairs
 }
 
 fn pairs(file: &Path) -> HashMap<String, String> {
@@ -97,8 +96,13 @@ fn data_survives_kills_of_the_server_under_load() {
     let flags = ["--sync", "always"];
     let server = Server::start(&data, &flags);
     let began = Instant::now();
-    kvs_client(server.addr, "import", &file);
     let mut expected = pairs(&file);
+    for batch in Vec::from_iter(&expected).chunks(BATCH_KEYS) {
+        redis::cmd("MSET")
+            .arg(batch)
+            .exec(&mut server.connect())
+            .unwrap();
+    }
     let mut keys: Vec<String> = expected.keys().cloned().collect();
     keys.sort();
     eprintln!("imported {} pairs in {:?}", keys.len(), began.elapsed());
@@ -139,12 +143,9 @@ fn data_survives_kills_of_the_server_under_load() {
                 expected.insert(key, found);
             }
         }
-        let exported = dir.path().join("export.jsonl");
-        let _ = std::fs::remove_file(&exported);
-        kvs_client(server.addr, "export", &exported);
         assert!(
-            pairs(&exported) == expected,
-            "kill {round}: the export differs from what was acknowledged"
+            stored_pairs(&mut db) == expected,
+            "kill {round}: the data differs from what was acknowledged"
         );
     }
     assert!(

@@ -1,6 +1,5 @@
 //! Tests that acknowledged writes survive crashes, and that concurrent writes share syncs.
 
-use std::os::unix::fs::MetadataExt;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread;
 use std::time::{Duration, Instant};
@@ -8,7 +7,7 @@ use std::time::{Duration, Instant};
 use redis::Commands;
 use test_support::{Signal, until};
 
-use crate::harness::{Server, client, engines};
+use crate::harness::{Server, engines};
 
 #[test]
 fn concurrent_increments_are_exact_and_share_syncs() {
@@ -184,18 +183,6 @@ fn server_waits_until_its_predecessor_has_ended() {
         }
     });
     assert_eq!(new.unwrap().keys(), 0);
-}
-
-#[test]
-fn only_the_owner_can_read_an_export() {
-    let (server, dir) = Server::in_memory(&[]);
-    let file = dir.path().join("pairs.jsonl");
-    assert!(
-        client(&server, &["export", file.to_str().unwrap()])
-            .status
-            .success()
-    );
-    assert_eq!(file.metadata().unwrap().mode() & 0o077, 0);
 }
 
 #[test]

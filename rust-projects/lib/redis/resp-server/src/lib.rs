@@ -33,6 +33,7 @@ mod client_commands;
 mod clients;
 mod clock;
 mod config;
+pub mod connect;
 mod connection;
 pub mod http;
 mod info;

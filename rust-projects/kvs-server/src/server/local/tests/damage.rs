@@ -80,16 +80,6 @@ fn unreadable_sector_counts_as_damage() {
     assert_eq!(call(&mut client, "DEL damaged"), Reply::Integer(1));
 }
 
-#[test]
-fn export_names_the_key_that_it_cannot_read() {
-    let server = start(None, &[]);
-    let addr = server.addr.to_string();
-    let args = crate::client::Args::parse_from(["kvs-client", "export", "-", "--addr", &addr]);
-    let message = crate::client::run(args, &mut Vec::new()).unwrap_err();
-    let expected = "cannot read the key \"damaged\" in database 0: ";
-    assert!(message.to_string().starts_with(expected), "{message}");
-}
-
 /// Starts a server that has executed `commands`, and then lost one byte of each `marker` on its
 /// disk.
 fn start_with_damage(commands: &[String], marker: &[u8]) -> TestServer {

@@ -275,7 +275,7 @@ impl StateMachine {
                 self.check_version(version)?;
                 self.apply_state.version = self.apply_state.version.max(version);
             }
-            // `kvs-admin dump` needs the offset to convert expiry times.
+            // `kvs-admin copy` needs the offset to convert expiry times.
             Body::ClockOffset(_) => self.apply_state.time.save(batch),
             Body::Announce(node, member) => {
                 Arc::make_mut(&mut self.registry).announce(node, member, batch);

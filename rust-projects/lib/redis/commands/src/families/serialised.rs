@@ -27,7 +27,7 @@ pub(crate) fn dump(args: &[Bytes], context: &Context<'_>, _: &mut Batch) -> Outc
     let max = context.max_reply_bytes;
     if large.map_or(metadata.len() as u64, |large| large.usage.bytes) > max as u64 {
         return Err(Stop::Fail(Error::OverBudget(format!(
-            "the value takes more than {max} bytes: read it in parts, or use `kvs-client export`"
+            "the value takes more than {max} bytes: read it in parts, or use `kvs-admin copy`"
         ))));
     }
     Ok(Reply::bulk(load(context, &args[1], metadata)?.to_payload()))

@@ -1,68 +1,72 @@
 //! Reads a value that is too large for DUMP with the commands of its type.
 
 use std::collections::BTreeMap;
-use std::io::{Read, Write};
 
 use bytes::Bytes;
 use commands::rdb;
 use commands::rdb::{Group, Pending, Stream, StreamId, Value};
 use resp::Reply;
+use resp_server::connect::Connection;
 
-use crate::Source;
-use crate::parts::text;
-use crate::source::{Error, Found, Result, items, optional, parse, string, strings, tuple};
+use super::parts::text;
+use super::reply::{
+    Content, Error, Result, items, optional, parse, string, strings, time_ms, tuple,
+};
 
 /// Number of elements in a page, unless the server refuses so many.
 const PAGE_ELEMENTS: usize = 1024;
 /// Length of a page of a string, in bytes.
 const PAGE_BYTES: usize = 4 << 20;
 
-impl<S: Read + Write> Source<'_, S> {
-    pub(crate) fn read_in_pages(&mut self, key: &Bytes) -> Result<Option<Found>> {
-        let mut pages = Pages {
-            source: self,
-            key,
-            count: PAGE_ELEMENTS,
-        };
-        let value = match &pages.call("TYPE", &[])? {
-            Reply::Simple(name) => match &**name {
-                "none" => return Ok(None),
-                "string" => Value::String(pages.string()?),
-                "list" => Value::List(pages.list()?),
-                "set" => Value::Set(pages.scan("SSCAN", |[member]| string(member))?),
-                "hash" => Value::Hash(pages.scan("HSCAN", |[field, value]| {
-                    Ok((string(field)?, string(value)?))
-                })?),
-                "zset" => Value::SortedSet(pages.scan("ZSCAN", |[member, score]| {
-                    Ok((string(member)?, parse(score, |text| text.parse().ok())?))
-                })?),
-                "stream" => Value::Stream(Box::new(pages.stream()?)),
-                _ => return Err(rdb::Error::Unsupported("values of modules").into()),
-            },
-            other => return Err(Error::of(other)),
-        };
-        Ok(match pages.call("PEXPIRETIME", &[])? {
-            // The key has expired or was deleted meanwhile.
-            Reply::Integer(-2) => None,
-            at => Some((value, optional(&at)?)).filter(|(value, _)| !value.is_void()),
-        })
-    }
+/// Reads `key` in the selected database. Returns `None` if it does not exist.
+pub(super) fn read(connection: &mut Connection, key: &Bytes) -> Result<Option<Content>> {
+    let mut pages = Pages {
+        connection,
+        key,
+        count: PAGE_ELEMENTS,
+    };
+    let value = match &pages.call("TYPE", &[])? {
+        Reply::Simple(name) => match &**name {
+            "none" => return Ok(None),
+            "string" => Value::String(pages.string()?),
+            "list" => Value::List(pages.list()?),
+            "set" => Value::Set(pages.scan("SSCAN", |[member]| string(member))?),
+            "hash" => Value::Hash(pages.scan("HSCAN", |[field, value]| {
+                Ok((string(field)?, string(value)?))
+            })?),
+            "zset" => Value::SortedSet(pages.scan("ZSCAN", |[member, score]| {
+                Ok((string(member)?, parse(score, |text| text.parse().ok())?))
+            })?),
+            "stream" => Value::Stream(Box::new(pages.stream()?)),
+            _ => return Err(rdb::Error::Unsupported("values of modules").into()),
+        },
+        other => return Err(Error::of(other)),
+    };
+    Ok(match pages.call("PEXPIRETIME", &[])? {
+        // The key has expired or was deleted meanwhile.
+        Reply::Integer(-2) => None,
+        _ if value.is_void() => None,
+        at => Some(Content {
+            value,
+            expires_at_ms: optional(&at)?,
+        }),
+    })
 }
 
-struct Pages<'a, 'b, S> {
-    source: &'a mut Source<'b, S>,
+struct Pages<'a> {
+    connection: &'a mut Connection,
     key: &'a Bytes,
     /// Number of elements to ask for.
     count: usize,
 }
 
-impl<S: Read + Write> Pages<'_, '_, S> {
+impl Pages<'_> {
     /// Sends the words of `command`, the key, and `args`.
     fn call(&mut self, command: &str, args: &[Bytes]) -> Result<Reply> {
         let mut request = Vec::from_iter(command.split(' ').map(str::as_bytes));
         request.push(self.key);
         request.extend(args.iter().map(|arg| &arg[..]));
-        Ok(self.source.0.call(&request)?)
+        Ok(self.connection.call(&request)?)
     }
 
     /// Asks for a page with the arguments that `args` returns for a number of elements. Asks for
@@ -167,7 +171,7 @@ impl<S: Read + Write> Pages<'_, '_, S> {
     }
 
     fn group(&mut self, name: &Bytes, info: &Reply) -> Result<Group> {
-        let now_ms = self.source.now_ms()?;
+        let now_ms = time_ms(&self.connection.call(&[b"TIME"])?)?;
         let ago = |idle_ms: &Reply| number(idle_ms).map(|ms| now_ms.saturating_sub(ms));
         let args = |start, count| vec![name.clone(), start, "+".into(), count];
         let pending = self.by_id("XPENDING", args, |entry| {

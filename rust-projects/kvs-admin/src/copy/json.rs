@@ -1,5 +1,4 @@
-//! Key-value pairs as JSON lines: the format of `kvs-client import`, `kvs-client export` and
-//! `kvs-admin dump`.
+//! Key-value pairs as JSON lines.
 //!
 //! ```text
 //! {"key":"greeting","value":"hello","expires_at_ms":1893456000000}
@@ -24,7 +23,7 @@ const MAX_TEXT_BYTES: usize = 16 << 20;
 
 /// Reasons why a line is not a pair.
 #[derive(Debug, thiserror::Error)]
-pub enum PairError {
+pub(super) enum PairError {
     /// The line is not JSON, or has unknown fields.
     #[error("{}", within_line(.0))]
     Json(#[from] serde_json::Error),
@@ -78,7 +77,7 @@ struct Line {
 ///
 /// # Errors
 /// [`PairError`] if the line is not a valid pair.
-pub fn parse(line: &[u8]) -> Result<Pair, PairError> {
+pub(super) fn parse(line: &[u8]) -> Result<Pair, PairError> {
     let line: Line = serde_json::from_slice(line)?;
     let number = line.db.unwrap_or(0);
     Ok(Pair {
@@ -95,27 +94,15 @@ pub fn parse(line: &[u8]) -> Result<Pair, PairError> {
 
 /// Returns `pair` as a line, without the line break. A key or a string is in base64 only if it is
 /// not UTF-8, or is longer than 16 MiB.
-pub fn line(pair: &Pair) -> String {
-    format(pair, |bytes| match str::from_utf8(bytes) {
-        Ok(text) if text.len() <= MAX_TEXT_BYTES => (Some(text.to_owned()), None),
-        _ => in_base64(bytes),
-    })
-}
-
-/// Works like [`line()`], but always uses base64.
-pub fn base64_line(pair: &Pair) -> String {
-    format(pair, in_base64)
-}
-
-fn format(pair: &Pair, form: impl Fn(&[u8]) -> (Option<String>, Option<String>)) -> String {
+pub(super) fn line(pair: &Pair) -> String {
     let mut line = Line {
         db: Some(pair.database.number()).filter(|&number| number != 0),
         expires_at_ms: pair.expires_at_ms,
         ..Line::default()
     };
-    (line.key, line.key_base64) = form(&pair.key);
+    (line.key, line.key_base64) = text_or_base64(&pair.key);
     if let Value::String(string) = &pair.value {
-        (line.value, line.value_base64) = form(string);
+        (line.value, line.value_base64) = text_or_base64(string);
     } else {
         line.r#type = Some(pair.value.type_name().to_owned());
         line.dump_base64 = Some(BASE64.encode(pair.value.to_payload()));
@@ -123,8 +110,11 @@ fn format(pair: &Pair, form: impl Fn(&[u8]) -> (Option<String>, Option<String>))
     serde_json::to_string(&line).expect("strings and numbers are always valid JSON")
 }
 
-fn in_base64(bytes: &[u8]) -> (Option<String>, Option<String>) {
-    (None, Some(BASE64.encode(bytes)))
+fn text_or_base64(bytes: &[u8]) -> (Option<String>, Option<String>) {
+    match str::from_utf8(bytes) {
+        Ok(text) if text.len() <= MAX_TEXT_BYTES => (Some(text.to_owned()), None),
+        _ => (None, Some(BASE64.encode(bytes))),
+    }
 }
 
 fn either(
@@ -176,9 +166,6 @@ mod tests {
             };
             let line = line(&pair);
             assert!(!line.contains('\n'));
-            assert_eq!(parse(line.as_bytes()).unwrap(), pair);
-            let line = base64_line(&pair);
-            assert!(!line.contains(r#""key":"#) && !line.contains(r#""value":"#));
             assert_eq!(parse(line.as_bytes()).unwrap(), pair);
         }
     }

@@ -8,27 +8,27 @@ use commands::rdb::{Stream, StreamId, Value};
 
 /// The weight at which a part is full. The servers accept several times as much in one
 /// transaction; the lowest limit is that of TiKV, 16,384 records.
-pub const PART_WEIGHT: usize = 512 << 10;
+pub(super) const PART_WEIGHT: usize = 512 << 10;
 /// The weight of an element in addition to its bytes. So a part has at most 1,024 elements.
 const ELEMENT_WEIGHT: usize = 512;
 /// Length of the pieces of a string, in bytes.
 const PIECE_BYTES: usize = 4 << 20;
 
 /// The name of a command and its arguments.
-pub type Request = Vec<Bytes>;
+pub(super) type Request = Vec<Bytes>;
 
 /// Requests that may be sent together.
 #[derive(Debug, Default)]
-pub struct Part {
+pub(super) struct Part {
     /// The requests. All have the key as their first argument.
-    pub requests: Vec<Request>,
+    pub(super) requests: Vec<Request>,
     /// The work for the server: the number of bytes, plus a constant for each element.
-    pub weight: usize,
+    pub(super) weight: usize,
 }
 
 /// Returns the requests that replace a key by `pair`, in the selected database. The first part has
 /// one request. Send a further part only after the previous one has succeeded.
-pub fn parts(pair: &Pair) -> Vec<Part> {
+pub(super) fn parts(pair: &Pair) -> Vec<Part> {
     let mut parts = Parts {
         key: &pair.key,
         all: Vec::new(),
@@ -193,7 +193,7 @@ fn is_portable(value: &Value) -> bool {
     strings.all(|string| string.len() != 16_378)
 }
 
-pub(crate) fn text(value: impl std::fmt::Display) -> Bytes {
+pub(super) fn text(value: impl std::fmt::Display) -> Bytes {
     value.to_string().into()
 }
 

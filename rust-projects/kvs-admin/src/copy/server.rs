@@ -1,0 +1,270 @@
+//! A running server as the source or target of a copy.
+//!
+//! This module uses only commands of Redis, so the server can be keyproof, Redis or Valkey.
+
+use std::fmt::Display;
+use std::time::Duration;
+
+use bytes::Bytes;
+use commands::rdb::{self, Value};
+use commands::{Database, Pair};
+use resp::{ClientError, Reply};
+use resp_server::connect::{Connection, Credentials, connect, requires_tls};
+
+use super::pages;
+use super::parts::Request;
+use super::reply::{Content, Error, Result, items, optional, string, strings, time_ms, tuple};
+use crate::failure::Failure;
+
+const REPLY_TIMEOUT: Duration = Duration::from_secs(60);
+/// Number of keys requested per SCAN.
+const SCAN_COUNT: &[u8] = b"512";
+/// Size of the requests, in bytes, after which their replies are read. The requests must fit into
+/// the socket's buffers.
+const GROUP_BYTES: usize = 32 << 10;
+/// Size of the requests for one key without its name, in bytes.
+const REQUEST_BYTES: usize = 100;
+
+/// A function that gets the pairs of a source or target. An error stops the reading.
+pub(super) type Take<'a> = &'a mut dyn FnMut(Pair) -> Result<(), Failure>;
+
+/// A connection to a server.
+pub(super) struct Server {
+    addr: String,
+    connection: Connection,
+}
+
+impl Server {
+    /// Connects and logs in. Refuses a server that has keys in a database above 15.
+    pub(super) fn connect(addr: &str, credentials: &Credentials) -> Result<Self, Failure> {
+        let mut server = Self {
+            addr: addr.to_owned(),
+            connection: connect(addr, None, credentials, REPLY_TIMEOUT)?,
+        };
+
+        let info = match server.call(&[b"INFO", b"keyspace"])? {
+            Reply::Bulk(text) => text,
+            Reply::Error(text) if text.starts_with("NOAUTH") => {
+                return Err(server.failure(&format!(
+                    "{text} Pass --password-file, or --to-password-file for the target"
+                )));
+            }
+            other => return Err(server.failure(&Error::of(&other))),
+        };
+
+        // The line of a database begins like `db3:`.
+        let number = |line: &str| line.strip_prefix("db")?.split(':').next()?.parse().ok();
+        for number in String::from_utf8_lossy(&info).lines().filter_map(number) {
+            database(number, &addr)?;
+        }
+        Ok(server)
+    }
+
+    /// Returns the server's Unix time, in milliseconds.
+    pub(super) fn now_ms(&mut self) -> Result<u64, Failure> {
+        Ok(time_ms(&self.call(&[b"TIME"])?)?)
+    }
+
+    /// Returns the code of each library of stored functions.
+    pub(super) fn libraries(&mut self) -> Result<Vec<Bytes>, Failure> {
+        match self.call(&[b"FUNCTION", b"DUMP"])? {
+            Reply::Bulk(payload) => rdb::libraries_from_payload(&payload, usize::MAX)
+                .map_err(|error| self.failure(&error)),
+            // Redis 5 and 6 do not know the command. Earlier versions of our servers do not know
+            // the subcommand.
+            Reply::Error(text) if text.starts_with("ERR unknown") => Ok(Vec::new()),
+            other => Err(self.failure(&Error::of(&other))),
+        }
+    }
+
+    /// Executes `requests` as one transaction, beginning in database 0. Returns the reply to EXEC.
+    pub(super) fn transaction(&mut self, requests: &[Request]) -> Result<Reply, Failure> {
+        // Wait for these replies, so that no request runs in another database or outside of the
+        // transaction.
+        self.require_ok(&[b"SELECT", b"0"])?;
+        self.require_ok(&[b"MULTI"])?;
+
+        for request in requests {
+            let args = Vec::from_iter(request.iter().map(AsRef::as_ref));
+            self.connection
+                .send(&args)
+                .map_err(|error| self.connection_failure(&error))?;
+        }
+        for request in requests {
+            let reply = self
+                .connection
+                .receive()
+                .map_err(|error| self.connection_failure(&error))?;
+            require_success(request, &reply)?;
+        }
+
+        self.call(&[b"EXEC"])
+    }
+
+    /// Passes the pairs whose keys match `pattern` to `take`. A key can come more than once.
+    pub(super) fn read(&mut self, pattern: &[u8], take: Take<'_>) -> Result<(), Failure> {
+        for database in Database::all() {
+            match self.call(&[b"SELECT", database.to_string().as_bytes()])? {
+                // A Redis server can be configured with fewer databases.
+                Reply::Error(text) if text.starts_with("ERR DB index is out of range") => break,
+                Reply::Error(refusal) => return Err(self.failure(&refusal)),
+                _ => {}
+            }
+
+            let mut cursor = Bytes::from("0");
+            loop {
+                let page =
+                    self.call(&[b"SCAN", &cursor, b"MATCH", pattern, b"COUNT", SCAN_COUNT])?;
+                let [next_cursor, keys] = tuple(&page)?;
+                self.read_keys(database, &strings(keys)?, take)?;
+
+                cursor = string(next_cursor)?;
+                if cursor == "0" {
+                    break;
+                }
+            }
+        }
+        Ok(())
+    }
+
+    /// Passes the pairs of the `keys` that exist to `take`. `database` must be selected.
+    fn read_keys(
+        &mut self,
+        database: Database,
+        mut keys: &[Bytes],
+        take: Take<'_>,
+    ) -> Result<(), Failure> {
+        let is_old = keys.first().map_or(Ok(false), |key| self.is_old(key))?;
+        let mut finish = |key: &Bytes, found: Result<Option<Content>>| match found {
+            Ok(None) => Ok(()),
+            Ok(Some(Content {
+                value,
+                expires_at_ms,
+            })) => take(Pair {
+                database,
+                key: key.clone(),
+                value,
+                expires_at_ms,
+            }),
+            Err(error) => Err(Failure::Copy(format!(
+                "cannot read the key \"{}\" in database {database}: {error}",
+                key.escape_ascii()
+            ))),
+        };
+
+        while !keys.is_empty() {
+            let (group, later) = keys.split_at(self.send_group(keys, is_old)?);
+            keys = later;
+            let mut refused = Vec::new();
+            for key in group {
+                match self.receive_dump(is_old) {
+                    Err(Error::Refused(_)) => refused.push(key),
+                    found => finish(key, found)?,
+                }
+            }
+            // Probably, these values are too large for one reply.
+            for key in refused {
+                finish(key, pages::read(&mut self.connection, key))?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Returns true if the server is older than Redis 7, which has added PEXPIRETIME.
+    fn is_old(&mut self, key: &[u8]) -> Result<bool> {
+        let reply = self.connection.call(&[b"PEXPIRETIME", key])?;
+        Ok(matches!(reply, Reply::Error(text) if text.starts_with("ERR unknown command")))
+    }
+
+    /// Asks for the expiries and values of the first of `keys`. Returns the number of these keys.
+    fn send_group(&mut self, keys: &[Bytes], is_old: bool) -> Result<usize> {
+        let mut bytes = 0;
+        for (index, key) in keys.iter().enumerate() {
+            bytes += 2 * key.len() + REQUEST_BYTES;
+            if bytes > GROUP_BYTES && index > 0 {
+                return Ok(index);
+            }
+            self.connection.send(&[b"MULTI"])?;
+            if is_old {
+                self.connection.send(&[b"TIME"])?;
+                self.connection.send(&[b"PTTL", key])?;
+            } else {
+                self.connection.send(&[b"PEXPIRETIME", key])?;
+            }
+            // DUMP comes last, because a node refuses the commands that follow a very long reply.
+            self.connection.send(&[b"DUMP", key])?;
+            self.connection.send(&[b"EXEC"])?;
+        }
+        Ok(keys.len())
+    }
+
+    /// Reads the replies to the transaction for one key.
+    fn receive_dump(&mut self, is_old: bool) -> Result<Option<Content>> {
+        // If a command is refused, so is EXEC.
+        for _ in 0..3 + usize::from(is_old) {
+            self.connection.receive()?;
+        }
+        let reply = self.connection.receive()?;
+        let (expires_at_ms, payload) = match items(&reply)? {
+            [.., Reply::Null] => return Ok(None),
+            [at, payload] => (optional(at)?, payload),
+            [time, ttl, payload] => {
+                let now_ms = time_ms(time)?;
+                (optional(ttl)?.map(|ttl| now_ms + ttl), payload)
+            }
+            _ => return Err(Error::of(&reply)),
+        };
+        let value = Value::from_payload(&string(payload)?, usize::MAX)?;
+        Ok(Some(Content {
+            value,
+            expires_at_ms,
+        }))
+    }
+
+    fn call(&mut self, request: &[&[u8]]) -> Result<Reply, Failure> {
+        self.connection
+            .call(request)
+            .map_err(|error| self.connection_failure(&error))
+    }
+
+    fn require_ok(&mut self, request: &[&[u8]]) -> Result<(), Failure> {
+        match self.call(request)? {
+            Reply::Error(refusal) => Err(self.failure(&refusal)),
+            _ => Ok(()),
+        }
+    }
+
+    fn connection_failure(&self, error: &ClientError) -> Failure {
+        if requires_tls(error) {
+            return self.failure(&"it requires TLS: write rediss://, and pass --tls-ca");
+        }
+        self.failure(error)
+    }
+
+    fn failure(&self, why: &dyn Display) -> Failure {
+        Failure::Copy(format!("the server at {} failed: {why}", self.addr))
+    }
+}
+
+/// Fails if `reply` is an error. The message names the command and the key of `request`.
+pub(super) fn require_success(request: &[Bytes], reply: &Reply) -> Result<(), Failure> {
+    if let [command, key, ..] = request
+        && let Reply::Error(text) = reply
+    {
+        let command = command.escape_ascii();
+        let key = key.escape_ascii().to_string();
+        return Err(Failure::Copy(format!(
+            "the target refuses {command} \"{key:.200}\": {text}"
+        )));
+    }
+    Ok(())
+}
+
+/// Returns the database with this number, in which `place` has keys.
+pub(super) fn database(number: u64, place: &dyn Display) -> Result<Database, Failure> {
+    u8::try_from(number).ok().and_then(Database::new).ok_or_else(|| {
+        Failure::Copy(format!(
+            "{place} has keys in database {number}, but keyproof has only the databases 0 to 15: move them with SWAPDB"
+        ))
+    })
+}
