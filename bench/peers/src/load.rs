@@ -65,19 +65,20 @@ impl Load {
 
         latencies_s.sort_by(f64::total_cmp);
         let successes = latencies_s.len() as f64;
-        let latency_s = |share| percentile(&latencies_s, share).ok_or("no operation succeeded");
-        Ok(Figures::from([
-            (
-                format!("{name}_per_s"),
-                successes / self.duration.as_secs_f64(),
-            ),
-            (
-                format!("{name}_conflicts"),
-                conflicts / (successes + conflicts),
-            ),
-            (format!("{name}_p50_s"), latency_s(0.5)?),
-            (format!("{name}_p99_s"), latency_s(0.99)?),
-        ]))
+        let per_s = successes / self.duration.as_secs_f64();
+        let conflict_share = conflicts / (successes + conflicts).max(1.0);
+        let mut figures = Figures::from([
+            (format!("{name}_per_s"), per_s),
+            (format!("{name}_conflicts"), conflict_share),
+        ]);
+
+        // Under contention, a short measurement can have no success, and thus no latency.
+        for (label, share) in [("p50", 0.5), ("p99", 0.99)] {
+            if let Some(latency_s) = percentile(&latencies_s, share) {
+                figures.insert(format!("{name}_{label}_s"), latency_s);
+            }
+        }
+        Ok(figures)
     }
 
     /// Lets `writers` write every key once, so that later reads find a value.
