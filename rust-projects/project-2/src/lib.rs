@@ -41,15 +41,14 @@
 //! ```
 
 use std::path::PathBuf;
-use std::time::{SystemTime, UNIX_EPOCH};
 
-use commands::plain;
 use storage::kvs::LogEngine;
+use storage::strings;
 
 pub use storage::kvs::Options;
 
 /// Errors of a store.
-pub use commands::plain::Error as KvsError;
+pub use storage::strings::Error as KvsError;
 
 /// The result of an operation on a store.
 pub type Result<T> = std::result::Result<T, KvsError>;
@@ -63,7 +62,8 @@ impl KvStore {
     /// Opens the store in the directory `path`, and creates the directory if it does not exist.
     ///
     /// # Errors
-    /// The directory is in use, belongs to another engine, or is corrupt; I/O errors.
+    /// The directory is in use, belongs to another engine or to `kvs-server`, or is corrupt; I/O
+    /// errors.
     pub fn open(path: impl Into<PathBuf>) -> Result<Self> {
         Self::open_with(path, Options::small())
     }
@@ -72,9 +72,11 @@ impl KvStore {
     /// the directory if it does not exist.
     ///
     /// # Errors
-    /// The directory is in use, belongs to another engine, or is corrupt; I/O errors.
+    /// The directory is in use, belongs to another engine or to `kvs-server`, or is corrupt; I/O
+    /// errors.
     pub fn open_with(path: impl Into<PathBuf>, options: Options) -> Result<Self> {
         let engine = LogEngine::open(&path.into(), options)?;
+        strings::check_format(&engine)?;
         Ok(Self { engine })
     }
 
@@ -85,7 +87,7 @@ impl KvStore {
     // The course prescribes that strings are passed by value; clippy prefers references.
     #[expect(clippy::needless_pass_by_value)]
     pub fn set(&mut self, key: String, value: String) -> Result<()> {
-        plain::set(&self.engine, &key, &value)
+        strings::set(&self.engine, &key, &value)
     }
 
     /// Returns the value of `key`.
@@ -94,7 +96,7 @@ impl KvStore {
     /// [`KvsError::Store`] if reading fails, or another program wrote a value that is not text.
     #[expect(clippy::needless_pass_by_value)]
     pub fn get(&self, key: String) -> Result<Option<String>> {
-        plain::get(&self.engine, &key, now_ms())
+        strings::get(&self.engine, &key)
     }
 
     /// Removes `key`.
@@ -104,7 +106,7 @@ impl KvStore {
     /// or is full.
     #[expect(clippy::needless_pass_by_value)]
     pub fn remove(&mut self, key: String) -> Result<()> {
-        plain::remove(&self.engine, &key, now_ms())
+        strings::remove(&self.engine, &key)
     }
 
     /// Compacts the log if a large enough part of it is outdated. A background thread does this
@@ -115,12 +117,4 @@ impl KvStore {
     pub fn compact_if_due(&self) -> Result<()> {
         Ok(self.engine.maintain()?)
     }
-}
-
-/// Returns the milliseconds since 1970. Reads need them to hide expired keys; only `kvs-server`
-/// sets an expiry.
-fn now_ms() -> u64 {
-    SystemTime::now()
-        .duration_since(UNIX_EPOCH)
-        .map_or(0, |elapsed| elapsed.as_millis() as u64)
 }

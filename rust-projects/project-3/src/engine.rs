@@ -1,11 +1,9 @@
 //! The engine trait and its two implementations.
 
 use std::path::Path;
-use std::time::{SystemTime, UNIX_EPOCH};
 
-use commands::plain;
 use storage::kvs::{LogEngine, Options};
-use storage::{Engine, SledEngine, SyncPolicy};
+use storage::{Engine, SledEngine, SyncPolicy, strings};
 
 use crate::Result;
 
@@ -61,9 +59,11 @@ impl KvStore {
     /// returned is on the disk.
     ///
     /// # Errors
-    /// The directory is in use, belongs to another engine, or is corrupt; I/O errors.
+    /// The directory is in use, belongs to another engine or to `kvs-server`, or is corrupt; I/O
+    /// errors.
     pub fn open(directory: impl AsRef<Path>) -> Result<Self> {
         let engine = LogEngine::open(directory.as_ref(), Options::default())?;
+        strings::check_format(&engine)?;
         Ok(Self::new(engine))
     }
 }
@@ -73,31 +73,25 @@ impl SledKvsEngine {
     /// not exist. A write that returned is on the disk.
     ///
     /// # Errors
-    /// The directory is in use, belongs to another engine, or is corrupt; I/O errors.
+    /// The directory is in use, belongs to another engine or to `kvs-server`, or is corrupt; I/O
+    /// errors.
     pub fn open(directory: impl AsRef<Path>) -> Result<Self> {
         let engine = SledEngine::open(directory.as_ref(), SyncPolicy::Always)?;
+        strings::check_format(&engine)?;
         Ok(Self::new(engine))
     }
 }
 
 impl<E: Engine> KvsEngine for Store<E> {
     fn set(&mut self, key: String, value: String) -> Result<()> {
-        plain::set(&self.engine, &key, &value)
+        strings::set(&self.engine, &key, &value)
     }
 
     fn get(&mut self, key: String) -> Result<Option<String>> {
-        plain::get(&self.engine, &key, now_ms())
+        strings::get(&self.engine, &key)
     }
 
     fn remove(&mut self, key: String) -> Result<()> {
-        plain::remove(&self.engine, &key, now_ms())
+        strings::remove(&self.engine, &key)
     }
-}
-
-/// Returns the milliseconds since 1970. Reads need them to hide expired keys; only `kvs-server`
-/// sets an expiry.
-fn now_ms() -> u64 {
-    SystemTime::now()
-        .duration_since(UNIX_EPOCH)
-        .map_or(0, |elapsed| elapsed.as_millis() as u64)
 }

@@ -22,7 +22,7 @@
 //!
 //! ```text
 //!   kvs-client-3 get k                                     kvs-server-3
-//!     KvsClient ---- *2 $3 GET $1 k ----> resp::Connection --> plain::Request --> KvsEngine
+//!     KvsClient ---- *2 $3 GET $1 k ----> resp::Connection --> Request::parse --> KvsEngine
 //!               <--- $1 v --------------- resp::Reply      <------------------- Some("v")
 //! ```
 
@@ -35,7 +35,7 @@ pub use engine::{KvStore, KvsEngine, SledKvsEngine};
 pub use server::Server;
 
 /// Errors of a store.
-pub use commands::plain::Error as KvsError;
+pub use storage::strings::Error as KvsError;
 
 /// The result of an operation on a store.
 pub type Result<T> = std::result::Result<T, KvsError>;

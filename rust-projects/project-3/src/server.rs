@@ -4,7 +4,7 @@ use std::net::{TcpListener, TcpStream};
 use std::time::Duration;
 
 use bytes::Bytes;
-use commands::plain::{LIMITS, Request};
+use resp::strings::{LIMITS, Request};
 use resp::{Connection, ConnectionError, Reply};
 use tracing::warn;
 

@@ -4,11 +4,9 @@
 use std::hash::{BuildHasher, RandomState};
 use std::path::Path;
 use std::sync::{Arc, Mutex, PoisonError};
-use std::time::{SystemTime, UNIX_EPOCH};
 
-use commands::plain;
 use storage::kvs::{LogEngine, Options};
-use storage::{Engine, SledEngine, SyncPolicy};
+use storage::{Engine, SledEngine, SyncPolicy, strings};
 
 use crate::Result;
 
@@ -87,9 +85,11 @@ impl KvStore {
     /// returned is on the disk.
     ///
     /// # Errors
-    /// The directory is in use, belongs to another engine, or is corrupt; I/O errors.
+    /// The directory is in use, belongs to another engine or to `kvs-server`, or is corrupt; I/O
+    /// errors.
     pub fn open(directory: impl AsRef<Path>) -> Result<Self> {
         let engine = LogEngine::open(directory.as_ref(), Options::default())?;
+        strings::check_format(&engine)?;
         Ok(Self::new(engine))
     }
 }
@@ -99,20 +99,22 @@ impl SledKvsEngine {
     /// not exist. A write that returned is on the disk.
     ///
     /// # Errors
-    /// The directory is in use, belongs to another engine, or is corrupt; I/O errors.
+    /// The directory is in use, belongs to another engine or to `kvs-server`, or is corrupt; I/O
+    /// errors.
     pub fn open(directory: impl AsRef<Path>) -> Result<Self> {
         let engine = SledEngine::open(directory.as_ref(), SyncPolicy::Always)?;
+        strings::check_format(&engine)?;
         Ok(Self::new(engine))
     }
 }
 
 impl<E: Engine> KvsEngine for Store<E> {
     fn set(&self, key: String, value: String) -> Result<()> {
-        plain::set(&self.shared.engine, &key, &value)
+        strings::set(&self.shared.engine, &key, &value)
     }
 
     fn get(&self, key: String) -> Result<Option<String>> {
-        plain::get(&self.shared.engine, &key, now_ms())
+        strings::get(&self.shared.engine, &key)
     }
 
     fn remove(&self, key: String) -> Result<()> {
@@ -120,14 +122,6 @@ impl<E: Engine> KvsEngine for Store<E> {
         let lock = self.shared.removing[stripe].lock();
         // Ignore poisoning: the lock protects no data that a panic could leave inconsistent.
         let _removing = lock.unwrap_or_else(PoisonError::into_inner);
-        plain::remove(&self.shared.engine, &key, now_ms())
+        strings::remove(&self.shared.engine, &key)
     }
-}
-
-/// Returns the milliseconds since 1970. Reads need them to hide expired keys; only `kvs-server`
-/// sets an expiry.
-fn now_ms() -> u64 {
-    SystemTime::now()
-        .duration_since(UNIX_EPOCH)
-        .map_or(0, |elapsed| elapsed.as_millis() as u64)
 }

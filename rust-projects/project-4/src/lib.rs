@@ -38,7 +38,7 @@ pub use server::{Server, StopHandle};
 pub use thread_pool::ThreadPool;
 
 /// Errors of a store.
-pub use commands::plain::Error as KvsError;
+pub use storage::strings::Error as KvsError;
 
 /// The result of an operation on a store.
 pub type Result<T> = std::result::Result<T, KvsError>;

@@ -7,7 +7,7 @@ use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
-use commands::plain::{LIMITS, Request};
+use resp::strings::{LIMITS, Request};
 use resp::{Connection, ConnectionError, Reply};
 use tracing::{debug, warn};
 

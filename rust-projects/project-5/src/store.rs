@@ -1,10 +1,9 @@
 //! An asynchronous interface to a blocking engine, with group commit.
 
-use std::time::{SystemTime, UNIX_EPOCH};
-
-use commands::plain::{self, Error, Request};
 use resp::Reply;
+use resp::strings::Request;
 use storage::Durability;
+use storage::strings::{self, Error};
 use tokio::sync::{mpsc, oneshot};
 use tracing::error;
 
@@ -81,15 +80,15 @@ fn apply(engine: &dyn Durability, request: &Request) -> Result<Reply, Error> {
     Ok(match request {
         Request::Ping(None) => Reply::Simple("PONG".into()),
         Request::Ping(Some(message)) => Reply::Bulk(message.clone()),
-        Request::Get(key) => plain::get(latest, key, now_ms())?.map_or(Reply::Null, Reply::bulk),
+        Request::Get(key) => strings::get(latest, key)?.map_or(Reply::Null, Reply::bulk),
         Request::Set(key, value) => {
-            engine.submit(&plain::set_batch(key, value))?;
+            engine.submit(&strings::set_batch(key, value))?;
             Reply::OK
         }
         Request::Remove(keys) => {
             let mut removed = 0;
             for key in keys {
-                if let Some(batch) = plain::remove_batch(latest, key, now_ms())? {
+                if let Some(batch) = strings::remove_batch(latest, key)? {
                     engine.submit(&batch)?;
                     removed += 1;
                 }
@@ -97,7 +96,7 @@ fn apply(engine: &dyn Durability, request: &Request) -> Result<Reply, Error> {
             Reply::Integer(removed)
         }
         Request::Increment(key) => {
-            let text = plain::get(latest, key, now_ms())?.unwrap_or_else(|| "0".into());
+            let text = strings::get(latest, key)?.unwrap_or_else(|| "0".into());
             // Unlike Rust, Redis does not accept `+5` or `007`.
             let old = text
                 .parse()
@@ -106,16 +105,8 @@ fn apply(engine: &dyn Durability, request: &Request) -> Result<Reply, Error> {
             let Some(new) = old.and_then(|old| old.checked_add(1)) else {
                 return Ok(Reply::error("ERR value is not an integer or out of range"));
             };
-            engine.submit(&plain::set_batch(key, &new.to_string()))?;
+            engine.submit(&strings::set_batch(key, &new.to_string()))?;
             Reply::Integer(new)
         }
     })
-}
-
-/// Returns the milliseconds since 1970. Reads need them to hide expired keys; only `kvs-server`
-/// sets an expiry.
-fn now_ms() -> u64 {
-    SystemTime::now()
-        .duration_since(UNIX_EPOCH)
-        .map_or(0, |elapsed| elapsed.as_millis() as u64)
 }

@@ -44,6 +44,7 @@ mod owner;
 mod range;
 #[cfg(feature = "sled")]
 pub mod sled_engine;
+pub mod strings;
 
 pub use batch::{Batch, Op};
 pub use engine::{

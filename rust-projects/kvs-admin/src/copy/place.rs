@@ -136,7 +136,9 @@ impl Opened {
             Place::File(path) => Self::File(path.clone()),
             Place::Store(Location::Directory(dir)) => {
                 run::refuse_node_state(dir)?;
-                Self::Directory(run::open(dir)?, LocalState::default())
+                let engine = run::open(dir)?;
+                commands::keyspace::check_format(&engine)?;
+                Self::Directory(engine, LocalState::default())
             }
             Place::Store(Location::Cluster(address)) => {
                 Self::Cluster(TikvEngine::connect(address)?, LocalState::default(), None)

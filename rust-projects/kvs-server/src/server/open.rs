@@ -33,6 +33,10 @@ pub(crate) fn open(
     }
     let engine = Identity::choose(&RealFs, dir, engine)?;
     let opened = open_engine(engine, dir, policy, cache_bytes)?;
+
+    // This must precede the first write: a milestone refuses a directory with any key of ours.
+    commands::keyspace::check_format(opened.engine.latest())?;
+
     if engine != EngineKind::Memory {
         Identity::upgrade(&RealFs, dir)?;
         if let Some(warning) = RealFs.access_warning(dir) {
@@ -149,6 +153,8 @@ fn figures(stats: &kvs::Stats) -> Vec<(&'static str, String)> {
 
 #[cfg(test)]
 mod tests {
+    use storage::strings;
+
     use super::*;
 
     #[test]
@@ -157,6 +163,20 @@ mod tests {
         drop(open(None, dir.path(), SyncPolicy::Always, 0).unwrap());
         std::fs::remove_file(dir.path().join("segments.hint")).unwrap();
         assert!(open(None, dir.path(), SyncPolicy::Always, 0).is_err());
+    }
+
+    #[test]
+    fn data_of_a_milestone_is_refused_and_stays_intact() {
+        let dir = tempfile::tempdir().unwrap();
+        let open_milestone = || LogEngine::open(dir.path(), kvs::Options::small()).unwrap();
+        strings::set(&open_milestone(), "key", "value").unwrap();
+
+        let error = open(None, dir.path(), SyncPolicy::Always, 0).err().unwrap();
+        assert!(error.to_string().contains("of a milestone"), "{error}");
+
+        let engine = open_milestone();
+        strings::check_format(&engine).unwrap();
+        assert_eq!(strings::get(&engine, "key").unwrap().unwrap(), "value");
     }
 
     #[test]

@@ -4,7 +4,8 @@ use std::path::Path;
 use std::time::{Duration, Instant};
 
 use project_2::{KvStore, KvsError, Options};
-use storage::SyncPolicy;
+use storage::kvs::LogEngine;
+use storage::{Engine, Reader, SyncPolicy};
 use tempfile::TempDir;
 
 fn directory() -> TempDir {
@@ -138,4 +139,31 @@ fn size_bytes(directory: &Path) -> u64 {
         .filter_map(|entry| entry.ok()?.metadata().ok())
         .map(|metadata| metadata.len())
         .sum()
+}
+
+fn open_engine(directory: &TempDir) -> LogEngine {
+    LogEngine::open(directory.path(), Options::small()).unwrap()
+}
+
+#[test]
+fn data_of_kvs_server_is_refused_and_stays_intact() {
+    // A function and a key of `kvs-server`. They sort before and after the keys of a milestone.
+    for key in [b"Fname", b"rname"] {
+        let directory = directory();
+        open_engine(&directory).put(key, b"value").unwrap();
+
+        let opened = KvStore::open(directory.path());
+        assert!(matches!(opened, Err(KvsError::OtherFormat)));
+        assert_eq!(open_engine(&directory).get(key).unwrap().unwrap(), "value");
+    }
+}
+
+#[test]
+fn non_utf8_value_is_reported_with_its_key() {
+    let directory = directory();
+    open_engine(&directory).put(b"Tk", b"\xff").unwrap();
+
+    let store = KvStore::open(directory.path()).unwrap();
+    let error = store.get(text("k")).unwrap_err();
+    assert!(matches!(error, KvsError::NotText { key } if key == "k"));
 }

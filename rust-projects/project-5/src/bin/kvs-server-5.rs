@@ -10,7 +10,7 @@ use clap::builder::{PossibleValuesParser, TypedValueParser};
 use project_5::{Store, serve};
 use storage::file::RealFs;
 use storage::kvs::{LogEngine, Options};
-use storage::{EngineKind, Identity, SledEngine, SyncPolicy};
+use storage::{Durability, EngineKind, Identity, SledEngine, SyncPolicy, strings};
 use tokio::net::TcpListener;
 use tracing::info;
 use tracing_subscriber::filter::{LevelFilter, Targets};
@@ -38,6 +38,8 @@ struct Arguments {
 enum Error {
     #[error(transparent)]
     Store(#[from] storage::Error),
+    #[error(transparent)]
+    Format(#[from] strings::Error),
     #[error("this directory contains data of engine `{0}`, which only kvs-server supports")]
     OtherEngine(EngineKind),
     #[error("cannot listen on {addr}: {source}")]
@@ -70,8 +72,8 @@ async fn run(arguments: &Arguments) -> Result<(), Error> {
     let directory = Path::new(".");
     let kind = Identity::choose(&RealFs, directory, arguments.engine)?;
     let store = match kind {
-        EngineKind::Kvs => Store::start(LogEngine::open(directory, Options::default())?),
-        EngineKind::Sled => Store::start(SledEngine::open(directory, SyncPolicy::Always)?),
+        EngineKind::Kvs => start_store(LogEngine::open(directory, Options::default())?)?,
+        EngineKind::Sled => start_store(SledEngine::open(directory, SyncPolicy::Always)?)?,
         other => return Err(Error::OtherEngine(other)),
     };
     let addr = arguments.addr;
@@ -99,4 +101,10 @@ fn loopback(text: &str) -> Result<SocketAddr, String> {
                 .to_owned(),
         )
     }
+}
+
+/// Starts the store, unless `engine` contains the data of `kvs-server`.
+fn start_store(engine: impl Durability) -> Result<Store, Error> {
+    strings::check_format(&engine)?;
+    Ok(Store::start(engine))
 }

@@ -3,9 +3,9 @@
 use std::sync::Arc;
 use std::task::{Context, Waker};
 
-use commands::plain::Request::{Get, Increment, Set};
 use project_5::Store;
 use resp::Reply;
+use resp::strings::Request::{Get, Increment, Set};
 use storage::file::fault::{CrashMode, Fault, FaultFs, Operation};
 use storage::kvs::{LogEngine, Options};
 

@@ -80,6 +80,11 @@ pub enum Error {
         "the data has the format of an earlier version: serve it with that version, and move it to a new directory with `kvs-admin copy`"
     )]
     OldFormat,
+    /// The data has the format of [`storage::strings`].
+    #[error(
+        "the directory contains the data of a milestone, such as kvs-2 or kvs-server-5: open it with that program, or use another directory"
+    )]
+    MilestoneFormat,
     /// A function for strings was called for a collection.
     #[error("the value of key {key:?} is not a string")]
     NotAString {

@@ -49,7 +49,6 @@ pub mod integrity;
 pub mod keyspace;
 mod number;
 mod parse;
-pub mod plain;
 pub mod rdb;
 mod session;
 mod table;

@@ -5,8 +5,8 @@
 //! received bytes. Memory is limited by [`Limits`] or [`ReplyLimits`], and a declared length
 //! reserves no memory. No input causes a panic.
 //!
-//! Limitations. The crate knows no commands, no clock and no async runtime. It refuses the streamed
-//! strings and aggregates of RESP3 (`$?`, `*?`), which Redis never sends.
+//! Limitations. The crate knows no clock, no async runtime, and only the commands in [`strings`].
+//! It refuses the streamed strings and aggregates of RESP3 (`$?`, `*?`), which Redis never sends.
 //!
 //! How it works. A server reads into a [`bytes::BytesMut`], calls [`RequestParser::parse`] until it
 //! returns `None`, and appends replies with [`Reply::encode`]. [`Connection`] does this over any
@@ -29,6 +29,7 @@ mod reply;
 mod reply_parser;
 mod request;
 mod stream;
+pub mod strings;
 
 pub use client::{Client, ClientError};
 pub use connection::{Connection, ConnectionError};

@@ -29,11 +29,6 @@
 //! those in the other columns, change in the same batch, except for those that [`reclaim`] removes.
 //! Commands never see an expired value, so the time at which [`expire_due`] removes it does not
 //! matter. As in Redis, a value still exists during the millisecond of its expiry.
-//!
-//! # Limits
-//!
-//! [`set`], which the milestones use, leaves the old expiry entry of a key. Such an outdated entry
-//! stays until its time has come.
 
 mod audit;
 mod chunks;
@@ -74,8 +69,8 @@ use crate::{Error, Result};
 /// if many keys expire at once.
 const MAX_EXPIRED_IN_COUNT: usize = 100;
 
-/// Sets `key` in database 0 to `payload`, as one record. Does not remove the extra records of the
-/// old value.
+/// Sets `key` in database 0 to `payload`, as one record. Tests prepare their data with it.
+/// It does not remove the extra records of the old value.
 pub fn set(batch: &mut Batch, key: &[u8], payload: &[u8], expires_at_ms: Option<u64>) {
     let database = Database::default();
     batch.put(database.value_key(key), encode(payload, expires_at_ms));
@@ -95,8 +90,17 @@ pub(crate) const SETTING_COLUMN: u8 = b'S';
 /// First byte of the engine keys that carry [messages](crate::messages).
 pub const MESSAGE_COLUMN: u8 = b'M';
 
-/// Refuses data whose large values were written by an earlier version.
-pub(crate) fn check_format(reader: &dyn Reader) -> Result<()> {
+/// Refuses data that the commands would misread. The identity of a directory does not show all such
+/// data, and a store in TiKV has no identity.
+///
+/// # Errors
+/// [`Error::MilestoneFormat`]; [`Error::OldFormat`]; reading failed.
+pub fn check_format(reader: &dyn Reader) -> Result<()> {
+    if storage::strings::exist_in(reader)? {
+        return Err(Error::MilestoneFormat);
+    }
+
+    // An earlier version listed the large keys without their ids.
     for database in Database::all() {
         let mut listed = reader.scan_keys(&database.range(Column::Large), Direction::Forward);
         if let Some(key) = listed.next()

@@ -54,10 +54,10 @@ fn commands_about_a_part_of_a_value_touch_only_one_chunk() {
 }
 
 #[test]
-fn value_of_a_milestone_is_split_into_chunks_when_it_changes() {
+fn value_in_one_record_is_split_into_chunks_when_it_changes() {
     for change in ["EXPIRE k 5", "SETRANGE k 7 x"] {
         let mut store = Store::new();
-        set_like_a_milestone(&store, &"x".repeat(VALUE_BYTES));
+        set_as_one_record(&store, &"x".repeat(VALUE_BYTES));
         store.call(change);
         assert!(cost(&store, change).1 < 10_000, "{change}");
         assert!(store.call("GET k") == Reply::bulk("x".repeat(VALUE_BYTES)));
@@ -134,7 +134,7 @@ fn error_reply_repeats_only_the_start_of_a_long_argument() {
     assert!(matches!(reply.0, Reply::Error(text) if text.len() < 2000));
 }
 
-fn set_like_a_milestone(store: &Store, value: &str) {
+fn set_as_one_record(store: &Store, value: &str) {
     let mut batch = Batch::new();
     keyspace::set(&mut batch, b"k", value.as_bytes(), None);
     store.data.write(&batch).unwrap();
@@ -144,7 +144,7 @@ fn set_like_a_milestone(store: &Store, value: &str) {
 fn outdated_expiry_entry_does_not_remove_the_new_value() {
     let mut store = Store::new();
     store.call("SET k old PX 5");
-    set_like_a_milestone(&store, "new");
+    set_as_one_record(&store, "new");
     store.now_ms += 10;
     assert_eq!(store.call("DBSIZE"), Reply::Integer(1));
     assert_eq!(store.sweep(usize::MAX).len(), 1);
