@@ -9,6 +9,7 @@ use storage::{Batch, Op};
 
 use crate::error::Stop;
 use crate::keyspace::Kind;
+use crate::table::KeyAccess;
 use crate::types::{Collection, Id, Stream};
 use crate::{Command, Context, Overlay, Result, execute};
 
@@ -28,14 +29,15 @@ pub enum Queue {
 impl Queue {
     /// Returns the queue in which the blocking `command` waits.
     pub fn of(command: &Command<'_>) -> Self {
-        match command.name() {
-            "XREAD" => Self::Stream,
-            "XREADGROUP" => {
+        match command.spec.wait.map(|wait| wait.kind) {
+            Some(Kind::Stream) => {
                 let read = crate::families::streams::Read::parse(command.args).ok();
-                let member = read.and_then(|read| read.member);
-                Self::Group(member.map(|(group, _)| group.clone()).unwrap_or_default())
+                match read.and_then(|read| read.member) {
+                    Some((group, _)) => Self::Group(group.clone()),
+                    None => Self::Stream,
+                }
             }
-            name if name.starts_with("BZ") => Self::SortedSet,
+            Some(Kind::SortedSet) => Self::SortedSet,
             _ => Self::List,
         }
     }
@@ -51,7 +53,7 @@ impl Queue {
 
 /// Returns the keys for which the blocking `command` waits.
 pub fn awaited_keys<'a>(command: &Command<'a>) -> impl Iterator<Item = &'a Bytes> + use<'a> {
-    let has_target = matches!(command.name(), "BLMOVE" | "BRPOPLPUSH");
+    let has_target = matches!(command.spec.access, KeyAccess::Move);
     command.keys().take(if has_target { 1 } else { usize::MAX })
 }
 

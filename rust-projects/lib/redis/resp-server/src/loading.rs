@@ -33,26 +33,8 @@ impl<F, H> Loading<F, H> {
     /// Answers one request.
     fn answer(&mut self, args: &[Bytes], replies: &mut Vec<u8>) -> Next {
         let (session, host) = (&mut self.session, Host(&self.client.clients));
-        // Clients send these commands when they connect, or they only change the session.
-        let is_possible = Command::parse(args).is_ok_and(|command| {
-            matches!(
-                command.name(),
-                "AUTH"
-                    | "CLIENT"
-                    | "COMMAND"
-                    | "HELLO"
-                    | "INFO"
-                    | "QUIT"
-                    | "READONLY"
-                    | "READWRITE"
-                    | "RESET"
-                    | "SELECT"
-                    | "MULTI"
-                    | "EXEC"
-                    | "DISCARD"
-                    | "UNWATCH"
-            )
-        });
+        let is_possible =
+            Command::parse(args).is_ok_and(|command| command.is_allowed_while_loading());
         if !is_possible || session.needs_records(args) {
             session.refuse_next(Reply::error(LOADING));
         }

@@ -4,13 +4,13 @@
 use bytes::Bytes;
 use resp::Reply;
 
-use crate::Command;
 use crate::families::replies::map;
 use crate::glob::{Case, Pattern};
 use crate::parse::arguments::capitals;
 use crate::parse::subcommand;
 use crate::parse::syntax::{Argument, Kind, Syntax};
-use crate::table::{COMMANDS, SYNTAX, Spec, acl, find};
+use crate::table::{COMMANDS, KeyAccess, SYNTAX, Spec, acl, find};
+use crate::{Command, CommandKind};
 
 /// Maximum number of names for COMMAND INFO and COMMAND DOCS. A description takes much more memory
 /// than its name.
@@ -121,10 +121,13 @@ fn keys(request: &[Bytes]) -> Option<(Command<'_>, Vec<Bytes>)> {
 
 /// Returns the entry of a command in COMMAND INFO.
 fn info(spec: &Spec) -> Reply {
+    let is_read_only_script =
+        spec.kind == CommandKind::Script && matches!(spec.access, KeyAccess::Read);
+
     let entry = |name, syntax: &Syntax, arity: i8, keys: [i8; 3], subcommands| {
         let is_in = |category| acl::is_in(category, spec, syntax);
         let flags = flags(&[
-            ("readonly", is_in("read") || spec.name.ends_with("_RO")),
+            ("readonly", is_in("read") || is_read_only_script),
             ("write", is_in("write")),
             ("denyoom", spec.may_add_data()),
             ("admin", is_in("admin")),

@@ -78,7 +78,7 @@ impl Session {
             return Admitted::Reply(reply);
         }
         if let Some(transaction) = &mut self.transaction
-            && !transaction::is_immediate(command.name())
+            && command.can_be_queued()
         {
             let reply = transaction.queue(args, max_transaction_bytes);
             self.anticipate_caching(&command);
@@ -118,13 +118,12 @@ impl Session {
     #[inline]
     fn check<'a>(&self, args: &'a [Bytes], host: &dyn ServerInfo) -> Result<Command<'a>, Reply> {
         let command = Command::parse_for_client(args)?;
-        let name = command.name();
         self.check_access(&command, host.requires_password())?;
-        let is_queued = self.transaction.is_some() && !transaction::is_immediate(name);
+        let is_queued = self.transaction.is_some() && command.can_be_queued();
         if is_queued && changes_replies(&command) {
             return Err(Reply::error("ERR Command not allowed inside a transaction"));
         }
-        if name == "WAIT" {
+        if command.name() == "WAIT" {
             connection::check_wait(args)?;
         }
         Ok(command)

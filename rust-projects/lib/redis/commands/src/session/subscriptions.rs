@@ -176,8 +176,7 @@ impl Session {
             return None;
         }
         match command.name() {
-            "QUIT" | "RESET" => None,
-            name if name.ends_with("SUBSCRIBE") => None,
+            _ if command.is_allowed_while_subscribed() => None,
             "PING" => {
                 let message = command.args.get(1).cloned().unwrap_or_default();
                 Some(Reply::Array(vec![

@@ -5,14 +5,6 @@ use resp::Reply;
 
 use super::{Admitted, Session};
 
-/// Returns true if a command is executed at once, even after MULTI.
-pub(super) fn is_immediate(name: &str) -> bool {
-    matches!(
-        name,
-        "EXEC" | "DISCARD" | "MULTI" | "WATCH" | "QUIT" | "RESET"
-    )
-}
-
 impl Session {
     /// Notes that a WATCH has failed, so that the next EXEC aborts. A client that pipelines its
     /// transaction must not run it unguarded.

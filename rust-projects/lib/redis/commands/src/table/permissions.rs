@@ -6,8 +6,8 @@ use resp::Reply;
 use crate::context::user::{Checked, Grant, READ, User, WRITE};
 use crate::parse::arguments::one_line;
 use crate::parse::syntax::Syntax;
-use crate::table::{COMMANDS, SYNTAX, Spec};
-use crate::{Command, CommandKind, SubscriptionKind};
+use crate::table::{COMMANDS, Channels, KeyAccess, NO_DATA, ONLY_TIME, SYNTAX, Spec};
+use crate::{Command, CommandKind};
 
 /// The categories of Redis 7. Rules may name those that have no commands here.
 const CATEGORIES: [&str; 21] = [
@@ -47,7 +47,8 @@ pub(crate) fn is_in(category: &str, spec: &Spec, syntax: &Syntax) -> bool {
             }
             "read" => {
                 spec.kind == CommandKind::Read
-                    && !matches!(syntax.name, "ECHO" | "HELP" | "PING" | "TIME")
+                    && spec.flags & (NO_DATA | ONLY_TIME) == 0
+                    && syntax.name != "HELP"
             }
             // WAIT and SORT are in this group, but belong to other categories.
             "keyspace" => syntax.group == "generic" && !has_tag("connection") && !has_tag("list"),
@@ -176,20 +177,21 @@ impl User {
                 return Some(format!("access the '{}' key", one_line(key)));
             }
         }
-        let channels = match command.name() {
-            "PUBLISH" | "SPUBLISH" => &command.args[1..2],
-            "PSUBSCRIBE" | "SSUBSCRIBE" | "SUBSCRIBE" => &command.args[1..],
-            _ => return None,
+
+        let kind = command.spec.channels;
+        let channels = match kind {
+            Channels::None => return None,
+            Channels::First => &command.args[1..2],
+            Channels::All | Channels::Patterns => &command.args[1..],
         };
-        let kind = SubscriptionKind::of(command.name());
         let channel = channels.iter().find(|name| !self.may_use(kind, name))?;
         Some(format!("access the '{}' channel", one_line(channel)))
     }
 
     /// Returns true if this user may use the channel or the pattern `name`.
-    fn may_use(&self, kind: SubscriptionKind, name: &[u8]) -> bool {
+    fn may_use(&self, kind: Channels, name: &[u8]) -> bool {
         self.channels.iter().any(|grant| match kind {
-            SubscriptionKind::Pattern => grant.text == "*" || grant.text.as_bytes() == name,
+            Channels::Patterns => grant.text == "*" || grant.text.as_bytes() == name,
             _ => grant.pattern.matches(name),
         })
     }
@@ -218,44 +220,23 @@ pub(crate) fn key_flags(command: &Command<'_>, position: usize) -> &'static [&'s
     }
 }
 
-/// Returns the access that `command` needs to its key number `position`. As in Redis, reading means
-/// learning or copying the value; its existence and its size need any access at all.
+/// Returns the access that `command` needs to its key number `position`; 0 if any access suffices.
 fn needed_access(command: &Command<'_>, position: usize) -> u8 {
-    let reveals_value = |option: &Bytes| {
-        ["GET", "IFEQ", "IFNE"]
-            .iter()
-            .any(|name| option.eq_ignore_ascii_case(name.as_bytes()))
-    };
-    match (command.name(), position) {
-        ("EXISTS" | "MEMORY" | "OBJECT" | "STRLEN" | "TOUCH" | "TYPE" | "WATCH", _) => 0,
-        ("HEXISTS" | "HLEN" | "HSTRLEN" | "LLEN" | "SCARD" | "SISMEMBER" | "ZCARD", _) => 0,
-        ("HDEL" | "HMSET" | "HSET" | "HSETNX" | "SADD" | "SREM", _)
-        | ("LINSERT" | "LPUSH" | "LPUSHX" | "LREM" | "LSET" | "LTRIM" | "RPUSH" | "RPUSHX", _)
-        | ("ZREM" | "ZREMRANGEBYLEX" | "ZREMRANGEBYRANK" | "ZREMRANGEBYSCORE", _)
-        | ("BLMOVE" | "BRPOPLPUSH" | "LMOVE" | "RPOPLPUSH" | "SMOVE", 1) => WRITE,
-        ("XLEN", _) => 0,
-        ("XACK" | "XADD" | "XDEL" | "XGROUP" | "XSETID" | "XTRIM", _) => WRITE,
-        ("ZADD", _)
-            if !command
-                .args
-                .iter()
-                .any(|arg| arg.eq_ignore_ascii_case(b"INCR")) =>
-        {
-            WRITE
-        }
-        ("GEOADD" | "PFADD", _)
-        | ("BITOP", 0)
-        | ("GEORADIUS" | "GEORADIUSBYMEMBER" | "SORT", 1) => WRITE,
-        ("BITOP" | "GEORADIUS" | "GEORADIUSBYMEMBER" | "SORT", _) | ("PFMERGE", 1..) => READ,
-        (name, 0) if name.ends_with("STORE") => WRITE,
-        (name, _) if name.ends_with("STORE") => READ,
-        ("ATTEST" | "EVAL_RO" | "EVALSHA_RO" | "FCALL_RO", _) | ("COPY", 0) => READ,
-        ("SET", _) if !command.args[3..].iter().any(reveals_value) => WRITE,
-        ("APPEND" | "MSET" | "MSETNX" | "PSETEX" | "SETEX" | "SETNX" | "SETRANGE", _)
-        | ("DEL" | "EXPIRE" | "EXPIREAT" | "PERSIST" | "PEXPIRE" | "PEXPIREAT" | "UNLINK", _)
-        | ("RESTORE", _)
-        | ("COPY" | "RENAME" | "RENAMENX", 1) => WRITE,
-        _ if command.kind() == CommandKind::Read => READ,
-        _ => READ | WRITE,
+    let is_first = position == 0;
+    match command.spec.access {
+        KeyAccess::Metadata => 0,
+        KeyAccess::Read => READ,
+        KeyAccess::Write => WRITE,
+        KeyAccess::ReadWrite => READ | WRITE,
+
+        KeyAccess::WriteAndReadIf(reads) if reads(command.args) => READ | WRITE,
+        KeyAccess::WriteAndReadIf(_) => WRITE,
+
+        KeyAccess::WriteFirstReadRest if is_first => WRITE,
+        KeyAccess::ReadFirstWriteRest if is_first => READ,
+        KeyAccess::Move | KeyAccess::MergeIntoFirst if is_first => READ | WRITE,
+
+        KeyAccess::WriteFirstReadRest | KeyAccess::MergeIntoFirst => READ,
+        KeyAccess::ReadFirstWriteRest | KeyAccess::Move => WRITE,
     }
 }
